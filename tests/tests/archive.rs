@@ -322,3 +322,37 @@ fn a_zone_of_format_5_opens() {
     let refused = cli.fails(["cat", "/shared/theirs.txt"]);
     assert!(refused.contains("mounted"), "{refused}");
 }
+
+#[test]
+fn a_zone_of_format_6_opens() {
+    let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/samples/zone-format-6.archive");
+    let home = Home::new();
+    imported(&import(&home, Path::new(archive), &["--json"]));
+    let mut command = std::process::Command::new(nexus_tests::binary("nexus-node"));
+    let made = command
+        .args(["admin-key", "--data"])
+        .arg(home.data())
+        .output()
+        .unwrap();
+    let said = String::from_utf8(made.stdout).unwrap();
+    home.knows_admin_key(
+        said.split_whitespace()
+            .find(|word| word.starts_with("sk-"))
+            .unwrap(),
+    );
+    let node = home.start();
+    let keys = node.http().get("/api/v2/keys").ok().json();
+    let ann = keys["keys"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(|key| key["id"] == "ann");
+    assert!(ann.unwrap()["revoked"].is_string());
+    assert_eq!(
+        node.cli()
+            .ok(["log", "--operation", "keys"])
+            .matches("written")
+            .count(),
+        4
+    );
+}

@@ -90,6 +90,18 @@ pub struct Record {
     pub about: Vec<Revision>,
     /// What it did.
     pub changes: Vec<Change>,
+    /// What it did beside files, for the service that `operation` names.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub service_rows: Vec<ServiceRow>,
+}
+
+/// Something of a service that a commit has changed: a key, for instance.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct ServiceRow {
+    /// What the service calls it.
+    pub name: String,
+    /// Whether it is gone, and not written.
+    pub removed: bool,
 }
 
 /// One thing that a commit did.
@@ -276,7 +288,8 @@ pub struct ReadLog {
     pub session: Option<String>,
     /// Of this request.
     pub request_id: Option<String>,
-    /// What the commit was as a whole: `undo`, `restore`, `merge`.
+    /// What the commit was as a whole: `undo`, `restore`, `merge`. Only so are administrators told the
+    /// commits of a service, like `keys`.
     pub operation: Option<String>,
     /// After this point, as `at` of a read.
     pub since: Option<At>,

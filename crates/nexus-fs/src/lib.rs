@@ -84,6 +84,7 @@ mod purge;
 mod read;
 mod retention;
 mod search;
+mod service_rows;
 mod session;
 mod settings;
 mod shared;
@@ -135,7 +136,9 @@ pub use locks::{
     LOCK_WAIT_MAX, LOCKS_LIMIT_MAX, Lease, LockMode, LockPage, LockQuery, LockState, WAITERS_MAX,
     Waiter,
 };
-pub use log::{Change, ChangeKind, EndedLease, LOG_LIMIT_MAX, LogPage, LogQuery, Record};
+pub use log::{
+    Change, ChangeKind, EndedLease, LOG_LIMIT_MAX, LogPage, LogQuery, Record, ServiceRow,
+};
 pub use mounted::NewStoreMount;
 pub use path::{DEPTH_MAX, NAME_BYTES_MAX, PATH_BYTES_MAX};
 pub use pattern::PathPattern;

@@ -42,7 +42,8 @@ pub struct LogQuery {
     pub session: Option<String>,
     /// Of this request.
     pub request_id: Option<String>,
-    /// Of this operation as a whole: `undo`, `restore`, `merge`.
+    /// Of this operation as a whole: `undo`, `restore`, `merge`; for administrators also of a service,
+    /// like `keys`.
     pub operation: Option<String>,
     /// After this point.
     pub since: Option<At>,
@@ -185,6 +186,10 @@ impl Session {
         let Some(Whole { record, bytes }) = head.whole(&*self.zone.metastore).await? else {
             return Ok(None);
         };
+        if !record.service_rows.is_empty() {
+            let is_told = filter.asks_for_service() && self.caller.administer().await.is_ok();
+            return Ok(is_told.then_some(Whole { record, bytes }));
+        }
         let seen = self.visible_part(record).await?;
         let fitting = seen.filter(|record| record.changes.iter().any(|one| filter.fits(one)));
         Ok(fitting.map(|record| Whole { record, bytes }))
@@ -325,6 +330,11 @@ impl<'q> Filter<'q> {
             && pairs
                 .iter()
                 .all(|(wanted, found)| wanted.is_none() || wanted == found)
+    }
+
+    /// Commits of a service are told only to who names it, and nothing about files.
+    fn asks_for_service(&self) -> bool {
+        self.query.operation.is_some() && self.prefix.is_none() && self.query.kinds.is_empty()
     }
 
     fn fits(&self, change: &Change) -> bool {

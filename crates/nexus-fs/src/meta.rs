@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use nexus_kernel::{Durability, Error, Result};
 use nexus_service_api::{Action, Target};
+use nexus_tree::metadata::TAG;
 
 use crate::keys;
 use crate::path;
@@ -17,7 +18,6 @@ use crate::steps::Step;
 use crate::types::{At, Changed, DirEntry, Ino, ListOptions, ListPage};
 use crate::view::View;
 
-const TAG: &str = "tag:";
 /// Index rows read at a time.
 const PAGE: usize = 500;
 /// Most index rows that one page of a search looks at; past that it returns what it has and a

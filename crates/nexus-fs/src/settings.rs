@@ -7,9 +7,10 @@ use bytes::Bytes;
 use nexus_kernel::{
     Commit, Durability, Error, Freshness, Guard, KeyRange, Op, Result, Revision, Scan, Txn,
 };
-use nexus_service_api::{Expect, Setting, Settings};
+use nexus_service_api::{Expect, Service, ServiceRows, Setting, Settings};
 
 use crate::keys;
+use crate::service_rows::{ZoneRows, named};
 use crate::tree::Tree;
 use crate::view::next_key;
 
@@ -53,12 +54,14 @@ impl Settings for ZoneSettings {
             .metastore
             .scan(Scan::forward(range, limit), Freshness::Linearizable)
             .await?;
-        let settings = page.entries.into_iter().map(|entry| Setting {
-            name: String::from_utf8_lossy(&entry.key[1..]).into_owned(),
-            value: entry.value.bytes,
-            revision: entry.value.revision,
-        });
+        let tag = keys::setting("");
+        let settings = page.entries.into_iter().map(|entry| named(entry, &tag));
         Ok(settings.collect())
+    }
+
+    fn rows(&self, service: Service) -> Option<Arc<dyn ServiceRows>> {
+        let tree = Arc::clone(&self.0);
+        Some(Arc::new(ZoneRows { tree, service }))
     }
 
     async fn put(&self, name: &str, value: Option<Bytes>, expect: Expect) -> Result<Revision> {
@@ -76,7 +79,7 @@ impl Settings for ZoneSettings {
         let txn = Txn {
             id: None,
             guards,
-            // Keys are revoked so, also on a full disk.
+            // Stores are unmounted and uploads given up so, also on a full disk.
             ops: vec![op, Op::Delete(Bytes::from_static(keys::ROOM))],
             durability: Durability::Sync,
         };

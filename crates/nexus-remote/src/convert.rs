@@ -93,6 +93,7 @@ pub(crate) fn record(record: client::Record) -> Result<Record> {
         about: record.about,
         // Who looks from afar undoes nothing itself.
         partly: false,
+        service_rows: record.service_rows,
         changes: record
             .changes
             .into_iter()

@@ -4,6 +4,7 @@
 //!   [`parse_actor`] reads the name of one. A [`Fence`] is the lease that a change stands on.
 //! * [`Authorizer`]: the one place that decides whether they may.
 //! * [`Settings`]: small values kept with the zone they belong to.
+//! * [`ServiceRows`]: what services keep there, with history and in the log.
 //! * [`KeyService`]: the credentials callers come with.
 //! * [`Clock`] and [`Entropy`]: time and randomness as parameters.
 //! * [`wrong_json`]: what doors say of JSON that they cannot use.
@@ -15,6 +16,7 @@ mod context;
 mod env;
 mod fence;
 mod keys;
+mod rows;
 mod settings;
 pub mod wrong_json;
 
@@ -24,4 +26,5 @@ pub use context::{Context, Principal, PrincipalKind, Revocation, Rights};
 pub use env::{Clock, Entropy, SystemClock, SystemEntropy};
 pub use fence::{FENCES_MAX, Fence};
 pub use keys::{CreatedKey, KeyInfo, KeyPage, KeyService, KeyUpdate, NewKey, RETRY_AFTER_MS, Rate};
+pub use rows::{ROW_CHANGES_MAX, ROW_NAME_BYTES_MAX, RowChange, Service, ServiceRows};
 pub use settings::{Expect, Setting, Settings};

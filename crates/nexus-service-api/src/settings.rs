@@ -1,8 +1,12 @@
 //! Small values kept with the zone they belong to.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use bytes::Bytes;
 use nexus_kernel::{Result, Revision};
+
+use crate::{Service, ServiceRows};
 
 /// A durable map of names to small values, in the zone's own metastore.
 #[async_trait]
@@ -19,6 +23,12 @@ pub trait Settings: Send + Sync + 'static {
     ///
     /// `Conflict` when the present value is not the one expected.
     async fn put(&self, name: &str, value: Option<Bytes>, expect: Expect) -> Result<Revision>;
+
+    /// The rows of a service beside these settings, where there are such: a zone has them.
+    fn rows(&self, service: Service) -> Option<Arc<dyn ServiceRows>> {
+        let _ = service;
+        None
+    }
 }
 
 /// One setting.

@@ -108,6 +108,15 @@ impl Authorizer for KeyAuthorizer {
     }
 }
 
+/// Refuses who may not administer the zone.
+pub(crate) async fn administer(authorizer: &dyn Authorizer, who: &Context) -> Result<()> {
+    let zone = Target {
+        path: "/",
+        inodes: &[],
+    };
+    authorizer.authorize(who, Action::Administer, zone).await
+}
+
 /// Why not.
 #[derive(Clone, Copy)]
 enum Refusal {

@@ -1,6 +1,6 @@
 //! Keys, and whose they are.
 //!
-//! A key is kept as one setting of the zone, `key/<id>`, with a hash in place of its secret.
+//! A key is kept as one row of the service `keys`, under its id, with a hash in place of its secret.
 //! All of them are also held in memory, so that the hot path of every request is a lookup, a
 //! hash and a comparison; this process is the only one that writes them, and it changes
 //! memory before a change returns.
@@ -11,10 +11,11 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use nexus_kernel::{Error, Result};
 use nexus_service_api::{
-    Action, Authorizer, Clock, Context, CreatedKey, Entropy, KeyInfo, KeyPage, KeyService,
-    KeyUpdate, NewKey, Principal, PrincipalKind, Rate, Rights, Settings, Target,
+    Authorizer, Clock, Context, CreatedKey, Entropy, KeyInfo, KeyPage, KeyService, KeyUpdate,
+    NewKey, Principal, PrincipalKind, Rate, Rights, Settings,
 };
 
+use crate::authorizer::administer;
 use crate::rates::Rates;
 use secret::Secret;
 use store::KeyStore;
@@ -22,6 +23,7 @@ use store::KeyStore;
 mod record;
 mod rules;
 mod secret;
+mod shelf;
 mod store;
 
 #[cfg(test)]
@@ -104,15 +106,7 @@ impl Keys {
     /// Asked once more before a change, which may have to wait for others.
     async fn permit(&self, who: &Context) -> Result<()> {
         self.store.check_in_force(&who.principal)?;
-        let zone = Target {
-            path: "/",
-            inodes: &[],
-        };
-        self.store
-            .parts
-            .authorizer
-            .authorize(who, Action::Administer, zone)
-            .await
+        administer(&*self.store.parts.authorizer, who).await
     }
 
     /// Runs a change as a task of its own: a request that is dropped between the write and
@@ -163,7 +157,7 @@ impl KeyService for Keys {
 
     async fn create(&self, who: &Context, new: NewKey) -> Result<CreatedKey> {
         self.permit(who).await?;
-        let who = Arc::clone(&who.principal);
+        let who = who.clone();
         self.to_the_end(|store| async move { store.create(&who, new).await })
             .await
     }
@@ -195,21 +189,21 @@ impl KeyService for Keys {
 
     async fn limit(&self, who: &Context, key_id: &str, rate: Option<Rate>) -> Result<KeyInfo> {
         self.permit(who).await?;
-        let (who, key_id) = (Arc::clone(&who.principal), key_id.to_owned());
+        let (who, key_id) = (who.clone(), key_id.to_owned());
         self.to_the_end(|store| async move { store.limit(&who, &key_id, rate).await })
             .await
     }
 
     async fn revoke(&self, who: &Context, key_id: &str) -> Result<KeyInfo> {
         self.permit(who).await?;
-        let (who, key_id) = (Arc::clone(&who.principal), key_id.to_owned());
+        let (who, key_id) = (who.clone(), key_id.to_owned());
         self.to_the_end(|store| async move { store.revoke(&who, &key_id).await })
             .await
     }
 
     async fn update(&self, who: &Context, key_id: &str, update: KeyUpdate) -> Result<KeyInfo> {
         self.permit(who).await?;
-        let (who, key_id) = (Arc::clone(&who.principal), key_id.to_owned());
+        let (who, key_id) = (who.clone(), key_id.to_owned());
         self.to_the_end(|store| async move { store.update(&who, &key_id, update).await })
             .await
     }

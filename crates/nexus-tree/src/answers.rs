@@ -123,6 +123,7 @@ impl From<Record> for api::Record {
             request_id: record.request_id,
             operation: record.operation,
             about: record.about,
+            service_rows: record.service_rows,
             changes: record.changes.into_iter().map(Into::into).collect(),
         }
     }

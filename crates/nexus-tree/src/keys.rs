@@ -29,6 +29,8 @@
 //! | `b` | owner, 0, name | a cursor of the change feed |
 //! | `u` | revision | that operation is undone, by the commit that wrote the row or that it names |
 //! | `s` | name | a setting |
+//! | `r` | 1 if secret or 0, service, 0, name | a row of a service |
+//! | `R` | the same, 0, end revision | what it was until then |
 //! | `v` | name | the filesystem's own facts: format, counters |
 //! | `j` | session, 0, revision | nothing: finds the operations of a run |
 //! | `g` | name | a snapshot |
@@ -78,6 +80,7 @@ pub const ROOM: &[u8] = b"vroom";
 mod cursors;
 mod keeping;
 mod locks;
+mod services;
 
 pub use cursors::{all_cursors, cursor, cursor_owner, cursors, parse_cursor};
 pub use keeping::{
@@ -88,6 +91,7 @@ pub use locks::{
     LockOn, all_locks, lock_leases, lock_of_inode, lock_of_name, lock_queue, locks_of_inodes,
     parse_lock, stamped, stamped_after,
 };
+pub use services::{is_secret, service_history, service_history_after, service_row};
 
 pub const LOG_TAG: u8 = b'l';
 const LOG_MORE_TAG: u8 = b'L';
@@ -564,10 +568,6 @@ pub fn parse_descendant(key: &[u8]) -> Option<(u64, Revision)> {
 
 pub fn setting(name: &str) -> Bytes {
     Key::tag(b's', name.len()).text(name).done()
-}
-
-pub fn is_setting(key: &[u8]) -> bool {
-    key.first() == Some(&b's')
 }
 
 /// The first key after a stamped one, whatever its revision.

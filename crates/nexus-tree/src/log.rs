@@ -6,12 +6,12 @@ use nexus_kernel::{Error, Freshness, KeyRange, Metastore, Result, Revision, Scan
 use crate::etag::Etag;
 use crate::keys;
 use crate::path;
-use crate::records::{self, ChangeRecord, LogRecord, unreadable};
+use crate::records::{self, ChangeRecord, LogRecord, ServiceRowRecord, unreadable};
 use crate::types::{FileKind, Ino};
 
 mod rows;
 
-pub use nexus_api::EndedLease;
+pub use nexus_api::{EndedLease, ServiceRow};
 pub use rows::{HEADS_BYTES_MAX, Head, RECORD_ROWS_MAX, Whole, decode, keys_of_more, split};
 
 /// What an undo is called as a whole.
@@ -48,11 +48,15 @@ pub struct Record {
     pub partly: bool,
     /// What it changed, in order.
     pub changes: Vec<Change>,
+    /// What it changed beside files, for the service that `operation` names.
+    pub service_rows: Vec<ServiceRow>,
 }
 
 impl Record {
     fn new(revision: Revision, record: LogRecord) -> Result<Self> {
         let changes = (0..).zip(record.changes).map(change);
+        let rows = record.service_rows.into_iter();
+        let rows = rows.map(|ServiceRowRecord { name, removed }| ServiceRow { name, removed });
         Ok(Self {
             revision,
             time: Timestamp(record.time),
@@ -65,6 +69,7 @@ impl Record {
             operation: record.operation,
             about: record.about.into_iter().map(Revision).collect(),
             partly: record.partly,
+            service_rows: rows.collect(),
             changes: changes.collect::<Result<_>>()?,
         })
     }
@@ -83,6 +88,7 @@ impl Record {
             operation: self.operation.clone(),
             about: self.about.clone(),
             partly: self.partly,
+            service_rows: self.service_rows.clone(),
             changes,
         }
     }

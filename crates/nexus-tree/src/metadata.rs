@@ -11,6 +11,8 @@ use crate::view::{View, next_key};
 
 /// Most custom metadata keys of one file.
 pub const KEYS_MAX: usize = 1_000;
+/// What the key of a tag begins with.
+pub const TAG: &str = "tag:";
 /// Rows of history read at a time.
 const PAGE: usize = 500;
 

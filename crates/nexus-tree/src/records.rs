@@ -214,6 +214,18 @@ pub struct LogRecord {
     /// By how much the clock had been set back in all by then, in nanoseconds.
     #[prost(uint64, tag = "14")]
     pub set_back: u64,
+    /// Of the commit of a service, which has no changes of files.
+    #[prost(message, repeated, tag = "15")]
+    pub service_rows: Vec<ServiceRowRecord>,
+}
+
+/// A row that a service has written or removed.
+#[derive(Clone, PartialEq, Message)]
+pub struct ServiceRowRecord {
+    #[prost(string, tag = "1")]
+    pub name: String,
+    #[prost(bool, tag = "2")]
+    pub removed: bool,
 }
 
 /// Why a revision stays readable.

@@ -76,9 +76,10 @@ pub struct Counters {
 const FORMAT_VERSION: u32 = 1;
 /// That of a zone with forks, or with records of the log in several rows: who does not know them
 /// would take a directory of one for empty, and the first row of the other for all of it. Or of one with
-/// files whose content only another store has, which 4 does not know. In 3 each part of a fork has all
+/// files whose content only another store has, which 4 does not know; or with rows of services, where 5
+/// would find no keys. In 3 each part of a fork has all
 /// that is known of the fork, and 2 was that of zones with forks alone.
-const FORMAT_VERSION_NEWEST: u32 = 5;
+const FORMAT_VERSION_NEWEST: u32 = 6;
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct FormatRecord {
@@ -198,7 +199,7 @@ impl FormatRecord {
 }
 
 /// Notes that a zone has what not every version reads: forks, records of the log in several rows, files
-/// of other stores.
+/// of other stores, rows of services.
 pub fn newest_format(hash: HashAlgorithm) -> Op {
     let format = FormatRecord {
         version: FORMAT_VERSION_NEWEST,

@@ -22,7 +22,9 @@ use crate::hooks::Removal;
 use crate::keys;
 use crate::metadata::KEYS_MAX;
 use crate::moments::Moment;
-use crate::records::{ChangeRecord, DentryRecord, InodeRecord, ManifestPage, place, unreadable};
+use crate::records::{
+    ChangeRecord, DentryRecord, InodeRecord, ManifestPage, ServiceRowRecord, place, unreadable,
+};
 use crate::resolve::Names;
 use crate::tree::Tree;
 use crate::view::{Child, Overlay, View};
@@ -33,6 +35,7 @@ mod contents;
 mod external;
 mod forked;
 mod lineage;
+mod logged;
 mod preload;
 mod replacing;
 
@@ -147,6 +150,7 @@ pub struct Tx<'a> {
     guards: Vec<Guard>,
     forked: Forked,
     changes: Vec<ChangeRecord>,
+    service_rows: Vec<ServiceRowRecord>,
     /// It may be committed although what the request stands on does not hold.
     unconditional: bool,
     /// It may be committed on a full disk.
@@ -199,6 +203,7 @@ impl<'a> Tx<'a> {
             guards: Vec::new(),
             forked: Forked::default(),
             changes: Vec::new(),
+            service_rows: Vec::new(),
             unconditional: false,
             makes_room: false,
             operation: None,
@@ -542,19 +547,9 @@ impl<'a> Tx<'a> {
         Ok(())
     }
 
-    /// Says in the log what the commit is as a whole, and which revisions it is about.
-    pub fn as_operation(&mut self, name: &'static str, about: Vec<u64>) {
-        self.operation = Some((name, about));
-    }
-
     /// What a caller is told when it is more than one commit holds.
     pub fn explain_too_large(&mut self, message: &'static str) {
         self.too_large = message;
-    }
-
-    /// Says in the log that some of what the commit is about stays as it is.
-    pub fn leaves_some(&mut self) {
-        self.partly = true;
     }
 
     /// Insists on something besides the rows that were read.
@@ -574,11 +569,6 @@ impl<'a> Tx<'a> {
     /// Lets it be committed on a full disk, because it makes room or takes rights away.
     pub fn makes_room(&mut self) {
         self.makes_room = true;
-    }
-
-    pub fn record(&mut self, change: ChangeRecord) -> &mut ChangeRecord {
-        self.changes.push(change);
-        self.changes.last_mut().expect("just pushed")
     }
 }
 

@@ -124,6 +124,10 @@ pub(super) fn text(record: &Record, style: Style) -> String {
             head += &format!("  {name} {}", format::printable(value));
         }
     }
+    for row in &record.service_rows {
+        let what = if row.removed { "removed" } else { "written" };
+        head += &format!("\n  {what:<17} {}", format::printable(&row.name));
+    }
     record
         .changes
         .iter()

@@ -184,7 +184,7 @@ impl Export {
         let mut range = keys::everything();
         while let Some(page) = next_page(snapshot, &mut range).await? {
             for row in page {
-                if (keys::is_setting(&row.key) && !options.secrets) || is_of_upload(&row.key) {
+                if (keys::is_secret(&row.key) && !options.secrets) || is_of_upload(&row.key) {
                     continue;
                 }
                 let bytes = row.key.len() + row.value.bytes.len();

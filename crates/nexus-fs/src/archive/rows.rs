@@ -103,6 +103,11 @@ impl ZoneRows {
             b'o' => number(key).map(drop),
             b'q' => self.stamped(key).and_then(number).map(drop),
             b's' => text(key),
+            b'r' => service_row(key),
+            b'R' => self.stamped(key).and_then(|key| {
+                service_row(key.strip_suffix(&[0]).ok_or("no end of its name")?)?;
+                ended(value, self.end).map(drop)
+            }),
             b'v' => return self.fact(row, key, value),
             b'j' => self
                 .stamped(key)
@@ -371,6 +376,15 @@ fn pair(key: &[u8], value: &Bytes) -> Result<(), Why> {
 fn name(name: &[u8]) -> Result<(), Why> {
     let name = std::str::from_utf8(name).map_err(|_| "a name that is not UTF-8")?;
     check_name(name).map_err(|_| "a name that no file can have")
+}
+
+fn service_row(key: &[u8]) -> Result<(), Why> {
+    match key {
+        [0 | 1, names @ ..] if names.contains(&0) => {
+            names.splitn(2, |byte| *byte == 0).try_for_each(text)
+        }
+        _ => Err("no service"),
+    }
 }
 
 fn metadata_of(key: &[u8]) -> Result<(), Why> {

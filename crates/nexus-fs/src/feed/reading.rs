@@ -72,7 +72,10 @@ impl Shared {
                 segment.until = head.record.revision;
                 if let Some(whole) = head.whole(&*self.metastore).await? {
                     bytes += whole.bytes;
-                    segment.records.push(whole.record);
+                    // The feed is of files: commits of services are not in it.
+                    segment
+                        .records
+                        .extend(Some(whole.record).filter(|record| record.service_rows.is_empty()));
                 }
                 // The record goes on in other rows, and others of the page can do so too.
                 if bytes >= bytes_max {

@@ -16,9 +16,9 @@ use crate::records::{self, LogRecord, Pin};
 use crate::shared::Shared;
 use crate::view::next_key;
 
-/// What is gone over, in the order of the keys: pins, lineage, names, inodes, the log, what of it is
-/// undone, forks, where further names of inodes have been, metadata.
-const PARTS: [&[u8]; 9] = [b"P", b"a", b"e", b"h", b"l", b"u", b"wp", b"wr", b"z"];
+/// What is gone over, in the order of the keys: pins, rows of services, lineage, names, inodes, the log,
+/// what of it is undone, forks, where further names of inodes have been, metadata.
+const PARTS: [&[u8]; 10] = [b"P", b"R", b"a", b"e", b"h", b"l", b"u", b"wp", b"wr", b"z"];
 /// Rows that a step goes over. A record of the log can have a megabyte, an inode's 64 KiB.
 const ROWS: usize = 256;
 const LOG_ROWS: usize = 32;
@@ -73,6 +73,7 @@ impl Pass<'_> {
         };
         match part {
             b"P" => self.pins(page.entries, &mut step).await?,
+            b"R" => self.service_rows(page.entries, &mut step),
             b"a" => self.derivations(page.entries, &mut step).await?,
             b"e" => self.names(page.entries, &mut step).await?,
             b"h" => self.inodes(page, &mut step).await?,
@@ -120,6 +121,14 @@ impl Pass<'_> {
             step.remove(entry.key);
         }
         Ok(())
+    }
+
+    /// What they were goes with the log that tells of it.
+    fn service_rows(&self, entries: Vec<Entry>, step: &mut Step) {
+        let old = entries
+            .into_iter()
+            .filter(|entry| keys::last_number(&entry.key) <= self.plan.floor.0);
+        old.for_each(|entry| step.remove(entry.key));
     }
 
     /// Metadata goes by its age: that of a file's path, or the floor.

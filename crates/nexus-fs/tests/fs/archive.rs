@@ -14,6 +14,7 @@ use nexus_fs::{At, EXPORTS_MAX, ExportOptions, Session, Stores, WriteOptions, Zo
 use nexus_kernel::{Entry, Kind, Revision};
 use nexus_service_api::{Context, Expect};
 
+use crate::service_rows::{NOTES, set};
 use crate::support::{memory_stores, open, put, text};
 
 async fn export(files: &Session) -> Bytes {
@@ -157,7 +158,34 @@ async fn revisions_go_on_after_those_of_the_archive() {
     );
 }
 
-/// Settings, and so the hashes of keys, are in an archive only when they are asked for.
+#[tokio::test]
+async fn rows_of_services_are_exported_with_their_history_and_secret_ones_on_request() {
+    let zone = open(&memory_stores()).await;
+    let mut first = Vec::new();
+    for secret in [false, true] {
+        let service = nexus_service_api::Service { secret, ..NOTES };
+        let (rows, who) = (zone.settings().rows(service).unwrap(), Context::system());
+        first.push((
+            service,
+            rows.commit(&who, &[set("a", Some("1"))]).await.unwrap(),
+        ));
+        rows.commit(&who, &[set("a", Some("2"))]).await.unwrap();
+    }
+    for secrets in [false, true] {
+        let archive = export_with(&system(&zone), ExportOptions { secrets }).await;
+        let copy = import(&memory_stores(), &archive).await;
+        for (service, then) in &first {
+            let rows = copy.settings().rows(*service).unwrap();
+            let found = [rows.get("a").await, rows.get_at("a", *then).await];
+            assert_eq!(
+                found.map(|row| row.unwrap().is_some()),
+                [secrets || !service.secret; 2]
+            );
+        }
+    }
+}
+
+/// Settings are in an archive only when they are asked for.
 #[tokio::test]
 async fn settings_are_exported_only_when_they_are_asked_for() {
     let stores = memory_stores();

@@ -34,6 +34,7 @@ mod races;
 mod replacing;
 mod retention;
 mod rights;
+mod service_rows;
 mod snapshots;
 mod spilling;
 mod support;

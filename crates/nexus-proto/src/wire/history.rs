@@ -28,8 +28,9 @@ messages! {
     }
     Record = Record {
         revision, time = time_ns, actor, on_behalf_of, key_id, session, program, request_id,
-        operation, about, changes,
+        operation, about, changes, service_rows,
     }
+    ServiceRow = ServiceRow { name, removed, }
     LogPage = LogResponse { records, next, previous, }
     CurrentRevision = RevisionResponse { revision, }
     BinaryDiff = BinaryDiff { common_prefix, common_suffix, }

@@ -1,4 +1,4 @@
-//! The keys of a zone: durable in its settings, and all of them in memory.
+//! The keys of a zone: durable on their shelf, and all of them in memory.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,17 +6,16 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use nexus_kernel::{Error, Outcome, Result, Revision};
 use nexus_service_api::{
-    CreatedKey, Expect, KeyInfo, KeyUpdate, NewKey, Principal, Rate, Revocation, Setting, Settings,
+    Context, CreatedKey, Expect, KeyInfo, KeyUpdate, NewKey, Principal, Rate, Revocation, Setting,
 };
 use tokio::sync::{Mutex, MutexGuard};
 
 use super::record::Record;
 use super::secret::Secret;
+use super::shelf::Shelf;
 use super::{KEYS_MAX, KeyParts, rules};
 
-/// Where the settings of keys begin.
-const FOLDER: &str = "key/";
-/// How many settings are read at once when starting.
+/// How many keys are read at once when starting.
 pub(super) const PAGE: usize = 1_000;
 /// How often a fresh id is drawn before giving up: one clash of 48 random bits among 10,000
 /// keys is as good as impossible.
@@ -36,20 +35,26 @@ pub(super) struct Stored {
 /// The table and what it stands on.
 pub(super) struct KeyStore {
     pub(super) parts: KeyParts,
+    shelf: Shelf,
     pub(super) table: ArcSwap<Table>,
     /// Held through every change, so that limits and the last admin key are judged on what
     /// is there.
     changes: Mutex<()>,
 }
 
-/// Shows that `changes` is held.
-type Changing<'a> = MutexGuard<'a, ()>;
+/// Who holds `changes`.
+struct Changing<'a> {
+    who: &'a Context,
+    _turn: MutexGuard<'a, ()>,
+}
 
 impl KeyStore {
     pub(super) async fn open(parts: KeyParts) -> Result<Self> {
-        let table = read_all(&*parts.settings).await?;
+        let shelf = Shelf::open(&parts.settings).await?;
+        let table = read_all(&shelf).await?;
         Ok(Self {
             parts,
+            shelf,
             table: ArcSwap::from_pointee(table),
             changes: Mutex::new(()),
         })
@@ -71,20 +76,21 @@ impl KeyStore {
     }
 
     /// Waits for its turn to change keys; the end of the caller's own may have come before.
-    async fn changing(&self, who: &Principal) -> Result<Changing<'_>> {
-        let changing = self.changes.lock().await;
-        self.check_in_force(who)?;
-        Ok(changing)
+    async fn changing<'a>(&'a self, who: &'a Context) -> Result<Changing<'a>> {
+        let _turn = self.changes.lock().await;
+        self.check_in_force(&who.principal)?;
+        Ok(Changing { who, _turn })
     }
 
-    pub(super) async fn create(&self, who: &Principal, new: NewKey) -> Result<CreatedKey> {
+    pub(super) async fn create(&self, who: &Context, new: NewKey) -> Result<CreatedKey> {
         let changing = self.changing(who).await?;
         self.make(&changing, new).await
     }
 
     /// Makes a key if there is no admin key that lasts.
     pub(super) async fn create_first(&self, new: NewKey) -> Result<Option<CreatedKey>> {
-        let changing = self.changes.lock().await;
+        let system = Context::system();
+        let changing = self.changing(&system).await?;
         if self
             .table
             .load()
@@ -96,7 +102,7 @@ impl KeyStore {
         self.make(&changing, new).await.map(Some)
     }
 
-    pub(super) async fn revoke(&self, who: &Principal, key_id: &str) -> Result<KeyInfo> {
+    pub(super) async fn revoke(&self, who: &Context, key_id: &str) -> Result<KeyInfo> {
         let changing = self.changing(who).await?;
         let stored = self.find(key_id)?;
         let mut record = stored.record.clone();
@@ -109,7 +115,7 @@ impl KeyStore {
 
     pub(super) async fn update(
         &self,
-        who: &Principal,
+        who: &Context,
         key_id: &str,
         update: KeyUpdate,
     ) -> Result<KeyInfo> {
@@ -122,7 +128,7 @@ impl KeyStore {
 
     pub(super) async fn limit(
         &self,
-        who: &Principal,
+        who: &Context,
         key_id: &str,
         rate: Option<Rate>,
     ) -> Result<KeyInfo> {
@@ -197,13 +203,10 @@ impl KeyStore {
             .map(|(_, stored)| Arc::clone(stored))
     }
 
-    async fn forget(&self, _: &Changing<'_>, stored: &Stored) -> Result<()> {
+    async fn forget(&self, changing: &Changing<'_>, stored: &Stored) -> Result<()> {
         let key_id = &stored.record.info.key_id;
         let expect = Expect::Revision(stored.revision);
-        self.parts
-            .settings
-            .put(&setting(key_id), None, expect)
-            .await?;
+        self.shelf.put(changing.who, key_id, None, expect).await?;
         self.replace(key_id, None);
         Ok(())
     }
@@ -238,13 +241,11 @@ impl KeyStore {
 
     /// Writes a record durably, then puts it into memory. Where it is unknown whether it was
     /// written, memory takes what can be read back, or drops the key: no doubt lets a caller in.
-    async fn write(&self, _: &Changing<'_>, record: Record, expect: Expect) -> Result<()> {
+    async fn write(&self, changing: &Changing<'_>, record: Record, expect: Expect) -> Result<()> {
         let key_id = record.info.key_id.clone();
-        let name = setting(&key_id);
         let error = match self
-            .parts
-            .settings
-            .put(&name, Some(record.encode()), expect)
+            .shelf
+            .put(changing.who, &key_id, Some(record.encode()), expect)
             .await
         {
             Ok(revision) => {
@@ -254,7 +255,7 @@ impl KeyStore {
             Err(error) => error,
         };
         if error.outcome() == Outcome::Unknown {
-            let found = self.parts.settings.get(&name).await.ok().flatten();
+            let found = self.shelf.get(&key_id).await.ok().flatten();
             self.replace(&key_id, found.and_then(|found| Stored::read(&found).ok()));
         }
         Err(error)
@@ -283,28 +284,22 @@ impl Stored {
     }
 
     fn read(setting: &Setting) -> Result<Self> {
-        let key_id = setting.name.strip_prefix(FOLDER).unwrap_or(&setting.name);
-        let record = Record::decode(key_id, &setting.value)?;
+        let record = Record::decode(&setting.name, &setting.value)?;
         Ok(Self::new(record, setting.revision))
     }
 }
 
-/// The setting that holds a key.
-pub(super) fn setting(key_id: &str) -> String {
-    format!("{FOLDER}{key_id}")
-}
-
-async fn read_all(settings: &dyn Settings) -> Result<Table> {
+async fn read_all(shelf: &Shelf) -> Result<Table> {
     let mut table = Table::new();
     let mut after: Option<String> = None;
     loop {
-        let page = settings.list(FOLDER, after.as_deref(), PAGE).await?;
+        let page = shelf.list(after.as_deref(), PAGE).await?;
         after = page.last().map(|setting| setting.name.clone());
         for setting in &page {
             let stored = Stored::read(setting)?;
             table.insert(stored.record.info.key_id.clone(), Arc::new(stored));
         }
-        if page.len() < PAGE {
+        if page.is_empty() {
             return Ok(table);
         }
     }

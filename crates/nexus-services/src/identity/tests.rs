@@ -3,7 +3,8 @@
 use nexus_kernel::Kind;
 use nexus_service_api::{Context, Expect, KeyService, KeyUpdate, PrincipalKind, Rights, Settings};
 
-use super::store::{PAGE, setting};
+use super::shelf::setting;
+use super::store::PAGE;
 use super::{KEYS_MAX, Secret};
 use world::{DAY, FakeSettings, World, admin, agent, context_of};
 

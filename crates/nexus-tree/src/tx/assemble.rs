@@ -43,7 +43,7 @@ impl Tx<'_> {
         if self.moves_directory {
             txn.ops.push(Op::Put(topology, Bytes::new()));
         }
-        if !self.changes.is_empty() {
+        if !self.changes.is_empty() || !self.service_rows.is_empty() {
             self.assemble_log(&mut txn)?;
         }
         if self.makes_room || self.leaves_whiteouts() {
@@ -255,6 +255,7 @@ impl Tx<'_> {
             operation: self.operation.as_ref().map(|(name, _)| (*name).to_owned()),
             about: about.unwrap_or_default(),
             partly: self.partly,
+            service_rows: std::mem::take(&mut self.service_rows),
             more_rows: 0,
             behind: self.moment.behind,
             set_back: self.moment.set_back,

@@ -32,6 +32,7 @@ fn record(revision: u64, changes: Vec<Change>) -> Record {
         request_id: None,
         operation: None,
         about: Vec::new(),
+        service_rows: Vec::new(),
         changes,
     }
 }

@@ -1,0 +1,89 @@
+//! Where keys are kept, by their ids.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use nexus_kernel::{Result, Revision};
+use nexus_service_api::{Context, Expect, RowChange, Service, ServiceRows, Setting, Settings};
+
+const KEYS: Service = Service {
+    name: "keys",
+    secret: true,
+};
+/// What the names of keys begin with among settings.
+const FOLDER: &str = "key/";
+
+pub(super) enum Shelf {
+    /// In a zone.
+    Rows(Arc<dyn ServiceRows>),
+    /// In the settings of a program that embeds the service, and has no rows for it.
+    Settings(Arc<dyn Settings>),
+}
+
+impl Shelf {
+    /// Zones up to format 5 have their keys in settings: they move.
+    pub(super) async fn open(settings: &Arc<dyn Settings>) -> Result<Self> {
+        let Some(rows) = settings.rows(KEYS) else {
+            return Ok(Self::Settings(Arc::clone(settings)));
+        };
+        rows.adopt_settings(FOLDER).await?;
+        Ok(Self::Rows(rows))
+    }
+
+    pub(super) async fn get(&self, key_id: &str) -> Result<Option<Setting>> {
+        match self {
+            Self::Rows(rows) => rows.get(key_id).await,
+            Self::Settings(settings) => Ok(settings.get(&setting(key_id)).await?.map(by_id)),
+        }
+    }
+
+    pub(super) async fn list(&self, after: Option<&str>, limit: usize) -> Result<Vec<Setting>> {
+        match self {
+            Self::Rows(rows) => rows.list(after, limit).await,
+            Self::Settings(settings) => {
+                let after = after.map(setting);
+                let page = settings.list(FOLDER, after.as_deref(), limit).await?;
+                Ok(page.into_iter().map(by_id).collect())
+            }
+        }
+    }
+
+    pub(super) async fn put(
+        &self,
+        who: &Context,
+        key_id: &str,
+        value: Option<Bytes>,
+        expect: Expect,
+    ) -> Result<Revision> {
+        match self {
+            Self::Rows(rows) => {
+                let name = key_id.to_owned();
+                // Keys are no files: a lease that has run out keeps nobody from revoking one.
+                let who = Context {
+                    fences: Vec::new(),
+                    ..who.clone()
+                };
+                rows.commit(
+                    &who,
+                    &[RowChange {
+                        name,
+                        value,
+                        expect,
+                    }],
+                )
+                .await
+            }
+            Self::Settings(settings) => settings.put(&setting(key_id), value, expect).await,
+        }
+    }
+}
+
+/// The setting that holds a key.
+pub(super) fn setting(key_id: &str) -> String {
+    format!("{FOLDER}{key_id}")
+}
+
+fn by_id(mut setting: Setting) -> Setting {
+    setting.name.drain(..FOLDER.len());
+    setting
+}

@@ -1,0 +1,35 @@
+//! Keys of the rows that services keep beside the tree's own.
+
+use bytes::Bytes;
+use nexus_kernel::{KeyRange, Revision};
+use nexus_service_api::Service;
+
+use super::{Key, just_after};
+
+fn of(tag: u8, service: Service, name: &str) -> Key {
+    let key = Key::tag(tag, 11 + service.name.len() + name.len());
+    key.bytes(&[service.secret.into()])
+        .text(service.name)
+        .zero()
+        .text(name)
+}
+
+pub fn service_row(service: Service, name: &str) -> Bytes {
+    of(b'r', service, name).done()
+}
+
+/// What a stamp makes into the key of what a row was until then.
+pub fn service_history(service: Service, name: &str) -> Bytes {
+    of(b'R', service, name).zero().done()
+}
+
+pub fn service_history_after(service: Service, name: &str, after: Revision) -> KeyRange {
+    let mut range = KeyRange::prefix(service_history(service, name));
+    range.start = just_after(&range.start, after);
+    range
+}
+
+/// Whether a row is a setting, or of a service that keeps secrets.
+pub fn is_secret(key: &[u8]) -> bool {
+    matches!(key, [b's', ..] | [b'r' | b'R', 1, ..])
+}
