@@ -21,6 +21,7 @@ mod names;
 mod python;
 mod rates;
 mod real_tree;
+mod records;
 mod refusals;
 mod released;
 mod streaming;

@@ -31,6 +31,7 @@ pub(crate) fn install() -> Result<()> {
     ripgrep(&tools).context("ripgrep is missing: the tests of grep compare with it")?;
     installed_program("curl").context("the tests of released routes call them with it")?;
     redis().context("nexus-driver-redis is tested on it")?;
+    postgres().context("nexus-driver-sql is tested on it")?;
     azurite(&tools.join("azurite")).with_context(|| {
         format!("azurite {AZURITE} is missing: nexus-driver-azure is tested on it")
     })?;
@@ -106,6 +107,23 @@ fn redis() -> Result<()> {
         return Ok(());
     }
     installed_program("redis-server")
+}
+
+/// Debian keeps the server's programs off the `PATH`.
+fn postgres() -> Result<()> {
+    let mut versions = Path::new("/usr/lib/postgresql")
+        .read_dir()
+        .into_iter()
+        .flatten()
+        .flatten();
+    if versions.any(|version| version.path().join("bin/initdb").exists())
+        || succeeds("initdb", ["--version"])
+    {
+        println!("postgresql: there");
+        return Ok(());
+    }
+    println!("postgresql: installing");
+    apt_install("postgresql")
 }
 
 fn azurite(folder: &Path) -> Result<()> {

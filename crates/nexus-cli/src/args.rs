@@ -6,8 +6,8 @@ use nexus_client::Result;
 use crate::app::App;
 use crate::commands::{
     archive, care, completions, copy, cursors, diff, edit, grep, history, keys, lineage, list,
-    lock, log, mcp, metadata, mount, mount_store, names, read, retention, search, snapshot, undo,
-    watch, workspace, write, zone,
+    lock, log, mcp, metadata, mount, mount_store, names, read, records, retention, search,
+    snapshot, sql, undo, watch, workspace, write, zone,
 };
 use crate::connection::Connection;
 use crate::exit::Exit;
@@ -109,6 +109,8 @@ commands! {
     Find(search::Find),
     /// Find files with the same content
     FindDuplicates(search::FindDuplicates),
+    /// Ask about files and their history in SQL
+    Sql(sql::Sql),
     /// Custom metadata: get, set, rm
     Meta(metadata::Meta),
     /// Tags: ls, add, rm
@@ -155,6 +157,8 @@ commands! {
     Umount(mount::Umount),
     /// Show a bucket or a folder of others in the tree: mount, list, sync, remove
     MountStore(mount_store::MountStore),
+    /// The tables that SQL asks: status, wait, rebuild
+    Records(records::Records),
     /// Manage API keys
     Keys(keys::Keys),
     /// Show who the key says you are

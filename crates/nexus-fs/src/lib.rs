@@ -80,6 +80,7 @@ mod mounted;
 mod parts;
 mod path_locks;
 mod pattern;
+mod projection;
 mod purge;
 mod read;
 mod retention;

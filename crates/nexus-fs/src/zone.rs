@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use async_trait::async_trait;
 use nexus_kernel::{Guard, Result, Revision, Timestamp};
 use nexus_service_api::{Authorizer, Context, Settings};
+use nexus_store_api::RecordSource;
 use tokio::sync::Semaphore;
 
 use crate::archive::EXPORTS_MAX;
@@ -18,6 +19,7 @@ use crate::handles::open_inodes::OpenInodes;
 use crate::hooks::{CommitHooks, Removal};
 use crate::locks::memory::LocksInMemory;
 use crate::path_locks::PathLocks;
+use crate::projection::Projection;
 use crate::retention::memory::RetentionInMemory;
 use crate::session::Session;
 use crate::settings::ZoneSettings;
@@ -118,6 +120,12 @@ impl Zone {
     #[must_use]
     pub fn settings(&self) -> Arc<dyn Settings> {
         Arc::new(ZoneSettings(Arc::clone(&self.shared.tree)))
+    }
+
+    /// All of this zone as rows, for a store of records. Nobody's rights are asked.
+    #[must_use]
+    pub fn record_source(&self) -> Arc<dyn RecordSource> {
+        Arc::new(Projection(Arc::clone(&self.shared.tree)))
     }
 
     /// Figures for metrics.

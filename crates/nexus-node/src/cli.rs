@@ -113,7 +113,7 @@ pub(crate) enum ConfigCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Say whether a node could start with it.
+    /// Say whether a node could work with it: opens each store, and times a round trip.
     Check,
 }
 

@@ -37,6 +37,16 @@ pub struct Config {
     pub listen: SocketAddr,
     /// What the zone is kept in.
     pub stores: StoreConfig,
+    /// Where contents come from, if they are to move.
+    pub objects_from: Option<StoreUri>,
+    /// What of them is on this machine, too, if they are in a bucket.
+    pub object_cache: CacheConfig,
+    /// Where the tables for SQL are; none to let the node choose.
+    pub record_store: Option<StoreUri>,
+    /// The same database for a role that can only read.
+    pub record_reader: Option<StoreUri>,
+    /// What may be forgotten.
+    pub cache_store: StoreUri,
     /// What the addresses of stores begin with that may be mounted.
     pub mountable: Vec<String>,
     /// Room on the disk that only what makes room may take, in bytes.
@@ -70,12 +80,6 @@ pub struct StoreConfig {
     pub metastore: StoreUri,
     /// Larger contents.
     pub objects: StoreUri,
-    /// Where they come from, if they are to move.
-    pub objects_from: Option<StoreUri>,
-    /// What of them is on this machine, too, if they are in a bucket.
-    pub cache: CacheConfig,
-    /// What may be forgotten.
-    pub cache_store: StoreUri,
 }
 
 /// What of a bucket is on this machine, too.
@@ -186,10 +190,12 @@ impl Config {
             stores: StoreConfig {
                 metastore: raw.read(&set::METASTORE, str::parse)?,
                 objects: raw.read(&set::OBJECT_STORE, str::parse)?,
-                objects_from: raw.read(&set::OBJECT_STORE_FROM, values::maybe_store)?,
-                cache: cache(raw)?,
-                cache_store: raw.read(&set::CACHE_STORE, values::cache_store)?,
             },
+            objects_from: raw.read(&set::OBJECT_STORE_FROM, values::maybe_store)?,
+            object_cache: cache(raw)?,
+            record_store: raw.read(&set::RECORD_STORE, values::record_store)?,
+            record_reader: raw.read(&set::RECORD_READER, values::maybe_store)?,
+            cache_store: raw.read(&set::CACHE_STORE, values::cache_store)?,
             mountable: raw.read(&set::MOUNTABLE, values::words)?,
             disk_reserve_bytes: raw.read(&set::DISK_RESERVE, values::bytes)?,
             memory: MemoryConfig {

@@ -11,7 +11,7 @@ use nexus_driver_memory::{MemoryCacheStore, MemoryMetastore, MemoryObjectStore, 
 use nexus_fs::Stores;
 use nexus_kernel::{Error, Metastore, ObjectStore, Result};
 use nexus_service_api::Clock;
-use nexus_store_api::CacheStore;
+use nexus_store_api::{CacheStore, RecordStore};
 
 use crate::config::{Config, StoreUri};
 use part::{Figures, Part};
@@ -31,11 +31,8 @@ mod local;
 mod mounts;
 #[cfg(feature = "bucket")]
 mod moving;
-#[cfg_attr(
-    not(any(feature = "driver-redb", feature = "driver-local")),
-    expect(dead_code, reason = "memory has no figures")
-)]
 mod part;
+mod records;
 #[cfg(feature = "driver-redb")]
 mod redb;
 #[cfg(feature = "driver-redis")]
@@ -58,6 +55,7 @@ const CACHE_BYTES_MAX: usize = 16 << 20;
 enum Pillar {
     Metastore,
     Objects,
+    Records,
     Cache,
 }
 
@@ -86,6 +84,18 @@ const fn redis(scheme: &'static str) -> Known {
     }
 }
 
+/// One of the names of PostgreSQL.
+const fn postgres(scheme: &'static str) -> Known {
+    Known {
+        scheme,
+        pillars: &[Pillar::Records],
+        feature: Some(Feature {
+            name: "driver-postgres",
+            built: cfg!(feature = "driver-postgres"),
+        }),
+    }
+}
+
 const KNOWN: &[Known] = &[
     Known {
         scheme: "memory",
@@ -97,7 +107,7 @@ const KNOWN: &[Known] = &[
     },
     Known {
         scheme: "none",
-        pillars: &[Pillar::Cache],
+        pillars: &[Pillar::Records, Pillar::Cache],
         feature: Some(Feature {
             name: "driver-memory",
             built: true,
@@ -158,6 +168,16 @@ const KNOWN: &[Known] = &[
             built: cfg!(feature = "driver-gcs"),
         }),
     },
+    Known {
+        scheme: "sqlite",
+        pillars: &[Pillar::Records],
+        feature: Some(Feature {
+            name: "driver-sqlite",
+            built: cfg!(feature = "driver-sqlite"),
+        }),
+    },
+    postgres("postgresql"),
+    postgres("postgres"),
     redis("redis"),
     redis("rediss"),
     redis("redis-cluster"),
@@ -198,6 +218,8 @@ const MOUNTABLE: &[Opener] = &[
 pub(crate) struct Drivers {
     /// As the filesystem sees them.
     pub(crate) stores: Stores,
+    /// What answers questions, if anything does. It has not reached its database yet.
+    pub(crate) records: Option<Arc<dyn RecordStore>>,
     /// What may be forgotten.
     pub(crate) cache: Arc<dyn CacheStore>,
     parts: Vec<Arc<dyn Part>>,
@@ -206,7 +228,18 @@ pub(crate) struct Drivers {
 /// Whether a configuration names a folder of its own to keep data in.
 pub(crate) fn needs_data_folder(config: &Config) -> bool {
     let stores = [&config.stores.metastore, &config.stores.objects];
-    stores.iter().any(|uri| uri.scheme() != "memory")
+    stores.iter().any(|uri| uri.scheme() != "memory") || record_store(config).scheme() == "sqlite"
+}
+
+/// Where the tables for SQL are. Unless it is said, nothing of a zone in memory reaches the disk.
+pub(crate) fn record_store(config: &Config) -> StoreUri {
+    let embeds = cfg!(feature = "driver-sqlite") && config.stores.metastore.scheme() != "memory";
+    let usual = || {
+        if embeds { "sqlite:" } else { "none:" }
+            .parse()
+            .expect("both name a store")
+    };
+    config.record_store.clone().unwrap_or_else(usual)
 }
 
 /// Checks that this build has the drivers a configuration names, and that the address of a bucket can
@@ -218,10 +251,11 @@ pub(crate) fn needs_data_folder(config: &Config) -> bool {
 pub(crate) fn check(config: &Config) -> Result<()> {
     let stores = &config.stores;
     available(&stores.metastore, Pillar::Metastore)?;
-    available(&stores.cache_store, Pillar::Cache)?;
+    available(&record_store(config), Pillar::Records)?;
+    available(&config.cache_store, Pillar::Cache)?;
     #[cfg(feature = "driver-redis")]
-    redis::check(&stores.cache_store)?;
-    for uri in [&stores.objects].into_iter().chain(&stores.objects_from) {
+    redis::check(&config.cache_store)?;
+    for uri in [&stores.objects].into_iter().chain(&config.objects_from) {
         available(uri, Pillar::Objects)?;
         if let Some(bucket) = MOUNTABLE
             .iter()
@@ -230,7 +264,7 @@ pub(crate) fn check(config: &Config) -> Result<()> {
             (bucket.check)(uri)?;
         }
     }
-    match stores.objects_from {
+    match config.objects_from {
         Some(_) if !cfg!(feature = "bucket") => Err(Error::unsupported(
             "this build does not move contents; rebuild it with --features bucket",
         )),
@@ -255,6 +289,7 @@ pub(crate) async fn open(
         folder,
         clock,
     };
+    let records = from.records()?;
     let (metastore, one) = from.metastore()?;
     let (objects, other) = from.objects(&config.stores.objects, "bucket-cache").await?;
     #[cfg_attr(
@@ -263,7 +298,7 @@ pub(crate) async fn open(
     )]
     let (mut objects, mut parts) = (objects, Vec::from_iter([one, other].into_iter().flatten()));
     #[cfg(feature = "bucket")]
-    if let Some(old) = &config.stores.objects_from {
+    if let Some(old) = &config.objects_from {
         let (old, part) = from.objects(old, "bucket-cache-before").await?;
         let moving = Arc::new(nexus_driver_tiered::MovingStore::start(old, objects));
         objects = moving.clone();
@@ -275,6 +310,7 @@ pub(crate) async fn open(
     parts.extend(part);
     Ok(Drivers {
         stores: Stores { metastore, objects },
+        records,
         cache,
         parts,
     })
@@ -285,17 +321,17 @@ pub(crate) async fn open(
     not(any(feature = "driver-redb", feature = "driver-local")),
     expect(dead_code, reason = "memory needs less")
 )]
-struct Opening<'a> {
-    config: &'a Config,
-    folder: &'a Path,
-    clock: &'a Arc<dyn Clock>,
+pub(crate) struct Opening<'a> {
+    pub config: &'a Config,
+    pub folder: &'a Path,
+    pub clock: &'a Arc<dyn Clock>,
 }
 
 /// A store, and its other side if it has one.
 type Opened<T> = (Arc<T>, Option<Arc<dyn Part>>);
 
 impl Opening<'_> {
-    fn metastore(&self) -> Result<Opened<dyn Metastore>> {
+    pub(crate) fn metastore(&self) -> Result<Opened<dyn Metastore>> {
         let uri = &self.config.stores.metastore;
         match uri.scheme() {
             "memory" => Ok((Arc::new(MemoryMetastore::new()), None)),
@@ -308,8 +344,31 @@ impl Opening<'_> {
         }
     }
 
-    async fn cache(&self) -> Result<Opened<dyn CacheStore>> {
-        let uri = &self.config.stores.cache_store;
+    pub(crate) fn records(&self) -> Result<Option<Arc<dyn RecordStore>>> {
+        let uri = record_store(self.config);
+        match uri.scheme() {
+            "none" => Ok(None),
+            #[cfg(feature = "driver-sqlite")]
+            "sqlite" => {
+                let file = uri.path_or(&self.folder.join("records.sqlite"));
+                let reserve = self.config.disk_reserve_bytes;
+                Ok(Some(Arc::new(nexus_driver_sql::SqlRecordStore::sqlite(
+                    &file, reserve,
+                ))))
+            }
+            #[cfg(feature = "driver-postgres")]
+            "postgresql" | "postgres" => {
+                let reader = self.config.record_reader.as_ref().map(StoreUri::unmasked);
+                let store =
+                    nexus_driver_sql::SqlRecordStore::postgres(&uri.unmasked(), reader.as_deref());
+                Ok(Some(Arc::new(store.map_err(|why| why.with("store", uri))?)))
+            }
+            _ => Err(missing(&uri, Pillar::Records)),
+        }
+    }
+
+    pub(crate) async fn cache(&self) -> Result<Opened<dyn CacheStore>> {
+        let uri = &self.config.cache_store;
         match uri.scheme() {
             "memory" => Ok((Arc::new(MemoryCacheStore::new(CACHE_BYTES_MAX)), None)),
             "none" => Ok((Arc::new(NoCacheStore), None)),
@@ -325,7 +384,11 @@ impl Opening<'_> {
 
     /// Opens the store of contents at `uri`. If that is a bucket, `cache` is the name of the folder for
     /// what of it is in use.
-    async fn objects(&self, uri: &StoreUri, cache: &str) -> Result<Opened<dyn ObjectStore>> {
+    pub(crate) async fn objects(
+        &self,
+        uri: &StoreUri,
+        cache: &str,
+    ) -> Result<Opened<dyn ObjectStore>> {
         #[cfg(not(feature = "bucket"))]
         let _ = cache;
         match uri.scheme() {
@@ -338,18 +401,41 @@ impl Opening<'_> {
                 let store = local::open(self, uri)?;
                 Ok((store.clone(), Some(store)))
             }
-            #[cfg(feature = "driver-s3")]
-            "s3" => bucket::open(self, s3::open(uri).await?, cache).await,
-            #[cfg(feature = "driver-azure")]
-            "az" => bucket::open(self, Arc::new(azure::open(uri).await?), cache).await,
-            #[cfg(feature = "driver-gcs")]
-            "gs" => bucket::open(self, Arc::new(gcs::open(uri).await?), cache).await,
+            #[cfg(feature = "bucket")]
+            _ if let Some(far) = bare_bucket(uri).await? => bucket::open(self, far, cache).await,
             _ => Err(missing(uri, Pillar::Objects)),
         }
     }
 }
 
+/// The bucket at `uri` without what of it is on this machine; none if it is no bucket.
+pub(crate) async fn bare_bucket(uri: &StoreUri) -> Result<Option<Arc<dyn ObjectStore>>> {
+    match uri.scheme() {
+        #[cfg(feature = "driver-s3")]
+        "s3" => Ok(Some(s3::open(uri).await?)),
+        #[cfg(feature = "driver-azure")]
+        "az" => Ok(Some(Arc::new(azure::open(uri).await?))),
+        #[cfg(feature = "driver-gcs")]
+        "gs" => Ok(Some(Arc::new(gcs::open(uri).await?))),
+        _ => Ok(None),
+    }
+}
+
+/// Closes all, whatever fails; answers the first error.
+pub(crate) async fn close(parts: Vec<Arc<dyn Part>>) -> Result<()> {
+    let mut outcome = Ok(());
+    for part in parts {
+        outcome = outcome.and(part.close().await);
+    }
+    outcome
+}
+
 impl Drivers {
+    /// Takes something that stands on the stores: it has figures too, and is closed before them.
+    pub(crate) fn carry(&mut self, part: Arc<dyn Part>) {
+        self.parts.insert(0, part);
+    }
+
     /// What `/metrics` asks. Does not keep the drivers open.
     pub(crate) fn figures(&self) -> Figures {
         Figures::of(&self.parts)
@@ -367,11 +453,7 @@ impl Drivers {
     /// The first error; the others are closed all the same.
     pub(crate) async fn close(self) -> Result<()> {
         drop((self.stores, self.cache));
-        let mut outcome = Ok(());
-        for part in self.parts {
-            outcome = outcome.and(part.close().await);
-        }
-        outcome
+        close(self.parts).await
     }
 }
 
@@ -420,6 +502,7 @@ impl fmt::Display for Pillar {
         f.write_str(match self {
             Self::Metastore => "metastore",
             Self::Objects => "object_store",
+            Self::Records => "record_store",
             Self::Cache => "cache_store",
         })
     }

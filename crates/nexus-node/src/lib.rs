@@ -19,6 +19,7 @@ mod doors;
 mod drivers;
 mod import;
 mod node;
+mod probe;
 
 pub use config::{
     Config, ContentConfig, HandleConfig, LogConfig, LogFormat, MemoryConfig, MountConfig,
@@ -27,3 +28,4 @@ pub use config::{
 pub use data_folder::DataFolder;
 pub use import::ImportConfig;
 pub use node::{MountedZone, Node, RunningNode};
+pub use probe::{Probe, Probed};

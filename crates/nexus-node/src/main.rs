@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use clap::Parser;
 use nexus_kernel::{Error, Result};
-use nexus_node::{Config, ImportConfig, MountConfig, Node, RawConfig};
+use nexus_node::{Config, ImportConfig, MountConfig, Node, Probed, RawConfig};
 use rustix::fs::Mode;
 use rustix::process::umask;
 use tokio::runtime::Runtime;
@@ -54,11 +54,34 @@ fn run(cli: Cli) -> Result<()> {
         }) => print(&format!("{:#}\n", raw.to_json())),
         Some(Command::Config {
             command: ConfigCommand::Check,
-        }) => {
-            Node::check(&Config::new(&raw)?)?;
-            print("the configuration is good\n")
-        }
+        }) => check(&raw),
     }
+}
+
+fn check(raw: &RawConfig) -> Result<()> {
+    let probes = runtime()?.block_on(Node::probe(&Config::new(raw)?))?;
+    let mut wrong = Vec::new();
+    for probe in probes {
+        let outcome = match probe.outcome {
+            Ok(Probed::Answered(time)) => format!("answers in {:.2} ms", time.as_secs_f64() * 1e3),
+            Ok(Probed::LeftAlone(why)) => format!("not opened: {why}"),
+            Err(error) => {
+                wrong.push(probe.setting);
+                format!("FAILS: {error}")
+            }
+        };
+        print(&format!(
+            "{:<13} {}  {outcome}\n",
+            probe.setting, probe.store
+        ))?;
+    }
+    if !wrong.is_empty() {
+        return Err(
+            Error::unavailable("not all stores work; their lines say why")
+                .with("stores", wrong.join(", ")),
+        );
+    }
+    print("the configuration is good\n")
 }
 
 fn serve(raw: &RawConfig) -> Result<()> {

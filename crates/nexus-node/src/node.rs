@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use nexus_fs::{Zone, ZoneConfig};
 use nexus_kernel::{Error, Result};
-use nexus_server::{App, Limits};
+use nexus_server::{App, Limits, Services};
 use nexus_service_api::{
     Authorizer, Clock, Context, CreatedKey, Entropy, KeyService, NewKey, PrincipalKind, Rights,
     SystemClock, SystemEntropy,
@@ -15,6 +15,7 @@ use nexus_service_api::{
 use nexus_services::authorizer::KeyAuthorizer;
 use nexus_services::identity::{KeyParts, Keys};
 use nexus_services::rates::Rates;
+use nexus_services::records::Records;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -80,7 +81,7 @@ impl Node {
         // Before the data is touched: a first admin key must not be made and then lost
         // because nothing can be served.
         let (listener, address) = listen(config.listen).await?;
-        let parts = Parts::open(&config).await?;
+        let mut parts = Parts::open(&config).await?;
         let mount = match &config.mount {
             Some(mount) => Some(parts.mount(&config, mount).await?),
             None => None,
@@ -88,7 +89,13 @@ impl Node {
         let admin_key = parts.keys.bootstrap().await?;
         let stop = CancellationToken::new();
         let stopping = stop.clone().cancelled_owned();
-        let serving = tokio::spawn(nexus_server::serve(listener, parts.app(), stopping));
+        let services = parts.start_services();
+        let serving = tokio::spawn(nexus_server::serve_with(
+            listener,
+            parts.app(),
+            services,
+            stopping,
+        ));
         tracing::info!(%address, "listening");
         let deadline = config.shutdown_deadline;
         Ok(RunningNode {
@@ -132,7 +139,7 @@ impl Node {
     pub async fn copy_blobs(config: &Config) -> Result<()> {
         const LOOK_EVERY: Duration = Duration::from_millis(100);
         drivers::check(config)?;
-        if config.stores.objects_from.is_none() {
+        if config.objects_from.is_none() {
             return Err(Error::invalid(
                 "name the store that contents are to come from: --set object_store_from=local:",
             ));
@@ -300,6 +307,18 @@ impl Parts {
             environment,
             folder,
         })
+    }
+
+    /// Starts what only a node with doors needs.
+    fn start_services(&mut self) -> Services {
+        let mut services = Services::default();
+        if let Some(store) = self.drivers.records.take() {
+            let authorizer = Arc::new(KeyAuthorizer::new(ZONE));
+            let records = Arc::new(Records::start(self.zone.record_source(), store, authorizer));
+            self.drivers.carry(records.clone());
+            services.records = Some(records);
+        }
+        services
     }
 
     fn app(&self) -> App {

@@ -11,6 +11,7 @@ mod files;
 mod history;
 mod keeping;
 mod locks;
+mod records;
 mod stores;
 mod undo;
 

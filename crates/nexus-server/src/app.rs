@@ -8,6 +8,7 @@ use std::time::Duration;
 use nexus_fs::{Session, Zone};
 use nexus_kernel::{Error, Result};
 use nexus_service_api::{Clock, Context, Entropy, KeyService};
+use nexus_services::records::Records;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
@@ -33,6 +34,14 @@ pub struct App {
     pub limits: Limits,
     /// Cancelled when the node stops: streams without an end of their own end then.
     pub closing: CancellationToken,
+}
+
+/// Services beside the [`App`]. The operations of one that is not there answer `Unsupported`.
+#[derive(Clone, Default)]
+#[non_exhaustive]
+pub struct Services {
+    /// Questions in SQL.
+    pub records: Option<Arc<Records>>,
 }
 
 /// What a request may ask for. File content is streamed and has only the filesystem's limit.
@@ -73,6 +82,7 @@ pub(crate) struct Shared(Arc<Inner>);
 
 pub(crate) struct Inner {
     pub(crate) app: App,
+    pub(crate) services: Services,
     pub(crate) metrics: Metrics,
     /// One permit for each byte of a body that may be held.
     pub(crate) buffers: Arc<Semaphore>,
@@ -81,7 +91,7 @@ pub(crate) struct Inner {
 }
 
 impl Shared {
-    pub(crate) fn new(app: App) -> Self {
+    pub(crate) fn new(app: App, services: Services) -> Self {
         let handles = Handles::new(Arc::clone(&app.entropy));
         let handles = Arc::new(handles);
         let gauges = Arc::clone(&app.gauges);
@@ -89,6 +99,7 @@ impl Shared {
         let buffers = Arc::new(Semaphore::new(app.limits.buffered_bytes_max));
         Self(Arc::new(Inner {
             app,
+            services,
             metrics,
             buffers,
             handles,

@@ -28,7 +28,7 @@ mod serve;
 
 use nexus_service_api::wrong_json;
 
-pub use app::{App, Limits};
+pub use app::{App, Limits, Services};
 pub use metrics::{Figure, Gauges, Sample};
 pub use router::router;
-pub use serve::serve;
+pub use serve::{serve, serve_with};

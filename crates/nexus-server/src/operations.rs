@@ -28,6 +28,7 @@ mod history;
 mod keys;
 mod locks;
 mod metadata;
+mod records;
 pub(crate) mod schemas;
 mod snapshots;
 mod stores;
@@ -98,6 +99,7 @@ pub(crate) fn table() -> Vec<Served> {
     snapshots::serve(&mut table);
     workspaces::serve(&mut table);
     stores::serve(&mut table);
+    records::serve(&mut table);
     feed::serve(&mut table);
     keys::serve(&mut table);
     care::serve(&mut table);

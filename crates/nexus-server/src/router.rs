@@ -11,7 +11,7 @@ use tower_http::compression::CompressionLayer;
 use tower_http::compression::predicate::{And, Predicate, SizeAbove};
 use tower_http::timeout::RequestBodyTimeoutLayer;
 
-use crate::app::{App, Shared};
+use crate::app::{App, Services, Shared};
 use crate::auth::require_key;
 use crate::observe::observe;
 use crate::rest::Problem;
@@ -22,7 +22,7 @@ use crate::{grpc, health, mcp, operations, rest, rpc};
 /// It is a service of HTTP/1.1 and HTTP/2 requests; [`serve`](crate::serve) runs it on a
 /// listener with limits on connections.
 pub fn router(app: App) -> Router {
-    routes(Shared::new(app))
+    routes(Shared::new(app, Services::default()))
 }
 
 pub(crate) fn routes(shared: Shared) -> Router {

@@ -14,7 +14,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-use crate::app::{App, Shared};
+use crate::app::{App, Services, Shared};
 use crate::handles::SWEEP_EVERY;
 use crate::prompt::Prompt;
 use crate::router::routes;
@@ -36,10 +36,20 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 ///
 /// A connection that fails ends alone, and is logged.
 pub async fn serve(listener: TcpListener, app: App, shutdown: impl Future<Output = ()>) {
+    serve_with(listener, app, Services::default(), shutdown).await;
+}
+
+/// As [`serve`], with further services.
+pub async fn serve_with(
+    listener: TcpListener,
+    app: App,
+    services: Services,
+    shutdown: impl Future<Output = ()>,
+) {
     let closing = app.closing.clone();
     let silence_max = app.limits.silence_max;
     let permits = Arc::new(Semaphore::new(app.limits.connections_max));
-    let shared = Shared::new(app);
+    let shared = Shared::new(app, services);
     let service = TowerToHyperService::new(routes(shared.clone()));
     let builder = builder(silence_max);
     let connections = GracefulShutdown::new();

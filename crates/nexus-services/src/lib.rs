@@ -4,9 +4,11 @@
 //! * [`identity`]: keys, and whose they are.
 //! * [`authorizer`]: what a key's rights and prefix allow.
 //! * [`rates`]: how often a key may ask.
+//! * [`records`]: questions in SQL, and the tables that answer them.
 #![deny(missing_docs)]
 
 pub mod authorizer;
 pub mod identity;
 mod prefix;
 pub mod rates;
+pub mod records;

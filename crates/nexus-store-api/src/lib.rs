@@ -1,6 +1,7 @@
 //! Contracts of the stores beside the zone.
 //!
 //! * [`ExternalStore`]: a bucket or a folder that others use, too, mounted in its own layout.
+//! * [`RecordStore`]: [tables] about a zone for questions in SQL, made from a [`RecordSource`].
 //! * [`CacheStore`]: what may be forgotten: counters, copies, wake-ups.
 //! * [`Listeners`] and [`Turns`]: for drivers; the latter so that changes of one object arrive in the order they were made.
 #![deny(missing_docs)]
@@ -8,6 +9,7 @@
 mod cache;
 mod external;
 mod listeners;
+mod records;
 mod turns;
 
 pub use cache::{
@@ -18,4 +20,8 @@ pub use external::{
     KEY_BYTES_MAX, ListRequest, Listing, OpenExternal, check_key,
 };
 pub use listeners::Listeners;
+pub use records::{
+    CLAIM_EVERY, Cell, Claim, Edit, Fit, Mark, QueryLimits, RecordSource, RecordStore, Rows,
+    Update, tables,
+};
 pub use turns::{Turn, Turns};

@@ -7,5 +7,6 @@ pub mod external_store;
 pub mod faults;
 pub mod metastore;
 pub mod object_store;
+pub mod postgres_server;
 pub mod power_loss;
 pub mod redis_server;

@@ -153,7 +153,7 @@ async fn measure(args: &Args, report: &mut Report) -> Result<()> {
         stores::run(report, args.stream_mib).await?;
     }
     if wanted("records") {
-        records::run(report).await?;
+        records::run(report, args.files).await?;
     }
     if wanted("mount") {
         mount(args, report)?;

@@ -4,8 +4,10 @@ use anyhow::Result;
 
 use crate::report::Report;
 
+mod projection;
 mod rates;
 
-pub(crate) async fn run(report: &mut Report) -> Result<()> {
+pub(crate) async fn run(report: &mut Report, files: usize) -> Result<()> {
+    projection::run(report, files).await?;
     rates::run(report).await
 }

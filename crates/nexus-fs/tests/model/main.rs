@@ -5,6 +5,7 @@
 
 mod compare;
 mod ops;
+mod projection;
 mod retention;
 mod rows;
 mod semantics;

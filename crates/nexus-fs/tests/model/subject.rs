@@ -14,8 +14,7 @@ pub(crate) struct Subject {
     pub stores: Stores,
     pub clock: Arc<ManualClock>,
     config: ZoneConfig,
-    /// Kept open.
-    zone: Zone,
+    pub zone: Zone,
     pub session: Session,
 }
 

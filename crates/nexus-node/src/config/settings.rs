@@ -59,6 +59,13 @@ settings! {
     OBJECT_DURABILITY: "object_durability" = "remote";
     /// Whether to take over what a node that is gone for good has stored in the bucket.
     OBJECT_ADOPT: "object_adopt" = "false";
+    /// Where the tables for `nexus sql` are kept: sqlite:FILE, postgresql://ROLE:PASSWORD@HOST:PORT/DATABASE
+    /// (in builds that have it), none, or auto: SQLite in the data folder, and none for a metastore in
+    /// memory or a build without SQLite.
+    RECORD_STORE: "record_store" = "auto";
+    /// With PostgreSQL: the address of the same database for a role without rights, which asks the
+    /// questions. The node lets it read the tables.
+    RECORD_READER: "record_reader" = "";
     /// Where nodes keep what they count together and may forget: memory (of this node), none, or a
     /// server of Redis, Valkey or Dragonfly, redis://USER:PASSWORD@HOST:PORT/DATABASE (in builds that
     /// have it).

@@ -29,6 +29,11 @@ impl StoreUri {
         &self.rest
     }
 
+    /// All of it, with its password.
+    pub(crate) fn unmasked(&self) -> String {
+        format!("{}:{}", self.scheme, self.rest)
+    }
+
     /// The rest as a path in the local file system, `default` when there is none.
     /// `redb:PATH` and `redb://PATH` mean the same.
     #[must_use]
@@ -60,10 +65,7 @@ impl FromStr for StoreUri {
 impl fmt::Display for StoreUri {
     /// Passwords are masked.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&super::show::mask(&format!(
-            "{}:{}",
-            self.scheme, self.rest
-        )))
+        f.write_str(&super::show::mask(&self.unmasked()))
     }
 }
 

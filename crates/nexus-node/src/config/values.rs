@@ -47,6 +47,18 @@ pub(super) fn cache_store(text: &str) -> Parsed<StoreUri> {
     }
 }
 
+/// None where the node is to choose.
+pub(super) fn record_store(text: &str) -> Parsed<Option<StoreUri>> {
+    let uri = match text {
+        "auto" => return Ok(None),
+        "sqlite" | "none" => format!("{text}:").parse(),
+        _ => text.parse(),
+    };
+    uri.map(Some).map_err(
+        |_| "write auto, none, sqlite:FILE or an address like postgresql://nexus@127.0.0.1/nexus",
+    )
+}
+
 /// None for an empty text.
 pub(super) fn maybe_actor(text: &str) -> Parsed<Option<Arc<str>>> {
     if text.is_empty() {

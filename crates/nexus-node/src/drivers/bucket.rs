@@ -23,7 +23,7 @@ pub(super) async fn open(
     far: Arc<dyn ObjectStore>,
     name: &str,
 ) -> Result<Opened<dyn ObjectStore>> {
-    let cache = &from.config.stores.cache;
+    let cache = &from.config.object_cache;
     let folder = cache.folder.clone();
     let folder = folder.unwrap_or_else(|| from.folder.to_owned()).join(name);
     let near = LocalConfig::new(folder.join("objects"));

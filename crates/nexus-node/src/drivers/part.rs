@@ -8,7 +8,7 @@ use nexus_server::{Figure, Gauges, Sample};
 
 /// The side of a driver that only the node sees.
 #[async_trait]
-pub(super) trait Part: Send + Sync + 'static {
+pub(crate) trait Part: Send + Sync + 'static {
     /// Its figures.
     fn sample(&self) -> Vec<Sample>;
 

@@ -12,7 +12,7 @@ use super::part::{Part, samples};
 use crate::config::StoreUri;
 
 fn config(uri: &StoreUri) -> RedisConfig {
-    RedisConfig::new(format!("{}:{}", uri.scheme(), uri.rest()))
+    RedisConfig::new(uri.unmasked())
 }
 
 pub(super) fn check(uri: &StoreUri) -> Result<()> {

@@ -1,0 +1,189 @@
+//! `sql`.
+
+use std::time::Duration;
+
+use clap::Args;
+use nexus_api::{AskSql, GetSqlSchema, SqlAnswer, SqlSchema, SqlValue, ask};
+use nexus_client::Result;
+use tokio::io::AsyncReadExt;
+
+use crate::app::App;
+use crate::io::{STANDARD, io_error};
+use crate::style::{Paint, Style};
+use crate::{format, json, points, report};
+
+/// More than a node takes.
+const INPUT_BYTES_MAX: u64 = 256 << 10;
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+One SELECT, for administrators. The answer knows of every change that was acknowledged before. Times
+are in UTC: a week ago is datetime('now', '-7 days') on SQLite, now() - interval '7 days' on PostgreSQL.
+
+Examples:
+  nexus sql --schema
+  nexus sql \"select path, size from files order by size desc limit 10\"
+  nexus sql \"select owner, count(*), sum(size) from files group by owner\"
+  nexus sql \"select extension, count(*) from files where path like '/project/%' group by 1\"
+  nexus sql \"select path, author, modified from files where modified > '2026-01-31 12:00'\"
+  nexus sql \"select path, size from files join tags using (path) where tag = 'draft'\"
+  nexus sql \"select path from metadata where key = 'status' and value = 'approved'\"
+  nexus sql \"select time, actor, path from operations where kind like '%delete'\"
+  nexus sql \"select session, actor, count(*), max(time) from operations group by 1, 2\"
+  nexus sql \"select path from versions group by path having count(distinct author) >= 3\"
+  nexus sql \"select name, path, time from snapshots order by time\" --csv")]
+pub struct Sql {
+    /// The statement; - reads it from standard input
+    #[arg(required_unless_present = "schema", conflicts_with = "schema")]
+    sql: Option<String>,
+    /// Show the tables and their columns
+    #[arg(long)]
+    schema: bool,
+    /// Print values separated by commas
+    #[arg(long, conflicts_with_all = ["schema", "json"])]
+    csv: bool,
+    /// Most rows
+    #[arg(long, short = 'n', value_name = "ROWS", default_value_t = 1_000)]
+    limit: usize,
+    /// How long it may take
+    #[arg(long, value_name = "TIME", value_parser = points::length, default_value = "10s")]
+    timeout: Duration,
+    /// Do not wait for the tables to catch up with the newest changes
+    #[arg(long)]
+    stale: bool,
+}
+
+impl Sql {
+    pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+        let client = app.client().await?;
+        let sql = match self.sql {
+            Some(sql) if sql == STANDARD => input().await?,
+            Some(sql) => sql,
+            None => {
+                let found = client.call(GetSqlSchema::default()).await?;
+                return app
+                    .out
+                    .show(|| json::of(&found), |style| schema(&found, style));
+            }
+        };
+        let asked = ask!(AskSql {
+            sql,
+            limit: Some(self.limit),
+            timeout_ms: u64::try_from(self.timeout.as_millis()).ok(),
+            stale: self.stale
+        });
+        let answer = client.call(asked).await?;
+        let text = |style| {
+            if self.csv {
+                csv(&answer)
+            } else {
+                table(&answer, style)
+            }
+        };
+        app.out.show(|| json::of(&answer), text)?;
+        if answer.truncated && !app.out.is_json() {
+            app.out.flush()?;
+            report::warn(match answer.rows.len() == self.limit {
+                true => "there are more rows; raise --limit, or ask for less",
+                false => "there are more rows than an answer holds; page with ORDER BY and WHERE",
+            });
+        }
+        Ok(())
+    }
+}
+
+async fn input() -> Result<String> {
+    let mut sql = String::new();
+    let read = tokio::io::stdin()
+        .take(INPUT_BYTES_MAX)
+        .read_to_string(&mut sql)
+        .await;
+    read.map_err(|why| io_error("could not read the statement; save it as UTF-8", &why))?;
+    Ok(sql)
+}
+
+fn plain(value: &SqlValue) -> String {
+    match value {
+        SqlValue::Null => String::new(),
+        SqlValue::Integer(number) => number.to_string(),
+        SqlValue::Real(number) => number.to_string(),
+        SqlValue::Text(text) => text.clone(),
+    }
+}
+
+/// Columns side by side, numbers to the right.
+fn table(answer: &SqlAnswer, style: Style) -> String {
+    /// One long value does not make all rows long.
+    const WIDTH_MAX: usize = 100;
+    let mut lines = vec![String::new(); 1 + answer.rows.len()];
+    for (column, name) in answer.columns.iter().enumerate() {
+        let values = answer.rows.iter().filter_map(|row| row.get(column));
+        let is_text = values
+            .clone()
+            .any(|value| matches!(value, SqlValue::Text(_)));
+        let texts = [name.clone()].into_iter().chain(values.map(plain));
+        let texts: Vec<_> = texts.map(|text| format::printable(&text)).collect();
+        let width = texts.iter().map(|text| text.chars().count()).max();
+        let width = width.unwrap_or_default().min(WIDTH_MAX);
+        for (line, text) in lines.iter_mut().zip(texts) {
+            *line += &match is_text {
+                true => format!("{text:<width$}  "),
+                false => format!("{text:>width$}  "),
+            };
+        }
+    }
+    lines[0] = style.paint(Paint::Strong, lines[0].trim_end());
+    lines
+        .iter()
+        .map(|line| line.trim_end())
+        .collect::<Vec<_>>()
+        .join("\n")
+}
+
+/// As RFC 4180 has it. What a spreadsheet would take for a formula gets an apostrophe in front.
+fn csv(answer: &SqlAnswer) -> String {
+    let quoted = |text: &str| {
+        let lead = if text.starts_with(['=', '+', '-', '@', '\t', '\r']) {
+            "'"
+        } else {
+            ""
+        };
+        match text.contains([',', ';', '"', '\t', '\r', '\n']) {
+            true => format!("\"{lead}{}\"", text.replace('"', "\"\"")),
+            false => format!("{lead}{text}"),
+        }
+    };
+    let field = |value: &SqlValue| match value {
+        SqlValue::Text(text) => quoted(text),
+        value => plain(value),
+    };
+    let head: Vec<_> = answer.columns.iter().map(|name| quoted(name)).collect();
+    let rows = answer
+        .rows
+        .iter()
+        .map(|row| row.iter().map(field).collect());
+    let lines: Vec<_> = [head]
+        .into_iter()
+        .chain(rows)
+        .map(|fields| fields.join(","))
+        .collect();
+    lines.join("\n")
+}
+
+fn schema(schema: &SqlSchema, style: Style) -> String {
+    let mut text = format!("dialect: {}", schema.dialect);
+    for table in &schema.tables {
+        text += &format!(
+            "\n\n{}: {}",
+            style.paint(Paint::Strong, &table.name),
+            table.about
+        );
+        for column in &table.columns {
+            text += &format!(
+                "\n  {:<13} {:<8} {}",
+                column.name, column.kind, column.about
+            );
+        }
+    }
+    text
+}

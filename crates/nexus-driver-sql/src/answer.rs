@@ -1,0 +1,40 @@
+//! An answer that grows up to its limits.
+
+use nexus_store_api::{Cell, QueryLimits, Rows};
+
+/// What a value takes on the wire at most, beside its text.
+const CELL_BYTES: usize = 13;
+
+pub(crate) struct Answer {
+    pub found: Rows,
+    limits: QueryLimits,
+    bytes: usize,
+}
+
+impl Answer {
+    pub(crate) fn new(columns: Vec<String>, limits: QueryLimits) -> Self {
+        Self {
+            found: Rows {
+                columns,
+                ..Rows::default()
+            },
+            limits,
+            bytes: 0,
+        }
+    }
+
+    /// Takes a row if there is room for it, and says so.
+    pub(crate) fn takes(&mut self, row: Vec<Cell>) -> bool {
+        let bytes = row.iter().map(|cell| match cell {
+            Cell::Text(text) => CELL_BYTES + text.len(),
+            _ => CELL_BYTES,
+        });
+        self.bytes += bytes.sum::<usize>();
+        self.found.truncated =
+            self.found.rows.len() == self.limits.rows || self.bytes > self.limits.bytes;
+        if !self.found.truncated {
+            self.found.rows.push(row);
+        }
+        !self.found.truncated
+    }
+}

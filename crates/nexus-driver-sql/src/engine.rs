@@ -1,0 +1,40 @@
+//! What differs between databases.
+
+use async_trait::async_trait;
+use nexus_kernel::Result;
+use nexus_store_api::{QueryLimits, Rows};
+use sea_orm::DatabaseConnection;
+
+/// A database's own words.
+pub(crate) struct Dialect {
+    pub name: &'static str,
+    /// What leads to each version of the tables, from 1. One that was released never changes.
+    pub migrations: &'static [&'static str],
+    /// Finds a row if there are tables.
+    pub has_tables: &'static str,
+    /// Keeps other nodes from migrating until the transaction ends.
+    pub lock: Option<&'static str>,
+    /// The database's time in milliseconds, where several nodes may use it. Without it, whoever comes
+    /// last has the lease.
+    pub now_ms: Option<&'static str>,
+}
+
+#[async_trait]
+pub(crate) trait Engine: Send + Sync + 'static {
+    fn dialect(&self) -> &'static Dialect;
+
+    /// Refuses to write on where there is too little room.
+    fn check_room(&self) -> Result<()> {
+        Ok(())
+    }
+
+    /// Says what would keep it from working, and whether the database is there yet.
+    async fn check(&self, writer: &DatabaseConnection) -> Result<bool>;
+
+    /// Called when the lease was taken.
+    async fn admit_readers(&self, _writer: &DatabaseConnection) -> Result<()> {
+        Ok(())
+    }
+
+    async fn query(&self, sql: &str, limits: QueryLimits) -> Result<Rows>;
+}

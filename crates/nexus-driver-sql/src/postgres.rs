@@ -1,0 +1,125 @@
+//! The tables on a server of PostgreSQL, in the first schema of the role's search path.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use nexus_kernel::{Error, Kind, Result};
+use nexus_store_api::{QueryLimits, Rows, tables};
+use sea_orm::{ConnectionTrait, DatabaseConnection, SqlxPostgresConnector};
+use sqlx::ConnectOptions;
+use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
+
+use crate::engine::{Dialect, Engine};
+use crate::errors::{no_rights, read_only};
+use crate::store::{SqlRecordStore, answered, row};
+use question::Reader;
+
+mod question;
+
+const DIALECT: Dialect = Dialect {
+    name: "postgresql",
+    migrations: &[concat!(
+        include_str!("migrations/postgres-1.sql"),
+        include_str!("migrations/both-1.sql")
+    )],
+    has_tables: "SELECT 1 FROM pg_tables WHERE schemaname = current_schema() AND tablename = 'nexus_progress'",
+    lock: Some("SELECT pg_advisory_xact_lock(hashtext('nexus_progress'))"),
+    now_ms: Some("(extract(epoch FROM clock_timestamp()) * 1000)::bigint"),
+};
+
+/// sqlx tries a server that refuses connections again and again for so long.
+const CONNECT_WITHIN: Duration = Duration::from_secs(4);
+
+const WRITER: [(&str, &str); 3] = [
+    // A node that vanishes in an update does not keep the lease.
+    ("idle_in_transaction_session_timeout", "60s"),
+    // A plan that was made for an empty table is kept while that grows to millions of rows.
+    ("enable_seqscan", "off"),
+    // That makes the scan of one row look dear enough to compile it.
+    ("jit", "off"),
+];
+
+struct Postgres {
+    reader: Option<Reader>,
+}
+
+impl SqlRecordStore {
+    /// The tables in the database at `address`. Questions are asked at `reader`, the address of the same
+    /// database for a role that may change nothing; without one there are none.
+    ///
+    /// It has to be a login of its own: a question could take a `SET ROLE` back.
+    ///
+    /// # Errors
+    ///
+    /// `InvalidArgument` for what is no address.
+    pub fn postgres(address: &str, reader: Option<&str>) -> Result<Self> {
+        let pool = || PgPoolOptions::new().acquire_timeout(CONNECT_WITHIN);
+        let writer = pool()
+            .max_connections(1)
+            .connect_lazy_with(parsed(address)?.options(WRITER));
+        let reader = reader.map(parsed).transpose()?;
+        let engine = Postgres {
+            reader: reader.map(|options| Reader::new(pool(), options)),
+        };
+        Ok(Self::new(
+            SqlxPostgresConnector::from_sqlx_postgres_pool(writer),
+            engine,
+        ))
+    }
+}
+
+fn parsed(address: &str) -> Result<PgConnectOptions> {
+    let options = address.parse::<PgConnectOptions>().map_err(|why| {
+        Error::invalid("an address is like postgresql://ROLE:PASSWORD@HOST:PORT/DATABASE; percent-encode the password")
+            .with("cause", why)
+    })?;
+    Ok(options
+        .application_name("nexus")
+        .disable_statement_logging())
+}
+
+#[async_trait]
+impl Engine for Postgres {
+    fn dialect(&self) -> &'static Dialect {
+        &DIALECT
+    }
+
+    async fn check(&self, writer: &DatabaseConnection) -> Result<bool> {
+        let writes = "SELECT 1 WHERE current_setting('transaction_read_only') = 'off'";
+        row(writer, writes).await?.ok_or_else(read_only)?;
+        let creates = "SELECT 1 WHERE has_schema_privilege(current_schema(), 'CREATE')";
+        row(writer, creates).await?.ok_or_else(no_rights)?;
+        if let Some(reader) = &self.reader {
+            reader.check().await?;
+        }
+        Ok(true)
+    }
+
+    async fn admit_readers(&self, writer: &DatabaseConnection) -> Result<()> {
+        let Some(reader) = &self.reader else {
+            return Ok(());
+        };
+        let views: Vec<_> = tables::ALL.iter().map(|table| table.name).collect();
+        let grant = format!(
+            "GRANT SELECT ON {} TO \"{}\"",
+            views.join(", "),
+            reader.role().replace('"', "\"\"")
+        );
+        match answered(writer.execute_unprepared(&grant)).await {
+            Err(error) if error.kind() == Kind::NotFound => {
+                tracing::warn!(
+                    "the database lacks the role of `record_reader`; make it, and start the node again"
+                );
+                Ok(())
+            }
+            granted => granted.map(drop),
+        }
+    }
+
+    async fn query(&self, sql: &str, limits: QueryLimits) -> Result<Rows> {
+        let reader = self.reader.as_ref().ok_or_else(|| {
+            Error::unsupported("questions to PostgreSQL take a role that can only read; make one, and give the node its address in `record_reader`")
+        })?;
+        reader.answer(sql, limits).await
+    }
+}

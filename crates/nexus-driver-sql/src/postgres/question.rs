@@ -1,0 +1,157 @@
+//! A question by a role that can only read.
+//!
+//! It becomes a cursor by the extended protocol, which takes one statement, and a cursor is a SELECT.
+//! Rows are fetched by the simple protocol, where the server writes every type as text.
+
+use std::time::Duration;
+
+use futures::TryStreamExt;
+use nexus_kernel::{Error, Result};
+use nexus_store_api::{Cell, QueryLimits, Rows};
+use sqlx::postgres::{PgConnectOptions, PgConnection, PgPool, PgPoolOptions, PgRow};
+use sqlx::{AssertSqlSafe, Column, Executor, Row, SqlSafeStr, Statement, TypeInfo};
+
+use crate::answer::Answer;
+use crate::errors::{away, does_more_than_read, of_sqlx, too_slow, wrong_sql};
+
+/// How much longer than a question may take the server is waited for.
+const GRACE: Duration = Duration::from_secs(10);
+
+/// Whether the role could change the tables, or reach the server's files.
+const IS_MIGHTY: &str = "SELECT coalesce(has_table_privilege(to_regclass('nexus_files'), 'INSERT, UPDATE, DELETE'), false) \
+    OR EXISTS (SELECT FROM pg_roles WHERE pg_has_role(oid, 'MEMBER') AND (rolsuper OR rolname LIKE 'pg\\_%\\_server\\_%'))";
+
+pub(super) struct Reader(PgPool);
+
+impl Reader {
+    pub(super) fn new(pool: PgPoolOptions, options: PgConnectOptions) -> Self {
+        // Nothing of a question is left for the next: no setting, no lock, no statement.
+        let pool = pool.after_release(|connection, _| {
+            Box::pin(async move {
+                connection.execute("ROLLBACK").await?;
+                connection.execute("DISCARD ALL").await?;
+                Ok(true)
+            })
+        });
+        let options = options.options([
+            ("cursor_tuple_fraction", "1"),
+            ("client_min_messages", "error"),
+        ]);
+        Self(pool.connect_lazy_with(options.statement_cache_capacity(0)))
+    }
+
+    pub(super) fn role(&self) -> String {
+        self.0.connect_options().get_username().to_owned()
+    }
+
+    pub(super) async fn check(&self) -> Result<()> {
+        self.connection().await.map(drop)
+    }
+
+    async fn connection(&self) -> Result<sqlx::pool::PoolConnection<sqlx::Postgres>> {
+        let failed = |error| of_sqlx(&error).with("role", self.role());
+        let mut connection = self.0.acquire().await.map_err(failed)?;
+        let mighty = connection
+            .fetch_one(IS_MIGHTY)
+            .await
+            .and_then(|row| row.try_get(0));
+        if mighty.map_err(failed)? {
+            return Err(Error::denied("the role of `record_reader` may do more than read; name one without any rights: CREATE ROLE nexus_reader LOGIN")
+                .with("role", self.role()));
+        }
+        Ok(connection)
+    }
+
+    pub(super) async fn answer(&self, sql: &str, limits: QueryLimits) -> Result<Rows> {
+        let asked = async {
+            let mut connection = self.connection().await?;
+            rows(&mut connection, sql, limits)
+                .await
+                .map_err(|error| told(&error, limits))?
+        };
+        tokio::time::timeout(limits.time + GRACE, asked)
+            .await
+            .map_err(|_| away())?
+    }
+}
+
+async fn rows(
+    connection: &mut PgConnection,
+    sql: &str,
+    limits: QueryLimits,
+) -> sqlx::Result<Result<Rows>> {
+    let begin = format!(
+        "BEGIN READ ONLY; SET LOCAL statement_timeout = {}",
+        limits.time.as_millis()
+    );
+    connection.execute(AssertSqlSafe(begin)).await?;
+    let described = connection
+        .prepare(AssertSqlSafe(sql).into_sql_str())
+        .await?;
+    if described.columns().is_empty() {
+        return Ok(Err(does_more_than_read("it answers no rows")));
+    }
+    let columns = described
+        .columns()
+        .iter()
+        .map(|column| column.name().to_owned());
+    let mut answer = Answer::new(columns.collect(), limits);
+    let declare = format!("DECLARE question NO SCROLL CURSOR FOR {sql}");
+    connection
+        .execute(sqlx::query(AssertSqlSafe(declare)))
+        .await?;
+    let mut rows = connection.fetch(AssertSqlSafe(format!(
+        "FETCH {} FROM question",
+        limits.rows + 1
+    )));
+    while let Some(row) = rows.try_next().await? {
+        if !answer.takes(cells(&row)?) {
+            break;
+        }
+    }
+    Ok(Ok(answer.found))
+}
+
+fn cells(row: &PgRow) -> sqlx::Result<Vec<Cell>> {
+    let cells = row.columns().iter().map(|column| {
+        let text: Option<&str> = row.try_get_unchecked(column.ordinal())?;
+        Ok(text.map_or(Cell::Null, |text| {
+            typed(column.type_info().name(), text).unwrap_or_else(|| text.into())
+        }))
+    });
+    cells.collect()
+}
+
+/// Numbers and times as SQLite has them.
+fn typed(kind: &str, text: &str) -> Option<Cell> {
+    let real = || text.parse().ok().map(Cell::Real);
+    match kind {
+        "BOOL" => Some(Cell::Integer((text == "t").into())),
+        "INT2" | "INT4" | "INT8" | "NUMERIC" => text.parse().ok().map(Cell::Integer).or_else(real),
+        "FLOAT4" | "FLOAT8" => real(),
+        "TIMESTAMPTZ" => {
+            let time = text.strip_suffix("+00")?;
+            let (seconds, fraction) = time.split_once('.').unwrap_or((time, ""));
+            Some(format!("{seconds}.{fraction:0<6}").into())
+        }
+        _ => None,
+    }
+}
+
+fn told(error: &sqlx::Error, limits: QueryLimits) -> Error {
+    let sqlx::Error::Database(said) = error else {
+        return of_sqlx(error);
+    };
+    match &*said.code().unwrap_or_default() {
+        "57014" => too_slow(limits.time),
+        "25006" | "42501" => does_more_than_read(said.message()),
+        // Resources, the operator, the system.
+        code if ["53", "57", "58"]
+            .iter()
+            .any(|class| code.starts_with(class)) =>
+        {
+            of_sqlx(error)
+        }
+        _ => wrong_sql(said.message()),
+    }
+}

@@ -1,0 +1,98 @@
+//! The tables in a file.
+
+use std::path::{Path, PathBuf};
+
+use async_trait::async_trait;
+use nexus_kernel::Result;
+use nexus_store_api::{QueryLimits, Rows};
+use sea_orm::{DatabaseConnection, SqlxSqliteConnector};
+use sqlx::ConnectOptions;
+use sqlx::sqlite::{SqliteConnectOptions, SqliteJournalMode, SqlitePoolOptions, SqliteSynchronous};
+
+use crate::engine::{Dialect, Engine};
+use crate::errors::{cannot_open, full};
+use crate::store::SqlRecordStore;
+
+mod question;
+
+const DIALECT: Dialect = Dialect {
+    name: "sqlite",
+    migrations: &[concat!(
+        include_str!("migrations/sqlite-1.sql"),
+        include_str!("migrations/both-1.sql")
+    )],
+    has_tables: "SELECT 1 FROM sqlite_schema WHERE name = 'nexus_progress'",
+    lock: None,
+    now_ms: None,
+};
+
+/// Memory for pages, and what the write-ahead log shrinks to.
+const CACHE_BYTES: u64 = 16 << 20;
+
+struct Sqlite {
+    file: PathBuf,
+    reserve_bytes: u64,
+}
+
+impl SqlRecordStore {
+    /// The tables in a file of SQLite, which is made when it is needed. They leave `reserve_bytes` of its
+    /// disk free.
+    #[must_use]
+    pub fn sqlite(file: &Path, reserve_bytes: u64) -> Self {
+        let options = SqliteConnectOptions::new()
+            .filename(file)
+            .create_if_missing(true)
+            // Readers wait for no writer. A loss of power takes whole transactions, with their mark.
+            .journal_mode(SqliteJournalMode::Wal)
+            .synchronous(SqliteSynchronous::Normal)
+            .pragma("cache_size", format!("-{}", CACHE_BYTES >> 10))
+            .pragma("journal_size_limit", CACHE_BYTES.to_string())
+            .pragma("wal_autocheckpoint", (CACHE_BYTES / 4096).to_string())
+            .pragma("temp_store", "memory")
+            .disable_statement_logging();
+        let pool = SqlitePoolOptions::new()
+            .max_connections(1)
+            .test_before_acquire(false)
+            .connect_lazy_with(options);
+        let engine = Sqlite {
+            file: file.to_owned(),
+            reserve_bytes,
+        };
+        Self::new(SqlxSqliteConnector::from_sqlx_sqlite_pool(pool), engine)
+    }
+}
+
+#[async_trait]
+impl Engine for Sqlite {
+    fn dialect(&self) -> &'static Dialect {
+        &DIALECT
+    }
+
+    fn check_room(&self) -> Result<()> {
+        let folder = self.file.with_file_name(".");
+        let disk = rustix::fs::statvfs(&folder);
+        let disk = disk.map_err(|why| {
+            cannot_open()
+                .with("file", self.file.display())
+                .with("cause", why)
+        })?;
+        let mut log = self.file.clone().into_os_string();
+        log.push("-wal");
+        // Pages in memory still go to the log, and all of the log into the file.
+        let to_come = std::fs::metadata(log).map_or(0, |log| log.len()) + 2 * CACHE_BYTES;
+        if disk.f_bavail.saturating_mul(disk.f_frsize) < self.reserve_bytes.saturating_add(to_come)
+        {
+            return Err(full().with("file", self.file.display()));
+        }
+        Ok(())
+    }
+
+    async fn check(&self, _: &DatabaseConnection) -> Result<bool> {
+        self.check_room()?;
+        Ok(self.file.exists())
+    }
+
+    async fn query(&self, sql: &str, limits: QueryLimits) -> Result<Rows> {
+        question::answer(self.file.clone(), sql.to_owned(), limits).await
+    }
+}

@@ -1,0 +1,110 @@
+//! A question on a connection of its own that can only read, set up as SQLite's "Defense Against The
+//! Dark Arts" advises for SQL from outside.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Instant;
+
+use nexus_kernel::{Error, Result};
+use nexus_store_api::{Cell, QueryLimits, Rows};
+use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
+use rusqlite::limits::Limit;
+use rusqlite::types::ValueRef;
+use rusqlite::{Connection, OpenFlags, ffi};
+
+use crate::answer::Answer;
+use crate::errors::{away, does_more_than_read, of_sqlite, too_slow, wrong_sql};
+
+/// Steps of SQLite's machine between two looks at the clock.
+const STEPS: i32 = 1_000;
+const VALUE_BYTES_MAX: i32 = 1 << 20;
+const COLUMNS_MAX: i32 = 100;
+const PATTERN_BYTES_MAX: i32 = 4_096;
+
+/// Dropped, the question is stopped.
+pub(super) async fn answer(file: PathBuf, sql: String, limits: QueryLimits) -> Result<Rows> {
+    let wanted = Arc::new(());
+    let (asker, until) = (Arc::downgrade(&wanted), Instant::now() + limits.time);
+    let stops = move || asker.strong_count() == 0 || Instant::now() >= until;
+    let work = tokio::task::spawn_blocking(move || rows(&confined(&file, stops)?, &sql, limits));
+    let found = work.await.map_err(|stopped| away().because(stopped))?;
+    found.map_err(|error| told(error, limits))
+}
+
+fn confined(
+    file: &Path,
+    stops: impl FnMut() -> bool + Send + 'static,
+) -> rusqlite::Result<Connection> {
+    let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
+    let mut connection = Connection::open_with_flags(file, flags)?;
+    // As paths are, and as in PostgreSQL; so `LIKE '/folder/%'` goes by the index, too.
+    connection.execute_batch("PRAGMA case_sensitive_like = ON")?;
+    connection.set_limit(Limit::SQLITE_LIMIT_ATTACHED, 0)?;
+    connection.set_limit(Limit::SQLITE_LIMIT_LENGTH, VALUE_BYTES_MAX)?;
+    connection.set_limit(Limit::SQLITE_LIMIT_COLUMN, COLUMNS_MAX)?;
+    connection.set_limit(Limit::SQLITE_LIMIT_LIKE_PATTERN_LENGTH, PATTERN_BYTES_MAX)?;
+    connection.progress_handler(STEPS, Some(stops))?;
+    connection.authorizer(Some(only_reading))?;
+    Ok(connection)
+}
+
+fn only_reading(asked: AuthContext<'_>) -> Authorization {
+    match asked.action {
+        AuthAction::Function {
+            function_name: "load_extension" | "fts3_tokenizer",
+        } => Authorization::Deny,
+        AuthAction::Select
+        | AuthAction::Read { .. }
+        | AuthAction::Function { .. }
+        | AuthAction::Recursive => Authorization::Allow,
+        _ => Authorization::Deny,
+    }
+}
+
+fn rows(connection: &Connection, sql: &str, limits: QueryLimits) -> rusqlite::Result<Rows> {
+    let mut statement = connection.prepare(sql)?;
+    let width = statement.column_count();
+    // The authorizer is not asked about VACUUM.
+    if width == 0 || !statement.readonly() {
+        return Err(rusqlite::Error::InvalidQuery);
+    }
+    let columns = statement.column_names().into_iter().map(str::to_owned);
+    let mut answer = Answer::new(columns.collect(), limits);
+    let mut rows = statement.query([])?;
+    while let Some(row) = rows.next()? {
+        let cells = (0..width).map(|column| row.get_ref(column).map(cell));
+        if !answer.takes(cells.collect::<rusqlite::Result<_>>()?) {
+            break;
+        }
+    }
+    Ok(answer.found)
+}
+
+fn cell(value: ValueRef<'_>) -> Cell {
+    match value {
+        ValueRef::Null => Cell::Null,
+        ValueRef::Integer(number) => Cell::Integer(number),
+        ValueRef::Real(number) => Cell::Real(number),
+        ValueRef::Text(text) => Cell::Text(String::from_utf8_lossy(text).into_owned()),
+        ValueRef::Blob(bytes) => Cell::Text(format!("\\x{}", hex::encode(bytes))),
+    }
+}
+
+fn told(error: rusqlite::Error, limits: QueryLimits) -> Error {
+    use rusqlite::Error::{InvalidQuery, MultipleStatement, SqliteFailure};
+    match &error {
+        InvalidQuery | MultipleStatement => does_more_than_read(error),
+        SqliteFailure(cause, _) => match cause.extended_code & 0xFF {
+            ffi::SQLITE_INTERRUPT => too_slow(limits.time),
+            ffi::SQLITE_AUTH => does_more_than_read(error),
+            ffi::SQLITE_ERROR if error.to_string().starts_with("cannot modify") => {
+                does_more_than_read(error)
+            }
+            ffi::SQLITE_ERROR | ffi::SQLITE_MISMATCH => wrong_sql(error),
+            ffi::SQLITE_TOOBIG => Error::limit("a value is too large; ask for less in one")
+                .with("bytes_max", VALUE_BYTES_MAX),
+            code => of_sqlite(code).with("cause", error),
+        },
+        _ => wrong_sql(error),
+    }
+}

@@ -1,0 +1,250 @@
+//! The tables, their version, and the lease to write them.
+
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures::TryStreamExt;
+use nexus_kernel::{Error, Result, Revision, Timestamp};
+use nexus_store_api::{Claim, Mark, QueryLimits, RecordStore, Rows, Update};
+use sea_orm::{
+    ConnectionTrait, DatabaseConnection, DbErr, QueryResult, Statement, TransactionTrait,
+};
+use tokio::time::timeout;
+
+use crate::edits::statements;
+use crate::engine::Engine;
+use crate::errors::{away, of_orm};
+
+/// How long a lease lasts, by the database's clock.
+const LEASE_MS: i64 = 6_000;
+/// A database that says nothing for so long is away. Deleting millions of rows takes less.
+const SILENCE_MAX: Duration = Duration::from_secs(300);
+/// How long a node that stops waits for it.
+const CLOSE_WITHIN: Duration = Duration::from_secs(1);
+/// No lease has this fence.
+const NO_FENCE: i64 = -1;
+
+/// The tables of one zone in one database. It must be made inside a runtime of tokio.
+pub struct SqlRecordStore {
+    writer: DatabaseConnection,
+    engine: Box<dyn Engine>,
+    /// Of the lease that was taken last. Each taking raises it in the database.
+    fence: AtomicI64,
+}
+
+/// The row of `nexus_progress`.
+struct Progress {
+    version: usize,
+    fence: i64,
+    lease_left_ms: i64,
+    mark: Option<Mark>,
+}
+
+impl SqlRecordStore {
+    pub(crate) fn new(writer: DatabaseConnection, engine: impl Engine) -> Self {
+        Self {
+            writer,
+            engine: Box::new(engine),
+            fence: AtomicI64::new(NO_FENCE),
+        }
+    }
+
+    /// None where there are no tables yet.
+    async fn progress(&self, db: &impl ConnectionTrait) -> Result<Option<Progress>> {
+        let dialect = self.engine.dialect();
+        if row(db, dialect.has_tables).await?.is_none() {
+            return Ok(None);
+        }
+        let now = dialect.now_ms.unwrap_or("leased_until_ms");
+        let sql = format!(
+            "SELECT schema_version, fence, leased_until_ms - {now}, zone, revision, witness, witness_time FROM nexus_progress"
+        );
+        let found = row(db, &sql).await?.as_ref().map(Progress::read);
+        match found.transpose().map_err(of_orm)? {
+            Some(found) if found.version > dialect.migrations.len() => Err(Error::unsupported(
+                "the tables were made by a newer Nexus; run that version, or give this one an empty database",
+            )
+            .with("schema", found.version)
+            .with("supported", dialect.migrations.len())),
+            found => Ok(found),
+        }
+    }
+
+    async fn migrated(&self) -> Result<Progress> {
+        let dialect = self.engine.dialect();
+        loop {
+            let found = self.progress(&self.writer).await?;
+            if let Some(found) = found.filter(|found| found.version == dialect.migrations.len()) {
+                return Ok(found);
+            }
+            self.engine.check_room()?;
+            let tx = answered(self.writer.begin()).await?;
+            if let Some(lock) = dialect.lock {
+                answered(tx.execute_unprepared(lock)).await?;
+            }
+            let version = self.progress(&tx).await?.map_or(0, |found| found.version);
+            for migration in &dialect.migrations[version..] {
+                answered(tx.execute_unprepared(migration)).await?;
+            }
+            set(
+                &tx,
+                &format!("schema_version = {}", dialect.migrations.len()),
+            )
+            .await?;
+            answered(tx.commit()).await?;
+        }
+    }
+
+    fn renewed(&self) -> String {
+        format!(
+            "leased_until_ms = {} + {LEASE_MS}",
+            self.engine.dialect().now_ms.unwrap_or("0")
+        )
+    }
+
+    /// Takes a lease that has run out, unless its holder is in the middle of an update.
+    async fn take(&self, found: &Progress) -> Result<bool> {
+        let free = match self.engine.dialect().now_ms {
+            Some(now) => format!(
+                "AND EXISTS (SELECT FROM nexus_progress WHERE leased_until_ms <= {now} FOR UPDATE SKIP LOCKED)"
+            ),
+            None => String::new(),
+        };
+        let take = format!(
+            "fence = fence + 1, {} WHERE fence = {} {free}",
+            self.renewed(),
+            found.fence
+        );
+        let taken = set(&self.writer, &take).await?;
+        if taken {
+            self.engine.admit_readers(&self.writer).await?;
+            self.fence.store(found.fence + 1, Ordering::Relaxed);
+        }
+        Ok(taken)
+    }
+}
+
+#[async_trait]
+impl RecordStore for SqlRecordStore {
+    fn dialect(&self) -> &'static str {
+        self.engine.dialect().name
+    }
+
+    async fn claim(&self) -> Result<Claim> {
+        let found = self.migrated().await?;
+        let is_ours = if found.fence != self.fence.load(Ordering::Relaxed) {
+            found.lease_left_ms <= 0 && self.take(&found).await?
+        } else if self.engine.dialect().now_ms.is_some() && found.lease_left_ms < LEASE_MS * 5 / 6 {
+            set(
+                &self.writer,
+                &format!("{} WHERE fence = {}", self.renewed(), found.fence),
+            )
+            .await?
+        } else {
+            true
+        };
+        Ok(Claim {
+            is_ours,
+            mark: found.mark,
+        })
+    }
+
+    async fn apply(&self, from: Option<Mark>, update: Update) -> Result<()> {
+        let Update { mut edits, mark } = update;
+        self.engine.check_room()?;
+        let tx = answered(self.writer.begin()).await?;
+        // First, so that the row is locked for all that follows.
+        let moved = format!(
+            "zone = {}, revision = {}, witness = {}, witness_time = {} WHERE fence = {} AND revision {}",
+            mark.zone.0,
+            mark.revision.0,
+            mark.witness.0.0,
+            mark.witness.1.0,
+            self.fence.load(Ordering::Relaxed),
+            from.map_or_else(|| "IS NULL".into(), |from| format!("= {}", from.revision.0)),
+        );
+        if !set(&tx, &moved).await? {
+            return Err(Error::conflict(
+                "another node has written the tables meanwhile; give each zone a database of its own",
+            ));
+        }
+        // The next edit is read from the zone while the database works on this one.
+        let mut next = edits.try_next().await?;
+        while let Some(edit) = next {
+            let write = async {
+                for statement in statements(tx.get_database_backend(), edit) {
+                    self.engine.check_room()?;
+                    answered(tx.execute_raw(statement)).await?;
+                }
+                Ok(())
+            };
+            ((), next) = futures::future::try_join(write, edits.try_next()).await?;
+        }
+        set(&tx, &self.renewed()).await?;
+        answered(tx.commit()).await
+    }
+
+    async fn query(&self, sql: &str, limits: QueryLimits) -> Result<Rows> {
+        self.engine.query(sql, limits).await
+    }
+
+    async fn check(&self) -> Result<()> {
+        if self.engine.check(&self.writer).await? {
+            self.progress(&self.writer).await?;
+        }
+        Ok(())
+    }
+
+    async fn release(&self) {
+        let fence = self.fence.swap(NO_FENCE, Ordering::Relaxed);
+        if fence != NO_FENCE && self.engine.dialect().now_ms.is_some() {
+            let ended = format!("leased_until_ms = 0 WHERE fence = {fence}");
+            _ = timeout(CLOSE_WITHIN, set(&self.writer, &ended)).await;
+        }
+    }
+
+    async fn close(&self) {
+        self.release().await;
+        _ = timeout(CLOSE_WITHIN, self.writer.close_by_ref()).await;
+    }
+}
+
+impl Progress {
+    fn read(row: &QueryResult) -> Result<Self, DbErr> {
+        let number = |column| row.try_get_by_index::<i64>(column);
+        let revision = |column| number(column).map(|number| Revision(number.cast_unsigned()));
+        let mark = match row.try_get_by_index::<Option<i64>>(3)? {
+            Some(zone) => Some(Mark {
+                zone: Timestamp(zone),
+                revision: revision(4)?,
+                witness: (revision(5)?, Timestamp(number(6)?)),
+            }),
+            None => None,
+        };
+        Ok(Self {
+            version: usize::try_from(number(0)?).unwrap_or(usize::MAX),
+            fence: number(1)?,
+            lease_left_ms: number(2)?,
+            mark,
+        })
+    }
+}
+
+/// Changes the row of progress; says whether the condition held.
+async fn set(db: &impl ConnectionTrait, change: &str) -> Result<bool> {
+    let done =
+        answered(db.execute_unprepared(&format!("UPDATE nexus_progress SET {change}"))).await?;
+    Ok(done.rows_affected() > 0)
+}
+
+pub(crate) async fn row(db: &impl ConnectionTrait, sql: &str) -> Result<Option<QueryResult>> {
+    answered(db.query_one_raw(Statement::from_string(db.get_database_backend(), sql))).await
+}
+
+pub(crate) async fn answered<T>(call: impl Future<Output = Result<T, DbErr>>) -> Result<T> {
+    timeout(SILENCE_MAX, call)
+        .await
+        .map_err(|_| away())?
+        .map_err(of_orm)
+}

@@ -1,0 +1,111 @@
+use nexus_kernel::Kind;
+use nexus_store_api::RecordStore;
+use nexus_testkit::postgres_server::PostgresServer;
+
+use super::{LIMITS, contract, edit, tagged, update};
+use crate::SqlRecordStore;
+
+fn store(server: &PostgresServer, writer: &str, reader: &str) -> SqlRecordStore {
+    SqlRecordStore::postgres(&server.uri(writer), Some(&server.uri(reader))).unwrap()
+}
+
+#[tokio::test]
+async fn postgres_keeps_the_contract() {
+    let server = PostgresServer::start();
+    server.psql(
+        "boss",
+        "alter database postgres set timezone = 'Asia/Tokyo'",
+    );
+    contract(&store(&server, "nexus", "reader")).await;
+    assert_eq!(
+        server.psql("reader", "select created from files"),
+        "2026-01-31 21:00:00.12+09"
+    );
+}
+
+/// One node writes at a time; one whose lease has run out writes nothing, whatever it believes.
+#[tokio::test(flavor = "multi_thread")]
+async fn one_node_projects_at_a_time() {
+    let server = PostgresServer::start();
+    let [mut first, mut second] = [0; 2].map(|_| store(&server, "nexus", "reader"));
+    let (one, other) = tokio::try_join!(first.claim(), second.claim()).unwrap();
+    assert_ne!(one.is_ours, other.is_ours);
+    if other.is_ours {
+        std::mem::swap(&mut first, &mut second);
+    }
+    assert_eq!(
+        second
+            .apply(None, update(1, vec![]))
+            .await
+            .unwrap_err()
+            .kind(),
+        Kind::Conflict
+    );
+    server.psql("boss", "update nexus_progress set leased_until_ms = 1");
+    assert!(second.claim().await.unwrap().is_ours);
+    assert_eq!(
+        first
+            .apply(None, update(1, vec![]))
+            .await
+            .unwrap_err()
+            .kind(),
+        Kind::Conflict
+    );
+    assert!(!first.claim().await.unwrap().is_ours);
+    second.close().await;
+    assert!(first.claim().await.unwrap().is_ours);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_is_wrong_with_the_database_is_told() {
+    let mut server = PostgresServer::start();
+    let refused = async |store: SqlRecordStore, kind, words| {
+        for error in [store.check().await, edit(&store, []).await].map(Result::unwrap_err) {
+            assert!(
+                error.kind() == kind && error.message().contains(words),
+                "{error:?}"
+            );
+        }
+    };
+    refused(
+        store(&server, "reader", "reader"),
+        Kind::PermissionDenied,
+        "may not make",
+    )
+    .await;
+    refused(
+        store(&server, "nobody", "reader"),
+        Kind::PermissionDenied,
+        "password",
+    )
+    .await;
+    server.psql(
+        "boss",
+        "alter role nexus set default_transaction_read_only = on",
+    );
+    refused(
+        store(&server, "nexus", "reader"),
+        Kind::PermissionDenied,
+        "read-only",
+    )
+    .await;
+    server.psql("boss", "alter role nexus reset all");
+
+    let good = store(&server, "nexus", "reader");
+    edit(&good, [tagged(&["/a"])]).await.unwrap();
+    for mighty in ["nexus", "boss"] {
+        let asked = store(&server, "nexus", mighty)
+            .query("select 1", LIMITS)
+            .await;
+        assert_eq!(asked.unwrap_err().kind(), Kind::PermissionDenied);
+    }
+    server.psql("boss", "update nexus_progress set schema_version = 99");
+    refused(
+        store(&server, "nexus", "reader"),
+        Kind::Unsupported,
+        "newer",
+    )
+    .await;
+    server.kill();
+    assert_eq!(good.claim().await.unwrap_err().kind(), Kind::Unavailable);
+}

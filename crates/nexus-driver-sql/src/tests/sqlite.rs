@@ -1,0 +1,55 @@
+use nexus_kernel::Kind;
+use nexus_store_api::RecordStore;
+
+use super::{cells, contract, edit, tagged, update};
+use crate::SqlRecordStore;
+
+#[tokio::test]
+async fn sqlite_keeps_the_contract() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = SqlRecordStore::sqlite(&folder.path().join("a b?.db"), 0);
+    contract(&store).await;
+    assert_eq!(
+        cells(&store, "select value from json_each('[4]')").await,
+        [4.into()]
+    );
+}
+
+#[tokio::test]
+async fn who_opens_the_file_last_fences_the_other_off() {
+    let folder = tempfile::tempdir().unwrap();
+    let [first, second] = [0; 2].map(|_| SqlRecordStore::sqlite(&folder.path().join("db"), 0));
+    assert!(first.claim().await.unwrap().is_ours && second.claim().await.unwrap().is_ours);
+    assert_eq!(
+        first
+            .apply(None, update(1, vec![]))
+            .await
+            .unwrap_err()
+            .kind(),
+        Kind::Conflict
+    );
+}
+
+#[tokio::test]
+async fn what_is_wrong_with_the_file_is_told() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = |name| folder.path().join(name);
+    let refusal = async |name, reserve| {
+        let store = SqlRecordStore::sqlite(&file(name), reserve);
+        let kind = edit(&store, [tagged(&["/b"])]).await.unwrap_err().kind();
+        assert_eq!(store.check().await.unwrap_err().kind(), kind);
+        kind
+    };
+    edit(&SqlRecordStore::sqlite(&file("db"), 0), [tagged(&["/a"])])
+        .await
+        .unwrap();
+    assert_eq!(refusal("db", u64::MAX).await, Kind::LimitExceeded);
+    let other = rusqlite::Connection::open(file("db")).unwrap();
+    other
+        .execute_batch("update nexus_progress set schema_version = 99")
+        .unwrap();
+    assert_eq!(refusal("db", 0).await, Kind::Unsupported);
+    std::fs::write(file("letter"), "Dear Ada, ".repeat(1000)).unwrap();
+    assert_eq!(refusal("letter", 0).await, Kind::Corrupt);
+    assert_eq!(refusal("no/folder", 0).await, Kind::PermissionDenied);
+}

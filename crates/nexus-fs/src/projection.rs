@@ -1,0 +1,187 @@
+//! The zone as rows of tables, for a store of records.
+//!
+//! The log says where to look, and the newest state says what is there: rows of a name that was touched
+//! are removed and made anew. So nothing here knows what an operation means, and a file that changed a
+//! hundred times is read once. That state is read as of its revision, which goes past the caches and
+//! asks no mounted store.
+
+use std::sync::Arc;
+
+use async_stream::try_stream;
+use async_trait::async_trait;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryStreamExt};
+use nexus_kernel::{Freshness, Result, Revision, Scan, Timestamp};
+use nexus_store_api::tables::{OPERATIONS, SNAPSHOTS};
+use nexus_store_api::{Cell, Edit, Fit, Mark, RecordSource, Update};
+
+use crate::keys;
+use crate::log::{self, Record};
+use crate::places::gone;
+use crate::snapshots::SnapshotRecord;
+use crate::tree::Tree;
+use crate::types::{At, Ino};
+
+mod paths;
+mod rows;
+mod touched;
+
+use touched::Touched;
+
+/// An update takes no further commit once it has so many changes.
+const CHANGES_MAX: usize = 4_096;
+/// Rows of the zone read at a time.
+const PAGE: usize = 512;
+
+type Edits = BoxStream<'static, Result<Edit>>;
+
+#[derive(Clone)]
+pub(crate) struct Projection(pub(crate) Arc<Tree>);
+
+#[async_trait]
+impl RecordSource for Projection {
+    async fn changed(&self, after: Revision) -> Result<Revision> {
+        self.0.metastore.changed(after).await
+    }
+
+    async fn fit(&self, mark: Mark) -> Result<Fit> {
+        if mark.zone != self.born().await? {
+            return Ok(Fit::Foreign);
+        }
+        let kept = self.0.oldest_readable()..=self.0.revision().await?;
+        let seen = mark.revision.max(mark.witness.0);
+        let follows = kept.contains(&mark.revision) && self.witness(seen).await? == mark.witness;
+        Ok(if follows { Fit::Follows } else { Fit::Astray })
+    }
+
+    async fn update(&self, after: Option<Mark>) -> Result<Update> {
+        let newest = self.0.revision().await?;
+        let (edits, revision) = match after {
+            Some(mark) => self.since(mark.revision, newest).await?,
+            None => (self.everything(newest), newest),
+        };
+        let mark = Mark {
+            zone: self.born().await?,
+            revision,
+            witness: self.witness(newest).await?,
+        };
+        Ok(Update { edits, mark })
+    }
+}
+
+impl Projection {
+    async fn born(&self) -> Result<Timestamp> {
+        let root = self.0.view(At::Latest).await?.inode(Ino::ROOT.0).await?;
+        Ok(Timestamp(
+            root.ok_or_else(|| gone(Ino::ROOT.0))?.record.created,
+        ))
+    }
+
+    /// The last operation up to a revision, and its time.
+    async fn witness(&self, until: Revision) -> Result<(Revision, Timestamp)> {
+        let last = Scan::backward(keys::log_between(Revision::ZERO, until), 1);
+        let page = self.0.metastore.scan(last, Freshness::Linearizable).await?;
+        let Some(entry) = page.entries.into_iter().next() else {
+            return Ok((Revision::ZERO, Timestamp::EPOCH));
+        };
+        let record = log::decode(&entry.key, entry.value.bytes)?.record;
+        Ok((record.revision, record.time))
+    }
+
+    /// What the next commits change, and up to which they go.
+    async fn since(&self, after: Revision, newest: Revision) -> Result<(Edits, Revision)> {
+        let (records, until) = self.log(after, newest).await?;
+        let floor = self.0.oldest_readable();
+        if after < floor {
+            return Ok((self.everything(newest), newest));
+        }
+        let touched = Touched::by(&records);
+        let mut edits = self.snapshots_named(&touched).await?;
+        if floor > Revision::ZERO {
+            edits.push(Edit::DeleteRange(OPERATIONS, 0.into()..floor.0.into()));
+        }
+        edits.push(rows::operations(records));
+        let places = touched.places(self.0.view(At::Revision(newest)).await?);
+        let paths = paths::refreshed(Arc::clone(&self.0), newest, places.await?);
+        Ok((stream::iter(edits).map(Ok).chain(paths).boxed(), until))
+    }
+
+    fn everything(&self, newest: Revision) -> Edits {
+        let zone = self.clone();
+        Box::pin(try_stream! {
+            yield Edit::Clear(OPERATIONS);
+            // The record at the floor is kept.
+            let mut after = Revision(zone.0.oldest_readable().0.saturating_sub(1));
+            while after < newest {
+                let (records, until) = zone.log(after, newest).await?;
+                after = until;
+                yield rows::operations(records);
+            }
+            let mut rest = zone.snapshots().chain(paths::all(Arc::clone(&zone.0), newest));
+            while let Some(edit) = rest.try_next().await? {
+                yield edit;
+            }
+        })
+    }
+
+    /// The next records, and the revision up to which there are no others.
+    async fn log(&self, mut after: Revision, newest: Revision) -> Result<(Vec<Record>, Revision)> {
+        let store = &*self.0.metastore;
+        let (mut records, mut changes) = (Vec::new(), 0);
+        loop {
+            let scan = Scan::forward(keys::log_between(after, newest), PAGE);
+            let scan = scan.bytes_max(log::HEADS_BYTES_MAX);
+            let page = store.scan(scan, Freshness::Linearizable).await?;
+            for entry in page.entries {
+                let head = log::decode(&entry.key, entry.value.bytes)?;
+                after = head.record.revision;
+                if let Some(whole) = head.whole(store).await? {
+                    changes += whole.record.changes.len() + whole.record.service_rows.len();
+                    records.push(whole.record);
+                }
+                if changes >= CHANGES_MAX {
+                    return Ok((records, after));
+                }
+            }
+            if !page.more {
+                return Ok((records, newest));
+            }
+        }
+    }
+
+    async fn snapshots_named(&self, touched: &Touched) -> Result<Vec<Edit>> {
+        let view = self.0.view(At::Latest).await?;
+        let mut rows = Vec::new();
+        for name in &touched.snapshots {
+            if let Some(row) = view.get(&keys::snapshot(name)).await? {
+                rows.push(rows::snapshot(name, SnapshotRecord::decode_row(row)?));
+            }
+        }
+        let names = touched.snapshots.iter().cloned().map(Cell::from).collect();
+        Ok(vec![
+            Edit::Delete(SNAPSHOTS, names),
+            Edit::Insert(SNAPSHOTS, rows),
+        ])
+    }
+
+    fn snapshots(&self) -> Edits {
+        let tree = Arc::clone(&self.0);
+        Box::pin(try_stream! {
+            yield Edit::Clear(SNAPSHOTS);
+            let view = tree.view(At::Latest).await?;
+            let (mut range, mut more) = (keys::all_snapshots(None), true);
+            while more {
+                let page = view.scan(range.clone(), PAGE).await?;
+                more = page.more;
+                let mut rows = Vec::new();
+                for entry in page.entries {
+                    range.start = keys::next_key(&entry.key);
+                    let name = keys::parse_snapshot(&entry.key)?;
+                    let record = SnapshotRecord::decode_row(entry.value)?;
+                    rows.push(rows::snapshot(name, record));
+                }
+                yield Edit::Insert(SNAPSHOTS, rows);
+            }
+        })
+    }
+}

@@ -1,0 +1,164 @@
+//! The tables that go by path: files, metadata and tags.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use async_stream::try_stream;
+use futures::{StreamExt, TryFutureExt, stream};
+use nexus_kernel::{Result, Revision};
+use nexus_store_api::tables::{FILES, METADATA, TAGS, Table};
+use nexus_store_api::{Cell, Edit};
+use nexus_tree::metadata::TAG;
+
+use super::touched::Place;
+use super::{Edits, PAGE, rows};
+use crate::cache::CachedInode;
+use crate::path;
+use crate::records::InodeRecord;
+use crate::tree::Tree;
+use crate::types::{At, Ino};
+use crate::view::View;
+
+const TABLES: [&Table; 3] = [FILES, METADATA, TAGS];
+/// Rows are handed over once their metadata has so many bytes.
+const METADATA_BYTES_MAX: usize = 4 << 20;
+
+/// Makes these tables anew.
+pub(super) fn all(tree: Arc<Tree>, at: Revision) -> Edits {
+    let inserted = async move {
+        let root = tree
+            .view(At::Revision(at))
+            .await?
+            .inode(Ino::ROOT.0)
+            .await?;
+        let root = Place {
+            found: Some(Ino::ROOT.0).zip(root),
+            with_all_below: true,
+        };
+        Ok(inserted(tree, at, [("/".to_owned(), root)].into()))
+    };
+    let cleared = stream::iter(TABLES.map(Edit::Clear)).map(Ok);
+    cleared.chain(inserted.try_flatten_stream()).boxed()
+}
+
+/// Makes the rows of some paths anew.
+pub(super) fn refreshed(tree: Arc<Tree>, at: Revision, places: BTreeMap<String, Place>) -> Edits {
+    let mut deleted = Vec::new();
+    for table in TABLES {
+        deleted.push(Edit::Delete(
+            table,
+            places.keys().cloned().map(Cell::from).collect(),
+        ));
+        for (path, _) in places.iter().filter(|(_, place)| place.with_all_below) {
+            // A zero is the byte after a slash.
+            let below = format!("{path}/").into()..format!("{path}0").into();
+            deleted.push(Edit::DeleteRange(table, below));
+        }
+    }
+    stream::iter(deleted)
+        .map(Ok)
+        .chain(inserted(tree, at, places))
+        .boxed()
+}
+
+fn inserted(tree: Arc<Tree>, at: Revision, places: BTreeMap<String, Place>) -> Edits {
+    Box::pin(try_stream! {
+        let mut walk = Walk {
+            view: tree.view(At::Revision(at)).await?,
+            places: places.into_iter().rev().collect(),
+            directories: Vec::new(),
+        };
+        let mut gathered = Gathered::default();
+        while let Some((path, ino, inode)) = walk.next().await? {
+            gathered.add(walk.view, path, ino, &inode.record).await?;
+            if gathered.is_full() {
+                for edit in std::mem::take(&mut gathered).into_edits() {
+                    yield edit;
+                }
+            }
+        }
+        for edit in gathered.into_edits() {
+            yield edit;
+        }
+    })
+}
+
+/// Goes over places, and over what is below them, with a page of names in mind for each level.
+struct Walk<'v> {
+    view: View<'v>,
+    /// The next is the last.
+    places: Vec<(String, Place)>,
+    /// Directories that are still to be listed, after a name.
+    directories: Vec<(String, u64, Option<String>)>,
+}
+
+impl Walk<'_> {
+    async fn next(&mut self) -> Result<Option<(String, u64, Arc<CachedInode>)>> {
+        loop {
+            tokio::task::coop::consume_budget().await;
+            if let Some((path, place)) = self.places.pop() {
+                let Some((ino, inode)) = place.found else {
+                    continue;
+                };
+                if place.with_all_below && inode.record.is_dir() {
+                    self.directories.push((path.clone(), ino, None));
+                }
+                return Ok(Some((path, ino, inode)));
+            }
+            let Some((path, ino, after)) = self.directories.pop() else {
+                return Ok(None);
+            };
+            let (children, last) = self.view.children(ino, after.as_deref(), PAGE).await?;
+            for child in children.into_iter().rev() {
+                let place = Place {
+                    found: Some(child.dentry.ino).zip(self.view.inode(child.dentry.ino).await?),
+                    with_all_below: true,
+                };
+                self.places.push((path::join(&path, &child.name), place));
+            }
+            if last.is_some() {
+                self.directories.push((path, ino, last));
+            }
+        }
+    }
+}
+
+#[derive(Default)]
+struct Gathered {
+    files: Vec<Vec<Cell>>,
+    metadata: Vec<Vec<Cell>>,
+    tags: Vec<Vec<Cell>>,
+    metadata_bytes: usize,
+}
+
+impl Gathered {
+    async fn add(
+        &mut self,
+        view: View<'_>,
+        path: String,
+        ino: u64,
+        record: &InodeRecord,
+    ) -> Result<()> {
+        for (key, value) in view.metadata_of(ino).await? {
+            self.metadata_bytes += path.len() + key.len() + value.len();
+            match key.strip_prefix(TAG) {
+                Some(tag) => self.tags.push(vec![path.as_str().into(), tag.into()]),
+                None => self.metadata.push(rows::metadata(&path, key, &value)),
+            }
+        }
+        self.files.push(rows::file(&path, ino, record)?);
+        Ok(())
+    }
+
+    fn is_full(&self) -> bool {
+        self.files.len() >= PAGE || self.metadata_bytes >= METADATA_BYTES_MAX
+    }
+
+    fn into_edits(self) -> [Edit; 3] {
+        [
+            Edit::Insert(FILES, self.files),
+            Edit::Insert(METADATA, self.metadata),
+            Edit::Insert(TAGS, self.tags),
+        ]
+    }
+}

@@ -1,0 +1,134 @@
+//! Which paths commits may have changed.
+//!
+//! A change is found by its directory's inode, not by the path on record: if the directory has moved or
+//! gone since, a later change says so, and that one is about all below it.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+
+use nexus_kernel::Result;
+
+use crate::cache::CachedInode;
+use crate::log::{Change, ChangeKind, Record};
+use crate::path;
+use crate::types::Ino;
+use crate::view::View;
+
+/// What the log names.
+#[derive(Default)]
+pub(super) struct Touched {
+    /// Names by their directory, and whether all below them is touched too.
+    names: BTreeMap<(u64, String), bool>,
+    inodes: BTreeSet<u64>,
+    pub snapshots: BTreeSet<String>,
+}
+
+/// What is at a path that was touched.
+pub(super) struct Place {
+    pub found: Option<(u64, Arc<CachedInode>)>,
+    pub with_all_below: bool,
+}
+
+impl Touched {
+    pub(super) fn by(records: &[Record]) -> Self {
+        let mut touched = Self::default();
+        for change in records.iter().flat_map(|record| &record.changes) {
+            touched.add(change);
+        }
+        touched
+    }
+
+    fn add(&mut self, change: &Change) {
+        use ChangeKind::{SnapshotCreate, SnapshotDelete, SnapshotUpdate};
+        if matches!(
+            change.kind,
+            SnapshotCreate | SnapshotUpdate | SnapshotDelete
+        ) {
+            self.snapshots.extend(change.subject.clone());
+        }
+        if change.kind.leaves_files() {
+            return;
+        }
+        self.inodes.insert(change.ino.0);
+        let old = change.old_parent.zip(change.old_path.as_ref());
+        for (parent, path) in old.into_iter().chain([(change.parent, &change.path)]) {
+            if let Some((_, name)) = path::split(path) {
+                let below = self.names.entry((parent.0, name.to_owned())).or_default();
+                *below |= change.kind.is_of_a_tree();
+            }
+        }
+    }
+
+    /// The paths in a state of the zone, none of them below one that is touched with all below it.
+    pub(super) async fn places(mut self, view: View<'_>) -> Result<BTreeMap<String, Place>> {
+        let mut directories = Directories(view, HashMap::new());
+        let mut places = BTreeMap::new();
+        for ((parent, name), with_all_below) in self.names {
+            tokio::task::coop::consume_budget().await;
+            let Some(path) = directories.path_in(parent, &name).await? else {
+                continue;
+            };
+            let found = match view.dentry(parent, &name).await? {
+                Some((dentry, _)) => Some(dentry.ino).zip(view.inode(dentry.ino).await?),
+                None => None,
+            };
+            if let Some((ino, _)) = found.as_ref().filter(|(_, inode)| inode.record.links == 1) {
+                self.inodes.remove(ino);
+            }
+            places.insert(
+                path,
+                Place {
+                    found,
+                    with_all_below,
+                },
+            );
+        }
+        // What is left has other names than those in the log, or none.
+        for ino in self.inodes {
+            tokio::task::coop::consume_budget().await;
+            let Some(inode) = view.inode(ino).await? else {
+                continue;
+            };
+            for path in directories.paths_of(ino, &inode).await? {
+                places.entry(path).or_insert_with(|| Place {
+                    found: Some((ino, Arc::clone(&inode))),
+                    with_all_below: false,
+                });
+            }
+        }
+        let trees = places.iter().filter(|(_, place)| place.with_all_below);
+        let trees: BTreeSet<String> = trees.map(|(path, _)| path.clone()).collect();
+        places.retain(|path, _| {
+            !path
+                .match_indices('/')
+                .any(|(end, _)| trees.contains(&path[..end]))
+        });
+        Ok(places)
+    }
+}
+
+/// Where directories are, each looked for once.
+struct Directories<'v>(View<'v>, HashMap<u64, Option<String>>);
+
+impl Directories<'_> {
+    async fn path_in(&mut self, directory: u64, name: &str) -> Result<Option<String>> {
+        if !self.1.contains_key(&directory) {
+            let found = self.0.path_of(directory).await?;
+            self.1.insert(directory, found.map(|(path, _)| path));
+        }
+        Ok(self.1[&directory]
+            .as_ref()
+            .map(|above| path::join(above, name)))
+    }
+
+    async fn paths_of(&mut self, ino: u64, inode: &CachedInode) -> Result<Vec<String>> {
+        if ino == Ino::ROOT.0 {
+            return Ok(vec!["/".to_owned()]);
+        }
+        let mut paths = Vec::new();
+        for (parent, name) in self.0.names_of(ino, &inode.record).await? {
+            paths.extend(self.path_in(parent, &name).await?);
+        }
+        Ok(paths)
+    }
+}

@@ -1,0 +1,213 @@
+//! What the projector and those who ask know of each other.
+
+use std::time::Duration;
+
+use nexus_api::RecordsStatus;
+use nexus_kernel::{Error, Kind, Result, Revision};
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, timeout};
+
+/// Figures for metrics.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct RecordsFigures {
+    /// The tables know of every change up to this one.
+    pub revision: Revision,
+    /// For how long they have been behind.
+    pub lag: Duration,
+    /// Attempts to bring them further that failed.
+    pub failures: u64,
+}
+
+#[derive(Default)]
+pub(super) struct Progress {
+    /// Has a receiver for each who waits.
+    state: watch::Sender<State>,
+    hurry: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    phase: Phase,
+    reached: Option<Revision>,
+    behind_since: Option<Instant>,
+    rebuild: bool,
+    failure: Option<Failure>,
+    failures: u64,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Phase {
+    #[default]
+    Starting,
+    Projecting,
+    Rebuilding,
+    /// Another node has the lease.
+    StandingBy,
+}
+
+struct Failure {
+    attempted: Instant,
+    kind: Kind,
+    text: String,
+}
+
+/// What one who waits does when the projector fails.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum OnFailure {
+    GiveUp,
+    OutlastOutage,
+}
+
+impl Progress {
+    /// Waits until the tables know of a revision; answers how far they are.
+    pub(super) async fn reach(
+        &self,
+        wanted: Revision,
+        within: Duration,
+        on: OnFailure,
+    ) -> Result<Revision> {
+        let asked = Instant::now();
+        let outcome = |state: &State| {
+            if let Some(reached) = state.reached().filter(|reached| *reached >= wanted) {
+                return Some(Ok(reached));
+            }
+            let failure = state.failure.as_ref()?;
+            let outlasts = on == OnFailure::OutlastOutage && failure.kind == Kind::Unavailable;
+            (failure.attempted >= asked && !outlasts)
+                .then(|| Err(Error::new(failure.kind, failure.text.clone())))
+        };
+        let mut state = self.state.subscribe();
+        if outcome(&state.borrow()).is_none() {
+            self.hurry.notify_one();
+        }
+        let ended = timeout(within, state.wait_for(|state| outcome(state).is_some())).await;
+        let outcome = ended
+            .ok()
+            .and_then(Result::ok)
+            .and_then(|state| outcome(&state));
+        outcome.unwrap_or_else(|| Err(self.state.borrow().not_in_time(wanted)))
+    }
+
+    pub(super) fn ask_for_rebuild(&self) -> Result<()> {
+        if self.state.borrow().phase == Phase::StandingBy {
+            return Err(Error::conflict(
+                "another node writes these tables; ask that one, or stop it first",
+            ));
+        }
+        self.state.send_modify(|state| state.rebuild = true);
+        self.hurry.notify_one();
+        Ok(())
+    }
+
+    pub(super) fn status(&self, dialect: &str, newest: Revision) -> RecordsStatus {
+        let state = self.state.borrow();
+        RecordsStatus {
+            dialect: dialect.into(),
+            state: state.name().into(),
+            revision: state.reached(),
+            newest,
+            lag_ms: u64::try_from(state.lag().as_millis()).unwrap_or(u64::MAX),
+            problem: state.failure.as_ref().map(|failure| failure.text.clone()),
+        }
+    }
+
+    pub(super) fn figures(&self) -> RecordsFigures {
+        let state = self.state.borrow();
+        RecordsFigures {
+            revision: state.reached.unwrap_or_default(),
+            lag: state.lag(),
+            failures: state.failures,
+        }
+    }
+
+    pub(super) fn is_awaited(&self) -> bool {
+        self.state.receiver_count() > 0
+    }
+
+    pub(super) fn wants_rebuild(&self) -> bool {
+        self.state.borrow().rebuild
+    }
+
+    /// Rests so long, or until somebody begins to wait.
+    pub(super) async fn rest(&self, time: Duration) {
+        _ = timeout(time, self.hurry.notified()).await;
+    }
+
+    /// The tables were found so far, or of no use.
+    pub(super) fn found(&self, phase: Phase, reached: Option<Revision>) {
+        self.state
+            .send_modify(|state| (state.phase, state.reached) = (phase, reached));
+    }
+
+    pub(super) fn rebuilt(&self) {
+        self.state.send_modify(|state| state.rebuild = false);
+    }
+
+    pub(super) fn fell_behind(&self) {
+        self.state
+            .send_modify(|state| _ = state.behind_since.get_or_insert_with(Instant::now));
+    }
+
+    /// An attempt went well, and may have taken all there was when it began.
+    pub(super) fn succeeded(&self, caught_up: bool) {
+        self.state.send_modify(|state| {
+            if state.failure.take().is_some() {
+                tracing::info!("the tables for SQL follow the zone again");
+            }
+            state.behind_since = state.behind_since.filter(|_| !caught_up);
+        });
+    }
+
+    pub(super) fn failed(&self, attempted: Instant, error: &Error) {
+        let (kind, text) = (error.kind(), error.to_string());
+        self.state.send_modify(|state| {
+            if state
+                .failure
+                .as_ref()
+                .is_none_or(|before| before.kind != kind)
+            {
+                tracing::warn!(%error, "the tables for SQL fall behind; files go on working");
+            }
+            state.behind_since.get_or_insert(attempted);
+            state.failure = Some(Failure {
+                attempted,
+                kind,
+                text,
+            });
+            state.failures += 1;
+        });
+    }
+}
+
+impl State {
+    fn reached(&self) -> Option<Revision> {
+        self.reached.filter(|_| !self.rebuild)
+    }
+
+    fn lag(&self) -> Duration {
+        self.behind_since
+            .map_or(Duration::ZERO, |since| since.elapsed())
+    }
+
+    fn name(&self) -> &'static str {
+        match self.phase {
+            _ if self.failure.is_some() => "failing",
+            Phase::StandingBy => "standing_by",
+            Phase::Starting if !self.rebuild => "starting",
+            Phase::Projecting if !self.rebuild => "projecting",
+            _ => "rebuilding",
+        }
+    }
+
+    fn not_in_time(&self, wanted: Revision) -> Error {
+        let error = Error::unavailable("the tables for SQL have not caught up in time; allow more time, or see `nexus records status`")
+            .with("state", self.name())
+            .with("revision", self.reached().unwrap_or_default())
+            .with("wanted", wanted);
+        match &self.failure {
+            Some(failure) => error.with("problem", &failure.text),
+            None => error,
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! Brings the tables up to the zone, again and again.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{StreamExt, TryStreamExt, stream};
+use nexus_kernel::{Error, Kind, Result, Revision};
+use nexus_store_api::{CLAIM_EVERY, Claim, Fit, Mark, RecordSource, RecordStore, Update};
+use tokio::time::Instant;
+
+use super::pace::{Pace, TICK};
+use super::progress::{Phase, Progress};
+
+/// When what failed is tried again: doubled each time, up to the longest.
+const RETRY_AFTER: Duration = Duration::from_millis(100);
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(5);
+/// How often one that stands by looks how far the other has come.
+const LOOK_EVERY: Duration = Duration::from_millis(200);
+
+#[derive(Clone)]
+pub(super) struct Projector {
+    pub source: Arc<dyn RecordSource>,
+    pub store: Arc<dyn RecordStore>,
+    pub progress: Arc<Progress>,
+}
+
+impl Projector {
+    pub(super) async fn run(self) {
+        let mut pause = RETRY_AFTER;
+        loop {
+            let attempted = Instant::now();
+            let Err(error) = self.round().await else {
+                pause = RETRY_AFTER;
+                continue;
+            };
+            // A race with another node, or with the collector of history, is lost once.
+            let is_race = matches!(error.kind(), Kind::Conflict | Kind::NotFound);
+            if !is_race || pause > RETRY_AFTER {
+                self.progress.failed(attempted, &error);
+            }
+            self.progress.rest(pause).await;
+            pause = (pause * 2).min(RETRY_AFTER_MAX);
+        }
+    }
+
+    pub(super) async fn newest(&self) -> Result<Revision> {
+        self.source.changed(Revision::ZERO).await
+    }
+
+    /// Goes by what the database says, never by memory: it may have been restored or emptied, and an
+    /// update that failed may have been applied.
+    async fn round(&self) -> Result<()> {
+        let claim = self.store.claim().await?;
+        let newest = self.newest().await?;
+        let reached = match self.usable(claim).await? {
+            usable if !claim.is_ours => {
+                let caught_up = usable.is_some_and(|mark| mark.revision >= newest);
+                self.progress.fell_behind();
+                self.progress.succeeded(caught_up);
+                self.progress.rest(LOOK_EVERY).await;
+                return Ok(());
+            }
+            Some(mark) if mark.revision >= newest => mark.revision,
+            usable => self.advance(claim.mark, usable, newest).await?,
+        };
+        self.progress.succeeded(reached >= newest);
+        self.progress.found(Phase::Projecting, Some(reached));
+        if reached >= newest {
+            self.gather(reached).await?;
+        }
+        Ok(())
+    }
+
+    /// The mark that the tables can go on from.
+    async fn usable(&self, claim: Claim) -> Result<Option<Mark>> {
+        let fit = match claim.mark.filter(|_| !self.progress.wants_rebuild()) {
+            Some(mark) => self.source.fit(mark).await?,
+            None => Fit::Astray,
+        };
+        let usable = claim.mark.filter(|_| fit == Fit::Follows);
+        let phase = match (claim.is_ours, usable) {
+            (false, _) => Phase::StandingBy,
+            (true, Some(_)) => Phase::Projecting,
+            (true, None) => Phase::Rebuilding,
+        };
+        self.progress.found(phase, usable.map(|mark| mark.revision));
+        if fit == Fit::Foreign {
+            self.store.release().await;
+            return Err(Error::conflict(
+                "the database has the tables of another zone; give this node a database of its own, or replace them with `nexus records rebuild`",
+            ));
+        }
+        Ok(usable)
+    }
+
+    async fn advance(
+        &self,
+        from: Option<Mark>,
+        usable: Option<Mark>,
+        newest: Revision,
+    ) -> Result<Revision> {
+        self.progress.fell_behind();
+        let pace = self.pace(newest);
+        let Update { edits, mark } = self.source.update(usable).await?;
+        let edits = stream::try_unfold((edits, pace), |(mut edits, mut pace)| async move {
+            pace.go_on().await?;
+            Ok(edits.try_next().await?.map(|edit| (edit, (edits, pace))))
+        });
+        self.store
+            .apply(
+                from,
+                Update {
+                    edits: edits.boxed(),
+                    mark,
+                },
+            )
+            .await?;
+        if usable.is_none() {
+            self.progress.rebuilt();
+        }
+        Ok(mark.revision)
+    }
+
+    /// Waits for changes, and a little for more.
+    async fn gather(&self, reached: Revision) -> Result<()> {
+        let newest = tokio::select! {
+            newest = self.source.changed(reached) => newest?,
+            () = self.progress.rest(CLAIM_EVERY) => return Ok(()),
+        };
+        self.progress.fell_behind();
+        let mut pace = self.pace(newest);
+        self.progress.rest(TICK).await;
+        pace.make_way().await
+    }
+
+    fn pace(&self, newest: Revision) -> Pace {
+        Pace::new(Arc::clone(&self.source), Arc::clone(&self.progress), newest)
+    }
+}
