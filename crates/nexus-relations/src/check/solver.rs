@@ -59,9 +59,9 @@ struct Known {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum State {
     Final,
-    /// Being solved, at this depth of the stack.
+    /// Being solved, by the frame of this number.
     Open(usize),
-    /// Solved as far as the unknown at this depth allows.
+    /// Solved as far as the frame of this number allows.
     Tied(usize),
     /// To be solved again when somebody asks.
     Stale,
@@ -69,6 +69,8 @@ enum State {
 
 /// An unknown that is being solved.
 struct Frame {
+    /// How many were begun before it. Its depth would not do: what is tied to a frame may outlast it.
+    number: usize,
     unknown: Unknown,
     value: Value,
     /// Under which condition the one below wants to know.
@@ -102,6 +104,7 @@ pub(super) struct Solver<'a> {
     frames: Vec<Frame>,
     parts: Vec<Part>,
     tied: Vec<Unknown>,
+    begun: usize,
     /// How often a value rose that had been used.
     rises: u64,
     steps: u64,
@@ -119,6 +122,7 @@ impl<'a> Solver<'a> {
             frames: Vec::new(),
             parts: Vec::new(),
             tied: Vec::new(),
+            begun: 0,
             rises: 0,
             steps: 0,
             missing: BTreeSet::new(),
@@ -172,7 +176,7 @@ impl<'a> Solver<'a> {
         let known = self.known.get_mut(&unknown)?;
         let low = match known.state {
             State::Final => return Some((known.value, FREE)),
-            State::Open(depth) | State::Tied(depth) => depth,
+            State::Open(number) | State::Tied(number) => number,
             State::Stale => return None,
         };
         known.used = true;
@@ -180,7 +184,9 @@ impl<'a> Solver<'a> {
     }
 
     fn begin(&mut self, unknown: Unknown, guard: Value) -> Result<()> {
-        let open = State::Open(self.frames.len());
+        let number = self.begun;
+        self.begun += 1;
+        let open = State::Open(number);
         let first = Known {
             value: Value::No,
             state: open,
@@ -188,6 +194,7 @@ impl<'a> Solver<'a> {
         };
         self.known.entry(unknown).or_insert(first).state = open;
         self.frames.push(Frame {
+            number,
             unknown,
             value: Value::No,
             guard,
@@ -358,8 +365,8 @@ impl<'a> Solver<'a> {
     /// Ends the top frame and answers the one below; or begins it again, if it is the head of a circle in which a value
     /// rose. Gives the value when no frame is left.
     fn finish(&mut self) -> Result<Option<Value>> {
-        let depth = self.frames.len() - 1;
         let frame = self.frames.last_mut().expect("there is a frame to finish");
+        let number = frame.number;
         self.parts.truncate(frame.parts);
         let known = self
             .known
@@ -370,8 +377,8 @@ impl<'a> Solver<'a> {
             self.rises += u64::from(known.used);
         }
         let value = known.value;
-        let is_final = value == Value::Yes || frame.low >= depth;
-        if is_final && value != Value::Yes && frame.low == depth && self.rises != frame.rises {
+        let is_final = value == Value::Yes || frame.low >= number;
+        if is_final && value != Value::Yes && frame.low == number && self.rises != frame.rises {
             (frame.low, frame.answered, frame.rises) = (FREE, 0, self.rises);
             let (unknown, tied) = (frame.unknown, frame.tied);
             self.release(tied, FREE);
@@ -387,8 +394,8 @@ impl<'a> Solver<'a> {
         } = self.frames.pop().expect("it was there above");
         let low = if is_final {
             // In a circle whose values no longer rise, they are all true.
-            let settled = if value != Value::Yes && low == depth {
-                depth
+            let settled = if value != Value::Yes && low == number {
+                number
             } else {
                 FREE
             };

@@ -116,3 +116,35 @@ fn tuples_come_back_as_they_were_written() {
     );
     assert_eq!(sees(&engine, "dot", Timestamp::EPOCH), Decision::Yes);
 }
+
+/// What is found out inside a circle that lies in another is not kept before the outer one is solved.
+#[test]
+fn circles_within_circles_deny_nobody_wrongly() {
+    for [first, last] in [["b", "e"], ["e", "b"]] {
+        let nested = [
+            ("a", first),
+            ("a", "d"),
+            ("a", last),
+            ("b", "a"),
+            ("b", "c"),
+            ("c", "b"),
+            ("d", "c"),
+        ];
+        let nested =
+            nested.map(|(outer, inner)| format!("group:{outer}#member@group:{inner}#member"));
+        let mut tuples: Vec<&str> = nested.iter().map(String::as_str).collect();
+        tuples.push("group:e#member@user:ann");
+        let ann = Subject::from(Object::new("user", "ann"));
+        let ask = |id| {
+            Question::new(
+                Object::new("group", id),
+                "member",
+                ann.clone(),
+                Timestamp::EPOCH,
+            )
+        };
+        for answer in engine(&tuples).check_all(&["a", "d"].map(ask)) {
+            assert_eq!(answer.unwrap(), Decision::Yes);
+        }
+    }
+}
