@@ -76,7 +76,7 @@ impl Compiler<'_> {
     }
 
     fn add(&mut self, name: &Word, how: How) -> Result<RuleId> {
-        let id = u16::try_from(self.rules.len()).map(RuleId);
+        let id = u16::try_from(self.rules.len() + 1).map(|count| RuleId(count - 1));
         let id = id.map_err(|_| {
             self.error(
                 name.at,

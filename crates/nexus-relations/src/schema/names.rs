@@ -42,6 +42,10 @@ impl Schema {
             return Err(Error::invalid(message));
         }
         let who = match names.holders.rule() {
+            Some(_) if tuple.subject.object.id == EVERYONE => {
+                let message = "all objects of a type have no common relation; name one object";
+                return Err(Error::invalid(message));
+            }
             Some(rule) => Who::HoldersOf(rule),
             None if tuple.subject.object.id == EVERYONE => Who::Everyone,
             None => Who::One,

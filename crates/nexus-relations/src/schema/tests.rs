@@ -142,3 +142,10 @@ condition friday(day: string) {
     let error = Schema::parse(&mixed).expect_err("the operators are mixed");
     assert!(error.message().contains("put parentheses"), "{error}");
 }
+
+#[test]
+fn a_long_row_of_exclusions_does_not_exhaust_the_stack() {
+    let row = " - b".repeat(20_000);
+    let text = format!("definition t {{ relation a: t relation b: t permission p = a{row} }}");
+    Schema::parse(&text).expect("it is well formed");
+}

@@ -159,11 +159,17 @@ impl Parser<'_> {
     // `+` binds tighter than `&`, and that tighter than `-`, as in SpiceDB.
 
     fn exclusion(&mut self, depth: usize) -> Result<Expression> {
-        let mut left = self.intersection(depth)?;
+        let from = self.intersection(depth)?;
+        let mut excluded = Vec::new();
         while self.lexer.take("-")? {
-            left = Expression::Exclusion(Box::new(left), Box::new(self.intersection(depth)?));
+            excluded.push(self.intersection(depth)?);
         }
-        Ok(left)
+        if excluded.is_empty() {
+            return Ok(from);
+        }
+        // `a - b - c` is `a - (b + c)`, which is no deeper however long it gets.
+        let excluded = one_or(excluded, Expression::Union);
+        Ok(Expression::Exclusion(Box::new(from), Box::new(excluded)))
     }
 
     fn intersection(&mut self, depth: usize) -> Result<Expression> {
