@@ -1,17 +1,15 @@
 //! Questions and their answers.
 
+use std::collections::BTreeSet;
+
 use nexus_kernel::{Error, Result, Timestamp};
 
+use crate::caveat::Verdict;
 use crate::engine::Engine;
+use crate::graph::{Unknown, Walk};
+use crate::solver::{Asked, Solver, Value};
 use crate::store::{Holders, ObjectId};
 use crate::tuple::{EVERYONE, Facts, Object, Subject};
-
-mod solver;
-
-use solver::{Asked, Solver, Value};
-
-/// How many relationships one question may lead over before it is given up.
-pub const STEPS_MAX: u64 = 10_000_000;
 
 /// Whether a subject has a relation or permission to an object, at a moment and with what is known then.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,7 +65,7 @@ impl Engine {
     /// # Errors
     ///
     /// `InvalidArgument` if the schema does not know a name, or if the question is about everyone (`user:*`): ask about
-    /// one. `LimitExceeded` if the answer takes more than [`STEPS_MAX`] steps.
+    /// one. `LimitExceeded` if the answer takes more steps than [`Engine::set_budget`] allows.
     pub fn check(&self, question: &Question) -> Result<Decision> {
         let Question {
             object,
@@ -86,20 +84,11 @@ impl Engine {
         };
         let answers = questions.chunk_by(same).flat_map(|questions| {
             let first = &questions[0];
-            let asker = self.asker(&first.subject, first.now, &first.facts);
-            let (mut asker, refused) = match asker {
-                Ok(asker) => (Some(asker), None),
-                Err(error) => (None, Some(error)),
-            };
-            questions
-                .iter()
-                .map(move |question| match (&mut asker, &refused) {
-                    (Some(asker), _) => asker.check(&question.object, &question.permission),
-                    (None, Some(error)) => {
-                        Err(Error::new(error.kind(), error.message().to_owned()))
-                    }
-                    (None, None) => unreachable!("an asker was made or refused"),
-                })
+            let mut asker = self.asker(&first.subject, first.now, &first.facts).ok();
+            questions.iter().map(move |question| match &mut asker {
+                Some(asker) => asker.check(&question.object, &question.permission),
+                None => self.check(question),
+            })
         });
         answers.collect()
     }
@@ -132,7 +121,7 @@ impl Engine {
             now,
             facts,
         };
-        let solver = Solver::new(self.schema(), store, asked);
+        let solver = Solver::new(self.graph(), asked, self.budget());
         Ok(Asker {
             engine: self,
             subject,
@@ -144,9 +133,9 @@ impl Engine {
 /// Asks for one subject, at one moment and with the same facts, and remembers what it found out. It borrows the engine:
 /// no change can come between its answers.
 pub struct Asker<'a> {
-    engine: &'a Engine,
-    subject: &'a Subject,
-    solver: Solver<'a>,
+    pub(crate) engine: &'a Engine,
+    pub(crate) subject: &'a Subject,
+    pub(crate) solver: Solver<'a>,
 }
 
 impl Asker<'_> {
@@ -156,21 +145,61 @@ impl Asker<'_> {
     ///
     /// As [`Engine::check`].
     pub fn check(&mut self, object: &Object, permission: &str) -> Result<Decision> {
-        let schema = self.engine.schema();
-        let kind = schema.kind(&object.kind)?;
-        let rule = schema.rule_id(kind, permission)?;
-        let known = self.engine.store().find(kind, &object.id);
-        let object = known.unwrap_or(if *object == self.subject.object {
-            ObjectId::UNKNOWN
-        } else {
-            ObjectId::UNKNOWN_TOO
-        });
-        Ok(match self.solver.solve(object, rule)? {
-            Value::Yes => Decision::Yes,
-            Value::No => Decision::No,
-            Value::Maybe => Decision::Conditional {
-                missing: self.solver.missing.iter().cloned().collect(),
-            },
-        })
+        let unknown = self.begin(object, permission)?;
+        decide(&mut self.solver, unknown).map_err(about(object, permission))
     }
+
+    /// Looks up the names of a question, and gives it a budget of its own.
+    pub(crate) fn begin(&mut self, object: &Object, permission: &str) -> Result<Unknown> {
+        self.solver.budget = self.engine.budget();
+        let (number, rule) = self.engine.unknown(object, permission)?;
+        let is_subject = *object == self.subject.object;
+        Ok((
+            if is_subject {
+                self.solver.asked.subject
+            } else {
+                number
+            },
+            rule,
+        ))
+    }
+}
+
+/// Adds to an error what was asked.
+pub(crate) fn about(object: &Object, permission: &str) -> impl Fn(Error) -> Error {
+    move |error| error.with("object", object).with("permission", permission)
+}
+
+pub(crate) fn decide(solver: &mut Solver<'_>, unknown: Unknown) -> Result<Decision> {
+    Ok(match solver.solve(unknown)? {
+        Value::Yes => Decision::Yes,
+        Value::No => Decision::No,
+        Value::Maybe => Decision::Conditional {
+            missing: missing_facts(solver, unknown)?,
+        },
+    })
+}
+
+/// The facts that leave an unknown undecided; not those on ways that lead nowhere.
+fn missing_facts(solver: &mut Solver<'_>, start: Unknown) -> Result<Vec<String>> {
+    let mut missing = BTreeSet::new();
+    let mut walk = Walk::over([start]);
+    while let Some(unknown) = walk.next() {
+        let mut edges: Vec<_> = solver.naming(unknown).collect();
+        for part in solver.graph.parts(unknown, &mut solver.budget)? {
+            if solver.value_of(&part)? != Value::Maybe {
+                continue;
+            }
+            edges.extend(part.edge);
+            if solver.value_behind(&part)? == Value::Maybe {
+                walk.extend(part.unknown);
+            }
+        }
+        for edge in edges {
+            if let Verdict::Depends(facts) = solver.verdict(edge) {
+                missing.extend(facts);
+            }
+        }
+    }
+    Ok(missing.into_iter().collect())
 }

@@ -2,9 +2,11 @@
 
 use nexus_kernel::{Error, Result, Revision};
 
-use crate::schema::Schema;
-use crate::store::{Edge, Link, ObjectId, Store, Traits};
-use crate::tuple::{Condition, Object, Subject, Tuple};
+use crate::budget::{Budget, STEPS_MAX};
+use crate::graph::{Graph, Unknown};
+use crate::schema::{KindId, RuleId, Schema};
+use crate::store::{Edge, Holders, Link, ObjectId, Store, Traits};
+use crate::tuple::{Condition, EVERYONE, Object, Subject, Tuple};
 
 /// One step of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,12 +17,23 @@ pub enum Change {
     Delete(Tuple),
 }
 
+impl Change {
+    /// The relationship that is written or deleted.
+    #[must_use]
+    pub fn tuple(&self) -> &Tuple {
+        match self {
+            Self::Write(tuple) | Self::Delete(tuple) => tuple,
+        }
+    }
+}
+
 /// A schema and the relationships of a zone, ready to be asked.
 #[derive(Debug)]
 pub struct Engine {
     schema: Schema,
     store: Store,
     revision: Revision,
+    steps: u64,
 }
 
 impl Engine {
@@ -31,6 +44,7 @@ impl Engine {
             schema,
             store: Store::default(),
             revision: Revision::ZERO,
+            steps: STEPS_MAX,
         }
     }
 
@@ -58,31 +72,44 @@ impl Engine {
         self.len() == 0
     }
 
-    /// Applies a batch that was committed at `revision`: all of it, or nothing where one change is refused. Later changes
-    /// of the same relationship win. To fill a new engine, apply what is stored in the order of its revisions.
+    /// Sets how many steps one answer or page may take, instead of [`STEPS_MAX`].
+    pub fn set_budget(&mut self, steps: u64) {
+        self.steps = steps;
+    }
+
+    /// Whether [`Engine::apply`] would take this batch next. Ask before committing it.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` if the schema does not allow a relationship that is written, `Conflict` if the engine has seen a
-    /// later revision, `LimitExceeded` if there are too many objects.
-    pub fn apply(&mut self, revision: Revision, changes: &[Change]) -> Result<()> {
-        if revision < self.revision {
-            let message =
-                "the engine has applied later changes; apply them in the order of their revisions";
-            let error = Error::conflict(message).with("revision", revision);
-            return Err(error.with("newest", self.revision));
-        }
-        let written = changes.iter().filter_map(|change| match change {
-            Change::Write(tuple) => Some(tuple),
-            Change::Delete(_) => None,
-        });
+    /// `InvalidArgument` if the schema does not allow a relationship that is written, or lacks the relation of one that is
+    /// deleted: a misspelt revocation must not pass for done. `LimitExceeded` if there are too many objects.
+    pub fn validate(&self, changes: &[Change]) -> Result<()> {
         let (mut objects, mut bytes) = (0, 0);
-        for tuple in written {
-            self.schema.allows(tuple)?;
-            objects += 2;
-            bytes += tuple.object.id.len() + tuple.subject.object.id.len();
+        for change in changes {
+            match change {
+                Change::Write(tuple) => {
+                    self.schema.allows(tuple)?;
+                    objects += 2;
+                    bytes += tuple.object.id.len() + tuple.subject.object.id.len();
+                }
+                Change::Delete(tuple) => {
+                    let names = self.schema.names(tuple);
+                    names.map_err(|error| error.with("relationship", tuple))?;
+                }
+            }
         }
-        self.store.check_room(objects, bytes)?;
+        self.store.check_room(objects, bytes)
+    }
+
+    /// Applies a batch that was committed at `revision`: all of it, or nothing where one change is refused. Later changes
+    /// of the same relationship win.
+    ///
+    /// # Errors
+    ///
+    /// As [`Engine::validate`], and `Conflict` if the engine has seen a later revision.
+    pub fn apply(&mut self, revision: Revision, changes: &[Change]) -> Result<()> {
+        self.check_order(revision)?;
+        self.validate(changes)?;
         for change in changes {
             match change {
                 Change::Write(tuple) => self.write(tuple, revision)?,
@@ -93,11 +120,73 @@ impl Engine {
         Ok(())
     }
 
-    /// All relationships, each with the revision that wrote it.
+    /// Adds a relationship that was stored at `revision`. This fills a new engine, in any order.
+    ///
+    /// # Errors
+    ///
+    /// As [`Engine::validate`].
+    pub fn load(&mut self, tuple: &Tuple, revision: Revision) -> Result<()> {
+        self.schema.allows(tuple)?;
+        let bytes = tuple.object.id.len() + tuple.subject.object.id.len();
+        self.store.check_room(2, bytes)?;
+        self.revision = self.revision.max(revision);
+        self.write(tuple, revision)
+    }
+
+    /// Whether [`Engine::set_schema`] would take this schema next. Ask before committing it.
+    ///
+    /// # Errors
+    ///
+    /// `Conflict` if relationships would no longer fit, expired ones too: how many, one of them, and why.
+    pub fn validate_schema(&self, schema: &Schema) -> Result<()> {
+        let mut misfits = self
+            .tuples()
+            .filter_map(|(tuple, _)| Some((schema.allows(&tuple).err()?, tuple)));
+        let Some((why, tuple)) = misfits.next() else {
+            return Ok(());
+        };
+        let message = "stored relationships do not fit the new schema; delete them first, or keep what they need";
+        let error = Error::conflict(message).with("count", 1 + misfits.count());
+        Err(error
+            .with("relationship", tuple)
+            .with("reason", why.message()))
+    }
+
+    /// Changes the schema. All relationships are loaded anew, which takes as long as the first time.
+    ///
+    /// # Errors
+    ///
+    /// As [`Engine::validate_schema`], and `Conflict` if the engine has seen a later revision. Nothing is changed then.
+    pub fn set_schema(&mut self, revision: Revision, schema: Schema) -> Result<()> {
+        self.check_order(revision)?;
+        self.validate_schema(&schema)?;
+        let mut next = Self {
+            schema,
+            store: Store::default(),
+            revision,
+            ..*self
+        };
+        for (tuple, written) in self.tuples() {
+            next.write(&tuple, written)?;
+        }
+        *self = next;
+        Ok(())
+    }
+
+    /// All relationships in no particular order, each with the revision that wrote it.
     pub fn tuples(&self) -> impl Iterator<Item = (Tuple, Revision)> {
-        let edges = |object| self.store.all_edges(object).map(move |edge| (object, edge));
-        let edges = self.store.objects().flat_map(edges);
+        let edges = self.store.iter();
         edges.map(|(object, edge)| (self.tuple(object, edge), edge.revision()))
+    }
+
+    fn check_order(&self, revision: Revision) -> Result<()> {
+        if revision >= self.revision {
+            return Ok(());
+        }
+        let message =
+            "the engine has applied later changes; apply them in the order of their revisions";
+        let error = Error::conflict(message).with("revision", revision);
+        Err(error.with("newest", self.revision))
     }
 
     fn write(&mut self, tuple: &Tuple, revision: Revision) -> Result<()> {
@@ -120,50 +209,73 @@ impl Engine {
     }
 
     fn delete(&mut self, tuple: &Tuple) {
-        // A name that the schema does not know is in no tuple.
-        let link = self.schema.names(tuple).ok().and_then(|names| {
-            Some(Link {
-                object: self.store.find(names.object, &tuple.object.id)?,
-                relation: names.relation,
-                subject: self.store.find(names.subject, &tuple.subject.object.id)?,
-                holders: names.holders,
-            })
-        });
-        if let Some(link) = link {
+        if let Some(link) = self.link(tuple) {
             self.store.remove(link);
         }
     }
 
-    fn tuple(&self, object: ObjectId, edge: &Edge) -> Tuple {
-        let relation = self.schema.rule(edge.relation).name.clone();
-        let holders = edge
-            .holders
-            .rule()
-            .map(|rule| self.schema.rule(rule).name.clone());
-        let traits = self.store.traits(edge.traits);
+    /// A tuple in numbers, if all of its names have one.
+    pub(crate) fn link(&self, tuple: &Tuple) -> Option<Link> {
+        let names = self.schema.names(tuple).ok()?;
+        Some(Link {
+            object: self.store.find(names.object, &tuple.object.id)?,
+            relation: names.relation,
+            subject: self.store.find(names.subject, &tuple.subject.object.id)?,
+            holders: names.holders,
+        })
+    }
+
+    pub(crate) fn tuple(&self, object: ObjectId, edge: &Edge) -> Tuple {
         Tuple {
             object: self.object(object),
-            relation,
-            subject: Subject {
-                object: self.object(edge.subject),
-                relation: holders,
-            },
-            condition: traits.and_then(|traits| traits.condition.as_ref()).map(
-                |(caveat, facts)| Condition {
-                    caveat: self.schema.caveat(*caveat).name.clone(),
-                    facts: facts.clone(),
-                },
-            ),
-            expires: traits.and_then(|traits| traits.expires),
+            relation: self.schema.rule(edge.relation).name.clone(),
+            subject: self.subject(self.object(edge.subject), edge.holders),
+            condition: self.store.condition(edge).map(|(caveat, facts)| Condition {
+                caveat: self.schema.caveat(*caveat).name.clone(),
+                facts: facts.clone(),
+            }),
+            expires: self.store.expires(edge),
         }
     }
 
-    fn object(&self, id: ObjectId) -> Object {
-        let kind = self
-            .store
-            .kind(id)
-            .expect("edges lead to objects of the store");
-        Object::new(self.schema.kind_name(kind), self.store.name(id))
+    pub(crate) fn object(&self, id: ObjectId) -> Object {
+        Object::new(
+            self.schema.kind_name(self.store.kind(id)),
+            self.store.name(id),
+        )
+    }
+
+    pub(crate) fn subject(&self, object: Object, holders: Holders) -> Subject {
+        let relation = holders
+            .rule()
+            .map(|rule| self.schema.rule(rule).name.clone());
+        Subject { object, relation }
+    }
+
+    /// The numbers of a type and of the permission that is asked about.
+    pub(crate) fn permission(&self, kind: &str, name: &str) -> Result<(KindId, RuleId)> {
+        let kind = self.schema.kind(kind)?;
+        Ok((kind, self.schema.rule_id(kind, name)?))
+    }
+
+    /// The numbers of an object and of the permission that is asked about.
+    pub(crate) fn unknown(&self, object: &Object, permission: &str) -> Result<Unknown> {
+        let (kind, rule) = self.permission(&object.kind, permission)?;
+        if object.id == EVERYONE {
+            let message = "a question is about one object; ask about one, or list all objects";
+            return Err(Error::invalid(message).with("object", object));
+        }
+        let number = self.store.find(kind, &object.id);
+        Ok((number.unwrap_or(ObjectId::UNKNOWN_TOO), rule))
+    }
+
+    pub(crate) fn budget(&self) -> Budget {
+        Budget::of(self.steps)
+    }
+
+    pub(crate) fn graph(&self) -> Graph<'_> {
+        let (schema, store) = (&self.schema, &self.store);
+        Graph { schema, store }
     }
 
     pub(crate) fn store(&self) -> &Store {

@@ -28,18 +28,32 @@
 
 #![deny(missing_docs)]
 
+mod budget;
 mod caveat;
 mod check;
 mod engine;
+mod expand;
+mod explain;
+mod graph;
+mod list;
+mod page;
+mod read;
 #[cfg(test)]
 mod reference;
 mod schema;
+mod solver;
 mod store;
 mod text;
 mod tuple;
 
-pub use check::{Asker, Decision, Question, STEPS_MAX};
+pub use budget::STEPS_MAX;
+pub use check::{Asker, Decision, Question};
 pub use engine::{Change, Engine};
+pub use expand::Expansion;
+pub use explain::{Explanation, Obstacle};
+pub use list::{Subjects, SubjectsQuestion};
+pub use page::{Page, Paging};
+pub use read::Filter;
 pub use schema::{SCHEMA_BYTES_MAX, Schema};
 pub use text::{ID_BYTES_MAX, NAME_BYTES_MAX};
 pub use tuple::{Condition, EVERYONE, Facts, Object, Subject, Tuple};

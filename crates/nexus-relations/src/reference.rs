@@ -7,8 +7,9 @@ use crate::schema::read;
 use crate::schema::written::{Expression, Written};
 use crate::{EVERYONE, Object, Subject, Tuple};
 
-mod compare;
-mod random;
+pub(crate) mod compare;
+pub(crate) mod properties;
+pub(crate) mod random;
 
 type Subjects = BTreeSet<Subject>;
 /// Who has each relation and permission of each object.

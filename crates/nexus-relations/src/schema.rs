@@ -19,7 +19,7 @@ mod strata;
 pub(crate) mod written;
 mod zed;
 
-pub(crate) use rules::{Allowed, CaveatId, How, KindId, Rule, RuleId, Union, Who};
+pub(crate) use rules::{Allowed, Arrow, CaveatId, How, KindId, Rule, RuleId, Union, Who};
 
 /// How long the text of a schema may be, in bytes.
 pub const SCHEMA_BYTES_MAX: usize = 1 << 20;
@@ -64,6 +64,11 @@ impl Schema {
     #[must_use]
     pub fn source(&self) -> &str {
         &self.0.source
+    }
+
+    /// The rules whose holders a rule is made of, on whatever object.
+    pub(crate) fn parts(&self, id: RuleId) -> Vec<RuleId> {
+        strata::parts(&self.0.rules, id)
     }
 
     pub(crate) fn caveat(&self, id: CaveatId) -> &Caveat {

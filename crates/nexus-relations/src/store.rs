@@ -84,9 +84,8 @@ impl Keyed for Edge {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Node {
-    kind: KindId,
     edges: Sorted<Edge>,
     /// The same tuples as their subject sees them: relation, holders and the object.
     back: Sorted<u64>,
@@ -129,8 +128,7 @@ impl Store {
     pub(crate) fn number(&mut self, kind: KindId, id: &str) -> ObjectId {
         let number = self.names.number(kind, id);
         if number.0 as usize == self.nodes.len() {
-            let (edges, back) = (Sorted::default(), Sorted::default());
-            self.nodes.push(Node { kind, edges, back });
+            self.nodes.push(Node::default());
         }
         number
     }
@@ -139,8 +137,8 @@ impl Store {
         self.names.name(id)
     }
 
-    pub(crate) fn kind(&self, id: ObjectId) -> Option<KindId> {
-        self.nodes.get(id.0 as usize).map(|node| node.kind)
+    pub(crate) fn kind(&self, id: ObjectId) -> KindId {
+        self.names.kind(id.0)
     }
 
     pub(crate) fn objects(&self) -> impl Iterator<Item = ObjectId> + use<> {
@@ -195,8 +193,46 @@ impl Store {
         TraitsId(id)
     }
 
-    pub(crate) fn traits(&self, id: TraitsId) -> Option<&Traits> {
+    fn traits(&self, id: TraitsId) -> Option<&Traits> {
         self.traits.get(id.0 as usize)?.as_ref()
+    }
+
+    pub(crate) fn condition(&self, edge: &Edge) -> Option<&(CaveatId, Facts)> {
+        self.traits(edge.traits)?.condition.as_ref()
+    }
+
+    pub(crate) fn expires(&self, edge: &Edge) -> Option<Timestamp> {
+        self.traits(edge.traits)?.expires
+    }
+
+    /// Whether a tuple has not expired.
+    pub(crate) fn counts(&self, edge: &Edge, now: Timestamp) -> bool {
+        self.expires(edge).is_none_or(|expires| now < expires)
+    }
+
+    /// The tuples of a relation, or of any, whose subject is this object or the holders of something of it; each with its
+    /// object.
+    pub(crate) fn edges_into(
+        &self,
+        subject: ObjectId,
+        relation: Option<RuleId>,
+    ) -> impl Iterator<Item = (ObjectId, &Edge)> {
+        let (first, last) = relation.map_or((0, u16::MAX), |relation| (relation.0, relation.0));
+        let (first, last) = (key(first, 0, 0), key(last, u16::MAX, u32::MAX));
+        let node = self.nodes.get(subject.0 as usize).into_iter();
+        let keys = node.flat_map(move |node| node.back.range(first, last));
+        keys.map(move |key| {
+            let (relation, holders) = (RuleId((key >> 48) as u16), Holders((key >> 32) as u16));
+            let object = ObjectId(*key as u32);
+            let edge = self.edge(object, relation, holders, subject);
+            (object, edge.expect("both ends know of a tuple"))
+        })
+    }
+
+    /// Every tuple, with its object.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (ObjectId, &Edge)> {
+        self.objects()
+            .flat_map(|object| self.all_edges(object).map(move |edge| (object, edge)))
     }
 
     /// The tuple of that relation with exactly that subject.

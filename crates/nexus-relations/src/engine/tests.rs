@@ -1,7 +1,7 @@
 use nexus_kernel::{Kind, Timestamp};
 
 use super::*;
-use crate::{Decision, Question};
+use crate::{Decision, Facts, Filter, Paging, Question, SubjectsQuestion};
 
 const SCHEMA: &str = "use expiration
     caveat friday(day string) { day == 'friday' }
@@ -147,4 +147,110 @@ fn circles_within_circles_deny_nobody_wrongly() {
             assert_eq!(answer.unwrap(), Decision::Yes);
         }
     }
+}
+
+fn may_ann_view() -> Question {
+    let (file, ann) = (Object::new("file", "a"), Object::new("user", "ann"));
+    Question::new(file, "view", ann.into(), Timestamp::EPOCH)
+}
+
+/// A revocation of what can't exist is refused, and not taken for done.
+#[test]
+fn a_misspelt_deletion_is_refused() {
+    let delete = |text: &str| engine(&[]).validate(&[Change::Delete(text.parse().unwrap())]);
+    delete("file:a#viewer@user:ann").expect("it may be gone already");
+    for text in ["file:a#veiwer@user:ann", "file:a#view@user:ann"] {
+        assert_eq!(delete(text).unwrap_err().fact("relationship"), Some(text));
+    }
+}
+
+/// A schema is changed only if all that is stored fits it, and then counts for the next question.
+#[test]
+fn a_schema_has_to_fit_what_is_stored() {
+    let mut engine = engine(&["file:a#viewer@user:ann", "file:a#viewer@user:bob[friday]"]);
+    let before: Vec<_> = engine.tuples().collect();
+    let changed = |from, to| Schema::parse(&SCHEMA.replace(from, to)).unwrap();
+    let error = engine
+        .set_schema(Revision(2), changed("| user with friday", ""))
+        .unwrap_err();
+    assert_eq!(
+        (error.kind(), error.fact("count")),
+        (Kind::Conflict, Some("1"))
+    );
+    assert_eq!(
+        error.fact("relationship"),
+        Some("file:a#viewer@user:bob[friday]")
+    );
+    let renumbered = changed("user {}", "user { relation boss: user }");
+    engine.set_schema(Revision(2), renumbered).unwrap();
+    assert_eq!(sees(&engine, "ann", Timestamp::EPOCH), Decision::Yes);
+    engine
+        .set_schema(Revision(3), changed("= viewer", "= nil"))
+        .unwrap();
+    assert_eq!(sees(&engine, "ann", Timestamp::EPOCH), Decision::No);
+    assert_eq!(engine.tuples().collect::<Vec<_>>(), before);
+}
+
+/// A cursor holds on another engine, even where the relationship that it names is gone.
+#[test]
+fn a_cursor_outlasts_its_engine() {
+    let [a, b, c] = ["a", "b", "c"].map(|id| format!("file:{id}#viewer@user:ann"));
+    let read = |tuples: &[&str], after, limit| {
+        engine(tuples).read(&Filter::default(), Paging { after, limit })
+    };
+    let next = read(&[&a, &b, &c], None, 2).unwrap().next;
+    let rest = read(&[&c, &a], next.as_deref(), 2).unwrap();
+    assert_eq!(rest.items, [(c.parse().unwrap(), Revision(1))]);
+    for (after, limit) in [(None, 0), (Some("nonsense"), 1)] {
+        assert_eq!(
+            read(&[], after, limit).unwrap_err().kind(),
+            Kind::InvalidArgument
+        );
+    }
+}
+
+/// Depth has no limit but the budget, and what exceeds that is an error, never a no or a short list.
+#[test]
+fn a_spent_budget_is_an_error() {
+    let mut engine = engine(&["file:a#viewer@group:0#member", "group:5000#member@user:ann"]);
+    for outer in 0..5000 {
+        let tuple = format!("group:{outer}#member@group:{}#member", outer + 1);
+        engine.load(&tuple.parse().unwrap(), Revision(1)).unwrap();
+    }
+    let (question, facts) = (may_ann_view(), &Facts::new());
+    assert_eq!(engine.explain(&question).unwrap().proof.len(), 5002);
+    engine.set_budget(1);
+    let (object, now) = (&question.object, question.now);
+    let who = SubjectsQuestion {
+        object,
+        permission: "view",
+        subjects: "user",
+        now,
+        facts,
+    };
+    let mut asker = engine.asker(&question.subject, now, facts).unwrap();
+    for error in [
+        asker.check(object, "view").unwrap_err(),
+        asker.check(object, "view").expect_err("no answer was kept"),
+        asker.list_objects("file", "view", Paging::ALL).unwrap_err(),
+        engine.list_subjects(&who, Paging::ALL).unwrap_err(),
+        engine.explain(&question).unwrap_err(),
+        engine.expand(object, "viewer", now).unwrap_err(),
+    ] {
+        assert_eq!(error.kind(), Kind::LimitExceeded);
+    }
+}
+
+/// A no names what has expired, and the groups that would give a yes.
+#[test]
+fn a_no_says_what_is_missing() {
+    let expired = "file:a#viewer@user:ann[expiration:1960-01-01T00:00:00Z]";
+    let why = engine(&[expired, "file:a#viewer@group:eng#member"])
+        .explain(&may_ann_view())
+        .unwrap();
+    let said: Vec<_> = why.obstacles.iter().map(ToString::to_string).collect();
+    assert_eq!(
+        said,
+        [&format!("expired: {expired}"), "missing: group:eng#member"]
+    );
 }

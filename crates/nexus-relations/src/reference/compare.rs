@@ -9,7 +9,7 @@ use crate::{Change, Decision, Engine, Facts, Object, Schema, Subject, Tuple};
 const SEEDS: u64 = 40;
 
 /// A schema that the engine accepts, and relationships for it.
-fn world(seed: u64) -> (Schema, Vec<Tuple>) {
+pub(super) fn world(seed: u64) -> (Schema, Vec<Tuple>) {
     let mut random = Random(seed);
     let schema = loop {
         // Those that can't be stratified are refused.
@@ -22,7 +22,7 @@ fn world(seed: u64) -> (Schema, Vec<Tuple>) {
     (schema, tuples)
 }
 
-fn engine(schema: &Schema, tuples: &[Tuple]) -> Engine {
+pub(crate) fn engine(schema: &Schema, tuples: &[Tuple]) -> Engine {
     let mut engine = Engine::new(schema.clone());
     let changes: Vec<Change> = tuples.iter().cloned().map(Change::Write).collect();
     engine
@@ -32,7 +32,7 @@ fn engine(schema: &Schema, tuples: &[Tuple]) -> Engine {
 }
 
 /// Everything that can be asked about, `d` being in no relationship.
-fn objects() -> Vec<Object> {
+pub(super) fn objects() -> Vec<Object> {
     let kinds = ["user", "team", "file"];
     kinds
         .into_iter()
@@ -40,7 +40,7 @@ fn objects() -> Vec<Object> {
         .collect()
 }
 
-const MEMBERS: [&str; 6] = ["up", "first", "second", "one", "two", "three"];
+pub(super) const MEMBERS: [&str; 6] = ["up", "first", "second", "one", "two", "three"];
 
 fn subjects() -> Vec<Subject> {
     let holders = |object: Object| {

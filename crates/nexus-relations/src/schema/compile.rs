@@ -87,6 +87,7 @@ impl Compiler<'_> {
             name: name.text.clone(),
             at: name.at,
             allowed: Vec::new(),
+            spelled: how.clone(),
             how,
         });
         Ok(id)
@@ -134,7 +135,9 @@ impl Compiler<'_> {
     fn values(&mut self, written: &Written) -> Result<()> {
         for (kind, member) in members(written) {
             let id = self.kinds[kind.index()].members[&member.name.text];
-            self.rules[id.index()].how = self.how(kind, id, &member.name, &member.value)?;
+            let how = self.how(kind, id, &member.name, &member.value)?;
+            let rule = &mut self.rules[id.index()];
+            (rule.spelled, rule.how) = (how.clone(), how);
         }
         Ok(())
     }

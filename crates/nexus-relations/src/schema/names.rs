@@ -37,10 +37,6 @@ impl Schema {
             ));
         }
         let rule = self.rule(names.relation);
-        if rule.allowed.is_empty() {
-            let message = "a permission is computed and can't be written; write one of the relations it is made of";
-            return Err(Error::invalid(message));
-        }
         let who = match names.holders.rule() {
             Some(_) if tuple.subject.object.id == EVERYONE => {
                 let message = "all objects of a type have no common relation; name one object";
@@ -80,6 +76,10 @@ impl Schema {
     pub(crate) fn names(&self, tuple: &Tuple) -> Result<Names> {
         let object = self.kind(&tuple.object.kind)?;
         let relation = self.rule_id(object, &tuple.relation)?;
+        if self.rule(relation).allowed.is_empty() {
+            let message = "a permission is computed and can't be written or deleted; name one of the relations it is made of";
+            return Err(Error::invalid(message));
+        }
         let (subject, holders) = self.subject(&tuple.subject)?;
         Ok(Names {
             object,
@@ -90,8 +90,12 @@ impl Schema {
     }
 
     pub(crate) fn subject(&self, subject: &Subject) -> Result<(KindId, Holders)> {
-        let kind = self.kind(&subject.object.kind)?;
-        let holders = match &subject.relation {
+        self.subjects(&subject.object.kind, subject.relation.as_deref())
+    }
+
+    pub(crate) fn subjects(&self, kind: &str, relation: Option<&str>) -> Result<(KindId, Holders)> {
+        let kind = self.kind(kind)?;
+        let holders = match relation {
             Some(relation) => Holders::of(self.rule_id(kind, relation)?),
             None => Holders::ITSELF,
         };

@@ -34,6 +34,8 @@ pub(crate) struct Rule {
     /// Which subjects tuples of this relation may have. Nobody where it is a permission.
     pub(crate) allowed: Vec<Allowed>,
     pub(crate) how: How,
+    /// The same as the schema spells it, with no union dissolved.
+    pub(crate) spelled: How,
 }
 
 #[derive(Clone, Debug)]
@@ -51,7 +53,7 @@ pub(crate) enum Who {
     HoldersOf(RuleId),
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum How {
     /// Whoever any part gives it to.
     Union(Union),
@@ -64,7 +66,7 @@ pub(crate) enum How {
 }
 
 /// The unions that a union names are dissolved into it.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Union {
     /// This rule and those dissolved: who has one of them has this.
     pub(crate) includes: Vec<RuleId>,

@@ -51,7 +51,7 @@ impl Names {
         name(&self.ends, &self.text, id.0)
     }
 
-    fn kind(&self, number: u32) -> KindId {
+    pub(super) fn kind(&self, number: u32) -> KindId {
         self.ends[number as usize].0
     }
 }

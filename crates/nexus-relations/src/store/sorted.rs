@@ -18,7 +18,11 @@ impl Keyed for u64 {
 #[derive(Debug)]
 pub(super) enum Sorted<T> {
     Few(Vec<T>),
-    Many(BTreeMap<u64, T>),
+    #[expect(
+        clippy::box_collection,
+        reason = "so the whole is no larger than a vector"
+    )]
+    Many(Box<BTreeMap<u64, T>>),
 }
 
 impl<T> Default for Sorted<T> {
@@ -42,7 +46,7 @@ impl<T: Keyed> Sorted<T> {
                 let mut tree: BTreeMap<u64, T> =
                     items.iter().map(|item| (item.key(), *item)).collect();
                 tree.insert(item.key(), item);
-                *self = Self::Many(tree);
+                *self = Self::Many(Box::new(tree));
             }
             Self::Many(tree) => {
                 tree.insert(item.key(), item);

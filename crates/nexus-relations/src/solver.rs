@@ -5,19 +5,19 @@
 //! are solved again until none of them rises; this is Tarjan's algorithm with a loop at the head of each component. A
 //! value is kept only when it is final. The schema is stratified, so what is excluded is always final.
 
-use std::collections::{BTreeSet, HashMap};
+use hashbrown::HashMap;
+use nexus_kernel::{Result, Timestamp};
 
-use nexus_kernel::{Error, Result, Timestamp};
-
-use super::STEPS_MAX;
+use crate::budget::Budget;
 use crate::caveat::Verdict;
-use crate::schema::{How, RuleId, Schema, Union};
-use crate::store::{Edge, Holders, ObjectId, Store, TraitsId};
+use crate::graph::{Graph, Part, Unknown};
+use crate::schema::How;
+use crate::store::{Edge, Holders, ObjectId};
 use crate::tuple::Facts;
 
 /// In the order of truth, so that a union is the greatest and an intersection the least.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Value {
+pub(crate) enum Value {
     No,
     /// It depends on facts that are missing.
     Maybe,
@@ -35,16 +35,15 @@ impl Value {
 }
 
 /// Whom the questions are about, and what holds meanwhile.
-pub(super) struct Asked<'a> {
-    pub(super) subject: ObjectId,
-    pub(super) holders: Holders,
+#[derive(Clone, Copy)]
+pub(crate) struct Asked<'a> {
+    pub(crate) subject: ObjectId,
+    pub(crate) holders: Holders,
     /// Stands for all subjects of that type, if any tuple names them.
-    pub(super) everyone: Option<ObjectId>,
-    pub(super) now: Timestamp,
-    pub(super) facts: &'a Facts,
+    pub(crate) everyone: Option<ObjectId>,
+    pub(crate) now: Timestamp,
+    pub(crate) facts: &'a Facts,
 }
-
-type Unknown = (ObjectId, RuleId);
 
 /// What is known of an unknown.
 #[derive(Clone, Copy)]
@@ -58,7 +57,8 @@ struct Known {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum State {
-    Final,
+    /// Solved for good, after so many others.
+    Final(usize),
     /// Being solved, by the frame of this number.
     Open(usize),
     /// Solved as far as the frame of this number allows.
@@ -90,49 +90,54 @@ struct Frame {
 /// Depends on no open unknown.
 const FREE: usize = usize::MAX;
 
-/// What a value is made of: another unknown, under the condition of the tuple that leads there.
-struct Part {
-    unknown: Unknown,
-    traits: TraitsId,
-}
-
-pub(super) struct Solver<'a> {
-    schema: &'a Schema,
-    store: &'a Store,
-    asked: Asked<'a>,
+pub(crate) struct Solver<'a> {
+    pub(crate) graph: Graph<'a>,
+    pub(crate) asked: Asked<'a>,
+    pub(crate) budget: Budget,
     known: HashMap<Unknown, Known>,
     frames: Vec<Frame>,
-    parts: Vec<Part>,
+    parts: Vec<Part<'a>>,
     tied: Vec<Unknown>,
     begun: usize,
+    finished: usize,
     /// How often a value rose that had been used.
     rises: u64,
-    steps: u64,
-    /// What caveats were asked for and did not get.
-    pub(super) missing: BTreeSet<String>,
 }
 
 impl<'a> Solver<'a> {
-    pub(super) fn new(schema: &'a Schema, store: &'a Store, asked: Asked<'a>) -> Self {
+    pub(crate) fn new(graph: Graph<'a>, asked: Asked<'a>, budget: Budget) -> Self {
         Self {
-            schema,
-            store,
+            graph,
             asked,
+            budget,
             known: HashMap::new(),
             frames: Vec::new(),
             parts: Vec::new(),
             tied: Vec::new(),
             begun: 0,
+            finished: 0,
             rises: 0,
-            steps: 0,
-            missing: BTreeSet::new(),
         }
     }
 
-    /// Whether the subject has `rule` to `object`.
-    pub(super) fn solve(&mut self, object: ObjectId, rule: RuleId) -> Result<Value> {
-        self.steps = 0;
-        let answer = self.run((object, rule));
+    /// Goes on with another subject of the same type, and what is left of the budget.
+    pub(crate) fn turn_to(&mut self, subject: ObjectId) {
+        self.asked.subject = subject;
+        self.known.clear();
+    }
+
+    /// When an unknown was found to hold, if it was. What it rests on was found earlier.
+    pub(crate) fn proven_at(&self, unknown: Unknown) -> Option<usize> {
+        let known = self.known.get(&unknown)?;
+        match (known.value, known.state) {
+            (Value::Yes, State::Final(at)) => Some(at),
+            _ => None,
+        }
+    }
+
+    /// Whether the subject has that rule to that object.
+    pub(crate) fn solve(&mut self, unknown: Unknown) -> Result<Value> {
+        let answer = self.run(unknown);
         if answer.is_err() {
             // What was open is not known.
             self.known.clear();
@@ -141,6 +146,21 @@ impl<'a> Solver<'a> {
             self.tied.clear();
         }
         answer
+    }
+
+    /// What a part contributes to its rule.
+    pub(crate) fn value_of(&mut self, part: &Part<'_>) -> Result<Value> {
+        let value = match self.holds(part.edge) {
+            Value::No => Value::No,
+            guard => guard.min(self.value_behind(part)?),
+        };
+        Ok(if part.excluded { value.not() } else { value })
+    }
+
+    /// The value of what a part leads to, whether or not its tuple counts.
+    pub(crate) fn value_behind(&mut self, part: &Part<'_>) -> Result<Value> {
+        part.unknown
+            .map_or(Ok(Value::No), |unknown| self.solve(unknown))
     }
 
     fn run(&mut self, unknown: Unknown) -> Result<Value> {
@@ -160,13 +180,14 @@ impl<'a> Solver<'a> {
                 continue;
             }
             let part = self.parts.pop().expect("the frame has parts left");
-            let guard = self.holds(part.traits);
-            if guard == Value::No {
+            let guard = self.holds(part.edge);
+            let Some(unknown) = part.unknown.filter(|_| guard != Value::No) else {
                 self.answer(Value::No, FREE);
-            } else if let Some((value, low)) = self.look_up(part.unknown) {
-                self.answer(value.min(guard), low);
-            } else {
-                self.begin(part.unknown, guard)?;
+                continue;
+            };
+            match self.look_up(unknown) {
+                Some((value, low)) => self.answer(value.min(guard), low),
+                None => self.begin(unknown, guard)?,
             }
         }
     }
@@ -175,7 +196,7 @@ impl<'a> Solver<'a> {
     fn look_up(&mut self, unknown: Unknown) -> Option<(Value, usize)> {
         let known = self.known.get_mut(&unknown)?;
         let low = match known.state {
-            State::Final => return Some((known.value, FREE)),
+            State::Final(_) => return Some((known.value, FREE)),
             State::Open(number) | State::Tied(number) => number,
             State::Stale => return None,
         };
@@ -208,144 +229,78 @@ impl<'a> Solver<'a> {
     }
 
     /// Puts the parts of the top frame's unknown on the stack, and gives it its first value.
-    fn take_apart(&mut self, (object, rule): Unknown) -> Result<()> {
-        let (schema, store) = (self.schema, self.store);
-        let counts = counts_at(store, self.asked.now);
+    fn take_apart(&mut self, unknown: Unknown) -> Result<()> {
+        let (graph, now) = (self.graph, self.asked.now);
         let before = self.parts.len();
-        let is_same = object == self.asked.subject && self.asked.holders == Holders::of(rule);
-        let value = match &schema.rule(rule).how {
-            _ if is_same => Value::Yes,
-            How::Union(union) => self.take_union_apart(object, union),
-            How::Intersection(rules) => {
-                let part = |rule: &RuleId| Part {
-                    unknown: (object, *rule),
-                    traits: TraitsId::NONE,
-                };
-                self.parts.extend(rules.iter().map(part));
-                Value::Yes
-            }
-            How::Exclusion(from, what) => {
-                // The last one is answered first.
-                for rule in [*what, *from] {
-                    self.parts.push(Part {
-                        unknown: (object, rule),
-                        traits: TraitsId::NONE,
-                    });
+        let mut steps = 1;
+        let mut value = self.outright(unknown);
+        if value != Value::Yes {
+            graph.for_parts(unknown, |part| {
+                steps += 1;
+                if graph.counts(&part, now) {
+                    self.parts.push(part);
                 }
-                Value::Yes
+            });
+            // The last one is answered first.
+            self.parts[before..].reverse();
+            if graph.union(unknown).is_none() && self.parts.len() > before {
+                value = Value::Yes;
             }
-            How::Each(arrow) => {
-                let mut value = Value::No;
-                for edge in store.edges(object, arrow.over).filter(counts) {
-                    let kind = store.kind(edge.subject);
-                    let Some(target) = kind.and_then(|kind| arrow.target(kind)) else {
-                        value = Value::No;
-                        self.parts.truncate(before);
-                        break;
-                    };
-                    value = Value::Yes;
-                    self.parts.push(Part {
-                        unknown: (edge.subject, target),
-                        traits: edge.traits,
-                    });
-                }
-                value
-            }
-        };
+        }
         self.frames.last_mut().expect("a frame was begun").value = value;
-        self.steps += 1 + (self.parts.len() - before) as u64;
-        if self.steps <= STEPS_MAX {
-            return Ok(());
-        }
-        let message = "the answer leads over too many relationships; split large groups, or ask about something nearer";
-        Err(Error::limit(message).with("steps", STEPS_MAX))
+        self.budget.spend(steps)
     }
 
-    fn take_union_apart(&mut self, object: ObjectId, union: &Union) -> Value {
-        let Asked {
-            subject,
-            holders,
-            everyone,
-            ..
-        } = self.asked;
-        let store = self.store;
-        let counts = counts_at(store, self.asked.now);
-        let is_same = object == subject
-            && match holders.rule() {
-                Some(rule) => union.includes.contains(&rule),
-                None => union.itself,
-            };
-        if is_same {
+    /// What an unknown comes to without any other.
+    fn outright(&self, unknown: Unknown) -> Value {
+        if self.is_subject(unknown) {
             return Value::Yes;
         }
-        let mut value = Value::No;
-        for relation in &union.direct {
-            let named = store.edge(object, *relation, holders, subject);
-            let everyone =
-                everyone.and_then(|all| store.edge(object, *relation, Holders::ITSELF, all));
-            for edge in named.into_iter().chain(everyone).filter(counts) {
-                value = value.max(self.holds(edge.traits));
-            }
-            if value == Value::Yes {
-                return value;
-            }
-            for edge in store.edges_to_holders(object, *relation).filter(counts) {
-                let rule = edge
-                    .holders
-                    .rule()
-                    .expect("these lead to the holders of a rule");
-                self.parts.push(Part {
-                    unknown: (edge.subject, rule),
-                    traits: edge.traits,
-                });
-            }
-        }
-        for arrow in &union.arrows {
-            for edge in store.edges(object, arrow.over).filter(counts) {
-                let kind = store.kind(edge.subject);
-                if let Some(target) = kind.and_then(|kind| arrow.target(kind)) {
-                    self.parts.push(Part {
-                        unknown: (edge.subject, target),
-                        traits: edge.traits,
-                    });
-                }
-            }
-        }
-        let part = |rule: &RuleId| Part {
-            unknown: (object, *rule),
-            traits: TraitsId::NONE,
-        };
-        self.parts.extend(union.others.iter().map(part));
-        value
+        let values = self.naming(unknown).map(|edge| self.holds(Some(edge)));
+        values.max().unwrap_or(Value::No)
     }
 
-    /// Whether the condition of a tuple holds.
-    fn holds(&mut self, traits: TraitsId) -> Value {
-        let condition = self
-            .store
-            .traits(traits)
-            .and_then(|traits| traits.condition.as_ref());
-        let Some((caveat, written)) = condition else {
-            return Value::Yes;
-        };
-        match self
-            .schema
-            .caveat(*caveat)
-            .decide(written, self.asked.facts)
-        {
+    /// Whether it holds without a tuple, as `group:eng#member` is a member of `group:eng`.
+    pub(crate) fn is_subject(&self, unknown: Unknown) -> bool {
+        unknown.0 == self.asked.subject && self.graph.includes(unknown, self.asked.holders)
+    }
+
+    /// The tuples of an unknown that name the subject or everyone, expired ones too.
+    pub(crate) fn naming(&self, unknown: Unknown) -> impl Iterator<Item = &'a Edge> + use<'a> {
+        let (store, asked) = (self.graph.store, self.asked);
+        self.graph
+            .relations(unknown)
+            .iter()
+            .flat_map(move |relation| {
+                let edge = |subject| store.edge(unknown.0, *relation, asked.holders, subject);
+                edge(asked.subject)
+                    .into_iter()
+                    .chain(asked.everyone.and_then(edge))
+            })
+    }
+
+    /// Whether a tuple counts, if there is one.
+    pub(crate) fn holds(&self, edge: Option<&Edge>) -> Value {
+        match edge.map_or(Verdict::Holds, |edge| self.verdict(edge)) {
             Verdict::Holds => Value::Yes,
             Verdict::Fails => Value::No,
-            Verdict::Depends(mut missing) => {
-                self.missing.append(&mut missing);
-                Value::Maybe
-            }
+            Verdict::Depends(_) => Value::Maybe,
+        }
+    }
+
+    pub(crate) fn verdict(&self, edge: &Edge) -> Verdict {
+        let Graph { schema, store } = self.graph;
+        match store.condition(edge) {
+            _ if !store.counts(edge, self.asked.now) => Verdict::Fails,
+            Some((caveat, written)) => schema.caveat(*caveat).decide(written, self.asked.facts),
+            None => Verdict::Holds,
         }
     }
 
     /// Takes the answer to one part of the top frame.
     fn answer(&mut self, part: Value, low: usize) {
         let frame = self.frames.last_mut().expect("a part belongs to a frame");
-        frame.value = match self.schema.rule(frame.unknown.1).how {
+        frame.value = match self.graph.schema.rule(frame.unknown.1).how {
             How::Union(_) => frame.value.max(part),
             How::Exclusion(..) if frame.answered == 1 => frame.value.min(part.not()),
             How::Intersection(_) | How::Each(_) | How::Exclusion(..) => frame.value.min(part),
@@ -356,7 +311,7 @@ impl<'a> Solver<'a> {
 
     /// Whether no further part can change the value.
     fn is_decided(&self, frame: &Frame) -> bool {
-        match self.schema.rule(frame.unknown.1).how {
+        match self.graph.schema.rule(frame.unknown.1).how {
             How::Union(_) => frame.value == Value::Yes,
             _ => frame.value == Value::No,
         }
@@ -400,7 +355,8 @@ impl<'a> Solver<'a> {
                 FREE
             };
             self.release(tied, settled);
-            known_mut(&mut self.known, unknown).state = State::Final;
+            known_mut(&mut self.known, unknown).state = State::Final(self.finished);
+            self.finished += 1;
             FREE
         } else {
             known_mut(&mut self.known, unknown).state = State::Tied(low);
@@ -419,20 +375,11 @@ impl<'a> Solver<'a> {
         for unknown in self.tied.drain(start..) {
             let known = known_mut(&mut self.known, unknown);
             known.state = match known.state {
-                State::Tied(low) if low >= settled => State::Final,
+                State::Tied(low) if low >= settled => State::Final(self.finished),
                 State::Tied(_) => State::Stale,
                 state => state,
             };
         }
-    }
-}
-
-/// Which tuples have not expired.
-fn counts_at(store: &Store, now: Timestamp) -> impl Fn(&&Edge) -> bool + Copy {
-    move |edge| {
-        let traits = store.traits(edge.traits);
-        let expires = traits.and_then(|traits| traits.expires);
-        expires.is_none_or(|expires| now < expires)
     }
 }
 

@@ -1,0 +1,203 @@
+//! Lists of objects and of subjects. A walk finds all that could be on the list, and the check says which are.
+
+use hashbrown::{HashMap, HashSet};
+use nexus_kernel::{Error, Result, Timestamp};
+
+use crate::budget::Budget;
+use crate::check::{Asker, Decision, about, decide};
+use crate::engine::Engine;
+use crate::graph::{Graph, Unknown, Walk};
+use crate::page::{Page, Paging};
+use crate::schema::{How, RuleId, Schema};
+use crate::solver::{Asked, Solver};
+use crate::store::{Edge, ObjectId};
+use crate::tuple::{EVERYONE, Facts, Object, Subject};
+
+/// Which subjects of a type have a permission to an object.
+#[derive(Clone, Copy, Debug)]
+pub struct SubjectsQuestion<'a> {
+    /// What is to be used.
+    pub object: &'a Object,
+    /// A relation or permission of its type.
+    pub permission: &'a str,
+    /// The type of the subjects, `user`, or a type and a relation, `group#member`.
+    pub subjects: &'a str,
+    /// When.
+    pub now: Timestamp,
+    /// What caveats may ask for.
+    pub facts: &'a Facts,
+}
+
+/// A page of subjects, sorted by id. `items` and `except` count towards its limit together.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Subjects {
+    /// Those who have the permission, or may have it, depending on facts.
+    pub items: Vec<(Subject, Decision)>,
+    /// The answer for all that no page names: `No`, unless there is a wildcard.
+    pub everyone: Decision,
+    /// Those who do not have it in spite of the wildcard.
+    pub except: Vec<Subject>,
+    /// As [`Page::next`].
+    pub next: Option<String>,
+}
+
+impl Asker<'_> {
+    /// The objects of a type for which a check does not say no, sorted by id, each with what it says.
+    ///
+    /// # Errors
+    ///
+    /// As [`Engine::check`], with one budget for the page, and `InvalidArgument` for a limit of 0.
+    pub fn list_objects(
+        &mut self,
+        kind: &str,
+        permission: &str,
+        paging: Paging<'_>,
+    ) -> Result<Page<(Object, Decision)>> {
+        let (wanted, rule) = self.engine.permission(kind, permission)?;
+        let (store, own) = (self.engine.store(), &self.subject.object);
+        let about = |error: Error| error.with("type", kind).with("permission", permission);
+        self.solver.budget = self.engine.budget();
+        let reached = reached_objects(&mut self.solver, rule).map_err(about)?;
+        let candidates = reached.into_iter().filter_map(|object| match object {
+            ObjectId::UNKNOWN => (own.kind == kind).then_some((own.id.as_str(), object)),
+            _ => (store.kind(object) == wanted).then(|| (store.name(object), object)),
+        });
+        paging.select(candidates, |id, object| {
+            let decision = decide(&mut self.solver, (object, rule)).map_err(about)?;
+            Ok((decision != Decision::No).then(|| (Object::new(kind, id), decision)))
+        })
+    }
+}
+
+/// The objects from which relationships that can give `rule` lead to the subject.
+fn reached_objects(solver: &mut Solver<'_>, rule: RuleId) -> Result<Vec<ObjectId>> {
+    let (Graph { schema, store }, asked) = (solver.graph, solver.asked);
+    let relations = giving_relations(schema, rule);
+    let mut reached = Vec::new();
+    let mut walk = Walk::over(asked.everyone.into_iter().chain([asked.subject]));
+    while let Some(subject) = walk.next() {
+        reached.push(subject);
+        for (object, edge) in store.edges_into(subject, None) {
+            solver.budget.spend(1)?;
+            if relations.contains(&edge.relation) && store.counts(edge, asked.now) {
+                walk.extend([object]);
+            }
+        }
+    }
+    Ok(reached)
+}
+
+/// Relations of which every holder of `rule` needs an unbroken row of tuples.
+fn giving_relations(schema: &Schema, rule: RuleId) -> HashSet<RuleId> {
+    let mut relations = HashSet::new();
+    let mut walk = Walk::over([rule]);
+    while let Some(rule) = walk.next() {
+        let mut parts = schema.parts(rule);
+        match &schema.rule(rule).how {
+            How::Union(union) => {
+                relations.extend(&union.direct);
+                relations.extend(union.arrows.iter().map(|arrow| arrow.over));
+            }
+            How::Each(arrow) => relations.extend([arrow.over]),
+            // Nobody has these without their first part.
+            How::Intersection(_) | How::Exclusion(..) => parts.truncate(1),
+        }
+        walk.extend(parts);
+    }
+    relations
+}
+
+impl Engine {
+    /// The subjects for which a check does not say no.
+    ///
+    /// # Errors
+    ///
+    /// As [`Engine::check`], with one budget for the page, and `InvalidArgument` for a limit of 0.
+    pub fn list_subjects(
+        &self,
+        question: &SubjectsQuestion<'_>,
+        paging: Paging<'_>,
+    ) -> Result<Subjects> {
+        let SubjectsQuestion {
+            object,
+            permission,
+            subjects,
+            now,
+            facts,
+        } = *question;
+        let (kind, relation) = match subjects.split_once('#') {
+            Some((kind, relation)) => (kind, Some(relation)),
+            None => (subjects, None),
+        };
+        let (wanted, holders) = self.schema().subjects(kind, relation)?;
+        let (store, start) = (self.store(), self.unknown(object, permission)?);
+        let about = about(object, permission);
+        let everyone = store.find(wanted, EVERYONE).filter(|_| relation.is_none());
+        let stranger = Asked {
+            subject: ObjectId::UNKNOWN,
+            holders,
+            everyone,
+            now,
+            facts,
+        };
+        let mut solver = Solver::new(self.graph(), stranger, self.budget());
+        let everyone = decide(&mut solver, start).map_err(&about)?;
+        let reached =
+            reached_subjects(self.graph(), start, stranger, &mut solver.budget).map_err(&about)?;
+        let candidates = reached.into_iter().filter_map(|found| match found.0 {
+            ObjectId::UNKNOWN_TOO => (object.kind == kind).then_some((object.id.as_str(), found)),
+            subject => (store.kind(subject) == wanted).then(|| (store.name(subject), found)),
+        });
+        let Page { mut items, next } = paging.select(candidates, |id, (subject, is_sure)| {
+            let decision = if is_sure {
+                Decision::Yes
+            } else {
+                solver.turn_to(subject);
+                decide(&mut solver, start).map_err(&about)?
+            };
+            let is_listed = decision != Decision::No || everyone != Decision::No;
+            Ok(is_listed.then(|| (self.subject(Object::new(kind, id), holders), decision)))
+        })?;
+        let except = items.extract_if(.., |(_, decision)| *decision == Decision::No);
+        let except = except.map(|(subject, _)| subject).collect();
+        Ok(Subjects {
+            items,
+            everyone,
+            except,
+            next,
+        })
+    }
+}
+
+/// The subjects whose answer may differ from that for a stranger. Those reached over unions alone and without a caveat
+/// are sure, and need no check.
+fn reached_subjects(
+    graph: Graph<'_>,
+    start: Unknown,
+    asked: Asked<'_>,
+    budget: &mut Budget,
+) -> Result<HashMap<ObjectId, bool>> {
+    let is_plain = |edge: &Edge| graph.store.condition(edge).is_none();
+    let mut reached = HashMap::new();
+    let mut walk = Walk::over([(start, true)]);
+    while let Some((unknown, is_sure)) = walk.next() {
+        if graph.includes(unknown, asked.holders) {
+            *reached.entry(unknown.0).or_default() |= is_sure;
+        }
+        for edge in graph.written(unknown) {
+            budget.spend(1)?;
+            let is_named = edge.holders == asked.holders && Some(edge.subject) != asked.everyone;
+            if is_named && graph.store.counts(edge, asked.now) {
+                *reached.entry(edge.subject).or_default() |= is_sure && is_plain(edge);
+            }
+        }
+        let is_sure = is_sure && graph.union(unknown).is_some();
+        for part in graph.parts(unknown, budget)? {
+            if graph.counts(&part, asked.now) {
+                let is_sure = is_sure && part.edge.is_none_or(is_plain);
+                walk.extend(part.unknown.map(|unknown| (unknown, is_sure)));
+            }
+        }
+    }
+    Ok(reached)
+}
