@@ -255,7 +255,13 @@ impl Engine {
     /// The numbers of a type and of the permission that is asked about.
     pub(crate) fn permission(&self, kind: &str, name: &str) -> Result<(KindId, RuleId)> {
         let kind = self.schema.kind(kind)?;
-        Ok((kind, self.schema.rule_id(kind, name)?))
+        let rule = self.schema.rule_id(kind, name)?;
+        if self.schema.needs_chain(rule) {
+            let message =
+                "a permission on a file depends on the directories above it; ask by its path";
+            return Err(Error::invalid(message).with("permission", name));
+        }
+        Ok((kind, rule))
     }
 
     /// The numbers of an object and of the permission that is asked about.

@@ -21,7 +21,7 @@ pub struct Explanation {
     pub decision: Decision,
     /// For a yes: relationships that would give it if there were no others, from the object towards the subject.
     pub proof: Vec<Tuple>,
-    /// For any other answer: what stands in the way, nearest to the object first.
+    /// For any other answer: what stands in the way.
     pub obstacles: Vec<Obstacle>,
 }
 
@@ -189,7 +189,7 @@ impl<'a> Explainer<'a> {
                 match value {
                     _ if self.solver.holds(part.edge) == Value::No => {}
                     Value::Yes if part.excluded => {
-                        found.push(Obstacle::Excluded(self.proof(next)?))
+                        found.push(Obstacle::Excluded(self.proof(next)?));
                     }
                     Value::Maybe => walk.extend([(next, against)]),
                     Value::No if !against => walk.extend([(next, false)]),

@@ -2,7 +2,7 @@
 //!
 //! It is pure: no I/O, no clock, no randomness that an answer could depend on. Whoever owns it stores the text of the
 //! [`Schema`] and the [`Tuple`]s, makes an [`Engine`] of them, and tells it of each change. A change counts for the next
-//! question, always.
+//! question, always. [`Files`] is an engine with the default schema, which a filesystem can ask at every access.
 //!
 //! ```
 //! use nexus_kernel::{Revision, Timestamp};
@@ -34,6 +34,7 @@ mod check;
 mod engine;
 mod expand;
 mod explain;
+mod files;
 mod graph;
 mod list;
 mod page;
@@ -51,6 +52,7 @@ pub use check::{Asker, Decision, Question};
 pub use engine::{Change, Engine};
 pub use expand::Expansion;
 pub use explain::{Explanation, Obstacle};
+pub use files::{Access, FILES_SCHEMA, Files, Principal, Rights};
 pub use list::{Subjects, SubjectsQuestion};
 pub use page::{Page, Paging};
 pub use read::Filter;

@@ -9,6 +9,7 @@ use nexus_kernel::{Error, Result};
 
 use crate::caveat::Caveat;
 
+mod beside;
 mod compile;
 mod dissolve;
 mod lexer;
@@ -36,6 +37,8 @@ pub(crate) struct Compiled {
     kind_ids: HashMap<String, KindId>,
     rules: Vec<Rule>,
     caveats: Vec<Caveat>,
+    /// The permissions that tuples alone can't answer.
+    chained: Vec<RuleId>,
 }
 
 struct Kind {
@@ -51,11 +54,6 @@ impl Schema {
     /// `InvalidArgument` with line and column: what is malformed, names that nothing defines, operators and features
     /// that this engine does not know, and permissions that are defined by their own exclusion.
     pub fn parse(source: &str) -> Result<Self> {
-        if source.len() > SCHEMA_BYTES_MAX {
-            let error =
-                Error::limit("a schema has 1 MiB at most; remove definitions that are not used");
-            return Err(error.with("bytes", source.len()));
-        }
         let compiled = compile::compile(source, &read(source)?)?;
         Ok(Self(Arc::new(compiled)))
     }
@@ -82,6 +80,11 @@ impl Schema {
 
 /// The schema as it is written, its names not looked up.
 pub(crate) fn read(source: &str) -> Result<written::Written> {
+    if source.len() > SCHEMA_BYTES_MAX {
+        let error =
+            Error::limit("a schema has 1 MiB at most; remove definitions that are not used");
+        return Err(error.with("bytes", source.len()));
+    }
     if openfga::is_language_of(source) {
         openfga::parse(source)
     } else {
@@ -99,7 +102,7 @@ impl FromStr for Schema {
 
 impl PartialEq for Schema {
     fn eq(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.0, &other.0) || self.source() == other.source()
+        self.source() == other.source() && self.0.kind_ids == other.0.kind_ids
     }
 }
 

@@ -11,7 +11,7 @@ mod sorted;
 use names::Names;
 use sorted::{Keyed, Sorted};
 
-/// An object, by number. Good as long as no tuple is written or deleted.
+/// An object, by number. It keeps it as long as the store lasts, even without tuples.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct ObjectId(pub(crate) u32);
 
@@ -272,6 +272,14 @@ impl Store {
     /// All tuples of an object.
     pub(crate) fn all_edges(&self, object: ObjectId) -> impl Iterator<Item = &Edge> {
         self.range(object, 0, u64::MAX)
+    }
+
+    /// The same as an array, unless they are too many to be kept in one.
+    pub(crate) fn few_edges(&self, object: ObjectId) -> Option<&[Edge]> {
+        match &self.nodes.get(object.0 as usize)?.edges {
+            Sorted::Few(edges) => Some(edges),
+            Sorted::Many(_) => None,
+        }
     }
 
     fn range(&self, object: ObjectId, first: u64, last: u64) -> impl Iterator<Item = &Edge> {

@@ -29,6 +29,7 @@ pub(super) fn compile(source: &str, written: &Written) -> Result<Compiled> {
         kind_ids: compiler.kind_ids,
         rules: compiler.rules,
         caveats: compiler.caveats,
+        chained: Vec::new(),
     })
 }
 
@@ -60,7 +61,7 @@ impl Compiler<'_> {
             let mut members = HashMap::new();
             for member in &definition.members {
                 let name = &member.name;
-                let rule = self.add(name, How::Union(Union::default()))?;
+                let rule = self.add(kind, name, How::Union(Union::default()))?;
                 if members.insert(name.text.clone(), rule).is_some() {
                     let message = format!(
                         "`{}` is defined twice in this definition; remove or rename one",
@@ -75,7 +76,7 @@ impl Compiler<'_> {
         Ok(())
     }
 
-    fn add(&mut self, name: &Word, how: How) -> Result<RuleId> {
+    fn add(&mut self, kind: KindId, name: &Word, how: How) -> Result<RuleId> {
         let id = u16::try_from(self.rules.len() + 1).map(|count| RuleId(count - 1));
         let id = id.map_err(|_| {
             self.error(
@@ -84,6 +85,7 @@ impl Compiler<'_> {
             )
         })?;
         self.rules.push(Rule {
+            kind,
             name: name.text.clone(),
             at: name.at,
             allowed: Vec::new(),
@@ -268,7 +270,7 @@ impl Compiler<'_> {
         }
         let how = self.how(kind, id, name, value)?;
         let text = String::new();
-        self.add(&Word { text, at: name.at }, how)
+        self.add(kind, &Word { text, at: name.at }, how)
     }
 
     fn arrow(&self, kind: KindId, over: &Word, target: &Word) -> Result<Arrow> {

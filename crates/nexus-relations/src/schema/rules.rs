@@ -27,6 +27,7 @@ impl RuleId {
 /// Who has a relation or permission to an object.
 #[derive(Debug)]
 pub(crate) struct Rule {
+    pub(crate) kind: KindId,
     /// Empty for a part of an expression.
     pub(crate) name: String,
     /// Where it stands in the schema's text.

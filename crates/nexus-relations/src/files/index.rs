@@ -1,0 +1,110 @@
+//! What is kept beside the tuples so that a question about a chain is a few look-ups. It holds no decision.
+
+use std::collections::BTreeSet;
+
+use hashbrown::HashMap;
+
+use super::groups::Groups;
+use super::marks::FileMarks;
+use super::model::Model;
+use crate::engine::Engine;
+use crate::store::{Edge, Holders, Link, ObjectId, Store};
+use crate::tuple::EVERYONE;
+
+/// A file that has tuples.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Shared {
+    pub(super) file: ObjectId,
+    /// It inherits no grant.
+    pub(super) stops: bool,
+    /// Somebody is denied here.
+    pub(super) denies: bool,
+    pub(super) marks: FileMarks,
+}
+
+#[derive(Debug)]
+pub(super) struct Index {
+    pub(super) model: Model,
+    /// By inode number.
+    pub(super) shared: HashMap<u64, Shared>,
+    /// The inodes that inherit no grant.
+    pub(super) stops: BTreeSet<u64>,
+    pub(super) groups: Groups,
+    pub(super) all_users: ObjectId,
+    pub(super) all_agents: ObjectId,
+}
+
+impl Index {
+    pub(super) fn of(engine: &Engine) -> Self {
+        let mut index = Self {
+            model: Model::of(engine.schema()),
+            shared: HashMap::new(),
+            stops: BTreeSet::new(),
+            groups: Groups::default(),
+            all_users: ObjectId::UNKNOWN,
+            all_agents: ObjectId::UNKNOWN,
+        };
+        for (object, edge) in engine.store().iter() {
+            let link = Link {
+                object,
+                relation: edge.relation,
+                subject: edge.subject,
+                holders: edge.holders,
+            };
+            index.note(engine.store(), link);
+        }
+        index
+    }
+
+    /// Takes note that a tuple was written to the store, or deleted from it.
+    pub(super) fn note(&mut self, store: &Store, link: Link) {
+        if link.relation == self.model.member {
+            self.groups.note(link);
+        } else if store.kind(link.object) == self.model.file {
+            self.note_file(store, link.object);
+        }
+        if store.name(link.subject) == EVERYONE {
+            let all = |kind| store.find(kind, EVERYONE).unwrap_or(ObjectId::UNKNOWN);
+            (self.all_users, self.all_agents) = (all(self.model.user), all(self.model.agent));
+        }
+    }
+
+    fn note_file(&mut self, store: &Store, file: ObjectId) {
+        let inode = inode(store, file);
+        let stops = self.stop(store, file).is_some();
+        let denies = store.edges(file, self.model.denied).next().is_some();
+        if stops {
+            self.stops.insert(inode);
+        } else {
+            self.stops.remove(&inode);
+        }
+        let marks = FileMarks::of(store.all_edges(file).map(|edge| edge.subject));
+        let shared = Shared {
+            file,
+            stops,
+            denies,
+            marks,
+        };
+        match store.all_edges(file).next() {
+            Some(_) => self.shared.insert(inode, shared),
+            None => self.shared.remove(&inode),
+        };
+    }
+
+    pub(super) fn stop<'a>(&self, store: &'a Store, file: ObjectId) -> Option<&'a Edge> {
+        store.edge(file, self.model.stop, Holders::ITSELF, file)
+    }
+
+    /// The files of a chain that have tuples, from its end to the root.
+    pub(super) fn upwards(&self, chain: &[u64]) -> impl Iterator<Item = &Shared> {
+        chain
+            .iter()
+            .rev()
+            .filter_map(|inode| self.shared.get(inode))
+    }
+}
+
+pub(super) fn inode(store: &Store, file: ObjectId) -> u64 {
+    let inode = store.name(file).parse();
+    inode.expect("files with other ids are refused")
+}

@@ -1,0 +1,51 @@
+//! A quick way to see that a file's tuples are about somebody else, without fetching them from memory. Each subject has
+//! one of 256 marks; a file and a principal that have no mark in common have no subject in common.
+
+use crate::store::ObjectId;
+
+fn mark(subject: ObjectId) -> u8 {
+    (subject.0.wrapping_mul(0x9e37_79b9) >> 24) as u8
+}
+
+/// The marks of all that stands for a principal.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Marks([u64; 4]);
+
+/// The marks of a file's subjects, if they are few.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct FileMarks {
+    marks: [u8; FEW],
+    /// More than [`FEW`] where they did not fit.
+    count: u8,
+}
+
+/// As many as fill an entry of the index to 24 bytes.
+const FEW: usize = 9;
+
+impl FileMarks {
+    pub(super) fn of(subjects: impl Iterator<Item = ObjectId>) -> Self {
+        let (mut marks, mut count) = ([0; FEW], 0);
+        for subject in subjects.take(FEW + 1) {
+            if let Some(place) = marks.get_mut(usize::from(count)) {
+                *place = mark(subject);
+            }
+            count += 1;
+        }
+        Self { marks, count }
+    }
+}
+
+impl Marks {
+    pub(super) fn with(mut self, subject: ObjectId) -> Self {
+        let mark = mark(subject);
+        self.0[usize::from(mark / 64)] |= 1 << (mark % 64);
+        self
+    }
+
+    /// `false` is certain.
+    pub(super) fn may_meet(&self, file: &FileMarks) -> bool {
+        let has = |mark: &u8| self.0[usize::from(mark / 64)] >> (mark % 64) & 1 == 1;
+        let marks = file.marks.get(..usize::from(file.count));
+        marks.is_none_or(|marks| marks.iter().any(has))
+    }
+}
