@@ -10,10 +10,12 @@ mod bench;
 mod ci;
 mod conformance;
 mod promises;
+mod relations;
 mod setup;
 mod shell;
 mod tidy;
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
@@ -47,6 +49,11 @@ enum Command {
     },
     /// The conformance suite of MCP, on the door for agents' programs; needs npm.
     Conformance,
+    /// The test suites of SpiceDB and OpenFGA, on the engine of permissions; needs PyYAML.
+    Relations {
+        /// Has their YAML files in `spicedb/` and `openfga/`.
+        folder: PathBuf,
+    },
     /// Install what the tests need into `.tools/`. Quick when it is there already.
     Setup,
 }
@@ -72,6 +79,7 @@ fn run(arguments: Arguments) -> anyhow::Result<()> {
         Command::Promises { words } => promises::list(&words),
         Command::Bench { arguments } => bench::run(cargo, &arguments),
         Command::Conformance => conformance::run(cargo),
+        Command::Relations { folder } => relations::run(cargo, &folder),
         Command::Setup => setup::install(),
     }
 }
