@@ -24,6 +24,7 @@ mod real_tree;
 mod records;
 mod refusals;
 mod released;
+mod sharing;
 mod streaming;
 mod tour;
 mod transfer;

@@ -18,7 +18,9 @@ operations! { "keys":
     GetKey => Key: "get_key", Get "/api/v2/keys/{key_id}", "Admin/GetKey", for_admins;
     UpdateKey => Key: "update_key", Patch "/api/v2/keys/{key_id}", "Admin/UpdateKey", for_admins;
     LimitKey => Key: "limit_key", Put "/api/v2/keys/{key_id}/rate", "Admin/LimitKey", for_admins;
-    RevokeKey => Key: "revoke_key", Delete "/api/v2/keys/{key_id}", "Admin/RevokeKey", for_admins;
+    RevokeKey => Key: "revoke_key", Delete "/api/v2/keys/{key_id}", "Admin/RevokeKey";
+    Delegate => NewKey: "delegate", Post "/api/v2/delegations", "Admin/Delegate";
+    ListDelegations => KeyPage: "list_delegations", Get "/api/v2/delegations", "Admin/ListDelegations";
 }
 
 /// Sorts of callers.
@@ -163,6 +165,8 @@ pub struct Key {
     pub revoked: Option<Timestamp>,
     /// How often it may ask, if not as often as the node lets every key.
     pub rate: Option<Rate>,
+    /// Of a delegation: the public id of the key that it was made with, and ends with.
+    pub delegated_by: Option<String>,
 }
 
 /// A page of keys.
@@ -283,3 +287,29 @@ pub struct RevokeKey {
     /// Its public id.
     pub key_id: String,
 }
+
+/// Give an agent a part of your own rights for a time, as a key.
+///
+/// It may do what you may at each moment, within these bounds, and may pass on less. Revoking that key or
+/// yours ends it.
+#[serde_as]
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Delegate {
+    /// What to call the agent. In the log it is `agent:NAME~KEY`.
+    pub agent: String,
+    /// `read-only` or `read-write`.
+    pub rights: Rights,
+    /// Nothing outside of this path may be touched.
+    pub path: String,
+    /// When it ends, unless your key does before.
+    #[serde_as(as = "Rfc3339")]
+    pub until: Timestamp,
+}
+
+/// What you have delegated, and what was passed on of it; for an administrator, all delegations.
+#[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ListDelegations {}

@@ -71,6 +71,11 @@ impl App {
         Client::connect_with(&self.connection.url, options).await
     }
 
+    /// For a command whose `--as` means something else.
+    pub(crate) fn act_for_nobody(&mut self) {
+        self.connection.on_behalf_of = None;
+    }
+
     /// A moment to come: a time, or a while from now by the clock of the node, which ends things.
     pub(crate) async fn moment(&mut self, when: &str) -> Result<Timestamp> {
         let now = match points::length(when) {

@@ -5,9 +5,9 @@ use nexus_client::Result;
 
 use crate::app::App;
 use crate::commands::{
-    archive, care, completions, copy, cursors, diff, edit, grep, history, keys, lineage, list,
-    lock, log, mcp, metadata, mount, mount_store, names, read, records, retention, search,
-    snapshot, sql, undo, watch, workspace, write, zone,
+    archive, care, completions, copy, cursors, delegate, diff, edit, grep, history, keys, lineage,
+    list, lock, log, mcp, metadata, mount, mount_store, names, read, records, relations, retention,
+    search, sharing, snapshot, sql, undo, watch, workspace, write, zone,
 };
 use crate::connection::Connection;
 use crate::exit::Exit;
@@ -159,6 +159,22 @@ commands! {
     MountStore(mount_store::MountStore),
     /// The tables that SQL asks: status, wait, rebuild
     Records(records::Records),
+    /// Make a directory private to those it is shared with
+    Restrict(sharing::Restrict),
+    /// Give somebody a role on a file or directory
+    Share(sharing::Share),
+    /// Take a role away
+    Unshare(sharing::Unshare),
+    /// Show who may use a file or directory
+    Who(sharing::Who),
+    /// Explain why somebody may use it, or why not
+    Why(sharing::Why),
+    /// Groups to share with: add, remove, list
+    Group(sharing::Group),
+    /// Give an agent a part of your rights for a time
+    Delegate(delegate::Delegate),
+    /// Permissions on a program's own things: schema, write, delete, list, check, lookup
+    Relations(relations::Relations),
     /// Manage API keys
     Keys(keys::Keys),
     /// Show who the key says you are

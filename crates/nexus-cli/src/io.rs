@@ -4,7 +4,8 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use futures::StreamExt;
-use nexus_client::{ByteStream, Error, Kind};
+use nexus_client::{ByteStream, Error, Kind, Result};
+use tokio::io::AsyncReadExt;
 use tokio_util::io::ReaderStream;
 
 /// What means standard input or output in place of a file; `./-` is the file of that name.
@@ -22,6 +23,50 @@ pub(crate) fn standard_input() -> ByteStream {
     pieces
         .map(|piece| piece.map_err(|e| io_error("could not read standard input", &e)))
         .boxed()
+}
+
+/// A short text from a file or standard input: in UTF-8, or in UTF-16 as Windows saves it.
+pub(crate) async fn read_text(file: &Path) -> Result<String> {
+    const BYTES_MAX: u64 = 1 << 20;
+    let failed = |why| io_error("could not read the text", &why).with("file", file.display());
+    let mut bytes = Vec::new();
+    let read = match is_standard(file) {
+        true => {
+            tokio::io::stdin()
+                .take(BYTES_MAX)
+                .read_to_end(&mut bytes)
+                .await
+        }
+        false => {
+            tokio::fs::File::open(file)
+                .await
+                .map_err(failed)?
+                .take(BYTES_MAX)
+                .read_to_end(&mut bytes)
+                .await
+        }
+    };
+    if read.map_err(failed)? as u64 == BYTES_MAX {
+        return Err(
+            Error::limit("the text has a megabyte or more; is it the right file?")
+                .with("file", file.display()),
+        );
+    }
+    let wide = |unit: fn([u8; 2]) -> u16| {
+        let units = bytes.as_chunks().0.iter().copied().map(unit);
+        char::decode_utf16(units)
+            .collect::<Result<String, _>>()
+            .ok()
+    };
+    let text = match bytes[..] {
+        [0xFF, 0xFE, ..] => wide(u16::from_le_bytes),
+        [0xFE, 0xFF, ..] => wide(u16::from_be_bytes),
+        _ => String::from_utf8(bytes).ok(),
+    };
+    text.ok_or_else(|| {
+        Error::invalid("the text is in a code page, or no text; save it as UTF-8")
+            .with("file", file.display())
+    })
 }
 
 /// The error for a failed read or write outside of the node. A closed pipe keeps its cause,

@@ -70,7 +70,7 @@ pub(crate) fn revision(text: &str) -> Result<Revision, String> {
     number.map_err(|_| "a revision is a number like 42 or r42; see `nexus log`".to_owned())
 }
 
-/// A moment to come: a time as for [`at`], or `30d` from `now`.
+/// A moment to come: a time as for [`at`], `30d` from `now`, or the end of `friday`.
 pub(crate) fn moment(text: &str, now: Timestamp) -> Result<Timestamp> {
     if let Ok(time) = text.parse::<jiff::Timestamp>() {
         return i64::try_from(time.as_nanosecond())
@@ -79,6 +79,9 @@ pub(crate) fn moment(text: &str, now: Timestamp) -> Result<Timestamp> {
     }
     if let Some(time) = written(text, now, Nearest::Future).and_then(|time| time.begin()) {
         return Ok(time);
+    }
+    if let Some(end) = crate::times::end_of_day(text, now, TimeZone::system()) {
+        return Ok(end);
     }
     let nanos = i64::try_from(duration(text)?.as_nanos()).map_err(|_| bad_duration(text))?;
     Ok(now.plus_nanos(nanos))

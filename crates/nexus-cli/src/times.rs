@@ -96,6 +96,19 @@ fn zoned(time: Timestamp, zone: TimeZone) -> Option<Zoned> {
     Some(time.to_zoned(zone))
 }
 
+/// When `today`, `tomorrow` or the next `friday` ends; that may be today.
+pub(crate) fn end_of_day(name: &str, now: Timestamp, zone: TimeZone) -> Option<Timestamp> {
+    let today = zoned(now, zone.clone())?.date();
+    let mut week = today.series(1.day()).take(7);
+    let day = match name.to_lowercase().as_str() {
+        "today" => today,
+        "tomorrow" => week.nth(1)?,
+        name => week.find(|day| day.strftime("%A").to_string().eq_ignore_ascii_case(name))?,
+    };
+    let end = day.tomorrow().ok()?.to_zoned(zone).ok()?.timestamp();
+    end.as_nanosecond().try_into().ok().map(Timestamp)
+}
+
 /// A day as `2026-12-22`, or by its name where an hour comes after it; without, `yesterday` may be a
 /// snapshot, and the node knows.
 fn date(text: &str, today: Date, has_hour: bool) -> Option<Date> {

@@ -12,7 +12,6 @@
 //! small trees with a long log between, and for trees that have no log in common.
 
 use nexus_kernel::{Error, Result, Revision};
-use nexus_service_api::Action;
 use nexus_tree::Compiled;
 
 use crate::records::DentryRecord;
@@ -199,8 +198,9 @@ impl Session {
         };
         view.at = Some(at);
         let place = resolve(&view, path, true).await?;
-        self.caller.permit_at(Action::Stat, &place).await?;
+        let is_hidden = self.caller.is_hidden(&place).await?;
         let found = match place.end {
+            _ if is_hidden => None,
             End::Found(dentry) if view.inode(dentry.ino).await?.is_some() => Some(dentry),
             End::Circle => return Err(place.obstacle()),
             _ => None,

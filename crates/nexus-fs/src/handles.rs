@@ -111,7 +111,7 @@ impl Session {
                     .permit_asked(*action, asked, (&path, &chain))
                     .await?;
             }
-            match self.zone.handles.open(ino.0, path) {
+            match self.zone.handles.open(ino.0, (path, chain)) {
                 Ok(file) => return Ok(file),
                 Err(removal_over) => removal_over.await,
             }
@@ -285,6 +285,7 @@ impl Handle {
     /// `LimitExceeded` above [`READ_WHOLE_BYTES_MAX`](crate::READ_WHOLE_BYTES_MAX), `Corrupt`
     /// when stored content is damaged.
     pub async fn read(&self, offset: u64, length: usize) -> Result<Bytes> {
+        self.check_still_may(Action::Read).await?;
         check_length(length)?;
         let end = offset.saturating_add(length as u64);
         self.file
@@ -308,6 +309,7 @@ impl Handle {
 
     async fn put(&self, offset: Option<u64>, bytes: Bytes) -> Result<u64> {
         self.check_writable()?;
+        self.check_still_may(Action::Write).await?;
         self.file.make_room(&self.session, bytes.len()).await?;
         self.file.write(&self.session, offset, bytes).await
     }
@@ -328,6 +330,7 @@ impl Handle {
     /// As [`write`](Self::write).
     pub async fn truncate(&self, size: u64) -> Result<()> {
         self.check_writable()?;
+        self.check_still_may(Action::Write).await?;
         self.file.truncate(&self.session, size).await
     }
 
@@ -412,6 +415,15 @@ impl Handle {
             return Ok(());
         }
         self.close().await
+    }
+
+    /// A role that is taken away closes the file to its holder.
+    async fn check_still_may(&self, action: Action) -> Result<()> {
+        let caller = &self.session.caller;
+        if caller.follows_inodes() {
+            Box::pin(caller.permit_inode(action, self.ino())).await?;
+        }
+        Ok(())
     }
 
     fn check_writable(&self) -> Result<()> {

@@ -92,6 +92,7 @@ mod shared;
 mod snapshots;
 mod undo;
 mod uploads;
+mod whereabouts;
 mod workspaces;
 mod writes;
 mod zone;

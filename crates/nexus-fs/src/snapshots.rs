@@ -225,8 +225,12 @@ impl Session {
         if let Some(path) = &query.path {
             let view = self.zone.view(At::Latest).await?;
             let place = resolve(&view, path, true).await?;
-            self.caller.permit_at(Action::Stat, &place).await?;
-            wanted.directory = place.found().ok().map(|dentry| dentry.ino);
+            let is_hidden = self.caller.is_hidden(&place).await?;
+            wanted.directory = place
+                .found()
+                .ok()
+                .filter(|_| !is_hidden)
+                .map(|dentry| dentry.ino);
             wanted.path = Some(path::normalize(path)?.to_owned());
         }
         Ok(wanted)
@@ -242,8 +246,9 @@ impl Session {
 
     /// Asks about the directory of a snapshot, where it was when that was made.
     async fn permit_snapshot(&self, action: Action, record: &SnapshotRecord) -> Result<()> {
-        let chain = [Ino::ROOT.0, record.directory];
-        self.caller.permit(action, &record.path, &chain).await
+        self.caller
+            .permit_on_record(action, (&record.path, record.directory), record.revision())
+            .await
     }
 
     /// The record of a snapshot that the caller may know of, and the revision of its row.

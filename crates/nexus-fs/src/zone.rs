@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use nexus_kernel::{Guard, Result, Revision, Timestamp};
-use nexus_service_api::{Authorizer, Context, Settings};
+use nexus_service_api::{Authorizer, Context, Places, Settings};
 use nexus_store_api::RecordSource;
 use tokio::sync::Semaphore;
 
@@ -27,6 +27,7 @@ use crate::shared::Shared;
 use crate::tree::{Stores, Tree};
 use crate::undo::held::HeldTrees;
 use crate::uploads::turns::Turns;
+use crate::whereabouts::Whereabouts;
 
 /// Figures for metrics.
 #[derive(Clone, Copy, Debug, Default)]
@@ -122,6 +123,12 @@ impl Zone {
         Arc::new(ZoneSettings(Arc::clone(&self.shared.tree)))
     }
 
+    /// Finds files for services that go by inodes.
+    #[must_use]
+    pub fn places(&self) -> Arc<dyn Places> {
+        Arc::new(Whereabouts(Arc::clone(&self.shared)))
+    }
+
     /// All of this zone as rows, for a store of records. Nobody's rights are asked.
     #[must_use]
     pub fn record_source(&self) -> Arc<dyn RecordSource> {
@@ -181,8 +188,8 @@ impl CommitHooks for Hooks {
         Some(Box::new(self.0.begin_removal(ino)?))
     }
 
-    fn opened_by(&self, ino: u64) -> Option<String> {
-        self.0.get(ino).map(|file| file.path().to_owned())
+    fn opened_by(&self, ino: u64) -> Option<(String, Vec<u64>)> {
+        self.0.get(ino).map(|file| file.place())
     }
 
     fn lost_its_names(&self, tree: &Arc<Tree>, ino: u64) {

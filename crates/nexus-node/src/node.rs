@@ -9,13 +9,14 @@ use nexus_fs::{Zone, ZoneConfig};
 use nexus_kernel::{Error, Result};
 use nexus_server::{App, Limits, Services};
 use nexus_service_api::{
-    Authorizer, Clock, Context, CreatedKey, Entropy, KeyService, NewKey, PrincipalKind, Rights,
-    SystemClock, SystemEntropy,
+    Clock, Context, CreatedKey, Entropy, KeyService, NewKey, PrincipalKind, Rights, SystemClock,
+    SystemEntropy,
 };
 use nexus_services::authorizer::KeyAuthorizer;
 use nexus_services::identity::{KeyParts, Keys};
 use nexus_services::rates::Rates;
 use nexus_services::records::Records;
+use nexus_services::sharing::{Shares, SharingAuthorizer};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -56,6 +57,7 @@ pub struct MountedZone {
 
 /// What a node consists of behind its doors. Dropped in this order.
 struct Parts {
+    shares: Arc<Shares>,
     keys: Keys,
     zone: Zone,
     drivers: Drivers,
@@ -284,9 +286,9 @@ impl Parts {
         };
         let place = folder.as_ref().map_or(Path::new(""), DataFolder::path);
         let drivers = drivers::open(config, place, &environment.clock).await?;
-        let authorizer: Arc<dyn Authorizer> = Arc::new(KeyAuthorizer::new(ZONE));
+        let authorizer = Arc::new(SharingAuthorizer::new(ZONE));
         let zone_config = zone_config(config, &environment);
-        let zone = Zone::open(drivers.stores.clone(), Arc::clone(&authorizer), zone_config).await?;
+        let zone = Zone::open(drivers.stores.clone(), authorizer.clone(), zone_config).await?;
         let mounts = Mounts {
             allowed: config.mountable.clone(),
         };
@@ -294,13 +296,23 @@ impl Parts {
         let keys = Keys::open(KeyParts {
             zone: ZONE.into(),
             settings: zone.settings(),
-            authorizer,
+            authorizer: authorizer.clone(),
             clock: Arc::clone(&environment.clock),
             entropy: Arc::clone(&environment.entropy),
         });
         let rates = Rates::new(config.rate, Arc::clone(&drivers.cache));
         let keys = keys.await?.limited_by(Arc::new(rates));
+        let clock = Arc::clone(&environment.clock);
+        let shares = authorizer
+            .open(
+                &*zone.settings(),
+                zone.places(),
+                Arc::new(keys.clone()),
+                clock,
+            )
+            .await?;
         Ok(Self {
+            shares,
             keys,
             zone,
             drivers,
@@ -312,6 +324,7 @@ impl Parts {
     /// Starts what only a node with doors needs.
     fn start_services(&mut self) -> Services {
         let mut services = Services::default();
+        services.shares = Some(Arc::clone(&self.shares));
         if let Some(store) = self.drivers.records.take() {
             let authorizer = Arc::new(KeyAuthorizer::new(ZONE));
             let records = Arc::new(Records::start(self.zone.record_source(), store, authorizer));
@@ -351,7 +364,7 @@ impl Parts {
     /// Everything is closed, whatever fails on the way; the first error is returned.
     async fn close(self) -> Result<()> {
         let closed = self.zone.close().await;
-        drop((self.keys, self.zone));
+        drop((self.shares, self.keys, self.zone));
         closed.and(self.drivers.close().await)
     }
 }

@@ -12,6 +12,7 @@ mod history;
 mod keeping;
 mod locks;
 mod records;
+mod sharing;
 mod stores;
 mod undo;
 
@@ -312,6 +313,8 @@ lists! {
     Duplicates = DuplicatesResponse { sets };
     RetentionPolicy = ListRetentionResponse { policies };
     StoreMount = ListStoresResponse { stores };
+    Group = ListGroupsResponse { groups };
+    Verdict = CheckRelationsResponse { verdicts };
 }
 
 /// An enumeration's value that this version does not know.

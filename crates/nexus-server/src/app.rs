@@ -9,6 +9,7 @@ use nexus_fs::{Session, Zone};
 use nexus_kernel::{Error, Result};
 use nexus_service_api::{Clock, Context, Entropy, KeyService};
 use nexus_services::records::Records;
+use nexus_services::sharing::Shares;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
@@ -42,6 +43,8 @@ pub struct App {
 pub struct Services {
     /// Questions in SQL.
     pub records: Option<Arc<Records>>,
+    /// Roles, groups and relations.
+    pub shares: Option<Arc<Shares>>,
 }
 
 /// What a request may ask for. File content is streamed and has only the filesystem's limit.

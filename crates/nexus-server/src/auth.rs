@@ -48,7 +48,9 @@ async fn context(shared: &Shared, parts: &Parts) -> Result<Context> {
     shared.app.keys.admit(&principal)?;
     check_zone(shared, &principal, headers)?;
     check_agent(&principal, headers)?;
-    let on_behalf_of = on_behalf_of(&principal, headers)?;
+    let delegation = shared.app.keys.delegation(&principal);
+    let on_behalf_of =
+        on_behalf_of(&principal, headers)?.or_else(|| Some(delegation?.from.actor().into()));
     let mut context = Context::new(Arc::new(principal));
     context.on_behalf_of = on_behalf_of;
     context.session = named(headers, "x-nexus-session")?.map(Arc::from);

@@ -30,6 +30,7 @@ mod locks;
 mod metadata;
 mod records;
 pub(crate) mod schemas;
+mod sharing;
 mod snapshots;
 mod stores;
 mod undo;
@@ -100,6 +101,7 @@ pub(crate) fn table() -> Vec<Served> {
     workspaces::serve(&mut table);
     stores::serve(&mut table);
     records::serve(&mut table);
+    sharing::serve(&mut table);
     feed::serve(&mut table);
     keys::serve(&mut table);
     care::serve(&mut table);

@@ -5,6 +5,10 @@ use nexus_kernel::Result;
 
 use crate::Context;
 
+/// The fact of a refusal that says that the caller is not to know of the target. Who asked for it by its
+/// path or inode is told that it is not there.
+pub const HIDDEN: &str = "hidden";
+
 /// Decides every access. The filesystem asks it before it acts and for every entry that a
 /// listing, a glob, a grep or a watch would show; doors ask it for administration.
 ///
@@ -25,6 +29,30 @@ pub trait Authorizer: Send + Sync + 'static {
     /// Whether everything below `target` is visible to `who`, so that a subtree need not be
     /// filtered entry by entry. May answer `false` when unsure.
     async fn sees_all_below(&self, who: &Context, target: Target<'_>) -> bool;
+
+    /// Asked besides [`authorize`](Self::authorize) before something is done to a directory with all below
+    /// it at once: a copy, fork, merge, move, removal or restore.
+    ///
+    /// # Errors
+    ///
+    /// `PermissionDenied` if it is not allowed everywhere below.
+    async fn authorize_below(
+        &self,
+        who: &Context,
+        action: Action,
+        target: Target<'_>,
+    ) -> Result<()> {
+        let _ = (who, action, target);
+        Ok(())
+    }
+
+    /// Whether what `who` may do depends on [`Target::inodes`], and can change while their credential
+    /// stays. Only then are all inodes looked up for a path of the past, as in the log, and is each use
+    /// of an open file asked for.
+    fn follows_inodes(&self, who: &Context) -> bool {
+        let _ = who;
+        false
+    }
 }
 
 /// What is asked for.

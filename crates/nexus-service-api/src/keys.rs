@@ -1,6 +1,7 @@
 //! Keys: the credentials callers come with.
 
 use async_trait::async_trait;
+use nexus_api::Delegate;
 use nexus_kernel::{Error, Result, Timestamp};
 
 use crate::{Context, Principal, PrincipalKind, Rights};
@@ -17,7 +18,7 @@ pub const RETRY_AFTER_MS: &str = "retry_after_ms";
 /// its secret (`sk-…`), which is returned once by [`create`](Self::create) and kept only as a
 /// hash.
 ///
-/// Everything but [`authenticate`](Self::authenticate) needs
+/// Everything but [`authenticate`](Self::authenticate) and what is about one's own delegations needs
 /// [`Action::Administer`](crate::Action::Administer) and asks the authorizer for it itself:
 /// `PermissionDenied` is among the errors of each.
 #[async_trait]
@@ -90,6 +91,38 @@ pub trait KeyService: Send + Sync + 'static {
     /// `NotFound` when there is no key of that id; `InvalidArgument` for a key that was
     /// revoked, and as [`create`](Self::create).
     async fn update(&self, who: &Context, key_id: &str, update: KeyUpdate) -> Result<KeyInfo>;
+
+    /// Makes a key for an agent that may do a part of what `who` may, and that `who` may revoke.
+    ///
+    /// # Errors
+    ///
+    /// `PermissionDenied` for more than the caller's key allows; `Unsupported` where nothing is
+    /// delegated; as [`create`](Self::create).
+    async fn delegate(&self, who: &Context, ask: Delegate) -> Result<CreatedKey> {
+        let _ = (who, ask);
+        Err(Error::unsupported("rights cannot be delegated here"))
+    }
+
+    /// The keys that stand on one of `who`'s; for an administrator, all that stand on another.
+    fn delegations(&self, who: &Principal) -> Vec<KeyInfo> {
+        let _ = who;
+        Vec::new()
+    }
+
+    /// Whose rights somebody uses who came with a delegated key.
+    fn delegation(&self, who: &Principal) -> Option<Delegation> {
+        let _ = who;
+        None
+    }
+}
+
+/// The way by which an agent has its rights.
+#[derive(Clone, Debug)]
+pub struct Delegation {
+    /// Whose they are.
+    pub from: Principal,
+    /// The names of the agents that they were given and passed on to.
+    pub agents: Vec<String>,
 }
 
 /// A key to be made.

@@ -3,6 +3,7 @@
 //! * [`Context`] and [`Principal`]: who asks, taken from a credential and nothing else;
 //!   [`parse_actor`] reads the name of one. A [`Fence`] is the lease that a change stands on.
 //! * [`Authorizer`]: the one place that decides whether they may.
+//! * [`Places`]: where files are, for those who decide by inodes.
 //! * [`Settings`]: small values kept with the zone they belong to.
 //! * [`ServiceRows`]: what services keep there, with history and in the log.
 //! * [`KeyService`]: the credentials callers come with.
@@ -16,15 +17,19 @@ mod context;
 mod env;
 mod fence;
 mod keys;
+mod places;
 mod rows;
 mod settings;
 pub mod wrong_json;
 
 pub use actor::{ACTOR_BYTES_MAX, check_actor, parse_actor};
-pub use authorizer::{Action, Authorizer, Target};
+pub use authorizer::{Action, Authorizer, HIDDEN, Target};
 pub use context::{Context, Principal, PrincipalKind, Revocation, Rights};
 pub use env::{Clock, Entropy, SystemClock, SystemEntropy};
 pub use fence::{FENCES_MAX, Fence};
-pub use keys::{CreatedKey, KeyInfo, KeyPage, KeyService, KeyUpdate, NewKey, RETRY_AFTER_MS, Rate};
+pub use keys::{
+    CreatedKey, Delegation, KeyInfo, KeyPage, KeyService, KeyUpdate, NewKey, RETRY_AFTER_MS, Rate,
+};
+pub use places::{Place, Places};
 pub use rows::{ROW_CHANGES_MAX, ROW_NAME_BYTES_MAX, RowChange, Service, ServiceRows};
 pub use settings::{Expect, Setting, Settings};

@@ -33,6 +33,12 @@ impl KeyAuthorizer {
         Self { zone: zone.into() }
     }
 
+    pub(crate) fn judge(&self, who: &Context, action: Action, path: &str) -> Result<()> {
+        let who = &*who.principal;
+        self.decide(who, action, path)
+            .map_err(|why| self.refusal(why, who, action, path))
+    }
+
     fn decide(&self, who: &Principal, action: Action, path: &str) -> Result<(), Refusal> {
         if who.kind == PrincipalKind::System {
             return Ok(());
@@ -83,9 +89,7 @@ impl KeyAuthorizer {
 #[async_trait]
 impl Authorizer for KeyAuthorizer {
     async fn authorize(&self, who: &Context, action: Action, target: Target<'_>) -> Result<()> {
-        let who = &*who.principal;
-        self.decide(who, action, target.path)
-            .map_err(|why| self.refusal(why, who, action, target.path))
+        self.judge(who, action, target.path)
     }
 
     async fn visible(&self, who: &Context, targets: &[Target<'_>]) -> Result<Vec<bool>> {

@@ -9,10 +9,11 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use nexus_api::Delegate;
 use nexus_kernel::{Error, Result};
 use nexus_service_api::{
-    Authorizer, Clock, Context, CreatedKey, Entropy, KeyInfo, KeyPage, KeyService, KeyUpdate,
-    NewKey, Principal, PrincipalKind, Rate, Rights, Settings,
+    Authorizer, Clock, Context, CreatedKey, Delegation, Entropy, KeyInfo, KeyPage, KeyService,
+    KeyUpdate, NewKey, Principal, PrincipalKind, Rate, Rights, Settings,
 };
 
 use crate::authorizer::administer;
@@ -20,6 +21,7 @@ use crate::rates::Rates;
 use secret::Secret;
 use store::KeyStore;
 
+mod delegation;
 mod record;
 mod rules;
 mod secret;
@@ -109,21 +111,12 @@ impl Keys {
         administer(&*self.store.parts.authorizer, who).await
     }
 
-    /// Runs a change as a task of its own: a request that is dropped between the write and
-    /// the update of memory would leave a revoked key in force.
     async fn to_the_end<T, F>(&self, change: impl FnOnce(Arc<KeyStore>) -> F) -> Result<T>
     where
         T: Send + 'static,
         F: Future<Output = Result<T>> + Send + 'static,
     {
-        let task = tokio::spawn(change(Arc::clone(&self.store)));
-        task.await.unwrap_or_else(|stopped| {
-            Err(
-                Error::unavailable("the change was cut off; read the key before trying again")
-                    .outcome_unknown()
-                    .because(stopped),
-            )
-        })
+        crate::task::to_the_end(change(Arc::clone(&self.store))).await
     }
 }
 
@@ -133,11 +126,10 @@ impl KeyService for Keys {
         let principal = Secret::parse(secret).and_then(|secret| {
             let table = self.store.table.load();
             let stored = table.get(secret.key_id())?;
-            let record = &stored.record;
-            let in_force = record.ended(self.store.parts.clock.now()).is_none();
+            let bearer = delegation::bearer(&table, stored, self.store.parts.clock.now());
             // Comparing two BLAKE3 hashes takes the same time wherever they differ.
-            (record.hash == secret.hash() && in_force)
-                .then(|| record.principal(stored.revocation.clone()))
+            let is_secret = stored.record.hash == secret.hash();
+            bearer.filter(|_| is_secret)
         });
         principal.ok_or_else(|| {
             Error::unauthenticated(
@@ -151,8 +143,14 @@ impl KeyService for Keys {
             return Ok(());
         };
         let table = self.store.table.load();
-        let own = table.get(key_id).and_then(|stored| stored.record.info.rate);
-        rates.admit(key_id, own)
+        // Agents count against the key that delegated to them.
+        match table
+            .get(key_id)
+            .and_then(|key| delegation::chain(&table, key).last())
+        {
+            Some(first) => rates.admit(&first.record.info.key_id, first.record.info.rate),
+            None => rates.admit(key_id, None),
+        }
     }
 
     async fn create(&self, who: &Context, new: NewKey) -> Result<CreatedKey> {
@@ -173,7 +171,7 @@ impl KeyService for Keys {
         let keys: Vec<KeyInfo> = rest
             .by_ref()
             .take(limit)
-            .map(|stored| stored.record.info.clone())
+            .map(|stored| delegation::told(&table, stored))
             .collect();
         let last = keys.last().map(|key| key.key_id.clone());
         Ok(KeyPage {
@@ -184,7 +182,10 @@ impl KeyService for Keys {
 
     async fn get(&self, who: &Context, key_id: &str) -> Result<KeyInfo> {
         self.permit(who).await?;
-        Ok(self.store.find(key_id)?.record.info.clone())
+        Ok(delegation::told(
+            &self.store.table.load(),
+            &*self.store.find(key_id)?,
+        ))
     }
 
     async fn limit(&self, who: &Context, key_id: &str, rate: Option<Rate>) -> Result<KeyInfo> {
@@ -194,8 +195,35 @@ impl KeyService for Keys {
             .await
     }
 
+    async fn delegate(&self, who: &Context, ask: Delegate) -> Result<CreatedKey> {
+        let who = who.clone();
+        self.to_the_end(|store| async move { store.delegate(&who, ask).await })
+            .await
+    }
+
+    fn delegations(&self, who: &Principal) -> Vec<KeyInfo> {
+        let table = self.store.table.load();
+        let delegated = table
+            .values()
+            .filter(|key| key.record.info.delegated_by.is_some());
+        let theirs = delegated
+            .filter(|key| who.rights == Rights::Admin || delegation::is_from(&table, key, who));
+        theirs.map(|key| delegation::told(&table, key)).collect()
+    }
+
+    fn delegation(&self, who: &Principal) -> Option<Delegation> {
+        let key_id = who.key_id.as_ref().filter(|id| who.id.ends_with(*id))?;
+        let table = self.store.table.load();
+        delegation::of(&table, table.get(key_id)?)
+    }
+
     async fn revoke(&self, who: &Context, key_id: &str) -> Result<KeyInfo> {
-        self.permit(who).await?;
+        let is_theirs = |key: Arc<store::Stored>| {
+            delegation::is_from(&self.store.table.load(), &key, &who.principal)
+        };
+        if !self.store.find(key_id).is_ok_and(is_theirs) {
+            self.permit(who).await?;
+        }
         let (who, key_id) = (who.clone(), key_id.to_owned());
         self.to_the_end(|store| async move { store.revoke(&who, &key_id).await })
             .await

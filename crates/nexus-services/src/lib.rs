@@ -5,6 +5,7 @@
 //! * [`authorizer`]: what a key's rights and prefix allow.
 //! * [`rates`]: how often a key may ask.
 //! * [`records`]: questions in SQL, and the tables that answer them.
+//! * [`sharing`]: roles on files, groups, and the authorizer that goes by them too.
 #![deny(missing_docs)]
 
 pub mod authorizer;
@@ -12,3 +13,5 @@ pub mod identity;
 mod prefix;
 pub mod rates;
 pub mod records;
+pub mod sharing;
+mod task;

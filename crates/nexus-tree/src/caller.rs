@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use futures::StreamExt;
-use nexus_kernel::{ByteStream, Kind, Result};
-use nexus_service_api::{Action, Context, Target};
+use nexus_kernel::{ByteStream, Error, Kind, Result, Revision};
+use nexus_service_api::{Action, Context, HIDDEN, Target};
 
-use crate::places::gone;
+use crate::errors::{gone, not_found};
+use crate::path;
 pub use crate::resolve::TORN_MAX;
-use crate::resolve::{Asked, ResolvedPath};
+use crate::resolve::{Asked, ResolvedPath, resolve};
 use crate::tree::Tree;
 use crate::types::{At, Ino};
 use crate::view::View;
@@ -51,11 +52,24 @@ impl Caller {
         asked: Asked<'_>,
         (path, inodes): (&str, &[u64]),
     ) -> Result<()> {
-        let permitted = self.permit(action, path, inodes).await;
-        permitted.map_err(|error| match error.kind() {
-            Kind::PermissionDenied => asked.without_path(&error),
-            _ => error,
-        })
+        let refusal = match self.permit(action, path, inodes).await {
+            Err(error) if error.kind() == Kind::PermissionDenied => error,
+            other => return other,
+        };
+        if refusal.fact(HIDDEN).is_none() {
+            return Err(asked.without_path(&refusal));
+        }
+        // As for a name that is missing, if its directory may be seen.
+        let depth = inodes.iter().position(|ino| *ino == asked.ino);
+        if let (Some(_), Some((directory, _)), Some(depth)) = (asked.name, path::split(path), depth)
+            && self
+                .permit(Action::Stat, directory, &inodes[..=depth])
+                .await
+                .is_ok()
+        {
+            return Err(not_found(path));
+        }
+        Err(gone(asked.ino))
     }
 
     /// Where an inode is, if that may be done there.
@@ -75,17 +89,78 @@ impl Caller {
                 continue;
             };
             if refused.kind() == Kind::PermissionDenied {
-                self.permit(action, &link.on, &link.chain).await?;
+                let permitted = self.permit(action, &link.on, &link.chain).await;
+                permitted.map_err(|refusal| as_told(refusal, &link.on))?;
             }
-            return Err(refused);
+            return Err(as_told(refused, &link.on));
         }
         match place.asked {
             Some(asked) => {
                 let found = (&*place.path, &place.chain[..]);
                 self.permit_asked(action, asked, found).await
             }
-            None => self.permit(action, &place.path, &place.chain).await,
+            None => {
+                let permitted = self.permit(action, &place.path, &place.chain).await;
+                permitted.map_err(|refusal| as_told(refusal, &place.path))
+            }
         }
+    }
+
+    /// Asks for a stat, for those to whom a missing place is no error: says whether it is hidden.
+    pub async fn is_hidden(&self, place: &ResolvedPath<'_>) -> Result<bool> {
+        match self.permit_at(Action::Stat, place).await {
+            Err(error) if error.kind() == Kind::NotFound && place.links.is_empty() => Ok(true),
+            permitted => permitted.map(|()| false),
+        }
+    }
+
+    /// Asks about all that is below a directory, once that itself is permitted.
+    pub async fn permit_below(&self, action: Action, path: &str, inodes: &[u64]) -> Result<()> {
+        let target = Target { path, inodes };
+        self.tree
+            .authorizer
+            .authorize_below(&self.context, action, target)
+            .await
+    }
+
+    /// Whether this caller's rights go by inodes.
+    pub fn follows_inodes(&self) -> bool {
+        self.tree.authorizer.follows_inodes(&self.context)
+    }
+
+    /// As [`permit`](Self::permit), of a path that the commit `when` has put on record about an inode. It goes
+    /// by today's rights on the directories of then.
+    pub async fn permit_on_record(
+        &self,
+        action: Action,
+        (path, ino): (&str, u64),
+        when: Revision,
+    ) -> Result<()> {
+        if !self.follows_inodes() || !path.starts_with('/') {
+            return self.permit(action, path, &[Ino::ROOT.0, ino]).await;
+        }
+        let view = self.tree.view(At::Latest).await?;
+        let mut permitted = Ok(());
+        for at in [when, Revision(when.0.saturating_sub(1))] {
+            let chain = match Box::pin(resolve(&view.as_of(at), path, false)).await {
+                Ok(place) => place.chain,
+                Err(error) if matches!(error.kind(), Kind::Unavailable | Kind::Corrupt) => {
+                    return Err(error);
+                }
+                Err(error) => {
+                    return Err(
+                        Error::denied("it is not known any more where this was").because(error)
+                    );
+                }
+            };
+            let here = self.permit(action, path, &chain).await;
+            if chain.last() == Some(&ino) {
+                return here;
+            }
+            // Where it was neither before nor after, both must allow it.
+            permitted = permitted.and(here);
+        }
+        permitted
     }
 
     /// Asks for an action that is not about a file.
@@ -139,9 +214,14 @@ impl Caller {
         if let Some(place) = view.path_of(ino).await? {
             return Ok(place);
         }
-        match self.tree.hooks.opened_by(ino) {
-            Some(path) => Ok((path, vec![Ino::ROOT.0, ino])),
-            None => Err(gone(ino)),
-        }
+        self.tree.hooks.opened_by(ino).ok_or_else(|| gone(ino))
+    }
+}
+
+/// What is hidden is not there.
+fn as_told(refusal: Error, path: &str) -> Error {
+    match refusal.fact(HIDDEN) {
+        Some(_) => not_found(path),
+        None => refusal,
     }
 }

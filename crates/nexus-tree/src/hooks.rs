@@ -30,8 +30,8 @@ pub trait CommitHooks: Send + Sync {
     /// Keeps an inode that is to be removed from being opened; none if it is open.
     fn begin_removal(&self, ino: u64) -> Option<Removal>;
 
-    /// The path that an open inode was opened by.
-    fn opened_by(&self, ino: u64) -> Option<String>;
+    /// The path that an open inode was opened by, and the inodes on it.
+    fn opened_by(&self, ino: u64) -> Option<(String, Vec<u64>)>;
 
     /// An inode that was open has lost its last name: whoever closes it last removes it.
     fn lost_its_names(&self, tree: &Arc<Tree>, ino: u64);

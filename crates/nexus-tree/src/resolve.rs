@@ -44,8 +44,8 @@ impl Names for View<'_> {
 /// What somebody named who named no path: an inode, or a name in it.
 #[derive(Clone, Copy, Debug)]
 pub struct Asked<'n> {
-    ino: u64,
-    name: Option<&'n str>,
+    pub(crate) ino: u64,
+    pub(crate) name: Option<&'n str>,
 }
 
 impl<'n> Asked<'n> {

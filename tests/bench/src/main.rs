@@ -17,6 +17,7 @@ mod history;
 mod http;
 mod lock;
 mod mount;
+mod permissions;
 mod read;
 mod records;
 mod report;
@@ -40,7 +41,7 @@ use report::Report;
 #[derive(Parser)]
 struct Args {
     /// Only these groups: create, read, stream, archive, grep, http, feed, lock, scale, history,
-    /// start, diff, undo, fork, stores, records, mount.
+    /// start, diff, undo, fork, stores, records, permissions, mount.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Files in the groups `scale`, `history`, `start` and `diff`.
@@ -154,6 +155,9 @@ async fn measure(args: &Args, report: &mut Report) -> Result<()> {
     }
     if wanted("records") {
         records::run(report, args.files).await?;
+    }
+    if wanted("permissions") {
+        permissions::run(report).await?;
     }
     if wanted("mount") {
         mount(args, report)?;

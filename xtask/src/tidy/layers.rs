@@ -23,7 +23,7 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
         "nexus-proto" => &[KERNEL, API],
         "nexus-tree" => &[KERNEL, API, SERVICE_API],
         "nexus-fs" => &[KERNEL, API, SERVICE_API, STORE_API, ARCHIVE, "nexus-tree"],
-        "nexus-services" => &[KERNEL, API, SERVICE_API, STORE_API],
+        "nexus-services" => &[KERNEL, API, SERVICE_API, STORE_API, "nexus-relations"],
         TESTKIT => &[KERNEL, SERVICE_API, STORE_API, "nexus-fs"],
         "nexus-fuse" | "nexus-mcp" => &[KERNEL, SERVICE_API, "nexus-fs"],
         "nexus-server" => &[

@@ -153,24 +153,8 @@ impl Create {
         };
         let client = app.client().await?;
         let made = client.create_key(options).await?;
-        app.out.show(
-            || {
-                let mut value = json::of(&made.key);
-                value["secret"] = made.secret.clone().into();
-                value
-            },
-            |style| style.paint(Paint::Strong, &made.secret),
-        )?;
-        app.out.flush()?;
-        if app.out.is_json() {
-            return Ok(());
-        }
-        // Beside the output, which is the key and nothing else.
-        let id = &made.key.key_id;
-        note(&format!(
-            "it is kept nowhere, so store it now; `nexus keys revoke {id}` ends it"
-        ));
-        if let Some(prefix) = prefix
+        show_secret(app, &made)?;
+        if let Some(prefix) = prefix.filter(|_| !app.out.is_json())
             && !exists(&client, &prefix).await?
         {
             note(&format!(
@@ -209,6 +193,27 @@ impl Limit {
     }
 }
 
+pub(super) fn show_secret(app: &mut App, made: &nexus_api::NewKey) -> Result<()> {
+    app.out.show(
+        || {
+            let mut value = json::of(&made.key);
+            value["secret"] = made.secret.clone().into();
+            value
+        },
+        |style| style.paint(Paint::Strong, &made.secret),
+    )?;
+    app.out.flush()?;
+    if app.out.is_json() {
+        return Ok(());
+    }
+    // Beside the output, which is the key and nothing else.
+    let id = &made.key.key_id;
+    note(&format!(
+        "it is kept nowhere, so store it now; `nexus keys revoke {id}` ends it"
+    ));
+    Ok(())
+}
+
 async fn exists(client: &Client, path: &str) -> Result<bool> {
     match client.lstat(path, At::latest()).await {
         Ok(_) => Ok(true),
@@ -218,7 +223,7 @@ async fn exists(client: &Client, path: &str) -> Result<bool> {
 }
 
 /// The id of a key, which is also in the key itself: `sk-ID-SECRET`.
-fn key_id(text: &str) -> Result<String, Infallible> {
+pub(super) fn key_id(text: &str) -> Result<String, Infallible> {
     let id = text
         .strip_prefix("sk-")
         .and_then(|key| key.split('-').next());
@@ -233,7 +238,7 @@ fn rights() -> impl TypedValueParser<Value = Rights> {
     })
 }
 
-fn line(key: &Key, style: Style) -> String {
+pub(super) fn line(key: &Key, style: Style) -> String {
     let principal = format!("{}:{}", key.kind.as_str(), key.id);
     let mut line = format!(
         "{}  {:<16} {principal:<20} {:<10} {}",
@@ -242,6 +247,9 @@ fn line(key: &Key, style: Style) -> String {
         key.rights.as_str(),
         format::printable(key.prefix.as_deref().unwrap_or("/")),
     );
+    if let Some(by) = &key.delegated_by {
+        line += &format!("  from {by}");
+    }
     if let Some(rate) = key.rate {
         line += &format!("  {}/s, {} at once", rate.per_second, rate.burst);
     }

@@ -5,15 +5,11 @@ use std::time::Duration;
 use clap::Args;
 use nexus_api::{AskSql, GetSqlSchema, SqlAnswer, SqlSchema, SqlValue, ask};
 use nexus_client::Result;
-use tokio::io::AsyncReadExt;
 
 use crate::app::App;
-use crate::io::{STANDARD, io_error};
+use crate::io::{STANDARD, read_text};
 use crate::style::{Paint, Style};
 use crate::{format, json, points, report};
-
-/// More than a node takes.
-const INPUT_BYTES_MAX: u64 = 256 << 10;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
@@ -57,7 +53,7 @@ impl Sql {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
         let sql = match self.sql {
-            Some(sql) if sql == STANDARD => input().await?,
+            Some(sql) if sql == STANDARD => read_text(STANDARD.as_ref()).await?,
             Some(sql) => sql,
             None => {
                 let found = client.call(GetSqlSchema::default()).await?;
@@ -90,16 +86,6 @@ impl Sql {
         }
         Ok(())
     }
-}
-
-async fn input() -> Result<String> {
-    let mut sql = String::new();
-    let read = tokio::io::stdin()
-        .take(INPUT_BYTES_MAX)
-        .read_to_string(&mut sql)
-        .await;
-    read.map_err(|why| io_error("could not read the statement; save it as UTF-8", &why))?;
-    Ok(sql)
 }
 
 fn plain(value: &SqlValue) -> String {

@@ -17,7 +17,7 @@ use crate::shared_args::DurabilityArgument;
 use crate::style::{Paint, Style};
 
 #[derive(Args, Debug)]
-#[command(group = ArgGroup::new("what").required(true).args(["revision", "session", "actor"]))]
+#[command(group = ArgGroup::new("what").required(true).args(["revision", "session", "actor", "delegation"]))]
 #[command(after_help = "\
 Examples:
   nexus undo 4711                              One operation; `nexus log` tells its number
@@ -47,6 +47,9 @@ pub struct Undo {
     /// All operations of somebody, user:ID or agent:ID
     #[arg(long)]
     actor: Option<String>,
+    /// All operations with a key that `nexus delegate` made, by that key or its id
+    #[arg(long, value_name = "KEY", value_parser = super::keys::key_id)]
+    delegation: Option<String>,
     /// Of an actor: only after this point
     #[arg(long, value_name = "POINT", requires = "actor")]
     since: Option<String>,
@@ -71,8 +74,11 @@ pub struct Undo {
 }
 
 impl Undo {
-    pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+    pub(crate) async fn run(mut self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
+        if let Some(key_id) = &self.delegation {
+            self.actor = Some(super::delegate::actor_of(&client, key_id).await?);
+        }
         let options = UndoOptions {
             what: self.what(app)?,
             dry_run: self.dry_run,

@@ -17,6 +17,7 @@ fn secrets_are_not_shown_when_debugging() {
         expires: None,
         revoked: None,
         rate: None,
+        delegated_by: None,
     };
     let made = NewKey {
         key,

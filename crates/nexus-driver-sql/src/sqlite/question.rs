@@ -68,7 +68,7 @@ fn rows(connection: &Connection, sql: &str, limits: QueryLimits) -> rusqlite::Re
     if width == 0 || !statement.readonly() {
         return Err(rusqlite::Error::InvalidQuery);
     }
-    let columns = statement.column_names().into_iter().map(str::to_owned);
+    let columns = statement.column_names().map(str::to_owned);
     let mut answer = Answer::new(columns.collect(), limits);
     let mut rows = statement.query([])?;
     while let Some(row) = rows.next()? {

@@ -1,6 +1,6 @@
 //! What a caller may know of a commit.
 
-use nexus_kernel::{Kind, Result};
+use nexus_kernel::{Kind, Result, Revision};
 use nexus_service_api::{Action, Target};
 
 use crate::log::{Change, ChangeKind, Record, UNDO};
@@ -36,7 +36,7 @@ impl Session {
         let mut is_whole = true;
         for change in record.changes {
             let (kind, moved) = (change.kind, change.old_path.is_some());
-            let near = self.near_side(change).await?;
+            let near = self.near_side(change, record.revision).await?;
             is_whole &= near
                 .as_ref()
                 .is_some_and(|near| near.kind == kind && near.old_path.is_some() == moved);
@@ -51,12 +51,12 @@ impl Session {
 
     /// What this caller may know of a change: of a move out of its sight, that the old name went;
     /// of one into it, not where from.
-    async fn near_side(&self, mut change: Change) -> Result<Option<Change>> {
+    async fn near_side(&self, mut change: Change, when: Revision) -> Result<Option<Change>> {
         let sees_old = match &change.old_path {
-            Some(old) => self.may_know(&change, old).await?,
+            Some(old) => self.may_know(&change, old, when).await?,
             None => false,
         };
-        let sees_new = self.may_know(&change, &change.path).await?;
+        let sees_new = self.may_know(&change, &change.path, when).await?;
         if sees_new {
             change.old_path = change.old_path.filter(|_| sees_old);
             change.old_parent = change.old_parent.filter(|_| sees_old);
@@ -79,7 +79,12 @@ impl Session {
 
     /// Whether a change at `path` concerns this caller: what it may read and, for it holds that,
     /// a directory on the way there that goes or comes with all below it.
-    pub(crate) async fn may_know(&self, change: &Change, path: &str) -> Result<bool> {
+    pub(crate) async fn may_know(
+        &self,
+        change: &Change,
+        path: &str,
+        when: Revision,
+    ) -> Result<bool> {
         let action = if change.kind.is_of_a_tree() {
             Action::Stat
         } else {
@@ -87,7 +92,7 @@ impl Session {
         };
         match self
             .caller
-            .permit(action, path, &[Ino::ROOT.0, change.ino.0])
+            .permit_on_record(action, (path, change.ino.0), when)
             .await
         {
             Ok(()) => Ok(true),

@@ -82,6 +82,7 @@ async fn fork(tx: &mut Tx<'_>, from: &str, to: &str, options: &ForkOptions) -> R
     let target = tx.resolve(to, false).await?;
     tx.permit(Action::Create, &target).await?;
     let origin = source.found()?.ino;
+    tx.permit_below(Action::Read, &source).await?;
     if source.kind() != Some(FileKind::Directory) {
         return Err(not_a_directory(&source.path));
     }

@@ -16,6 +16,7 @@ use crate::content::{ChunkReader, ContentStore, Pinned, Stored, Upload};
 pub(crate) struct OpenFile {
     pub(super) ino: u64,
     pub(super) path: String,
+    chain: Vec<u64>,
     /// Held by whoever changes the draft, from the beginning of a write-back to its end.
     pub(super) changing: Mutex<()>,
     /// How far the content is in the store already. Held by whoever carries it on; taken after
@@ -72,10 +73,11 @@ impl Default for State {
 }
 
 impl OpenFile {
-    pub(super) fn new(ino: u64, path: String) -> Self {
+    pub(super) fn new(ino: u64, (path, chain): (String, Vec<u64>)) -> Self {
         Self {
             ino,
             path,
+            chain,
             changing: Mutex::default(),
             progress: Mutex::default(),
             spilling: AtomicBool::new(false),
@@ -123,9 +125,9 @@ impl OpenFile {
         self.ino
     }
 
-    /// The path it was opened by.
-    pub(crate) fn path(&self) -> &str {
-        &self.path
+    /// The path it was opened by, and the inodes on it.
+    pub(crate) fn place(&self) -> (String, Vec<u64>) {
+        (self.path.clone(), self.chain.clone())
     }
 }
 

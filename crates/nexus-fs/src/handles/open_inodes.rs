@@ -60,12 +60,16 @@ impl OpenInodes {
 
     /// Adds a handle; if the inode is about to go, answers what to wait for before it is
     /// looked up again.
-    pub(super) fn open(&self, ino: u64, path: String) -> Result<Arc<OpenFile>, Notified<'_>> {
+    pub(super) fn open(
+        &self,
+        ino: u64,
+        place: (String, Vec<u64>),
+    ) -> Result<Arc<OpenFile>, Notified<'_>> {
         let mut inodes = self.inodes.lock();
         if inodes.going.contains_key(&ino) {
             return Err(self.removal_over.notified());
         }
-        let new = || (Arc::new(OpenFile::new(ino, path)), 0);
+        let new = || (Arc::new(OpenFile::new(ino, place)), 0);
         let (file, count) = inodes.open.entry(ino).or_insert_with(new);
         *count += 1;
         Ok(Arc::clone(file))

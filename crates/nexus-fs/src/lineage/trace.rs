@@ -144,7 +144,11 @@ impl<'a> Trace<'a> {
                     self.go_on(&step, direction);
                     return Ok(Some((step.name(direction), entry)));
                 }
-                None => self.hidden += 1,
+                None =>
+                // What roles hide is not there, so it is not counted either.
+                {
+                    self.hidden += u64::from(!self.session.caller.follows_inodes())
+                }
             }
         }
     }
@@ -199,12 +203,16 @@ impl<'a> Trace<'a> {
         depth: usize,
     ) -> Result<Option<LineageEntry>> {
         let derived = &step.derived;
-        let file = self.file(step.ino, derived.version, &derived.path).await?;
+        let file = self
+            .file(step.ino, derived.version, (&derived.path, step.at))
+            .await?;
         let source = match step.source.ino {
             0 => LineageSource::External(step.source.path.clone()),
             ino => {
                 let source = &step.source;
-                let from = self.file(ino, source.version, &source.path).await?;
+                let from = self
+                    .file(ino, source.version, (&source.path, step.at))
+                    .await?;
                 // The near end is in sight, or it would not have been reached.
                 if !from.is_seen() {
                     return Ok(None);
@@ -227,14 +235,21 @@ impl<'a> Trace<'a> {
         }))
     }
 
-    async fn file(&mut self, ino: u64, version: u64, then: &str) -> Result<LineageFile> {
+    async fn file(
+        &mut self,
+        ino: u64,
+        version: u64,
+        (then, when): (&str, Revision),
+    ) -> Result<LineageFile> {
+        let permitted = self
+            .session
+            .caller
+            .permit_on_record(Action::Read, (then, ino), when)
+            .await;
         Ok(LineageFile {
             ino: Ino(ino),
             version,
-            path: self
-                .sees(then, &[Ino::ROOT.0, ino])
-                .await?
-                .then(|| then.to_owned()),
+            path: is_seen(permitted)?.then(|| then.to_owned()),
             path_now: self.path_now(ino).await?,
         })
     }
@@ -246,19 +261,28 @@ impl<'a> Trace<'a> {
         }
         let view = self.session.zone.view(At::Latest).await?;
         let found = match view.path_of(ino).await? {
-            Some((path, chain)) if self.sees(&path, &chain).await? => Some(path),
+            Some((path, chain))
+                if is_seen(
+                    self.session
+                        .caller
+                        .permit(Action::Read, &path, &chain)
+                        .await,
+                )? =>
+            {
+                Some(path)
+            }
             _ => None,
         };
         self.paths_now.insert(ino, found.clone());
         Ok(found)
     }
+}
 
-    async fn sees(&self, path: &str, inodes: &[u64]) -> Result<bool> {
-        match self.session.caller.permit(Action::Read, path, inodes).await {
-            Ok(()) => Ok(true),
-            Err(error) if error.kind() == Kind::PermissionDenied => Ok(false),
-            Err(error) => Err(error),
-        }
+fn is_seen(permitted: Result<()>) -> Result<bool> {
+    match permitted {
+        Ok(()) => Ok(true),
+        Err(error) if error.kind() == Kind::PermissionDenied => Ok(false),
+        Err(error) => Err(error),
     }
 }
 

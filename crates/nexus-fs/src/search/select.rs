@@ -37,8 +37,7 @@ impl<'a> Selection<'a> {
         ignore: bool,
     ) -> Result<Option<Self>> {
         let place = resolve(&view, from, true).await?;
-        session.caller.permit_at(Action::Stat, &place).await?;
-        if place.kind() != Some(FileKind::Directory) {
+        if session.caller.is_hidden(&place).await? || place.kind() != Some(FileKind::Directory) {
             return Ok(None);
         }
         let ignores = if ignore {

@@ -342,7 +342,10 @@ impl Session {
         let (mut seen, mut hidden) = (Vec::new(), BTreeSet::new());
         let changes = std::mem::take(&mut record.changes).into_iter();
         for change in changes.filter(|change| !change.kind.leaves_files()) {
-            if self.is_in_sight(&change, gathered.prefix).await? {
+            if self
+                .is_in_sight(&change, record.revision, gathered.prefix)
+                .await?
+            {
                 seen.push(change);
             } else {
                 hidden.insert(change.ino.0);
@@ -356,11 +359,16 @@ impl Session {
     }
 
     /// Whether all of a change is, not only one side of a move.
-    async fn is_in_sight(&self, change: &Change, prefix: Option<&str>) -> Result<bool> {
+    async fn is_in_sight(
+        &self,
+        change: &Change,
+        when: Revision,
+        prefix: Option<&str>,
+    ) -> Result<bool> {
         let paths = [Some(&change.path), change.old_path.as_ref()];
         for path in paths.into_iter().flatten() {
             let within = prefix.is_none_or(|prefix| path::is_within(path, prefix));
-            if !within || !self.may_know(change, path).await? {
+            if !within || !self.may_know(change, path, when).await? {
                 return Ok(false);
             }
         }

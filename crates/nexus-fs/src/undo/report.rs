@@ -14,7 +14,7 @@ use super::work::{Settled, Work};
 use super::{UndoConflict, UndoEffect, UndoKind, UndoMerged};
 use crate::session::Session;
 use crate::tx::Tx;
-use crate::types::Ino;
+use crate::types::{At, Ino};
 
 /// What becomes of one name or inode, and where.
 pub(super) struct Step {
@@ -129,6 +129,21 @@ pub(super) fn effects(steps: &[Step]) -> Vec<UndoEffect> {
     effects
 }
 
+/// A directory has roles of its own, and so have those in it.
+async fn permit_tree(session: &Session, step: &Step) -> Result<()> {
+    let (path, chain) = &step.at;
+    permit_one(session, Action::Write, step.ino, (path, chain)).await?;
+    let now = session.zone.view(At::Latest).await?.inode(step.ino).await?;
+    let moves = matches!(step.kind, UndoKind::Remove | UndoKind::RenameBack);
+    if moves && now.is_some_and(|inode| inode.record.is_dir()) {
+        session
+            .caller
+            .permit_below(Action::Delete, path, chain)
+            .await?;
+    }
+    Ok(())
+}
+
 /// Asks for each step what it would take to make the change by hand.
 pub(super) async fn permit(session: &Session, steps: &[Step]) -> Result<()> {
     for step in steps {
@@ -146,6 +161,9 @@ pub(super) async fn permit(session: &Session, steps: &[Step]) -> Result<()> {
         permit_one(session, action, step.ino, (path, inodes)).await?;
         if let Some((_, (path, chain))) = &step.from {
             permit_one(session, Action::Delete, step.ino, (path, chain)).await?;
+        }
+        if session.caller.follows_inodes() {
+            permit_tree(session, step).await?;
         }
     }
     Ok(())
@@ -240,11 +258,13 @@ impl Work<'_> {
                 continue;
             }
             let chain = [Ino::ROOT.0, *top];
-            let is_seen = session
-                .caller
-                .permit(Action::Stat, path, &chain)
-                .await
-                .is_ok();
+            // The directories between are not known here.
+            let is_seen = !session.caller.follows_inodes()
+                && session
+                    .caller
+                    .permit(Action::Stat, path, &chain)
+                    .await
+                    .is_ok();
             let top = self.touched.paths.get(top).filter(|_| !is_seen);
             told.push(UndoConflict {
                 path: top.unwrap_or(path).clone(),

@@ -167,6 +167,15 @@ impl<'c> Comparison<'c> {
         self.session.caller.permit_at(Action::Read, &then).await?;
         let now = resolve(&self.now, path, false).await?;
         let (was, is) = (found(&then), found(&now));
+        for place in [&then, &now]
+            .into_iter()
+            .filter(|place| place.found().is_ok())
+        {
+            self.session
+                .caller
+                .permit_below(Action::Write, path, &place.chain)
+                .await?;
+        }
         if was.is_none() && is.is_none() {
             return Err(Error::not_found(
                 "there is nothing at this path, and there was nothing then; list the directory as of then",

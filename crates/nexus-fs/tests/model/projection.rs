@@ -111,14 +111,14 @@ async fn besides(files: &Session, random: &mut StdRng, step: i64) {
                         ..NewSnapshot::default()
                     },
                 )
-                .await
+                .await;
         }
         5 => _ = files.delete_snapshot(&name).await,
         6 => {
             _ = files
                 .set_tags("/", &[name], &[], Durability::Sync)
                 .await
-                .unwrap()
+                .unwrap();
         }
         7 => {
             let limits = RetentionLimits {
@@ -155,7 +155,8 @@ fn sorted(mut rows: Rows) -> Rows {
     rows
 }
 
-async fn compare(zone: &Session, store: &SqlRecordStore, when: &str) {
+/// Files, metadata and tags.
+async fn walk(zone: &Session) -> [Rows; 3] {
     let all = ListOptions {
         recursive: true,
         details: true,
@@ -191,6 +192,11 @@ async fn compare(zone: &Session, store: &SqlRecordStore, when: &str) {
             stat.target.into(),
         ]);
     }
+    [files, metadata, tags]
+}
+
+async fn compare(zone: &Session, store: &SqlRecordStore, when: &str) {
+    let [files, metadata, tags] = walk(zone).await;
     let log: Vec<_> = zone
         .log_stream(LogQuery::default())
         .try_collect()

@@ -46,7 +46,7 @@ messages! {
     Identity = WhoamiResponse { kind, id, key_id, zone, rights, prefix, now = now_ns, }
     Key = Key {
         key_id, name, kind, id, zone, rights, prefix, created = created_ns, expires = expires_ns,
-        revoked = revoked_ns, rate,
+        revoked = revoked_ns, rate, delegated_by,
     }
     Rate = Rate { per_second, burst, }
     KeyPage = ListKeysResponse { keys, next, }

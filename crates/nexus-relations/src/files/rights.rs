@@ -58,6 +58,12 @@ impl<'a> Rights<'a> {
     /// What they may do with the last file of a chain.
     #[must_use]
     pub fn access(&self, chain: &[u64]) -> Access {
+        self.access_given(chain, Access::None)
+    }
+
+    /// The same, if they have this access from above the root.
+    #[must_use]
+    pub fn access_given(&self, chain: &[u64], from_above: Access) -> Access {
         let (store, model) = (self.engine.store(), &self.index.model);
         let (mut access, mut inherits, mut is_denied) = (Access::None, true, false);
         for shared in self.index.upwards(chain) {
@@ -73,7 +79,11 @@ impl<'a> Rights<'a> {
             }
             inherits &= !shared.stops;
         }
-        if is_denied { Access::None } else { access }
+        match (is_denied, inherits) {
+            (true, _) => Access::None,
+            (false, true) => access.max(from_above),
+            (false, false) => access,
+        }
     }
 
     /// Whether something below a directory could be hidden from them. `false` is certain: they may view it and all below.
@@ -86,9 +96,19 @@ impl<'a> Rights<'a> {
     /// The inodes that they can't view even if they may view the parent: where they are denied, and where inheritance
     /// stops without a grant for them. In no order, and some more than once.
     pub fn barriers(&self) -> impl Iterator<Item = u64> {
+        self.barriers_to(Access::View)
+    }
+
+    /// The same of another access than viewing.
+    pub fn barriers_to(&self, wanted: Access) -> impl Iterator<Item = u64> {
         let stops = self.index.stops.iter().copied();
-        let closed = stops.filter(|inode| self.access(&[*inode]) == Access::None);
-        closed.chain(self.named_as(self.index.model.denied))
+        let closed = stops.filter(move |inode| self.access(&[*inode]) < wanted);
+        closed.chain(self.denials())
+    }
+
+    /// The inodes at which they are denied.
+    pub fn denials(&self) -> impl Iterator<Item = u64> {
+        self.named_as(self.index.model.denied)
     }
 
     /// The inodes with a grant for them, one of their groups or everyone, each with the highest. A denial there or above

@@ -1,11 +1,11 @@
 //! Keys.
 
 use nexus_api::{
-    CreateKey, GetKey, Identity, LimitKey, ListKeys, NewKey, PrincipalKind, RevokeKey, UpdateKey,
-    Whoami,
+    CreateKey, Delegate, GetKey, Identity, KeyPage, LimitKey, ListDelegations, ListKeys, NewKey,
+    PrincipalKind, RevokeKey, UpdateKey, Whoami,
 };
 use nexus_kernel::Error;
-use nexus_service_api::KeyUpdate;
+use nexus_service_api::{CreatedKey, KeyUpdate};
 
 use super::Table;
 use crate::paging::page_limit;
@@ -38,11 +38,9 @@ pub(super) fn serve(table: &mut Table) {
             expires: ask.expires,
         };
         let created = call.shared.app.keys.create(&call.context, new).await?;
-        Ok(NewKey {
-            key: created.info,
-            secret: created.secret,
-        })
+        Ok(told(created))
     });
+    delegations(table);
     table.serve(|call, ask: ListKeys| async move {
         let (keys, limit) = (&call.shared.app.keys, page_limit(ask.limit)?);
         keys.list(&call.context, limit, ask.cursor.as_deref()).await
@@ -71,4 +69,26 @@ pub(super) fn serve(table: &mut Table) {
             .revoke(&call.context, &ask.key_id)
             .await
     });
+}
+
+fn delegations(table: &mut Table) {
+    table.serve(|call, ask: Delegate| async move {
+        call.shared
+            .app
+            .keys
+            .delegate(&call.context, ask)
+            .await
+            .map(told)
+    });
+    table.serve(|call, _: ListDelegations| async move {
+        let keys = call.shared.app.keys.delegations(&call.context.principal);
+        Ok(KeyPage { keys, next: None })
+    });
+}
+
+fn told(created: CreatedKey) -> NewKey {
+    NewKey {
+        key: created.info,
+        secret: created.secret,
+    }
 }

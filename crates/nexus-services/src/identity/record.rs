@@ -41,6 +41,8 @@ struct Message {
     revoked: Option<i64>,
     #[prost(message, optional, tag = "12")]
     rate: Option<RateMessage>,
+    #[prost(string, optional, tag = "13")]
+    delegated_by: Option<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]
@@ -93,6 +95,7 @@ impl Record {
             created: info.created.0,
             expires: info.expires.map(|at| at.0),
             revoked: info.revoked.map(|at| at.0),
+            delegated_by: info.delegated_by.clone(),
             rate: info.rate.map(|rate| RateMessage {
                 per_second: rate.per_second,
                 burst: rate.burst,
@@ -131,6 +134,7 @@ impl Record {
             created: Timestamp(message.created),
             expires: message.expires.map(Timestamp),
             revoked: message.revoked.map(Timestamp),
+            delegated_by: message.delegated_by,
             rate: message.rate.map(|rate| Rate {
                 per_second: rate.per_second,
                 burst: rate.burst,

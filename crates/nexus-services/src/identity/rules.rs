@@ -72,6 +72,7 @@ fn check_lives(info: &KeyInfo) -> Result<()> {
             Error::invalid("a revoked key cannot be changed; make a new one")
                 .with("key", &info.key_id),
         ),
+        None if info.delegated_by.is_some() => Err(Error::invalid("a delegated key goes by the one that it was made with; change that one, or revoke this").with("key", &info.key_id)),
         None => Ok(()),
     }
 }

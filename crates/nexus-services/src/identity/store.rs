@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use nexus_api::Delegate;
 use nexus_kernel::{Error, Outcome, Result, Revision};
 use nexus_service_api::{
     Context, CreatedKey, Expect, KeyInfo, KeyUpdate, NewKey, Principal, Rate, Revocation, Setting,
@@ -13,7 +14,7 @@ use tokio::sync::{Mutex, MutexGuard};
 use super::record::Record;
 use super::secret::Secret;
 use super::shelf::Shelf;
-use super::{KEYS_MAX, KeyParts, rules};
+use super::{KEYS_MAX, KeyParts, delegation, rules};
 
 /// How many keys are read at once when starting.
 pub(super) const PAGE: usize = 1_000;
@@ -84,7 +85,19 @@ impl KeyStore {
 
     pub(super) async fn create(&self, who: &Context, new: NewKey) -> Result<CreatedKey> {
         let changing = self.changing(who).await?;
-        self.make(&changing, new).await
+        self.make(&changing, new, None).await
+    }
+
+    pub(super) async fn delegate(&self, who: &Context, ask: Delegate) -> Result<CreatedKey> {
+        let changing = self.changing(who).await?;
+        let new = delegation::narrower(
+            &self.table.load(),
+            &who.principal,
+            ask,
+            self.parts.clock.now(),
+        )?;
+        self.make(&changing, new, who.principal.key_id.clone())
+            .await
     }
 
     /// Makes a key if there is no admin key that lasts.
@@ -99,7 +112,7 @@ impl KeyStore {
         {
             return Ok(None);
         }
-        self.make(&changing, new).await.map(Some)
+        self.make(&changing, new, None).await.map(Some)
     }
 
     pub(super) async fn revoke(&self, who: &Context, key_id: &str) -> Result<KeyInfo> {
@@ -140,7 +153,12 @@ impl KeyStore {
         self.change(&changing, &stored, record).await
     }
 
-    async fn make(&self, changing: &Changing<'_>, new: NewKey) -> Result<CreatedKey> {
+    async fn make(
+        &self,
+        changing: &Changing<'_>,
+        new: NewKey,
+        delegated_by: Option<String>,
+    ) -> Result<CreatedKey> {
         let now = self.parts.clock.now();
         let new = rules::check_new(new, &self.parts.zone, now)?;
         self.make_room(changing).await?;
@@ -149,7 +167,11 @@ impl KeyStore {
             key_id: secret.key_id().to_owned(),
             name: new.name,
             kind: new.kind,
-            id: new.id,
+            // Nobody gets the name of another's agent by delegating.
+            id: match delegated_by {
+                Some(_) => format!("{}~{}", new.id, secret.key_id()),
+                None => new.id,
+            },
             zone: new.zone,
             rights: new.rights,
             prefix: new.prefix,
@@ -157,6 +179,7 @@ impl KeyStore {
             expires: new.expires,
             revoked: None,
             rate: None,
+            delegated_by,
         };
         let record = Record {
             info: info.clone(),
@@ -262,14 +285,26 @@ impl KeyStore {
     }
 
     fn replace(&self, key_id: &str, stored: Option<Stored>) {
-        let mut table = Table::clone(&self.table.load());
+        let old = self.table.load_full();
+        let mut table = Table::clone(&old);
+        // What agents are doing with rights from this key ends with it.
+        let stands_on_it = |key: &&Arc<Stored>| {
+            delegation::chain(&old, key)
+                .skip(1)
+                .any(|link| link.record.info.key_id == key_id)
+        };
+        let delegated: Vec<_> = old.values().filter(stands_on_it).collect();
+        for key in &delegated {
+            let renewed = Stored::new(key.record.clone(), key.revision);
+            table.insert(key.record.info.key_id.clone(), Arc::new(renewed));
+        }
         let before = match stored {
             Some(stored) => table.insert(key_id.to_owned(), Arc::new(stored)),
             None => table.remove(key_id),
         };
         self.table.store(Arc::new(table));
-        if let Some(before) = before {
-            before.revocation.revoke();
+        for key in before.iter().chain(delegated) {
+            key.revocation.revoke();
         }
     }
 }

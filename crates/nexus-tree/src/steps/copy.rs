@@ -35,6 +35,7 @@ pub(super) async fn copy(
     tx.permit(if found { Action::Write } else { Action::Create }, &target)
         .await?;
     let dentry = source.found()?;
+    tx.permit_below(Action::Read, &source).await?;
     if options.replace == Replace::Exchange {
         return Err(Error::invalid("exchange is for rename, not for copy"));
     }

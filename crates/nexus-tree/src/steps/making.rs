@@ -29,6 +29,16 @@ impl Tx<'_> {
         self.caller.permit_at(action, place).await
     }
 
+    /// And about all below it, if it is a directory.
+    pub async fn permit_below(&self, action: Action, place: &ResolvedPath<'_>) -> Result<()> {
+        if place.kind() != Some(FileKind::Directory) {
+            return Ok(());
+        }
+        self.caller
+            .permit_below(action, &place.path, &place.chain)
+            .await
+    }
+
     /// The directory and name that a missing place would have, making the directories
     /// before it if `parents` is set.
     pub async fn slot(&mut self, place: &ResolvedPath<'_>, parents: bool) -> Result<Slot> {

@@ -50,6 +50,7 @@ pub(super) async fn remove_place(
     }
     tx.note(ChangeKind::DirDelete, &place.path, dentry.ino, parent);
     if options.recursive && !is_empty(tx, dentry.ino).await? {
+        tx.permit_below(Action::Delete, place).await?;
         return detach(tx, parent, name, dentry).await;
     }
     remove_empty(tx, parent, name, dentry.ino, &place.path).await

@@ -50,6 +50,7 @@ pub(super) async fn rename_place(
 ) -> Result<u64> {
     tx.permit(Action::Create, target).await?;
     let moved = named(source)?;
+    tx.permit_below(Action::Delete, source).await?;
     let taken = match target.end {
         End::Found(_) => Some(named(target)?),
         End::Missing(_) => None,
@@ -65,6 +66,7 @@ pub(super) async fn rename_place(
         }
         Some(other) if options.replace == Replace::Exchange => {
             tx.permit(Action::Delete, target).await?;
+            tx.permit_below(Action::Delete, target).await?;
             check_not_within(&other, source)?;
             exchange(tx, &moved, &other).await?;
         }

@@ -44,6 +44,7 @@ impl<'a> Sides<'a> {
     pub(super) async fn find(tx: &mut Tx<'a>, fork: &str, into: Option<&str>) -> Result<Self> {
         let place = tx.resolve(fork, true).await?;
         tx.permit(Action::Read, &place).await?;
+        tx.permit_below(Action::Read, &place).await?;
         let part = root_of(tx, &place).await?;
         let target = find_target(tx, &part, into).await?;
         let record = keys::merged(part.fork(), target.ino);
@@ -166,7 +167,7 @@ async fn find_target(tx: &mut Tx<'_>, part: &Part, into: Option<&str>) -> Result
     let permitted = tx.permit(Action::Write, &place).await;
     permitted.map_err(|error| match (error.kind(), into) {
         // Where that is may be out of the caller's sight.
-        (Kind::PermissionDenied, None) => {
+        (Kind::PermissionDenied | Kind::NotFound, None) => {
             Error::denied("the directory that was forked is not yours to change")
         }
         _ => error,
@@ -175,6 +176,7 @@ async fn find_target(tx: &mut Tx<'_>, part: &Part, into: Option<&str>) -> Result
     if place.kind() != Some(FileKind::Directory) {
         return Err(not_a_directory(&place.path));
     }
+    tx.permit_below(Action::Write, &place).await?;
     let unrelated = || {
         Error::invalid(
             "the two have nothing in common; merge a fork into the directory that it is of, or into another fork of that",

@@ -1,0 +1,161 @@
+//! `relations`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use nexus_api::{
+    CheckRelations, GetRelationSchema, LookUpRelations, ReadRelations, RelationPage,
+    SetRelationSchema, WriteRelations, ask,
+};
+use nexus_client::Result;
+
+use super::sharing::show_verdict;
+use crate::app::App;
+use crate::format::printable;
+use crate::io::read_text;
+use crate::json;
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+For administrators, and programs that keep the permissions of their own things here. For files there
+is `nexus share`.
+
+Examples:
+  nexus relations schema reports.zed
+  nexus relations write report:plan#reader@group:auditors#member
+  nexus relations check report:plan#read@user:ann
+  nexus relations lookup report#read@user:ann        What she may read
+  nexus relations lookup report:plan#read@user       Who may read it")]
+pub struct Relations {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Show the zone's own definitions, or replace them
+    Schema {
+        /// In SpiceDB's language, or a model of OpenFGA; - is standard input
+        file: Option<PathBuf>,
+    },
+    /// Write relationships, in one commit
+    Write(Tuples),
+    /// Delete relationships, in one commit
+    #[command(alias = "rm")]
+    Delete(Tuples),
+    /// List relationships as they were written
+    #[command(aliases = ["ls", "read"])]
+    List {
+        /// Only to this TYPE or TYPE:ID
+        object: Option<String>,
+        /// Only of this TYPE or TYPE:ID
+        #[arg(long)]
+        subject: Option<String>,
+    },
+    /// Say whether a subject has a permission, and why; ends with status 1 for a no
+    Check(Question),
+    /// List the objects or subjects for which it has; leave out the id on one side
+    Lookup(Question),
+}
+
+#[derive(Args, Debug)]
+struct Tuples {
+    /// Like report:plan#reader@user:ann
+    #[arg(required = true)]
+    tuples: Vec<String>,
+}
+
+#[derive(Args, Debug)]
+struct Question {
+    /// Like report:plan#read@user:ann
+    question: String,
+    /// What caveats go by
+    #[arg(long, value_name = "JSON")]
+    facts: Option<String>,
+}
+
+impl Relations {
+    pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+        let client = app.client().await?;
+        let changed = match self.action {
+            Action::Write(Tuples { tuples: write }) => {
+                client.call(ask!(WriteRelations { write })).await?
+            }
+            Action::Delete(Tuples { tuples: delete }) => {
+                client.call(ask!(WriteRelations { delete })).await?
+            }
+            Action::Schema { file: Some(file) } => {
+                client
+                    .call(ask!(SetRelationSchema {
+                        definitions: read_text(&file).await?
+                    }))
+                    .await?
+            }
+            Action::Schema { file: None } => {
+                let schema = client.call(GetRelationSchema::default()).await?;
+                return app.out.show(
+                    || json::of(&schema),
+                    |_| schema.definitions.trim_end().to_owned(),
+                );
+            }
+            Action::Check(Question { question, facts }) => {
+                let verdicts = client
+                    .call(ask!(CheckRelations {
+                        questions: vec![question],
+                        facts
+                    }))
+                    .await?;
+                return verdicts
+                    .iter()
+                    .try_for_each(|verdict| show_verdict(app, verdict));
+            }
+            Action::List { object, subject } => {
+                let page = |cursor| {
+                    client.call(ask!(ReadRelations {
+                        object: object.clone(),
+                        subject: subject.clone(),
+                        cursor
+                    }))
+                };
+                return show_pages(app, page).await;
+            }
+            Action::Lookup(Question { question, facts }) => {
+                let page = |cursor| {
+                    client.call(ask!(LookUpRelations {
+                        question: question.clone(),
+                        facts: facts.clone(),
+                        cursor
+                    }))
+                };
+                return show_pages(app, page).await;
+            }
+        };
+        app.out.show(|| json::of(&changed), |_| String::new())
+    }
+}
+
+async fn show_pages<F: Future<Output = Result<RelationPage>>>(
+    app: &mut App,
+    page: impl Fn(Option<String>) -> F,
+) -> Result<()> {
+    let mut cursor = None;
+    loop {
+        let page = page(cursor).await?;
+        let lists = [
+            ("", &page.items),
+            ("by facts: ", &page.conditional),
+            ("except: ", &page.except),
+        ];
+        let lines = lists.iter().flat_map(|(lead, names)| {
+            names
+                .iter()
+                .map(move |name| format!("{lead}{}", printable(name)))
+        });
+        app.out
+            .show(|| json::of(&page), |_| lines.collect::<Vec<_>>().join("\n"))?;
+        cursor = page.next;
+        if cursor.is_none() {
+            return Ok(());
+        }
+    }
+}

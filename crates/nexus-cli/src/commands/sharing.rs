@@ -1,0 +1,280 @@
+//! `share`, `unshare`, `restrict`, `who`, `why`, `group`.
+
+use clap::{Args, Subcommand};
+use nexus_api::{
+    ChangeGroup, ExplainAccess, GetSharing, ListGroups, Restrict as AskRestrict, Role,
+    Share as AskShare, Sharing, Unshare as AskUnshare, Verdict, ask,
+};
+use nexus_client::{Error, Result};
+
+use crate::app::App;
+use crate::exit::Exit;
+use crate::format::{printable, shell_word};
+use crate::json;
+use crate::location::RemotePath;
+use crate::report::note;
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+A viewer may read, an editor change, an owner share; who is denied may do nothing. No role gives more
+than the key allows. Until a directory is restricted, every key may use it.
+
+Examples:
+  nexus restrict /reports
+  nexus share /reports --with ann --as editor --until friday
+  nexus share /reports/2026 --with group:auditors
+  nexus share /reports/summary.pdf --with everyone
+  nexus share /project/secrets --with agent:coder --as denied")]
+pub struct Share {
+    /// A file, or a directory with all below it
+    path: RemotePath,
+    /// A user, agent or group, or everyone
+    #[arg(long, value_name = "NAME")]
+    with: String,
+    /// viewer (unless given), editor, owner or denied
+    // It takes the place of the global `--as` by having its id.
+    #[arg(long = "as", id = "on_behalf_of", value_name = "ROLE")]
+    role: Option<String>,
+    /// When it ends: a time, the end of a day of the week, or a while from now like 2h
+    #[arg(long, visible_alias = "for", value_name = "WHEN")]
+    until: Option<String>,
+}
+
+impl Share {
+    pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+        app.act_for_nobody();
+        let role = self
+            .role
+            .as_deref()
+            .map_or(Ok(Role::Viewer), role)
+            .map_err(Error::invalid)?;
+        let until = match &self.until {
+            Some(when) => Some(app.moment(when).await?),
+            None => None,
+        };
+        let asked = ask!(AskShare {
+            path: self.path.to_string(),
+            with: self.with,
+            role,
+            until
+        });
+        let sharing = app.client().await?.call(asked).await?;
+        show(app, &sharing)?;
+        if sharing.restricted_at.is_none() && role != Role::Denied && !app.out.is_json() {
+            app.out.flush()?;
+            note(&format!(
+                "this keeps nobody out until `nexus restrict {}`, or a directory above it",
+                shell_word(&sharing.path)
+            ));
+        }
+        Ok(())
+    }
+}
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Example:
+  nexus unshare /reports --with ann")]
+pub struct Unshare {
+    /// What the role was given on
+    path: RemotePath,
+    /// To whom
+    #[arg(long, visible_alias = "from", value_name = "NAME")]
+    with: String,
+}
+
+impl Unshare {
+    pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+        let asked = ask!(AskUnshare {
+            path: self.path.to_string(),
+            with: self.with
+        });
+        let sharing = app.client().await?.call(asked).await?;
+        show(app, &sharing)
+    }
+}
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+It is then there only for those it is shared with, and for administrators. You stay its owner.
+
+Examples:
+  nexus restrict /reports
+  nexus restrict /                 Nobody sees anything that is not shared with them
+  nexus restrict /reports --lift")]
+pub struct Restrict {
+    /// The directory
+    path: RemotePath,
+    /// Take the restriction away
+    #[arg(long)]
+    lift: bool,
+}
+
+impl Restrict {
+    pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+        let asked = ask!(AskRestrict {
+            path: self.path.to_string(),
+            lift: self.lift
+        });
+        let sharing = app.client().await?.call(asked).await?;
+        show(app, &sharing)
+    }
+}
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Example:
+  nexus who /reports/2026")]
+pub struct Who {
+    /// A file or directory
+    path: RemotePath,
+}
+
+impl Who {
+    pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+        let sharing = app
+            .client()
+            .await?
+            .call(ask!(GetSharing {
+                path: self.path.to_string()
+            }))
+            .await?;
+        show(app, &sharing)
+    }
+}
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+It goes by roles; a key may allow less. Ends with status 1 for a no.
+
+Example:
+  nexus why ann write /reports/2026")]
+pub struct Why {
+    /// A user or an agent
+    name: String,
+    /// read, write or share
+    #[arg(value_parser = role)]
+    action: Role,
+    /// A file or directory
+    path: RemotePath,
+}
+
+impl Why {
+    pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+        let asked = ask!(ExplainAccess {
+            path: self.path.to_string(),
+            subject: self.name,
+            role: self.action
+        });
+        let verdict = app.client().await?.call(asked).await?;
+        show_verdict(app, &verdict)
+    }
+}
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  nexus group add auditors ann agent:checker group:interns
+  nexus group remove auditors ann
+  nexus group list")]
+pub struct Group {
+    #[command(subcommand)]
+    action: GroupAction,
+}
+
+#[derive(Debug, Subcommand)]
+enum GroupAction {
+    /// Add members; the first one makes the group
+    Add(Members),
+    /// Remove members
+    #[command(alias = "rm")]
+    Remove(Members),
+    /// List the groups and their members
+    #[command(alias = "ls")]
+    List,
+}
+
+#[derive(Args, Debug)]
+struct Members {
+    /// The group
+    name: String,
+    /// Users, agents and groups
+    #[arg(required = true)]
+    members: Vec<String>,
+}
+
+impl Group {
+    pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+        let client = app.client().await?;
+        let groups = match self.action {
+            GroupAction::Add(Members { name, members: add }) => {
+                vec![client.call(ask!(ChangeGroup { name, add })).await?]
+            }
+            GroupAction::Remove(Members {
+                name,
+                members: remove,
+            }) => vec![client.call(ask!(ChangeGroup { name, remove })).await?],
+            GroupAction::List => client.call(ListGroups::default()).await?,
+        };
+        for group in groups {
+            app.out.show(
+                || json::of(&group),
+                |_| printable(&format!("{}: {}", group.name, group.members.join(" "))),
+            )?;
+        }
+        Ok(())
+    }
+}
+
+fn role(text: &str) -> Result<Role, &'static str> {
+    match text.to_lowercase().as_str() {
+        "viewer" | "view" | "reader" | "read" => Ok(Role::Viewer),
+        "editor" | "edit" | "writer" | "write" => Ok(Role::Editor),
+        "owner" | "own" | "share" => Ok(Role::Owner),
+        "denied" | "deny" => Ok(Role::Denied),
+        _ => Err("write viewer (or read), editor (write), owner (share) or denied"),
+    }
+}
+
+fn show(app: &mut App, sharing: &Sharing) -> Result<()> {
+    app.out.show(
+        || json::of(sharing),
+        |style| {
+            let mut text = printable(&match &sharing.restricted_at {
+                Some(top) if *top == sharing.path => format!("{top} is restricted"),
+                Some(top) => format!("{} is in {top}, which is restricted", sharing.path),
+                None => format!("{} is open to every key that is not denied", sharing.path),
+            });
+            for grant in &sharing.grants {
+                text += &format!(
+                    "\n  {:<6}  {}",
+                    grant.role.as_str(),
+                    printable(&grant.subject)
+                );
+                if grant.path != sharing.path {
+                    text += &format!("  from {}", printable(&grant.path));
+                }
+                if let Some(end) = grant.until {
+                    text += &format!("  until {}", style.time(end));
+                }
+            }
+            text
+        },
+    )
+}
+
+pub(super) fn show_verdict(app: &mut App, verdict: &Verdict) -> Result<()> {
+    if !verdict.allowed {
+        app.exit = Exit::Failure;
+    }
+    let word = if verdict.allowed { "yes" } else { "no" };
+    let text = |_| {
+        verdict
+            .reasons
+            .iter()
+            .fold(word.to_owned(), |text, reason| {
+                text + "\n  " + &printable(reason)
+            })
+    };
+    app.out.show(|| json::of(verdict), text)
+}

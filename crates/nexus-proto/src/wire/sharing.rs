@@ -1,0 +1,34 @@
+//! Sharing and relations.
+
+use super::{enumerations, messages, requests};
+
+enumerations! {
+    nexus_api::Role = Role { Viewer, Editor, Owner, Denied } or Viewer;
+}
+
+messages! {
+    Sharing = Sharing { path, restricted_at, grants, revision, }
+    Grant = Grant { path, subject, role, until = until_ns, }
+    Verdict = Verdict { allowed, reasons, }
+    Group = Group { name, members, }
+    RelationSchema = RelationSchema { built_in, definitions, }
+    RelationPage = RelationPage { items, conditional, except, next, }
+}
+
+requests! {
+    Share = ShareRequest { path, with, role, until = until_ns, }
+    Unshare = UnshareRequest { path, with, }
+    Restrict = RestrictRequest { path, lift, }
+    GetSharing = WhoRequest { path, }
+    ExplainAccess = WhyRequest { path, subject, role, }
+    ChangeGroup = ChangeGroupRequest { name, add, remove, }
+    ListGroups = ListGroupsRequest { }
+    GetRelationSchema = GetRelationSchemaRequest { }
+    SetRelationSchema = SetRelationSchemaRequest { definitions, }
+    WriteRelations = WriteRelationsRequest { write, delete, }
+    ReadRelations = ReadRelationsRequest { object, subject, limit, cursor, }
+    CheckRelations = CheckRelationsRequest { questions, facts, }
+    LookUpRelations = LookUpRelationsRequest { question, facts, limit, cursor, }
+    Delegate = DelegateRequest { agent, rights, path, until = until_ns, }
+    ListDelegations = ListDelegationsRequest { }
+}

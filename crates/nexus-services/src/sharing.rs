@@ -1,0 +1,18 @@
+//! Who may use which files, beyond what their keys allow.
+//!
+//! What may be done is the key, and the role, and the delegation, and the time, all at once. Relationships are
+//! rows of the zone with an index in memory (`ledger`). The [`SharingAuthorizer`] asks that index and
+//! remembers no answer, so a change holds for the next request. [`Shares`] changes and explains it: by
+//! paths and names (`files`, `groups`), or as tuples (`relations`).
+
+mod authorizer;
+mod files;
+mod groups;
+mod ledger;
+mod names;
+mod relations;
+mod shares;
+mod standing;
+
+pub use authorizer::SharingAuthorizer;
+pub use shares::Shares;

@@ -1,0 +1,254 @@
+//! Decides by key and role.
+
+use std::collections::HashSet;
+use std::sync::{Arc, OnceLock, Weak};
+
+use async_trait::async_trait;
+use nexus_kernel::{Error, Result};
+use nexus_relations::Access;
+use nexus_service_api::{
+    Action, Authorizer, Clock, Context, HIDDEN, KeyService, Places, Rights, Settings, Target,
+};
+
+use super::ledger::Ledger;
+use super::shares::Shares;
+use super::standing::Standing;
+use crate::authorizer::KeyAuthorizer;
+
+/// Allows what both the key, as the [`KeyAuthorizer`] judges it, and the caller's role allow.
+///
+/// * No role binds an administrator.
+/// * What the caller may not view is [hidden](HIDDEN), but for the root and the directories on the way to
+///   something shared with them, which may be stat-ed.
+/// * Removing or moving something takes an editor of its directory too, or its owner.
+///
+/// A zone is opened with it, and then it is [opened](Self::open) on the zone. Until then, and once the
+/// [`Shares`] are dropped, it serves administrators only.
+pub struct SharingAuthorizer {
+    by_key: KeyAuthorizer,
+    /// Not kept alive: they hold the zone, and that holds this.
+    shares: OnceLock<Weak<Shares>>,
+}
+
+impl SharingAuthorizer {
+    /// Guards the zone of this name.
+    #[must_use]
+    pub fn new(zone: impl Into<String>) -> Self {
+        Self {
+            by_key: KeyAuthorizer::new(zone),
+            shares: OnceLock::new(),
+        }
+    }
+
+    /// Reads the relationships of its zone.
+    ///
+    /// # Errors
+    ///
+    /// `Corrupt` for one that cannot be read, `Conflict` the second time, and whatever the zone answers.
+    pub async fn open(
+        &self,
+        settings: &dyn Settings,
+        places: Arc<dyn Places>,
+        keys: Arc<dyn KeyService>,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Arc<Shares>> {
+        let ledger = Arc::new(Ledger::open(settings).await?);
+        let shares = Arc::new(Shares {
+            ledger,
+            places,
+            keys,
+            clock,
+            by_key: self.by_key.clone(),
+        });
+        let set = self.shares.set(Arc::downgrade(&shares));
+        set.map_err(|_| Error::conflict("an authorizer guards one zone; make another"))?;
+        Ok(shares)
+    }
+
+    /// None where the key alone decides.
+    fn binding(&self, who: &Context) -> Result<Option<Arc<Shares>>> {
+        if who.principal.rights == Rights::Admin {
+            return Ok(None);
+        }
+        let shares = self.shares.get().and_then(Weak::upgrade);
+        let shares = shares.ok_or_else(|| {
+            Error::unavailable("the zone's permissions are not open; ask again when the node runs")
+        })?;
+        let has_any = !shares.ledger.index()?.engine().is_empty();
+        Ok(has_any.then_some(shares))
+    }
+}
+
+#[async_trait]
+impl Authorizer for SharingAuthorizer {
+    async fn authorize(&self, who: &Context, action: Action, target: Target<'_>) -> Result<()> {
+        let Some(shares) = self.binding(who)? else {
+            return self.by_key.judge(who, action, target.path);
+        };
+        // A key's refusal names the action, and that would tell whether something hidden is there.
+        let as_told = if action == Action::Create {
+            Action::Write
+        } else {
+            action
+        };
+        self.by_key.judge(who, as_told, target.path)?;
+        if shares.standing(who, |standing| allows(standing, action, target))? {
+            return Ok(());
+        }
+        let ways = Box::pin(ways(&shares, who)).await?;
+        shares.standing(who, |standing| {
+            without_role(standing, &ways, action, target)
+        })?
+    }
+
+    async fn visible(&self, who: &Context, targets: &[Target<'_>]) -> Result<Vec<bool>> {
+        let mut seen = self.by_key.visible(who, targets).await?;
+        let Some(shares) = self.binding(who)? else {
+            return Ok(seen);
+        };
+        let closed: Vec<usize> = shares.standing(who, |standing| {
+            (0..targets.len())
+                .filter(|i| seen[*i] && !allows(standing, Action::Stat, targets[*i]))
+                .collect()
+        })?;
+        if !closed.is_empty() {
+            let ways = ways(&shares, who).await?;
+            for i in closed {
+                seen[i] = targets[i]
+                    .inodes
+                    .last()
+                    .is_some_and(|inode| ways.contains(inode));
+            }
+        }
+        Ok(seen)
+    }
+
+    /// The target may be of the past, when directories were elsewhere: so any barrier may be below it.
+    async fn sees_all_below(&self, who: &Context, target: Target<'_>) -> bool {
+        let is_clear = |standing: &Standing<'_>| {
+            standing.access(target.inodes) >= Access::View
+                && standing
+                    .barriers(Access::View)
+                    .all(|inode| target.inodes.contains(&inode))
+        };
+        let by_role = self
+            .binding(who)
+            .and_then(|shares| shares.map_or(Ok(true), |shares| shares.standing(who, is_clear)));
+        by_role.unwrap_or(false) && self.by_key.sees_all_below(who, target).await
+    }
+
+    async fn authorize_below(
+        &self,
+        who: &Context,
+        action: Action,
+        target: Target<'_>,
+    ) -> Result<()> {
+        let (Some(shares), Some(top)) = (self.binding(who)?, target.inodes.last()) else {
+            return Ok(());
+        };
+        let barriers: Vec<u64> =
+            shares.standing(who, |standing| standing.barriers(needed(action)).collect())?;
+        for barrier in barriers {
+            if shares
+                .places
+                .way_to(barrier)
+                .await?
+                .is_some_and(|way| way.contains(top))
+            {
+                return Err(denied(
+                    "this takes a role on all that is in the directory, and some of it is restricted; do it with the parts that are yours",
+                    target,
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn follows_inodes(&self, who: &Context) -> bool {
+        !matches!(self.binding(who), Ok(None))
+    }
+}
+
+const fn needed(action: Action) -> Access {
+    match action {
+        Action::Stat | Action::Read => Access::View,
+        Action::Write | Action::Create | Action::Delete => Access::Edit,
+        Action::Administer => Access::Own,
+    }
+}
+
+fn allows(standing: &Standing<'_>, action: Action, target: Target<'_>) -> bool {
+    let Some((_, above)) = target.inodes.split_last() else {
+        return false;
+    };
+    match (action, standing.access(target.inodes)) {
+        (Action::Stat, _) if above.is_empty() => true,
+        (Action::Delete, Access::Edit) if exists(target) => standing.access(above) >= Access::Edit,
+        (_, access) => access >= needed(action),
+    }
+}
+
+/// The inodes of what is missing end with those of its nearest directory.
+fn exists(target: Target<'_>) -> bool {
+    target.inodes.len()
+        > target
+            .path
+            .split('/')
+            .filter(|name| !name.is_empty())
+            .count()
+}
+
+/// The directories that lead to what is shared with somebody.
+async fn ways(shares: &Shares, who: &Context) -> Result<HashSet<u64>> {
+    let mut ways = HashSet::new();
+    for inode in shares.standing(who, |standing| Vec::from_iter(standing.granted()))? {
+        if let Some(mut way) = shares.places.way_to(inode).await?
+            && shares.standing(who, |standing| standing.access(&way) >= Access::View)?
+        {
+            way.pop();
+            ways.extend(way);
+        }
+    }
+    Ok(ways)
+}
+
+/// What somebody is told who lacks the role: the same as if what they do not know of were not there.
+fn without_role(
+    standing: &Standing<'_>,
+    ways: &HashSet<u64>,
+    action: Action,
+    target: Target<'_>,
+) -> Result<()> {
+    let mut known = target.inodes;
+    while let [above @ .., last] = known
+        && !above.is_empty()
+        && !ways.contains(last)
+        && standing.access(known) == Access::None
+    {
+        known = above;
+    }
+    let unknown = target.inodes.len() - known.len();
+    let is_known = unknown == 0 && exists(target);
+    let hidden = || denied("this is not shared with you", target).with(HIDDEN, true);
+    Err(match action {
+        Action::Stat if is_known => return Ok(()),
+        Action::Read if is_known => denied(
+            "only some of what is in this directory is shared with you",
+            target,
+        ),
+        Action::Stat | Action::Read => hidden(),
+        _ if is_known || standing.access(known) < Access::Edit => denied(
+            "your role does not let you change this; `nexus who` tells the owners, who can share it with you",
+            target,
+        ),
+        Action::Create if unknown == 1 && exists(target) => denied(
+            "this name is taken by something that is not shared with you; choose another",
+            target,
+        ),
+        _ => hidden(),
+    })
+}
+
+fn denied(message: &'static str, target: Target<'_>) -> Error {
+    Error::denied(message).with("path", target.path.escape_debug())
+}

@@ -1,0 +1,298 @@
+//! Roles on files and directories.
+
+use nexus_api::{
+    ExplainAccess, GetSharing, Grant, Restrict, Role, Share, Sharing, Unshare, Verdict,
+};
+use nexus_kernel::{Error, Result};
+use nexus_relations::{
+    Access, Change, Decision, EVERYONE, Filter, Object, Obstacle, Paging, Principal, Subject, Tuple,
+};
+use nexus_service_api::{Action, Context, Place, PrincipalKind, Rights};
+
+use super::names::{MEMBER, shown, subject};
+use super::shares::Shares;
+use super::standing::UNRESTRICTED;
+
+const STOP: &str = "stop";
+
+/// All of these answer `NotFound` for a path or a name that means nothing to the caller, and those that
+/// change something `PermissionDenied` to who is no owner.
+impl Shares {
+    /// Gives somebody a role.
+    ///
+    /// # Errors
+    ///
+    /// `InvalidArgument` for oneself, an end in the past, or more than viewing for everyone; `WrongType` for
+    /// denying a file.
+    pub async fn share(&self, who: &Context, ask: Share) -> Result<Sharing> {
+        let turn = self.ledger.turn(who).await;
+        let place = self.owned(who, &ask.path).await?;
+        let subjects = self.others(who, &ask.with).await?;
+        if ask.role == Role::Denied {
+            check_directory(&place)?;
+        }
+        if ask.role != Role::Viewer && subjects[0].object.id == EVERYONE {
+            return Err(Error::invalid(
+                "everyone can only be a viewer; share with a group, or restrict the directory",
+            ));
+        }
+        if ask.until.is_some_and(|end| end <= self.clock.now()) {
+            return Err(Error::invalid(
+                "the end of a role lies in the future; to end one now, unshare",
+            ));
+        }
+        let before = self.roles_of(&place, &subjects)?.into_iter();
+        let before = before.filter(|tuple| tuple.relation != ask.role.as_str());
+        let after = subjects.into_iter().map(|subject| Tuple {
+            expires: ask.until,
+            ..Tuple::new(file(&place), ask.role.as_str(), subject)
+        });
+        turn.change(
+            before
+                .map(Change::Delete)
+                .chain(after.map(Change::Write))
+                .collect(),
+        )
+        .await?;
+        self.sharing(&place)
+    }
+
+    /// Takes a role away.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` when none was given there, so that nobody believes that access has ended.
+    pub async fn unshare(&self, who: &Context, ask: Unshare) -> Result<Sharing> {
+        let turn = self.ledger.turn(who).await;
+        let place = self.owned(who, &ask.path).await?;
+        let before = self.roles_of(&place, &self.others(who, &ask.with).await?)?;
+        if before.is_empty() {
+            return Err(Error::not_found("they were given no role on this itself; `nexus why` tells where their access comes from")
+                .with("path", place.path.escape_debug())
+                .with("name", ask.with.escape_debug()));
+        }
+        turn.change(before.into_iter().map(Change::Delete).collect())
+            .await?;
+        self.sharing(&place)
+    }
+
+    /// Makes a directory private, or no longer.
+    ///
+    /// # Errors
+    ///
+    /// `WrongType` for a file.
+    pub async fn restrict(&self, who: &Context, ask: Restrict) -> Result<Sharing> {
+        let turn = self.ledger.turn(who).await;
+        let place = self.owned(who, &ask.path).await?;
+        check_directory(&place)?;
+        let stop = Tuple::new(file(&place), STOP, file(&place));
+        let mut changes = vec![if ask.lift {
+            Change::Delete(stop)
+        } else {
+            Change::Write(stop)
+        }];
+        let own = &place.inodes[place.inodes.len() - 1..];
+        if !ask.lift && self.standing(who, |standing| standing.access(own) < Access::Own)? {
+            changes.push(Change::Write(Tuple::new(
+                file(&place),
+                Role::Owner.as_str(),
+                caller(who),
+            )));
+        }
+        turn.change(changes).await?;
+        self.sharing(&place)
+    }
+
+    /// Who has which role, for those who may read it.
+    ///
+    /// # Errors
+    ///
+    /// As a read.
+    pub async fn who(&self, who: &Context, ask: GetSharing) -> Result<Sharing> {
+        self.sharing(&self.places.find(who, Action::Read, &ask.path).await?)
+    }
+
+    /// Why somebody has a role, or why not.
+    ///
+    /// # Errors
+    ///
+    /// `PermissionDenied` to who asks about others and is no owner; `InvalidArgument` for a group.
+    pub async fn why(&self, who: &Context, ask: ExplainAccess) -> Result<Verdict> {
+        let place = self.places.find(who, Action::Stat, &ask.path).await?;
+        let known = self.known().await?;
+        let asked = known.one(&ask.subject);
+        if !asked.as_ref().is_ok_and(|asked| *asked == caller(who)) {
+            self.owned(who, &ask.path).await?;
+        }
+        let asked = asked?.object;
+        let mut verdict = self.verdict(&place, &asked, ask.role)?;
+        let now = self.clock.now();
+        let mut keys = known
+            .keys_of(&asked)
+            .filter(|key| key.revoked.is_none() && key.expires.is_none_or(|end| end > now));
+        if keys.any(|key| key.rights == Rights::Admin) {
+            verdict = allowed("they have an administrator's key, which no role binds");
+        }
+        Ok(verdict)
+    }
+
+    fn verdict(&self, place: &Place, asked: &Object, role: Role) -> Result<Verdict> {
+        let wanted = match role {
+            Role::Viewer => Access::View,
+            Role::Editor => Access::Edit,
+            Role::Owner => Access::Own,
+            Role::Denied => return Err(Error::invalid("ask about viewer, editor or owner")),
+        };
+        let is_maker = self.is_makers(place, &shown(asked))?;
+        let index = self.ledger.index()?;
+        let rights = index.rights(Principal::parse(&asked.to_string())?, self.clock.now());
+        let (access, found) = (
+            rights.access_given(&place.inodes, UNRESTRICTED),
+            rights.explain(&place.inodes, wanted),
+        );
+        if found.decision != Decision::Yes && access >= wanted {
+            return Ok(allowed(
+                "nothing is restricted here, so their key alone decides",
+            ));
+        }
+        if found.decision != Decision::Yes && access == UNRESTRICTED && is_maker {
+            return Ok(allowed("they made it, and nothing is restricted here"));
+        }
+        let said = |tuple| sentence(place, tuple);
+        let obstacles = found.obstacles.iter().map(|obstacle| match obstacle {
+            Obstacle::Expired(tuple) => format!("expired: {}", said(tuple)),
+            Obstacle::Excluded(tuples) => tuples.iter().map(said).collect::<Vec<_>>().join("; "),
+            _ => format!("no role that counts here makes them {}", role.as_str()),
+        });
+        Ok(Verdict {
+            allowed: found.decision == Decision::Yes,
+            reasons: found.proof.iter().map(said).chain(obstacles).collect(),
+        })
+    }
+
+    /// What a path leads to, if the caller may say who uses it.
+    async fn owned(&self, who: &Context, path: &str) -> Result<Place> {
+        let place = self.places.find(who, Action::Write, path).await?;
+        let access = self.standing(who, |standing| standing.access(&place.inodes))?;
+        if access == Access::Own || self.is_makers(&place, &who.principal.actor())? {
+            return Ok(place);
+        }
+        Err(Error::denied(
+            "only its owners and administrators say who uses this; `nexus who` tells the owners",
+        )
+        .with("path", place.path.escape_debug()))
+    }
+
+    /// Where nothing is restricted, people own what they made. In the restricted directory of another they
+    /// do not, or an editor could keep a part of it. Agents own only what they are given.
+    fn is_makers(&self, place: &Place, actor: &str) -> Result<bool> {
+        let is_person = actor.starts_with(PrincipalKind::User.as_str());
+        Ok(is_person && place.maker == actor && self.sharing(place)?.restricted_at.is_none())
+    }
+
+    async fn others(&self, who: &Context, name: &str) -> Result<Vec<Subject>> {
+        let subjects = self.known().await?.some(name)?;
+        if subjects == [caller(who)] && who.principal.rights != Rights::Admin {
+            return Err(Error::invalid(
+                "nobody changes their own role; ask another owner, or an administrator",
+            ));
+        }
+        Ok(subjects)
+    }
+
+    /// What they were given on this itself, also if it has expired.
+    fn roles_of(&self, place: &Place, subjects: &[Subject]) -> Result<Vec<Tuple>> {
+        let Object { kind, id } = &file(place);
+        let filter = Filter {
+            object_kind: Some(kind),
+            object_id: Some(id),
+            ..Filter::default()
+        };
+        let all = self
+            .ledger
+            .index()?
+            .engine()
+            .read(&filter, Paging::ALL)?
+            .items
+            .into_iter();
+        Ok(all
+            .map(|(tuple, _)| tuple)
+            .filter(|tuple| subjects.contains(&tuple.subject))
+            .collect())
+    }
+
+    fn sharing(&self, place: &Place) -> Result<Sharing> {
+        let index = self.ledger.index()?;
+        let (mut restricted_at, mut grants) = (None, Vec::new());
+        for tuple in index.grants(&place.inodes, self.clock.now()) {
+            let (path, bearer) = (path_of(place, &tuple.object), &tuple.subject.object);
+            match Role::ALL
+                .into_iter()
+                .find(|role| role.as_str() == tuple.relation)
+            {
+                // Everyone is all users and all agents, and is told once.
+                Some(_)
+                    if bearer.id == EVERYONE && bearer.kind == PrincipalKind::Agent.as_str() => {}
+                Some(role) => grants.push(Grant {
+                    path,
+                    subject: shown(bearer),
+                    role,
+                    until: tuple.expires,
+                }),
+                None => _ = restricted_at.get_or_insert(path),
+            }
+        }
+        Ok(Sharing {
+            path: place.path.clone(),
+            restricted_at,
+            grants,
+            revision: index.engine().revision(),
+        })
+    }
+}
+
+/// Programs save a file by putting another in its place, and what kept people out of the first would be gone.
+fn check_directory(place: &Place) -> Result<()> {
+    if place.is_directory {
+        return Ok(());
+    }
+    Err(
+        Error::wrong_type("only a directory can be restricted or denied; move the file into one")
+            .with("path", place.path.escape_debug()),
+    )
+}
+
+fn caller(who: &Context) -> Subject {
+    subject(who.principal.kind.as_str(), &who.principal.id)
+}
+
+fn file(place: &Place) -> Object {
+    Object::file(*place.inodes.last().expect("they begin with the root's"))
+}
+
+/// The path of something on the way to a place.
+fn path_of(place: &Place, object: &Object) -> String {
+    let depth = place
+        .inodes
+        .iter()
+        .take_while(|inode| Some(**inode) != object.inode())
+        .count();
+    let names: Vec<_> = place.path.split('/').skip(1).take(depth).collect();
+    format!("/{}", names.join("/"))
+}
+
+fn sentence(place: &Place, tuple: &Tuple) -> String {
+    let (bearer, path) = (shown(&tuple.subject.object), path_of(place, &tuple.object));
+    match tuple.relation.as_str() {
+        MEMBER => format!("{bearer} is in {}", shown(&tuple.object)),
+        STOP => format!("{path} is restricted, so this does not count"),
+        role => format!("{bearer} is {role} at {path}"),
+    }
+}
+
+fn allowed(reason: &str) -> Verdict {
+    Verdict {
+        allowed: true,
+        reasons: vec![reason.to_owned()],
+    }
+}

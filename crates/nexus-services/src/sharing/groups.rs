@@ -1,0 +1,98 @@
+//! Groups.
+
+use std::collections::BTreeMap;
+
+use nexus_api::{ChangeGroup, Group};
+use nexus_kernel::{Error, Result};
+use nexus_relations::{Change, Filter, Paging, Tuple};
+use nexus_service_api::Context;
+
+use super::names::{GROUP, MEMBER, shown, subject, unescaped};
+use super::shares::Shares;
+
+impl Shares {
+    /// Adds and removes members.
+    ///
+    /// # Errors
+    ///
+    /// `PermissionDenied` to who may not administer the zone; `NotFound` for a name that means nobody, or
+    /// one to be removed that is no member.
+    pub async fn change_group(&self, who: &Context, ask: ChangeGroup) -> Result<Group> {
+        let turn = self.ledger.turn(who).await;
+        self.administer(who).await?;
+        let name = ask
+            .name
+            .strip_prefix("group:")
+            .unwrap_or(&ask.name)
+            .to_owned();
+        let (group, known) = (subject(GROUP, &name).object, self.known().await?);
+        let members = || {
+            Ok::<_, Error>(
+                self.members(Some(&group.id))?
+                    .remove(&name)
+                    .unwrap_or_default(),
+            )
+        };
+        let membership = |name| {
+            known
+                .one(name)
+                .map(|member| Tuple::new(group.clone(), MEMBER, member))
+        };
+        let (before, mut changes) = (members()?, Vec::new());
+        for leaving in &ask.remove {
+            let tuple = membership(leaving)?;
+            if !before.contains(&shown(&tuple.subject.object)) {
+                return Err(Error::not_found(
+                    "they are no member of this group itself; list the groups",
+                )
+                .with("group", name.escape_debug())
+                .with("name", leaving.escape_debug()));
+            }
+            changes.push(Change::Delete(tuple));
+        }
+        for joining in &ask.add {
+            changes.push(Change::Write(membership(joining)?));
+        }
+        turn.change(changes).await?;
+        Ok(Group {
+            members: members()?,
+            name,
+        })
+    }
+
+    /// All groups.
+    ///
+    /// # Errors
+    ///
+    /// `PermissionDenied` to who may not administer the zone.
+    pub async fn groups(&self, who: &Context) -> Result<Vec<Group>> {
+        self.administer(who).await?;
+        Ok(self
+            .members(None)?
+            .into_iter()
+            .map(|(name, members)| Group { name, members })
+            .collect())
+    }
+
+    fn members(&self, of: Option<&str>) -> Result<BTreeMap<String, Vec<String>>> {
+        let filter = Filter {
+            object_kind: Some(GROUP),
+            object_id: of,
+            ..Filter::default()
+        };
+        let mut groups = BTreeMap::<_, Vec<_>>::new();
+        for (tuple, _) in self
+            .ledger
+            .index()?
+            .engine()
+            .read(&filter, Paging::ALL)?
+            .items
+        {
+            groups
+                .entry(unescaped(&tuple.object.id))
+                .or_default()
+                .push(shown(&tuple.subject.object));
+        }
+        Ok(groups)
+    }
+}

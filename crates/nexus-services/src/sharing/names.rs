@@ -1,0 +1,147 @@
+//! Subjects as people name them, and as relationships do.
+
+use std::borrow::Cow;
+
+use nexus_kernel::{Error, Result};
+use nexus_relations::{EVERYONE, Filter, Object, Paging, Subject};
+use nexus_service_api::KeyInfo;
+
+use super::ledger::Ledger;
+
+pub(super) const GROUP: &str = "group";
+pub(super) const MEMBER: &str = "member";
+const KINDS: [&str; 3] = ["user", "agent", GROUP];
+const ALL: &str = "everyone";
+/// What the id of a key may have, and a relationship would take for its own notation. The percent sign
+/// comes first.
+const ESCAPES: [(char, &str); 6] = [
+    ('%', "%25"),
+    (':', "%3A"),
+    ('#', "%23"),
+    ('[', "%5B"),
+    (']', "%5D"),
+    ('*', "%2A"),
+];
+
+pub(super) fn escaped(id: &str) -> Cow<'_, str> {
+    if !id.contains(ESCAPES.map(|(sign, _)| sign)) {
+        return id.into();
+    }
+    ESCAPES
+        .iter()
+        .fold(id.to_owned(), |id, (sign, code)| id.replace(*sign, code))
+        .into()
+}
+
+pub(super) fn unescaped(id: &str) -> String {
+    ESCAPES.iter().rfold(id.to_owned(), |id, (sign, code)| {
+        id.replace(code, &sign.to_string())
+    })
+}
+
+pub(super) fn subject(kind: &str, id: &str) -> Subject {
+    Subject {
+        object: Object::new(kind, escaped(id)),
+        relation: (kind == GROUP).then(|| MEMBER.to_owned()),
+    }
+}
+
+pub(super) fn shown(object: &Object) -> String {
+    match object.id.as_str() {
+        EVERYONE => ALL.to_owned(),
+        id => format!("{}:{}", object.kind, unescaped(id)),
+    }
+}
+
+/// Who there is.
+pub(super) struct Known<'a> {
+    pub keys: Vec<KeyInfo>,
+    pub ledger: &'a Ledger,
+}
+
+impl Known<'_> {
+    /// Whom a name means, which may be everyone.
+    pub(super) fn some(&self, name: &str) -> Result<Vec<Subject>> {
+        match name {
+            ALL => Ok(["user", "agent"]
+                .map(|kind| Object::new(kind, EVERYONE).into())
+                .into()),
+            name => Ok(vec![self.one(name)?]),
+        }
+    }
+
+    /// The user, agent or group that a name means. A slip of the pen grants nothing to whoever is called so later.
+    pub(super) fn one(&self, name: &str) -> Result<Subject> {
+        let meant = match name
+            .split_once(':')
+            .filter(|(kind, _)| KINDS.contains(kind))
+        {
+            Some((kind, id)) => vec![subject(kind, id)],
+            None => KINDS.map(|kind| subject(kind, name)).into(),
+        };
+        let mut found = Vec::new();
+        for subject in meant {
+            if self.has(&subject.object)? {
+                found.push(subject);
+            }
+        }
+        let error = match (found.pop(), found.is_empty()) {
+            (Some(subject), true) => return Ok(subject),
+            (Some(_), false) => Error::invalid(
+                "several are called so; write user:, agent: or group: before the name",
+            ),
+            (None, _) => Error::not_found(
+                "no user, agent or group is called so; check the name, or make a key for them first",
+            ),
+        };
+        Err(error.with(
+            "name",
+            name.chars().take(200).collect::<String>().escape_debug(),
+        ))
+    }
+
+    /// The keys that somebody has or had.
+    pub(super) fn keys_of<'s>(&'s self, bearer: &'s Object) -> impl Iterator<Item = &'s KeyInfo> {
+        self.keys.iter().filter(|key| {
+            let id = if key.delegated_by.is_some() {
+                &key.name
+            } else {
+                &key.id
+            };
+            key.kind.as_str() == bearer.kind && escaped(id) == bearer.id
+        })
+    }
+
+    fn has(&self, object: &Object) -> Result<bool> {
+        if self.keys_of(object).next().is_some() {
+            return Ok(true);
+        }
+        let (kind, id) = (Some(object.kind.as_str()), Some(object.id.as_str()));
+        let index = self.ledger.index()?;
+        let any = |filter| {
+            Ok(!index
+                .engine()
+                .read(
+                    &filter,
+                    Paging {
+                        after: None,
+                        limit: 1,
+                    },
+                )?
+                .items
+                .is_empty())
+        };
+        if any(Filter {
+            object_kind: kind,
+            object_id: id,
+            ..Filter::default()
+        })? {
+            return Ok(true);
+        }
+        any(Filter {
+            subject_kind: kind,
+            subject_id: id,
+            ..Filter::default()
+        })
+    }
+}

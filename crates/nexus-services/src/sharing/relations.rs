@@ -1,0 +1,185 @@
+//! Relationships as tuples, for programs that keep the permissions of their own things here.
+
+use nexus_api::{
+    CheckRelations, LookUpRelations, ReadRelations, RelationPage, RelationSchema,
+    SetRelationSchema, Verdict, WriteRelations,
+};
+use nexus_kernel::{Error, Result, Revision};
+use nexus_relations::{
+    Change, Decision, EVERYONE, FILES_SCHEMA, Facts, Filter, Paging, Question, SubjectsQuestion,
+    Tuple,
+};
+use nexus_service_api::Context;
+
+use super::shares::Shares;
+
+const QUESTIONS_MAX: usize = 100;
+
+/// All of these answer `PermissionDenied` to who may not administer the zone, `InvalidArgument` for what is
+/// malformed or does not fit the schema, and `LimitExceeded` for an answer that takes too many steps.
+impl Shares {
+    /// The types of things.
+    pub async fn schema(&self, who: &Context) -> Result<RelationSchema> {
+        self.administer(who).await?;
+        Ok(RelationSchema {
+            built_in: FILES_SCHEMA.into(),
+            definitions: self.ledger.index()?.definitions().into(),
+        })
+    }
+
+    /// Replaces the zone's own definitions.
+    pub async fn set_schema(&self, who: &Context, ask: SetRelationSchema) -> Result<Revision> {
+        let turn = self.ledger.turn(who).await;
+        self.administer(who).await?;
+        turn.define(ask.definitions.trim_start_matches('\u{feff}').to_owned())
+            .await
+    }
+
+    /// Writes and deletes relationships.
+    pub async fn write(&self, who: &Context, ask: WriteRelations) -> Result<Revision> {
+        let turn = self.ledger.turn(who).await;
+        self.administer(who).await?;
+        let written = ask.write.iter().map(|text| match text.parse::<Tuple>()? {
+            tuple if tuple.object.kind == "file" => Err(Error::invalid(
+                "roles on files are given by path; use `nexus share`",
+            )),
+            tuple => Ok(Change::Write(tuple)),
+        });
+        let deleted = ask
+            .delete
+            .iter()
+            .map(|text| text.parse().map(Change::Delete));
+        let changes = deleted.chain(written).collect::<Result<_>>()?;
+        turn.change(changes).await
+    }
+
+    /// Relationships as they were written.
+    pub async fn read(&self, who: &Context, ask: ReadRelations) -> Result<RelationPage> {
+        self.administer(who).await?;
+        let [(object_kind, object_id), (subject_kind, subject_id)] = [&ask.object, &ask.subject]
+            .map(|name| {
+                let mut parts = name.iter().flat_map(|name| name.splitn(2, ':'));
+                (parts.next(), parts.next())
+            });
+        let filter = Filter {
+            object_kind,
+            object_id,
+            subject_kind,
+            subject_id,
+            ..Filter::default()
+        };
+        let page = self
+            .ledger
+            .index()?
+            .engine()
+            .read(&filter, paging(ask.limit, ask.cursor.as_deref()))?;
+        Ok(RelationPage {
+            items: page
+                .items
+                .iter()
+                .map(|(tuple, _)| tuple.to_string())
+                .collect(),
+            next: page.next,
+            ..RelationPage::default()
+        })
+    }
+
+    /// Answers questions, all by the same state.
+    pub async fn check(&self, who: &Context, ask: CheckRelations) -> Result<Vec<Verdict>> {
+        self.administer(who).await?;
+        if ask.questions.len() > QUESTIONS_MAX {
+            return Err(Error::limit("too many questions at once; ask in parts")
+                .with("most", QUESTIONS_MAX));
+        }
+        let (facts, now, index) = (facts(ask.facts)?, self.clock.now(), self.ledger.index()?);
+        let verdicts = ask.questions.iter().map(|text| {
+            let Tuple {
+                object,
+                relation,
+                subject,
+                ..
+            } = text.parse()?;
+            let question = Question {
+                facts: facts.clone(),
+                ..Question::new(object, relation, subject, now)
+            };
+            let found = index.engine().explain(&question)?;
+            let mut reasons: Vec<_> = found.proof.iter().map(ToString::to_string).collect();
+            reasons.extend(found.obstacles.iter().map(ToString::to_string));
+            if let Decision::Conditional { missing } = &found.decision {
+                reasons.push(format!("facts are missing: {}", missing.join(", ")));
+            }
+            Ok(Verdict {
+                allowed: found.decision == Decision::Yes,
+                reasons,
+            })
+        });
+        verdicts.collect()
+    }
+
+    /// The objects or the subjects for which a check does not say no.
+    pub async fn look_up(&self, who: &Context, ask: LookUpRelations) -> Result<RelationPage> {
+        self.administer(who).await?;
+        let parts = ask
+            .question
+            .split_once('#')
+            .and_then(|(object, rest)| Some((object, rest.split_once('@')?)));
+        let (object, (permission, subject)) = parts
+            .filter(|(object, (_, subject))| object.contains(':') != subject.contains(':'))
+            .ok_or_else(|| {
+                Error::invalid(
+                    "leave out the id on one side: report#read@user:ann, or report:plan#read@user",
+                )
+            })?;
+        let (facts, now, index) = (&facts(ask.facts)?, self.clock.now(), self.ledger.index()?);
+        let paging = paging(ask.limit, ask.cursor.as_deref());
+        let mut page = RelationPage::default();
+        let mut add = |name: String, decision| match decision {
+            Decision::Yes => page.items.push(name),
+            Decision::Conditional { .. } => page.conditional.push(name),
+            Decision::No => {}
+        };
+        if subject.contains(':') {
+            let found = index
+                .engine()
+                .asker(&subject.parse()?, now, facts)?
+                .list_objects(object, permission, paging)?;
+            for (object, decision) in found.items {
+                add(object.to_string(), decision);
+            }
+            page.next = found.next;
+        } else {
+            let question = SubjectsQuestion {
+                object: &object.parse()?,
+                permission,
+                subjects: subject,
+                now,
+                facts,
+            };
+            let found = index.engine().list_subjects(&question, paging)?;
+            if paging.after.is_none() {
+                add(format!("{subject}:{EVERYONE}"), found.everyone);
+            }
+            for (subject, decision) in found.items {
+                add(subject.to_string(), decision);
+            }
+            page.except = found.except.iter().map(ToString::to_string).collect();
+            page.next = found.next;
+        }
+        Ok(page)
+    }
+}
+
+fn paging(limit: Option<usize>, after: Option<&str>) -> Paging<'_> {
+    Paging {
+        after,
+        limit: limit.unwrap_or(1_000),
+    }
+}
+
+fn facts(text: Option<String>) -> Result<Facts> {
+    let facts = text.map_or_else(|| Ok(Facts::new()), |text| text.parse());
+    facts.map_err(|why| {
+        Error::invalid("facts are a JSON object, like {\"day\":\"friday\"}").with("problem", why)
+    })
+}

@@ -1,0 +1,60 @@
+//! What the service stands on.
+
+use std::sync::Arc;
+
+use nexus_kernel::Result;
+use nexus_service_api::{Clock, Context, KeyService, Places};
+
+use super::ledger::Ledger;
+use super::names::Known;
+use super::standing::Standing;
+use crate::authorizer::{KeyAuthorizer, administer};
+
+/// The roles, groups and relationships of a zone; [`SharingAuthorizer::open`](super::SharingAuthorizer::open)
+/// makes it.
+///
+/// # Cancel safety
+///
+/// A change that has begun goes on to its end when its future is dropped.
+pub struct Shares {
+    pub(super) ledger: Arc<Ledger>,
+    pub(super) places: Arc<dyn Places>,
+    pub(super) keys: Arc<dyn KeyService>,
+    pub(super) clock: Arc<dyn Clock>,
+    pub(super) by_key: KeyAuthorizer,
+}
+
+impl Shares {
+    pub(super) async fn administer(&self, who: &Context) -> Result<()> {
+        who.principal.check_in_force(|| self.clock.now())?;
+        administer(&self.by_key, who).await
+    }
+
+    /// Asks about a caller's roles, as they are at one moment.
+    pub(super) fn standing<T>(
+        &self,
+        who: &Context,
+        ask: impl FnOnce(&Standing<'_>) -> T,
+    ) -> Result<T> {
+        let delegation = self.keys.delegation(&who.principal);
+        let index = self.ledger.index()?;
+        Ok(ask(&Standing::new(
+            &index,
+            &who.principal,
+            delegation.as_ref(),
+            self.clock.now(),
+        )))
+    }
+
+    pub(super) async fn known(&self) -> Result<Known<'_>> {
+        let keys = self
+            .keys
+            .list(&Context::system(), usize::MAX, None)
+            .await?
+            .keys;
+        Ok(Known {
+            keys,
+            ledger: &self.ledger,
+        })
+    }
+}
