@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use nexus_kernel::{
-    Blob, ByteStream, Capabilities, Error, ObjectKey, ObjectMeta, ObjectPage, ObjectStore, PutMode,
-    PutOptions, PutOutcome, Result,
+    Blob, ByteStream, Capabilities, ObjectKey, ObjectMeta, ObjectPage, ObjectStore, PutOptions,
+    PutOutcome, Result,
 };
-use nexus_store_api::{Condition, KEY_BYTES_MAX};
+use nexus_store_api::{Condition, check_blob_prefix, list_blobs};
 
 use crate::AzureConfig;
-use crate::container::{Change, Container, Found};
+use crate::container::Container;
 use crate::listing::Page;
 use crate::writing::OBJECT_BYTES_MAX;
 
@@ -37,10 +37,8 @@ impl AzureStore {
     /// server that does not answer.
     pub async fn open(config: AzureConfig) -> Result<Self> {
         let container = Container::open(&config, true).await?;
-        if container.prefix.len() + ObjectKey::BYTES_MAX > KEY_BYTES_MAX {
-            let error = Error::invalid("the prefix has more than 511 bytes; choose a shorter one");
-            return Err(error.with("store", &container.address));
-        }
+        check_blob_prefix(&container.prefix)
+            .map_err(|error| error.with("store", &container.address))?;
         Ok(Self { container })
     }
 
@@ -66,16 +64,16 @@ impl ObjectStore for AzureStore {
         options: PutOptions,
     ) -> Result<PutOutcome> {
         let name = self.name(key);
-        let condition = condition(options);
+        let condition = options.mode.into();
         let stored = self.container.put(&name, body, &condition).await?;
-        Ok(outcome(stored))
+        Ok(self.container.changed(stored).into())
     }
 
     async fn get(&self, key: &ObjectKey, range: Option<Range<u64>>) -> Result<Blob> {
         let name = self.name(key);
         let opened = self.container.open_object(&name, range, None).await?;
         Ok(Blob {
-            meta: meta(key.clone(), &opened.object),
+            meta: self.container.external(opened.object).meta(key.clone()),
             range: opened.range,
             body: opened.body,
         })
@@ -83,7 +81,7 @@ impl ObjectStore for AzureStore {
 
     async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta> {
         let found = self.container.find(&self.name(key)).await?;
-        Ok(meta(key.clone(), &found))
+        Ok(self.container.external(found).meta(key.clone()))
     }
 
     async fn local_file(&self, _: &ObjectKey) -> Result<Option<File>> {
@@ -101,44 +99,16 @@ impl ObjectStore for AzureStore {
         after: Option<&ObjectKey>,
         limit: usize,
     ) -> Result<ObjectPage> {
-        let after = after.map(|after| self.name(after));
-        let mut objects = Vec::new();
-        let mut marker = None;
-        loop {
-            let page = Page {
+        let page = |next: Option<String>, names: usize| {
+            self.container.listing(Page {
                 prefix: prefix.to_owned(),
-                from: after.clone(),
-                marker,
-                // One more tells whether there are more, and `after` is on the first page.
-                limit: (limit - objects.len()).saturating_add(2).min(PAGE_MAX),
-                ..Page::default()
-            };
-            let page = self.container.page(page).await?;
-            for object in page.objects {
-                let key = object.name.strip_prefix(&self.container.prefix);
-                // What has no legal key is no blob: somebody else put it there.
-                let Some(key) = key.and_then(|key| ObjectKey::new(key).ok()) else {
-                    continue;
-                };
-                if Some(&object.name) <= after.as_ref() {
-                    continue;
-                }
-                if objects.len() == limit {
-                    return Ok(ObjectPage {
-                        objects,
-                        more: true,
-                    });
-                }
-                objects.push(meta(key, &object));
-            }
-            marker = page.next;
-            if marker.is_none() {
-                return Ok(ObjectPage {
-                    objects,
-                    more: false,
-                });
-            }
-        }
+                from: after.map(|after| self.name(after)),
+                marker: next,
+                limit: names.min(PAGE_MAX),
+                by_folder: false,
+            })
+        };
+        list_blobs(after, limit, page).await
     }
 
     async fn copy(
@@ -148,34 +118,12 @@ impl ObjectStore for AzureStore {
         options: PutOptions,
     ) -> Result<PutOutcome> {
         let (from, to) = (self.name(from), self.name(to));
-        let condition = condition(options);
+        let condition = options.mode.into();
         let copied = self.container.copy(&from, &to, &condition).await?;
-        Ok(outcome(copied))
+        Ok(self.container.changed(copied).into())
     }
 
     async fn sync(&self) -> Result<()> {
         Ok(())
-    }
-}
-
-fn meta(key: ObjectKey, object: &Found) -> ObjectMeta {
-    ObjectMeta {
-        key,
-        size: object.size,
-        modified: object.modified,
-    }
-}
-
-fn condition(options: PutOptions) -> Condition {
-    match options.mode {
-        PutMode::Overwrite => Condition::None,
-        PutMode::IfAbsent => Condition::Absent,
-    }
-}
-
-fn outcome(change: Change) -> PutOutcome {
-    match change {
-        Ok(object) => PutOutcome::Stored { size: object.size },
-        Err(_) => PutOutcome::AlreadyExists,
     }
 }

@@ -67,12 +67,22 @@ impl AzureContainer {
         }
         Ok(name)
     }
+}
 
-    fn changed(&self, change: Change) -> Changed<ExternalObject> {
-        match change {
-            Ok(object) => Changed::Made(self.container.external(object)),
-            Err(there) => Changed::Refused(there.map(|object| self.container.external(object))),
-        }
+impl Container {
+    pub(crate) fn changed(&self, change: Change) -> Changed<ExternalObject> {
+        Changed::of(change, |object| self.external(object))
+    }
+
+    pub(crate) async fn listing(&self, page: Page) -> Result<Listing> {
+        let page = self.page(page).await?;
+        let objects = page.objects.into_iter().map(|object| self.external(object));
+        Ok(Listing::below(
+            &self.prefix,
+            objects,
+            page.folders,
+            page.next,
+        ))
     }
 }
 
@@ -99,21 +109,7 @@ impl ExternalStore for AzureContainer {
             limit: ask.limit,
             ..Page::default()
         };
-        let page = self.container.page(page).await?;
-        let prefix = &self.container.prefix;
-        let below = |name: String| name.strip_prefix(prefix).unwrap_or(&name).to_owned();
-        // Some tools mark the folder of the prefix by an object of its name, which has no key here.
-        let objects = page
-            .objects
-            .into_iter()
-            .filter(|object| object.name != *prefix);
-        Ok(Listing {
-            objects: objects
-                .map(|object| self.container.external(object))
-                .collect(),
-            folders: page.folders.into_iter().map(below).collect(),
-            next: page.next,
-        })
+        self.container.listing(page).await
     }
 
     async fn head(&self, key: &str) -> Result<Option<ExternalObject>> {
@@ -147,7 +143,7 @@ impl ExternalStore for AzureContainer {
             .container
             .put(&self.name(key)?, body, condition)
             .await?;
-        Ok(self.changed(stored))
+        Ok(self.container.changed(stored))
     }
 
     async fn delete(&self, key: &str, condition: &Condition) -> Result<Changed<bool>> {
@@ -169,6 +165,6 @@ impl ExternalStore for AzureContainer {
     ) -> Result<Changed<ExternalObject>> {
         let (from, to) = (self.name(from)?, self.name(to)?);
         let copied = self.container.copy(&from, &to, condition).await?;
-        Ok(self.changed(copied))
+        Ok(self.container.changed(copied))
     }
 }

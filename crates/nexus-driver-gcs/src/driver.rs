@@ -6,13 +6,14 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use nexus_kernel::{
-    Blob, ByteStream, Capabilities, Error, ObjectKey, ObjectMeta, ObjectPage, ObjectStore, PutMode,
-    PutOptions, PutOutcome, Result,
+    Blob, ByteStream, Capabilities, ObjectKey, ObjectMeta, ObjectPage, ObjectStore, PutOptions,
+    PutOutcome, Result,
 };
-use nexus_store_api::KEY_BYTES_MAX;
+use nexus_store_api::{check_blob_prefix, list_blobs};
 
 use crate::GcsConfig;
-use crate::bucket::{Bucket, Change, Found, Page};
+use crate::bucket::{Bucket, Page};
+use crate::external::expected;
 
 /// Most names that the server puts on one page.
 const PAGE_MAX: usize = 1000;
@@ -38,10 +39,7 @@ impl GcsStore {
     /// server that does not answer.
     pub async fn open(config: GcsConfig) -> Result<Self> {
         let bucket = Bucket::connect(&config).await?;
-        if bucket.prefix.len() + ObjectKey::BYTES_MAX > KEY_BYTES_MAX {
-            let error = Error::invalid("the prefix has more than 511 bytes; choose a shorter one");
-            return Err(error.with("store", bucket.address));
-        }
+        check_blob_prefix(&bucket.prefix).map_err(|error| error.with("store", &bucket.address))?;
         let bucket = bucket.opened(&config, true).await?;
         Ok(Self { bucket })
     }
@@ -68,14 +66,15 @@ impl ObjectStore for GcsStore {
         options: PutOptions,
     ) -> Result<PutOutcome> {
         let name = self.name(key);
-        let stored = self.bucket.put(&name, body, generation(options)).await?;
-        Ok(outcome(stored))
+        let generation = expected(&options.mode.into());
+        let stored = self.bucket.put(&name, body, generation).await?;
+        Ok(self.bucket.changed(stored).into())
     }
 
     async fn get(&self, key: &ObjectKey, range: Option<Range<u64>>) -> Result<Blob> {
         let opened = self.bucket.open(&self.name(key), range, None).await?;
         Ok(Blob {
-            meta: opened.object.meta(key.clone()),
+            meta: self.bucket.external(opened.object).meta(key.clone()),
             range: opened.range,
             body: opened.body,
         })
@@ -83,7 +82,7 @@ impl ObjectStore for GcsStore {
 
     async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta> {
         let found = self.bucket.find(&self.name(key)).await?;
-        Ok(found.meta(key.clone()))
+        Ok(self.bucket.external(found).meta(key.clone()))
     }
 
     async fn local_file(&self, _: &ObjectKey) -> Result<Option<File>> {
@@ -101,44 +100,16 @@ impl ObjectStore for GcsStore {
         after: Option<&ObjectKey>,
         limit: usize,
     ) -> Result<ObjectPage> {
-        let after = after.map(|after| self.name(after));
-        let mut objects = Vec::new();
-        let mut token = String::new();
-        loop {
-            let page = Page {
+        let page = |next: Option<String>, names: usize| {
+            self.bucket.listing(Page {
                 prefix: format!("{}{prefix}", self.bucket.prefix),
-                from: after.clone().unwrap_or_default(),
-                token,
-                // One more tells whether there are more, and `after` is on the first page.
-                size: (limit - objects.len()).saturating_add(2).min(PAGE_MAX),
-                ..Page::default()
-            };
-            let page = self.bucket.list(page).await?;
-            for object in page.objects.into_iter().map(Found::from) {
-                let key = object.name.strip_prefix(&self.bucket.prefix);
-                // What has no legal key is no blob: somebody else put it there.
-                let Some(key) = key.and_then(|key| ObjectKey::new(key).ok()) else {
-                    continue;
-                };
-                if Some(&object.name) == after.as_ref() {
-                    continue;
-                }
-                if objects.len() == limit {
-                    return Ok(ObjectPage {
-                        objects,
-                        more: true,
-                    });
-                }
-                objects.push(object.meta(key));
-            }
-            token = page.next_page_token;
-            if token.is_empty() {
-                return Ok(ObjectPage {
-                    objects,
-                    more: false,
-                });
-            }
-        }
+                from: after.map(|after| self.name(after)).unwrap_or_default(),
+                token: next.unwrap_or_default(),
+                size: names.min(PAGE_MAX),
+                by_folder: false,
+            })
+        };
+        list_blobs(after, limit, page).await
     }
 
     async fn copy(
@@ -148,32 +119,12 @@ impl ObjectStore for GcsStore {
         options: PutOptions,
     ) -> Result<PutOutcome> {
         let (from, to) = (self.name(from), self.name(to));
-        let copied = self.bucket.copy(from, to, generation(options)).await?;
-        Ok(outcome(copied))
+        let generation = expected(&options.mode.into());
+        let copied = self.bucket.copy(from, to, generation).await?;
+        Ok(self.bucket.changed(copied).into())
     }
 
     async fn sync(&self) -> Result<()> {
         Ok(())
-    }
-}
-
-impl Found {
-    fn meta(&self, key: ObjectKey) -> ObjectMeta {
-        ObjectMeta {
-            key,
-            size: self.size,
-            modified: self.modified,
-        }
-    }
-}
-
-fn generation(options: PutOptions) -> Option<i64> {
-    (options.mode == PutMode::IfAbsent).then_some(0)
-}
-
-fn outcome(change: Change) -> PutOutcome {
-    match change {
-        Ok(object) => PutOutcome::Stored { size: object.size },
-        Err(_) => PutOutcome::AlreadyExists,
     }
 }

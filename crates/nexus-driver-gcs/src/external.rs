@@ -11,7 +11,7 @@ use nexus_store_api::{
 };
 
 use crate::GcsConfig;
-use crate::bucket::{Bucket, Change, Found, Page};
+use crate::bucket::{Bucket, Change, Page};
 use crate::driver::OBJECT_BYTES_MAX;
 
 /// A bucket, or a folder of one, that others use, too.
@@ -63,12 +63,21 @@ impl GcsBucket {
         }
         Ok(name)
     }
+}
 
-    fn changed(&self, change: Change) -> Changed<ExternalObject> {
-        match change {
-            Ok(object) => Changed::Made(self.bucket.external(object)),
-            Err(there) => Changed::Refused(there.map(|object| self.bucket.external(object))),
-        }
+impl Bucket {
+    pub(crate) fn changed(&self, change: Change) -> Changed<ExternalObject> {
+        Changed::of(change, |object| self.external(object))
+    }
+
+    pub(crate) async fn listing(&self, page: Page) -> Result<Listing> {
+        let page = self.list(page).await?;
+        let objects = page
+            .objects
+            .into_iter()
+            .map(|object| self.external(object.into()));
+        let next = Some(page.next_page_token).filter(|token| !token.is_empty());
+        Ok(Listing::below(&self.prefix, objects, page.prefixes, next))
     }
 }
 
@@ -96,16 +105,7 @@ impl ExternalStore for GcsBucket {
             size: ask.limit,
             ..Page::default()
         };
-        let page = self.bucket.list(page).await?;
-        let below = |name: String| name.strip_prefix(prefix).unwrap_or(&name).to_owned();
-        let objects = page.objects.into_iter().map(Found::from);
-        // Some tools mark the folder of the prefix by an object of its name, which has no key here.
-        let objects = objects.filter(|object| object.name != *prefix);
-        Ok(Listing {
-            objects: objects.map(|object| self.bucket.external(object)).collect(),
-            folders: page.prefixes.into_iter().map(below).collect(),
-            next: Some(page.next_page_token).filter(|token| !token.is_empty()),
-        })
+        self.bucket.listing(page).await
     }
 
     async fn head(&self, key: &str) -> Result<Option<ExternalObject>> {
@@ -137,7 +137,7 @@ impl ExternalStore for GcsBucket {
     ) -> Result<Changed<ExternalObject>> {
         let name = self.name(key)?;
         let stored = self.bucket.put(&name, body, expected(condition)).await?;
-        Ok(self.changed(stored))
+        Ok(self.bucket.changed(stored))
     }
 
     async fn delete(&self, key: &str, condition: &Condition) -> Result<Changed<bool>> {
@@ -158,12 +158,12 @@ impl ExternalStore for GcsBucket {
     ) -> Result<Changed<ExternalObject>> {
         let (from, to) = (self.name(from)?, self.name(to)?);
         let copied = self.bucket.copy(from, to, expected(condition)).await?;
-        Ok(self.changed(copied))
+        Ok(self.bucket.changed(copied))
     }
 }
 
 /// The generation that a condition asks for, 0 being none.
-fn expected(condition: &Condition) -> Option<i64> {
+pub(crate) fn expected(condition: &Condition) -> Option<i64> {
     match condition {
         Condition::None => None,
         Condition::Absent => Some(0),

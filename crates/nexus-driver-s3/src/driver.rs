@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use nexus_kernel::{
-    Blob, ByteStream, Capabilities, Error, ObjectKey, ObjectMeta, ObjectPage, ObjectStore, PutMode,
+    Blob, ByteStream, Capabilities, Error, ObjectKey, ObjectMeta, ObjectPage, ObjectStore,
     PutOptions, PutOutcome, Result,
 };
 use nexus_service_api::Entropy;
-use nexus_store_api::{Changed, Condition, ExternalObject, KEY_BYTES_MAX};
+use nexus_store_api::{Changed, Condition, ExternalObject, check_blob_prefix};
 
 use crate::bucket::Bucket;
 use crate::config::S3Config;
@@ -38,10 +38,7 @@ impl S3Store {
     /// clocks that differ.
     pub async fn open(config: S3Config, entropy: Arc<dyn Entropy>) -> Result<Self> {
         let bucket = Bucket::connect(config, entropy).await?;
-        if bucket.prefix.len() + ObjectKey::BYTES_MAX > KEY_BYTES_MAX {
-            let error = Error::invalid("the prefix has more than 511 bytes; choose a shorter one");
-            return Err(bucket.named(error));
-        }
+        check_blob_prefix(&bucket.prefix).map_err(|error| bucket.named(error))?;
         let bucket = Arc::new(bucket);
         bucket.probe(Needs::Absent).await?;
         let mut bucket = Arc::unwrap_or_clone(bucket).opened();
@@ -73,7 +70,7 @@ impl ObjectStore for S3Store {
         body: ByteStream,
         options: PutOptions,
     ) -> Result<PutOutcome> {
-        let condition = condition(options.mode);
+        let condition = options.mode.into();
         let written = self.bucket.put(key.as_str(), body, &condition).await?;
         Ok(
             written.map_or(PutOutcome::AlreadyExists, |written| PutOutcome::Stored {
@@ -86,7 +83,7 @@ impl ObjectStore for S3Store {
         let open = self.bucket.open(key.as_str(), range, None).await?;
         let open = open.ok_or_else(|| self.missing(key))?;
         Ok(Blob {
-            meta: meta(key.clone(), &open.object),
+            meta: open.object.meta(key.clone()),
             range: open.range,
             body: open.body,
         })
@@ -96,7 +93,7 @@ impl ObjectStore for S3Store {
         let name = self.bucket.name(key.as_str())?;
         let seen = self.bucket.look(&name).await?;
         let seen = seen.ok_or_else(|| self.missing(key))?;
-        Ok(meta(key.clone(), &seen.object))
+        Ok(seen.object.meta(key.clone()))
     }
 
     async fn local_file(&self, _: &ObjectKey) -> Result<Option<File>> {
@@ -127,12 +124,7 @@ impl ObjectStore for S3Store {
                 limit: limit - objects.len(),
             });
             let page = page.await?;
-            // What has no name of a blob is none.
-            let blobs = page.objects.iter();
-            objects.extend(blobs.filter_map(|object| {
-                let key = ObjectKey::new(object.key.as_str()).ok()?;
-                Some(meta(key, object))
-            }));
+            objects.extend(page.objects.iter().filter_map(ExternalObject::as_blob));
             from = page.next;
             if from.is_none() {
                 break;
@@ -148,7 +140,7 @@ impl ObjectStore for S3Store {
         to: &ObjectKey,
         options: PutOptions,
     ) -> Result<PutOutcome> {
-        let condition = condition(options.mode);
+        let condition = options.mode.into();
         let copied = self.bucket.copy(from.as_str(), to.as_str(), &condition);
         match copied.await? {
             Copied::Made(written) => Ok(PutOutcome::Stored { size: written.size }),
@@ -159,20 +151,5 @@ impl ObjectStore for S3Store {
 
     async fn sync(&self) -> Result<()> {
         Ok(())
-    }
-}
-
-fn condition(mode: PutMode) -> Condition {
-    match mode {
-        PutMode::Overwrite => Condition::None,
-        PutMode::IfAbsent => Condition::Absent,
-    }
-}
-
-fn meta(key: ObjectKey, object: &ExternalObject) -> ObjectMeta {
-    ObjectMeta {
-        key,
-        size: object.size,
-        modified: object.modified,
     }
 }

@@ -4,14 +4,17 @@
 //! * [`RecordStore`]: [tables] about a zone for questions in SQL, made from a [`RecordSource`].
 //! * [`CacheStore`]: what may be forgotten: counters, copies, wake-ups.
 //! * [`Listeners`] and [`Turns`]: for drivers; the latter so that changes of one object arrive in the order they were made.
+//! * [`list_blobs`] and [`check_blob_prefix`]: for drivers that keep blobs in a bucket.
 #![deny(missing_docs)]
 
+mod buckets;
 mod cache;
 mod external;
 mod listeners;
 mod records;
 mod turns;
 
+pub use buckets::{check_blob_prefix, list_blobs};
 pub use cache::{
     CACHE_KEY_BYTES_MAX, CACHE_VALUE_BYTES_MAX, CacheStore, Heard, cache_fits, lifetime_ms,
 };
