@@ -1,6 +1,7 @@
 //! A node whose contents are in a bucket, and buckets of others in its tree.
 
 use std::fs;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -12,6 +13,8 @@ use nexus_test_s3::{ACCESS_KEY, BUCKET, SECRET, Server};
 use nexus_tests::{Home, Node, Random, WAIT_MAX};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
+
+mod outage;
 
 /// A server of S3, and another program that uses its bucket.
 struct S3 {
@@ -38,8 +41,7 @@ impl S3 {
 
     /// The address of a folder in the bucket.
     fn uri(&self, folder: &str) -> String {
-        let server = self.server.address;
-        format!("s3://{BUCKET}/{folder}?region=us-east-1&endpoint=http://{server}")
+        uri(self.server.address, folder)
     }
 
     fn store(&self, key: &str, text: &'static str) {
@@ -58,7 +60,17 @@ impl S3 {
     }
 }
 
-const CREDENTIALS: [(&str, &str); 2] = [
+/// The address of a folder in the bucket of a server.
+pub(crate) fn uri(server: SocketAddr, folder: &str) -> String {
+    format!("s3://{BUCKET}/{folder}?region=us-east-1&endpoint=http://{server}")
+}
+
+/// Removes the copies that a node had of what is in its bucket.
+pub(crate) fn lose_cache(home: &Home) {
+    fs::remove_dir_all(home.data().join("bucket-cache/objects")).expect("the node is gone");
+}
+
+pub(crate) const CREDENTIALS: [(&str, &str); 2] = [
     ("AWS_ACCESS_KEY_ID", ACCESS_KEY),
     ("AWS_SECRET_ACCESS_KEY", SECRET),
 ];
@@ -96,7 +108,7 @@ fn contents_are_in_the_bucket() {
     let node = home.start_with(&settings);
     let files = Files::write_to(&node);
     node.kill();
-    fs::remove_dir_all(home.data().join("bucket-cache/objects")).expect("the node is gone");
+    lose_cache(&home);
     files.assert_on(&home.start_with(&settings));
 }
 

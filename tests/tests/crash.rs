@@ -3,9 +3,12 @@
 use std::iter;
 
 use nexus_client::{Client, Revision};
+use nexus_test_s3::Server;
 use nexus_tests::{Home, Node, Random};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
+
+use crate::buckets::{CREDENTIALS, lose_cache, uri};
 
 mod tree;
 mod writer;
@@ -14,6 +17,7 @@ use tree::Tree;
 use writer::Writer;
 
 const ROUNDS: u64 = 8;
+const ROUNDS_WITH_BUCKET: u64 = 3;
 const WRITERS: u64 = 5;
 
 /// Every writer has a folder of its own, so it knows what has to be there: what it was told has
@@ -21,18 +25,20 @@ const WRITERS: u64 = 5;
 /// for durability may in addition find an earlier state of its own.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_was_acknowledged_survives_every_kill_and_nothing_is_half_done() {
-    let home = Home::new();
-    let mut moments = Random::new(7);
-    let mut writers: Vec<Writer> = (0..WRITERS).map(Writer::new).collect();
-    for round in 0..ROUNDS {
-        let node = home.start();
-        check(&node, &mut writers, round).await;
-        let acknowledgements = 20 + moments.below(60);
-        writers = run_and_end(node, writers, acknowledgements, Node::kill).await;
-    }
-    let node = home.start();
-    check(&node, &mut writers, ROUNDS).await;
-    assert!(node.stop().success());
+    kill_again_and_again(ROUNDS, &[], |_| {}).await;
+}
+
+/// The same with contents in a bucket that acknowledges them, although each kill takes along all
+/// contents on the node's disk.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_a_bucket_acknowledged_survives_every_kill() {
+    kill_beside_a_bucket("remote", lose_cache).await;
+}
+
+/// The same with contents that are acknowledged while they wait for their upload.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_waits_for_a_bucket_survives_every_kill() {
+    kill_beside_a_bucket("journal", |_| {}).await;
 }
 
 /// The same of a node that is asked to end: it ends well.
@@ -46,6 +52,33 @@ async fn what_was_acknowledged_before_a_node_ended_is_there_after_it() {
         writers = run_and_end(node, writers, 60, |node| assert!(node.stop().success())).await;
     }
     check(&home.start(), &mut writers, 3).await;
+}
+
+async fn kill_beside_a_bucket(durability: &str, after_kill: fn(&Home)) {
+    let server = Server::start().await;
+    let store = uri(server.address, "contents");
+    let settings = [
+        ("NEXUS_OBJECT_STORE", &*store),
+        ("NEXUS_OBJECT_DURABILITY", durability),
+    ];
+    let settings = [CREDENTIALS, settings].concat();
+    kill_again_and_again(ROUNDS_WITH_BUCKET, &settings, after_kill).await;
+}
+
+async fn kill_again_and_again(rounds: u64, settings: &[(&str, &str)], after_kill: fn(&Home)) {
+    let home = Home::new();
+    let mut moments = Random::new(7);
+    let mut writers: Vec<Writer> = (0..WRITERS).map(Writer::new).collect();
+    for round in 0..rounds {
+        let node = home.start_with(settings);
+        check(&node, &mut writers, round).await;
+        let acknowledgements = 20 + moments.below(60);
+        writers = run_and_end(node, writers, acknowledgements, Node::kill).await;
+        after_kill(&home);
+    }
+    let node = home.start_with(settings);
+    check(&node, &mut writers, rounds).await;
+    assert!(node.stop().success());
 }
 
 /// Lets all writers write at once, and ends the node when this many changes are acknowledged.

@@ -3,6 +3,7 @@
 //! machines that lose their power.
 #![expect(clippy::unwrap_used, reason = "a test may fail by panicking")]
 
+mod bucket;
 mod compare;
 mod ops;
 mod projection;

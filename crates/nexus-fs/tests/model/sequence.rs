@@ -6,12 +6,14 @@ use std::sync::Arc;
 
 use nexus_driver_local::{LocalConfig, LocalObjectStore};
 use nexus_driver_redb::{RedbConfig, RedbMetastore};
+use nexus_driver_tiered::Acknowledge;
 use nexus_fs::{At, Stores};
 use nexus_kernel::{Revision, Timestamp};
 use nexus_service_api::SystemClock;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
+use crate::bucket::Bucket;
 use crate::compare::{self, Comparison};
 use crate::ops::{Draw, Mix, Op};
 use crate::rows;
@@ -102,6 +104,21 @@ fn a_zone_on_local_stores_agrees_with_the_model() {
     }
 }
 
+#[test]
+fn a_zone_on_s3_agrees_with_the_model() {
+    let mix = Mix {
+        reopens: true,
+        large_one_in: 40,
+        ..Mix::default()
+    };
+    let looks = Looks { every: 10, ..CLOSE };
+    for (seed, acknowledge) in (4000..).zip([Acknowledge::Far, Acknowledge::Near]) {
+        let mut bucket = Bucket::start(acknowledge);
+        check(seed, &sequence(seed, 150, mix), looks, || bucket.stores());
+        assert!(acknowledge == Acknowledge::Near || bucket.reads() > 0);
+    }
+}
+
 /// `count` operations that follow from the seed, each drawn where the ones before lead.
 fn sequence(seed: u64, count: usize, mix: Mix) -> Vec<Op> {
     let mut draw = Draw {
@@ -147,6 +164,7 @@ fn check(seed: u64, ops: &[Op], looks: Looks, mut stores: impl FnMut() -> Stores
 
 fn run(seed: u64, ops: &[Op], looks: Looks, stores: Stores) -> Result<(), Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
         .build()
         .unwrap();
     let run = async {

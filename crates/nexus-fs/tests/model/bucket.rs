@@ -1,0 +1,67 @@
+//! Stores whose contents are on a server of S3.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_driver_s3::{S3Config, S3Store};
+use nexus_driver_tiered::{Acknowledge, TieredConfig, TieredStore};
+use nexus_fs::Stores;
+use nexus_service_api::{SystemClock, SystemEntropy};
+use nexus_test_s3::{ACCESS_KEY, BUCKET, SECRET, Server};
+use tokio::runtime::Runtime;
+
+use crate::subject::memory_stores;
+
+/// A bucket with a folder for each zone.
+pub(crate) struct Bucket {
+    server: Server,
+    config: TieredConfig,
+    opened: Vec<Arc<TieredStore>>,
+    /// Of the server and the uploads.
+    runtime: Runtime,
+}
+
+impl Bucket {
+    /// Hardly anything stays nearby, and packs are made and swept all the time.
+    pub(crate) fn start(acknowledge: Acknowledge) -> Self {
+        let mut config = TieredConfig::default();
+        config.acknowledge = acknowledge;
+        config.kept_bytes_max = 100;
+        config.linger = Duration::from_millis(1);
+        config.sweep_every = Duration::from_millis(50);
+        let runtime = Runtime::new().unwrap();
+        Self {
+            server: runtime.block_on(Server::start()),
+            config,
+            opened: Vec::new(),
+            runtime,
+        }
+    }
+
+    /// Those of a new zone.
+    pub(crate) fn stores(&mut self) -> Stores {
+        let folder = S3Config::new(BUCKET)
+            .prefix(self.opened.len().to_string())
+            .endpoint(format!("http://{}", self.server.address))
+            .region("us-east-1")
+            .keys(ACCESS_KEY, SECRET);
+        let opened = self.runtime.block_on(async {
+            let far = Arc::new(S3Store::open(folder, Arc::new(SystemEntropy)).await?);
+            let (near, config) = (memory_stores(), self.config.clone());
+            let world = (Arc::new(SystemClock) as _, &SystemEntropy as _);
+            TieredStore::open(near.objects, far, near.metastore, config, world).await
+        });
+        let objects = Arc::new(opened.unwrap());
+        self.opened.push(Arc::clone(&objects));
+        Stores {
+            objects,
+            ..memory_stores()
+        }
+    }
+
+    /// How many contents were read from it.
+    pub(crate) fn reads(&self) -> u64 {
+        let stores = self.opened.iter();
+        stores.map(|store| store.stats().far_reads).sum()
+    }
+}

@@ -1,0 +1,98 @@
+//! A bucket that goes away and comes back.
+
+use std::sync::mpsc::{self, Receiver};
+use std::thread;
+use std::time::Instant;
+
+use nexus_testkit::faults::{Fault, FaultyLink};
+use nexus_tests::{Home, Node, Random, WAIT_MAX};
+
+use super::{CREDENTIALS, Files, S3, lose_cache, uri};
+
+/// A bucket behind a link that can be cut.
+struct Distant {
+    link: FaultyLink,
+    _s3: S3,
+}
+
+impl Distant {
+    fn start() -> Self {
+        let s3 = S3::start();
+        let link = s3.runtime.block_on(FaultyLink::to(s3.server.address));
+        Self { link, _s3: s3 }
+    }
+
+    fn node<'home>(&self, home: &'home Home, durability: &str) -> Node<'home> {
+        let store = uri(self.link.address(), "contents");
+        let settings = [
+            ("NEXUS_OBJECT_STORE", &*store),
+            ("NEXUS_OBJECT_DURABILITY", durability),
+        ];
+        home.start_with(&[CREDENTIALS, settings].concat())
+    }
+
+    /// Loses all requests from now on, and tells of the uploads among them.
+    fn go_away(&self) -> Receiver<()> {
+        let (tell, lost) = mpsc::channel();
+        self.link.choose(move |asked| {
+            if asked.method == "PUT" {
+                // The test may have heard enough.
+                let _ = tell.send(());
+            }
+            Fault::Lost
+        });
+        lost
+    }
+}
+
+/// While its bucket is away a node reads what it has on its disk, and a write waits until the bucket is
+/// back and has it.
+#[test]
+fn a_write_waits_for_a_bucket_that_is_away() {
+    let (bucket, home) = (Distant::start(), Home::new());
+    let node = bucket.node(&home, "remote");
+    let files = Files::write_to(&node);
+    // So that nothing is in memory.
+    assert!(node.stop().success());
+    let node = bucket.node(&home, "remote");
+
+    let lost = bucket.go_away();
+    let content = Random::new(99).content(20_000);
+    let (http, sent) = (node.http(), content.clone());
+    let write = thread::spawn(move || http.write("/late", sent).ok());
+    lost.recv_timeout(WAIT_MAX).expect("the node tries");
+    files.assert_on(&node);
+    assert!(!write.is_finished());
+    bucket.link.heal();
+    write.join().expect("the write succeeds");
+
+    node.kill();
+    lose_cache(&home);
+    let node = bucket.node(&home, "remote");
+    files.assert_on(&node);
+    assert!(node.http().read("/late").ok().body == content);
+}
+
+/// A node that acknowledges by its journal goes on while its bucket is away, and uploads afterwards, also
+/// if it was killed in between.
+#[test]
+fn what_was_written_while_a_bucket_was_away_reaches_it() {
+    let (bucket, home) = (Distant::start(), Home::new());
+    let node = bucket.node(&home, "journal");
+    let lost = bucket.go_away();
+    let files = Files::write_to(&node);
+    lost.recv_timeout(WAIT_MAX).expect("the node tries");
+    files.assert_on(&node);
+    node.kill();
+
+    bucket.link.heal();
+    let node = bucket.node(&home, "journal");
+    let metrics = || node.http().get("/metrics").ok().text();
+    let began = Instant::now();
+    while !metrics().contains("bucket_waiting_blobs 0\n") {
+        assert!(began.elapsed() < WAIT_MAX, "{}", metrics());
+    }
+    node.kill();
+    lose_cache(&home);
+    files.assert_on(&bucket.node(&home, "journal"));
+}
