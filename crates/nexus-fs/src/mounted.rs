@@ -11,9 +11,8 @@
 //!   first, so that history has it.
 //! * [`carrying`]: before a transaction is committed, what it changes in such a directory is done in the
 //!   store, on the condition that the store has what the transaction goes by.
-//!
-//! A crash in between leaves the store ahead of the zone, and the next look at the directory finds
-//! that as a change by others.
+//! * [`intents`]: before that, the zone records what is about to be done, and by whom. If the commit never
+//!   comes, the store is asked ([`settling`]), and what it has of the change is committed as its author's.
 
 use std::sync::Arc;
 
@@ -31,9 +30,11 @@ use crate::types::{At, Changed, FileKind, MkdirOptions, RemoveOptions};
 use crate::zone::Zone;
 
 mod carrying;
+mod intents;
 mod listing;
 mod names;
 pub(crate) mod registry;
+mod settling;
 mod taking;
 
 use registry::MountedStores;
@@ -49,15 +50,17 @@ impl Zone {
     ///
     /// # Errors
     ///
-    /// Whatever the metastore answers. The stores themselves are opened when they are asked for.
+    /// Whatever the metastore answers. The stores themselves are opened when they are asked for,
+    /// and in the background where a change was broken off.
     pub async fn serve_external(&self, stores: Arc<dyn OpenExternal>) -> Result<()> {
         let mounted = MountedStores::load(&self.shared.tree, stores).await?;
         let mounted = Arc::new(mounted);
         let known = Arc::clone(&mounted) as Arc<dyn External>;
         let first = self.shared.content.external.set(known).is_ok();
-        if !first || self.shared.mounted.set(mounted).is_err() {
+        if !first || self.shared.mounted.set(Arc::clone(&mounted)).is_err() {
             return Err(Error::conflict("the zone has its mounted stores already"));
         }
+        mounted.settle_in_background();
         Ok(())
     }
 }

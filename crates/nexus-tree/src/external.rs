@@ -1,10 +1,10 @@
 //! Directories whose names and contents another store has, and what the tree asks of who knows it.
 
-use std::any::Any;
 use std::ops::Range;
 
 use async_trait::async_trait;
-use nexus_kernel::{ByteStream, Result};
+use nexus_kernel::{ByteStream, Op, Result};
+use nexus_service_api::Context;
 
 use crate::records::{ExternalRecord, InodeRecord};
 
@@ -45,7 +45,7 @@ pub trait External: Send + Sync {
     ///
     /// `Conflict` if a store has something else there than the transaction goes by, `Unsupported` for
     /// what a store cannot hold; those of the stores.
-    async fn carry_out(&self, changes: &[NameChange]) -> Result<Carried>;
+    async fn carry_out(&self, by: &Context, changes: &[NameChange]) -> Result<Carried>;
 }
 
 /// A name that leads to something else after a transaction, or to another content.
@@ -76,6 +76,14 @@ pub struct Carried {
     pub records: Vec<(u64, ExternalRecord)>,
     /// What the transaction goes by has changed: it has to begin anew.
     pub again: bool,
+    /// To be committed with it.
+    pub ops: Vec<Op>,
     /// Kept until the transaction has its answer.
-    pub held: Option<Box<dyn Any + Send + Sync>>,
+    pub held: Option<Box<dyn Held>>,
+}
+
+/// What stores have and the zone has not yet. It is just dropped if the commit fails or is given up.
+pub trait Held: Send + Sync {
+    /// The zone has it, too.
+    fn committed(self: Box<Self>);
 }

@@ -1,6 +1,5 @@
 //! Does in a store what is committed in its directory.
 
-use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
@@ -8,13 +7,16 @@ use std::sync::atomic::Ordering;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use nexus_kernel::{ByteStream, Durability, Error, Kind, Result};
+use nexus_kernel::{ByteStream, Durability, Error, Kind, Outcome, Result};
+use nexus_service_api::Context;
 use nexus_store_api::{Changed, Condition, ExternalObject, ExternalStore};
+use tokio::sync::OwnedRwLockReadGuard;
 
+use super::intents::Intended;
 use super::listing::{Dir, Listed};
 use super::registry::{MountedStores, is_quiet, quietly};
 use crate::caller::Caller;
-use crate::external::{Carried, External, NameChange, Named};
+use crate::external::{Carried, External, Held, NameChange, Named};
 use crate::records::{ExternalRecord, InodeRecord, place};
 use crate::steps::{CustomStep, Step};
 use crate::tx::Tx;
@@ -64,7 +66,7 @@ impl External for MountedStores {
         }
     }
 
-    async fn carry_out(&self, changes: &[NameChange]) -> Result<Carried> {
+    async fn carry_out(&self, by: &Context, changes: &[NameChange]) -> Result<Carried> {
         if is_quiet() {
             return Ok(Carried::default());
         }
@@ -82,7 +84,7 @@ impl External for MountedStores {
         if changed.is_empty() {
             return Ok(Carried::default());
         }
-        let mut guards: Vec<Held> = Vec::with_capacity(held.len());
+        let mut guards = Vec::with_capacity(held.len());
         for dir in held.values() {
             guards.push(Arc::clone(&dir.listed).read_owned().await);
         }
@@ -95,17 +97,37 @@ impl External for MountedStores {
         let mut carried = Carried::default();
         // What comes is there before what it was made of goes.
         changed.sort_by_key(|(_, change)| change.now.is_none());
-        for (dir, change) in changed {
-            let done = self.carry(&dir, change).await;
-            let done = done.map_err(|error| error.with("store", &dir.mount.kept.store))?;
-            carried.records.extend(done);
+        let intended = self.intend(by, &changed).await?;
+        for (done, (dir, change)) in (0..).zip(changed) {
+            match self.carry(&dir, change).await {
+                Ok(record) => carried.records.extend(record),
+                Err(error) => {
+                    let tried = done + u64::from(error.outcome() == Outcome::Unknown);
+                    self.withdraw(intended, tried).await;
+                    return Err(error.with("store", &dir.mount.kept.store));
+                }
+            }
         }
-        carried.held = Some(Box::new(guards) as Box<dyn Any + Send + Sync>);
+        carried.ops = intended.ends();
+        carried.held = Some(Box::new(Uncommitted {
+            intended,
+            _guards: guards,
+        }));
         Ok(carried)
     }
 }
 
-type Held = tokio::sync::OwnedRwLockReadGuard<Listed>;
+/// Changes that stores have. In this order of fields, who waits to look at them finds what is left over.
+struct Uncommitted {
+    intended: Intended,
+    _guards: Vec<OwnedRwLockReadGuard<Listed>>,
+}
+
+impl Held for Uncommitted {
+    fn committed(mut self: Box<Self>) {
+        self.intended.ended();
+    }
+}
 
 impl MountedStores {
     /// Directories of a store stay where they are, and so do those above one.

@@ -300,6 +300,7 @@ impl MountedStores {
         seen: BTreeMap<String, Seen>,
         gone: Vec<String>,
     ) -> Result<Taken> {
+        self.settle_in(dir, &seen).await?;
         let mut taken = Taken::default();
         taken.sync.names = seen.len() as u64;
         let caller = self.caller(&dir.mount)?;

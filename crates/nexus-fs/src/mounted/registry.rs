@@ -1,7 +1,7 @@
 //! Which stores are mounted, and which directories are in them.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -16,6 +16,7 @@ use quick_cache::sync::Cache;
 use serde::{Deserialize, Serialize};
 use tokio::sync::OnceCell;
 
+use super::intents::LeftOver;
 use super::listing::Dir;
 use crate::caller::Caller;
 use crate::records::ExternalRecord;
@@ -77,6 +78,8 @@ pub(crate) struct MountedStores {
     pub(super) dirs: DashMap<u64, Arc<Dir>>,
     /// What was stored last, by mount and key: the store's etag and the zone's.
     pub(super) stored: Cache<(u64, String), (String, Bytes)>,
+    /// The number of the next intent.
+    pub(super) next_intent: AtomicU64,
 }
 
 /// So many of those are remembered.
@@ -86,6 +89,7 @@ const STORED_MAX: usize = 1_000;
 pub(super) struct Mounted {
     pub(super) number: u64,
     pub(super) kept: Kept,
+    pub(super) left_over: LeftOver,
     store: OnceCell<Arc<dyn ExternalStore>>,
 }
 
@@ -93,7 +97,7 @@ pub(super) struct Mounted {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Kept {
     /// The directory.
-    directory: u64,
+    pub(super) directory: u64,
     pub(super) store: String,
     pub(super) read_only: bool,
     fresh_ms: u64,
@@ -104,6 +108,7 @@ impl Mounted {
         Arc::new(Self {
             number,
             kept,
+            left_over: LeftOver::default(),
             store: OnceCell::new(),
         })
     }
@@ -138,6 +143,7 @@ impl MountedStores {
             any: AtomicBool::default(),
             dirs: DashMap::new(),
             stored: Cache::new(STORED_MAX),
+            next_intent: AtomicU64::default(),
         };
         for setting in stores.settings()?.list(SETTINGS, None, MOUNTS_MAX).await? {
             let number = setting.name.strip_prefix(SETTINGS);
@@ -151,6 +157,7 @@ impl MountedStores {
             };
             stores.add(Mounted::new(number, kept));
         }
+        stores.load_intents().await?;
         Ok(stores)
     }
 
@@ -206,7 +213,11 @@ impl MountedStores {
         Ok(())
     }
 
-    fn root(&self, directory: u64) -> Result<Arc<Mounted>> {
+    pub(super) fn all(&self) -> Vec<Arc<Mounted>> {
+        self.mounts.read().values().cloned().collect()
+    }
+
+    pub(super) fn root(&self, directory: u64) -> Result<Arc<Mounted>> {
         let mounts = self.mounts.read();
         let found = mounts
             .values()
@@ -226,7 +237,7 @@ impl MountedStores {
     }
 
     pub(super) async fn list(&self) -> Result<Vec<StoreMount>> {
-        let mounts: Vec<_> = self.mounts.read().values().cloned().collect();
+        let mounts = self.all();
         let caller = Caller::system(self.tree()?);
         let mut shown = Vec::with_capacity(mounts.len());
         for mount in mounts {
@@ -262,7 +273,7 @@ impl MountedStores {
         opened.await
     }
 
-    fn settings(&self) -> Result<ZoneSettings> {
+    pub(super) fn settings(&self) -> Result<ZoneSettings> {
         self.tree().map(ZoneSettings)
     }
 

@@ -17,8 +17,10 @@ use nexus_store_api::{Changed, Condition, ExternalStore, OpenExternal};
 
 use super::support::{memory_stores, open, put, text};
 
+mod broken_off;
+
 /// One bucket, whatever the address.
-struct OneBucket(Arc<MemoryExternalStore>);
+struct OneBucket(Arc<dyn ExternalStore>);
 
 #[async_trait]
 impl OpenExternal for OneBucket {

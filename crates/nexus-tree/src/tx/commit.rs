@@ -27,7 +27,7 @@ impl Tx<'_> {
         if !self.unconditional {
             self.check_conditions().await?;
         }
-        let Some(_held) = self.carry_out().await? else {
+        let Some(held) = self.carry_out().await? else {
             return Ok(None);
         };
         let txn = self.assemble(durability)?;
@@ -46,7 +46,12 @@ impl Tx<'_> {
         let view = self.view;
         let (answer, effect) = Sent::new(&tree, txn, self.into_effect()).answer().await;
         match answer? {
-            Commit::Applied(revision) => Ok(Some(Committed::new(revision, effect.inodes))),
+            Commit::Applied(revision) => {
+                if let Some(held) = held {
+                    held.committed();
+                }
+                Ok(Some(Committed::new(revision, effect.inodes)))
+            }
             Commit::Conflict { guard } => {
                 tree.counters.retries.fetch_add(1, Ordering::Relaxed);
                 tracing::debug!(guard = ?guards.get(guard), "lost a race, trying again");

@@ -1,19 +1,18 @@
 //! What a transaction changes in directories that another store has, too.
 
-use std::any::Any;
 use std::collections::BTreeMap;
 
 use nexus_kernel::Result;
 
 use super::Tx;
-use crate::external::{NameChange, Named};
+use crate::external::{Held, NameChange, Named};
 use crate::records::DentryRecord;
 
-type Held = Option<Box<dyn Any + Send + Sync>>;
+type Holding = Option<Box<dyn Held>>;
 
 impl Tx<'_> {
     /// Does in mounted stores what this is about to commit; `None` if it has to begin anew.
-    pub(super) async fn carry_out(&mut self) -> Result<Option<Held>> {
+    pub(super) async fn carry_out(&mut self) -> Result<Option<Holding>> {
         let Some(external) = self.tree().external() else {
             return Ok(Some(None));
         };
@@ -21,7 +20,8 @@ impl Tx<'_> {
         if changes.is_empty() {
             return Ok(Some(None));
         }
-        let carried = external.carry_out(&changes).await?;
+        let carried = external.carry_out(&self.caller.context, &changes).await?;
+        self.ops.extend(carried.ops);
         for (ino, object) in carried.records {
             if let Some(record) = self.inodes.get_mut(&ino).and_then(|slot| slot.now.as_mut()) {
                 record.external = Some(object);

@@ -1,0 +1,292 @@
+//! Changes that end between the store and the zone.
+
+use std::future::pending;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use nexus_driver_memory::MemoryExternalStore;
+use nexus_fs::{
+    At, LogQuery, MoveOptions, RemoveOptions, Session, Stores, UndoOptions, UndoWhat, WriteOptions,
+    Zone,
+};
+use nexus_kernel::{ByteStream, Error, Result};
+use nexus_service_api::{Context, Principal, PrincipalKind, SystemClock};
+use nexus_store_api::{
+    Changed, Condition, ExternalBlob, ExternalCapabilities, ExternalObject, ExternalStore,
+    ListRequest, Listing,
+};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use super::{OneBucket, names, store, stored, watched};
+use crate::support::{memory_stores, open, put, text};
+
+/// What becomes of a change.
+#[derive(Clone, Copy, PartialEq)]
+enum Fate {
+    NeverArrives,
+    NeverAnswered,
+    AnswerLost,
+    Refused,
+}
+
+/// A bucket in which the next change of one key meets a fate.
+struct Fateful {
+    bucket: MemoryExternalStore,
+    next: Mutex<Option<(&'static str, Fate)>>,
+    stands_still: Notify,
+}
+
+impl Fateful {
+    async fn change<T>(&self, key: &str, change: impl Future<Output = Result<T>>) -> Result<T> {
+        let Some((_, fate)) = self.next.lock().take_if(|(of, _)| *of == key) else {
+            return change.await;
+        };
+        if matches!(fate, Fate::NeverAnswered | Fate::AnswerLost) {
+            change.await?;
+        }
+        match fate {
+            Fate::AnswerLost => Err(Error::unavailable("no answer").outcome_unknown()),
+            Fate::Refused => Err(Error::unavailable("busy")),
+            Fate::NeverArrives | Fate::NeverAnswered => {
+                self.stands_still.notify_one();
+                pending().await
+            }
+        }
+    }
+}
+
+#[async_trait]
+impl ExternalStore for Fateful {
+    fn address(&self) -> &str {
+        self.bucket.address()
+    }
+
+    fn capabilities(&self) -> ExternalCapabilities {
+        self.bucket.capabilities()
+    }
+
+    async fn list(&self, ask: &ListRequest) -> Result<Listing> {
+        self.bucket.list(ask).await
+    }
+
+    async fn head(&self, key: &str) -> Result<Option<ExternalObject>> {
+        self.bucket.head(key).await
+    }
+
+    async fn get(
+        &self,
+        key: &str,
+        range: Option<Range<u64>>,
+        etag: Option<&str>,
+    ) -> Result<ExternalBlob> {
+        self.bucket.get(key, range, etag).await
+    }
+
+    async fn put(
+        &self,
+        key: &str,
+        body: ByteStream,
+        on: &Condition,
+    ) -> Result<Changed<ExternalObject>> {
+        self.change(key, self.bucket.put(key, body, on)).await
+    }
+
+    async fn delete(&self, key: &str, on: &Condition) -> Result<Changed<bool>> {
+        self.change(key, self.bucket.delete(key, on)).await
+    }
+
+    async fn copy(&self, from: &str, to: &str, on: &Condition) -> Result<Changed<ExternalObject>> {
+        self.change(to, self.bucket.copy(from, to, on)).await
+    }
+}
+
+/// A zone with such a bucket on `/m`, and an agent at work in it.
+struct Node {
+    stores: Stores,
+    far: Arc<Fateful>,
+    zone: Zone,
+    agent: Session,
+}
+
+impl Node {
+    async fn new() -> Self {
+        let far = Fateful {
+            bucket: MemoryExternalStore::new(Arc::new(SystemClock)),
+            next: Mutex::default(),
+            stands_still: Notify::new(),
+        };
+        store(&far.bucket, "a", "of a").await;
+        store(&far.bucket, "d/b", "of b").await;
+        let node = Self::open(memory_stores(), Arc::new(far)).await;
+        let admin = node.zone.session(Context::system());
+        admin.mount_store("/m", watched()).await.unwrap();
+        node
+    }
+
+    async fn open(stores: Stores, far: Arc<Fateful>) -> Self {
+        let zone = open(&stores).await;
+        let opener = Arc::new(OneBucket(far.clone()));
+        zone.serve_external(opener).await.unwrap();
+        let mut context = Context::new(Arc::new(Principal {
+            kind: PrincipalKind::Agent,
+            id: "ada".into(),
+            key_id: Some("key".into()),
+            ..Principal::system()
+        }));
+        context.session = Some("run".into());
+        let agent = zone.session(context);
+        Self {
+            stores,
+            far,
+            zone,
+            agent,
+        }
+    }
+
+    async fn restart(self) -> Self {
+        drop((self.zone, self.agent));
+        Self::open(self.stores, self.far).await
+    }
+
+    /// Does some work until it ends, or stands still at the change of a key.
+    async fn meet(&self, key: &'static str, fate: Fate, work: impl Future) {
+        *self.far.next.lock() = Some((key, fate));
+        tokio::select! {
+            _ = work => {}
+            () = self.far.stands_still.notified() => {}
+        }
+        assert!(self.far.next.lock().is_none());
+    }
+
+    /// The paths of the changes that the log has as the agent's.
+    async fn logged(&self) -> Vec<String> {
+        let query = LogQuery {
+            actor: Some("agent:ada".into()),
+            key_id: Some("key".into()),
+            session: Some("run".into()),
+            ..LogQuery::default()
+        };
+        let records = self.agent.log(query).await.unwrap().records;
+        let changes = records.into_iter().flat_map(|record| record.changes);
+        changes.map(|change| change.path).collect()
+    }
+
+    async fn undo(&self) {
+        let admin = self.zone.session(Context::system());
+        let undo = UndoOptions::new(UndoWhat::OfSession("run".into()));
+        let report = admin.undo(undo).await.unwrap();
+        assert!(report.conflicts.is_empty(), "{report:?}");
+    }
+
+    async fn has_intents(&self) -> bool {
+        let settings = self.zone.settings();
+        !settings.list("intents/", None, 1).await.unwrap().is_empty()
+    }
+}
+
+/// A write that reached a mounted store before a crash is in the log as its writer's, and can be undone.
+#[tokio::test]
+async fn a_write_before_a_crash_is_its_writers() {
+    let node = Node::new().await;
+    let write = put(&node.agent, "/m/a", "ours");
+    node.meet("a", Fate::NeverAnswered, write).await;
+    let node = node.restart().await;
+    assert_eq!(text(&node.agent, "/m/a").await, "ours");
+    assert_eq!(node.logged().await, ["/m/a"]);
+    node.undo().await;
+    assert_eq!(stored(&node.far.bucket, "a").await.unwrap(), "of a");
+    assert!(!node.has_intents().await);
+}
+
+/// After a crash the store is asked although nobody looks, and what was written is in history.
+#[tokio::test]
+async fn a_start_asks_the_store() {
+    let node = Node::new().await;
+    let large = "ours".repeat(5_000);
+    let write = put(&node.agent, "/m/new/%2E/c", &large);
+    node.meet("new/./c", Fate::NeverAnswered, write).await;
+    let node = node.restart().await;
+    let settled = async {
+        while node.has_intents().await {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), settled)
+        .await
+        .unwrap();
+    assert_eq!(
+        node.logged().await,
+        ["/m/new", "/m/new/%2E", "/m/new/%2E/c"]
+    );
+    store(&node.far.bucket, "new/./c", "theirs").await;
+    assert_eq!(text(&node.agent, "/m/new/%2E/c").await, "theirs");
+    let first = node.agent.read_version("/m/new/%2E/c", 1).await.unwrap();
+    assert!(first.bytes == large);
+}
+
+/// A move that a crash broke off is logged as far as the store has it: a write, and a removal.
+#[tokio::test]
+async fn a_move_before_a_crash_is_logged_as_far_as_it_came() {
+    for (fate, logged) in [
+        (Fate::NeverArrives, &["/m/c"][..]),
+        (Fate::NeverAnswered, &["/m/c", "/m/d/b"]),
+    ] {
+        let node = Node::new().await;
+        let rename = node.agent.rename("/m/d/b", "/m/c", MoveOptions::default());
+        node.meet("d/b", fate, rename).await;
+        let node = node.restart().await;
+        names(&node.agent, "/m").await;
+        assert_eq!(node.logged().await, logged);
+        assert!(!node.has_intents().await);
+    }
+}
+
+/// What others stored in place of a write that never arrived is not taken for that write.
+#[tokio::test]
+async fn what_others_did_meanwhile_stays_theirs() {
+    for theirs in [None, Some("hers"), Some("longer")] {
+        let node = Node::new().await;
+        let write = put(&node.agent, "/m/a", "ours");
+        node.meet("a", Fate::NeverArrives, write).await;
+        if let Some(theirs) = theirs {
+            store(&node.far.bucket, "a", theirs).await;
+        }
+        let node = node.restart().await;
+        assert_eq!(text(&node.agent, "/m/a").await, theirs.unwrap_or("of a"));
+        assert!(node.logged().await.is_empty());
+        assert!(!node.has_intents().await);
+    }
+}
+
+/// A write whose answer was lost, or whose caller gave up, is its writer's if the store has it.
+#[tokio::test]
+async fn a_write_without_an_answer_is_its_writers() {
+    for fate in [Fate::AnswerLost, Fate::NeverAnswered] {
+        let node = Node::new().await;
+        let options = WriteOptions {
+            mode: Some(0o600),
+            ..WriteOptions::default()
+        };
+        let write = node.agent.write("/m/d/c", Bytes::from("ours"), options);
+        node.meet("d/c", fate, write).await;
+        let stat = node.agent.stat("/m/d/c", At::Latest).await.unwrap();
+        assert_eq!(stat.mode, 0o600);
+        assert_eq!(node.logged().await, ["/m/d/c"]);
+    }
+}
+
+/// A removal that the store refused is not taken for done when others remove the object.
+#[tokio::test]
+async fn what_a_store_refused_is_forgotten() {
+    let node = Node::new().await;
+    let removal = node.agent.remove("/m/a", RemoveOptions::default());
+    node.meet("a", Fate::Refused, removal).await;
+    node.far.delete("a", &Condition::None).await.unwrap();
+    assert_eq!(names(&node.agent, "/m").await, ["/m/d", "/m/d/b"]);
+    assert!(node.logged().await.is_empty());
+    assert!(!node.has_intents().await);
+}
