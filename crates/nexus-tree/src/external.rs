@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use nexus_kernel::{ByteStream, Op, Result};
 use nexus_service_api::Context;
 
-use crate::records::{ExternalRecord, InodeRecord};
+use crate::records::{ExternalRecord, InodeRecord, ManifestPage};
 
 /// Who knows the stores that are mounted.
 #[async_trait]
@@ -45,16 +45,18 @@ pub trait External: Send + Sync {
     ///
     /// `Conflict` if a store has something else there than the transaction goes by, `Unsupported` for
     /// what a store cannot hold; those of the stores.
-    async fn carry_out(&self, by: &Context, changes: &[NameChange]) -> Result<Carried>;
+    async fn carry_out(&self, by: &Context, changes: &[NameChange<'_>]) -> Result<Carried>;
 }
 
 /// A name that leads to something else after a transaction, or to another content.
 #[derive(Debug)]
-pub struct NameChange {
+pub struct NameChange<'t> {
     pub parent: u64,
     pub name: String,
     pub before: Option<Named>,
     pub now: Option<Named>,
+    /// The chunks of its content, if only this transaction has the list of them.
+    pub chunks: Option<&'t [(u64, ManifestPage)]>,
 }
 
 /// What a name leads to.

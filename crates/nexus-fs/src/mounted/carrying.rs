@@ -66,7 +66,7 @@ impl External for MountedStores {
         }
     }
 
-    async fn carry_out(&self, by: &Context, changes: &[NameChange]) -> Result<Carried> {
+    async fn carry_out(&self, by: &Context, changes: &[NameChange<'_>]) -> Result<Carried> {
         if is_quiet() {
             return Ok(Carried::default());
         }
@@ -131,7 +131,7 @@ impl Held for Uncommitted {
 
 impl MountedStores {
     /// Directories of a store stay where they are, and so do those above one.
-    fn check_moves(&self, change: &NameChange) -> Result<()> {
+    fn check_moves(&self, change: &NameChange<'_>) -> Result<()> {
         let gone = change
             .before
             .as_ref()
@@ -167,7 +167,7 @@ impl MountedStores {
 
     /// Reads contents into the zone that are about to be replaced in their store. Says whether there
     /// were any.
-    async fn read_replaced(&self, changed: &[(Arc<Dir>, &NameChange)]) -> Result<bool> {
+    async fn read_replaced(&self, changed: &[(Arc<Dir>, &NameChange<'_>)]) -> Result<bool> {
         let mut read = BTreeSet::new();
         for (dir, change) in changed {
             self.check_writable(dir)?;
@@ -193,7 +193,7 @@ impl MountedStores {
         Ok(!read.is_empty())
     }
 
-    fn meet_new(&self, dir: &Dir, change: &NameChange) -> Result<()> {
+    fn meet_new(&self, dir: &Dir, change: &NameChange<'_>) -> Result<()> {
         let Some(Named {
             ino,
             is_new: true,
@@ -221,7 +221,11 @@ impl MountedStores {
     }
 
     /// One name in the store; answers what the inode is there.
-    async fn carry(&self, dir: &Dir, change: &NameChange) -> Result<Option<(u64, ExternalRecord)>> {
+    async fn carry(
+        &self,
+        dir: &Dir,
+        change: &NameChange<'_>,
+    ) -> Result<Option<(u64, ExternalRecord)>> {
         let store = self.store(&dir.mount).await?;
         let key = dir.key(&change.name)?;
         let before = change
@@ -251,8 +255,13 @@ impl MountedStores {
                 Ok(None)
             }
             FileKind::File if record.links <= 1 => {
+                let content = &self.tree()?.content;
+                let body = match change.chunks {
+                    Some(pages) => content.stream_listed(pages),
+                    None => content.stream(record, 0..record.size).await?,
+                };
                 let object = self
-                    .store_file(&**store, dir, &key, record, &condition)
+                    .store_file(&**store, dir, &key, (record, body), &condition)
                     .await?;
                 let external = ExternalRecord {
                     mount: dir.mount.number,
@@ -273,11 +282,9 @@ impl MountedStores {
         store: &dyn ExternalStore,
         dir: &Dir,
         key: &str,
-        record: &InodeRecord,
+        (record, body): (&InodeRecord, ByteStream),
         condition: &Condition,
     ) -> Result<ExternalObject> {
-        let tree = self.tree()?;
-        let body = tree.content.stream(record, 0..record.size).await?;
         match store.put(key, body, condition).await? {
             Changed::Made(object) => {
                 self.stored

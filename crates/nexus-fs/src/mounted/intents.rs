@@ -73,7 +73,7 @@ pub(super) enum Deed {
 
 impl Deed {
     /// None for what no store holds.
-    fn of(change: &NameChange, before: Option<Version>) -> Result<Option<Self>> {
+    fn of(change: &NameChange<'_>, before: Option<Version>) -> Result<Option<Self>> {
         let Some(now) = &change.now else {
             return Ok(before.map(|before| match before.version {
                 Some(_) => Self::Delete,
@@ -219,7 +219,7 @@ impl MountedStores {
     pub(super) async fn intend(
         &self,
         context: &Context,
-        changed: &[(Arc<Dir>, &NameChange)],
+        changed: &[(Arc<Dir>, &NameChange<'_>)],
     ) -> Result<Intended> {
         let count = changed.len() as u64;
         let first = self.next_intent.fetch_add(count, Ordering::Relaxed);

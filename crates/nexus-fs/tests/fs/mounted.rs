@@ -151,6 +151,17 @@ async fn writes_go_to_the_bucket() {
     );
 }
 
+/// A content of many chunks goes to a mounted bucket like any other.
+#[tokio::test]
+async fn large_writes_go_to_the_bucket() {
+    let Mounted { files, bucket, .. } = &mounted(&["old"]).await;
+    for key in ["new", "old"] {
+        let large = key.repeat(2 << 20);
+        put(files, &format!("/m/{key}"), &large).await;
+        assert!(stored(bucket, key).await.unwrap() == large);
+    }
+}
+
 /// What others have changed since it was looked at is never overwritten.
 #[tokio::test]
 async fn a_write_over_a_change_of_others_is_a_conflict() {

@@ -67,8 +67,20 @@ impl ContentStore {
             return Ok(Box::pin(stream::once(async move { Ok(bytes) })));
         }
         let etag = record.content_etag()?.ok_or_else(|| unreadable("chunks"))?;
+        Ok(self.stream_chunks(self.pages(etag, range.clone()), range))
+    }
+
+    /// The whole content that these pages list, which need not be committed.
+    pub fn stream_listed(self: &Arc<Self>, pages: &[(u64, ManifestPage)]) -> ByteStream {
+        let chunks = pages
+            .iter()
+            .flat_map(|(offset, page)| locate(*offset, page));
+        let chunks: Vec<_> = chunks.collect();
+        self.stream_chunks(Box::pin(stream::iter(chunks)), 0..u64::MAX)
+    }
+
+    fn stream_chunks(self: &Arc<Self>, pages: ChunkList, range: Range<u64>) -> ByteStream {
         let store = Arc::clone(self);
-        let pages = store.pages(etag, range.clone());
         let wanted = range.clone();
         let chunks = pages.try_filter(move |chunk| {
             std::future::ready(chunk.offset < wanted.end && chunk.end() > wanted.start)
@@ -81,8 +93,21 @@ impl ContentStore {
                 async { fetched.await.map_err(interrupted)? }
             })
             .try_buffered(READ_AHEAD);
-        Ok(Box::pin(bytes))
+        Box::pin(bytes)
     }
+}
+
+/// The chunks of a page that begins at this offset.
+fn locate(mut offset: u64, page: &ManifestPage) -> impl Iterator<Item = Result<Located>> {
+    page.chunks.iter().map(move |chunk| {
+        let located = Located {
+            offset,
+            size: chunk.size,
+            etag: Etag::from_bytes(&chunk.etag)?,
+        };
+        offset = located.end();
+        Ok(located)
+    })
 }
 
 fn interrupted(why: tokio::task::JoinError) -> Error {
@@ -127,17 +152,8 @@ impl ContentStore {
         let Some(entry) = entry else {
             return Err(no_manifest(&*self.metastore, &self.floor, content).await);
         };
-        let mut offset = keys::last_number(&entry.key);
         let manifest: ManifestPage = records::decode(entry.value.bytes)?;
-        let chunks = manifest.chunks.into_iter().map(|chunk| {
-            let located = Located {
-                offset,
-                size: chunk.size,
-                etag: Etag::from_bytes(&chunk.etag)?,
-            };
-            offset = located.end();
-            Ok(located)
-        });
+        let chunks = locate(keys::last_number(&entry.key), &manifest);
         Ok(Page {
             content: *content,
             chunks: chunks.collect::<Result<_>>()?,

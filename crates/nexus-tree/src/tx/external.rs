@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use nexus_kernel::Result;
 
-use super::Tx;
+use super::{Manifest, Tx};
 use crate::external::{Held, NameChange, Named};
-use crate::records::DentryRecord;
+use crate::records::{DentryRecord, ManifestPage};
 
 type Holding = Option<Box<dyn Held>>;
 
@@ -30,7 +30,7 @@ impl Tx<'_> {
         Ok((!carried.again).then_some(carried.held))
     }
 
-    fn name_changes(&self) -> Vec<NameChange> {
+    fn name_changes(&self) -> Vec<NameChange<'_>> {
         let mut changes = BTreeMap::new();
         for ((parent, name), slot) in &self.dentries {
             if slot.is_changed() {
@@ -59,13 +59,21 @@ impl Tx<'_> {
                 .or_insert(change);
         }
         let changes = changes.into_iter();
-        let change = |((parent, name), (before, now))| NameChange {
+        let changes = changes.map(|((parent, name), (before, now))| NameChange {
+            chunks: now.as_ref().and_then(|now| self.new_chunks(now)),
             parent,
             name,
             before,
             now,
-        };
-        changes.map(change).collect()
+        });
+        changes.collect()
+    }
+
+    fn new_chunks(&self, named: &Named) -> Option<&[(u64, ManifestPage)]> {
+        match self.manifests.get(&named.record.as_ref()?.etag)? {
+            Manifest::New(pages) => Some(pages),
+            Manifest::Stored => None,
+        }
     }
 
     fn named(&self, dentry: DentryRecord, before: bool) -> Named {

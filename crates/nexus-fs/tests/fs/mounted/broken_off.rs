@@ -206,7 +206,7 @@ async fn a_write_before_a_crash_is_its_writers() {
 #[tokio::test]
 async fn a_start_asks_the_store() {
     let node = Node::new().await;
-    let large = "ours".repeat(5_000);
+    let large = "ours".repeat(500_000);
     let write = put(&node.agent, "/m/new/%2E/c", &large);
     node.meet("new/./c", Fate::NeverAnswered, write).await;
     let node = node.restart().await;
