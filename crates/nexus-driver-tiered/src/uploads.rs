@@ -17,9 +17,13 @@ use crate::pack::{self, PackId, Packed};
 
 /// Uploads for as long as the store is open.
 pub(crate) async fn run(core: Arc<Core>) {
-    // Closed with the store.
-    while let Ok(slot) = Arc::clone(&core.uploads).acquire_owned().await {
+    // Blobs gather while no slot is free. None is held while there is nothing to upload: closing the store
+    // waits for all slots, and then closes them.
+    while core.uploads.acquire().await.is_ok() {
         let blobs = core.backlog.next(&core.config).await;
+        let Ok(slot) = Arc::clone(&core.uploads).acquire_owned().await else {
+            return;
+        };
         let core = Arc::clone(&core);
         tokio::spawn(async move {
             core.upload(&blobs).await;

@@ -89,7 +89,7 @@ fn what_was_written_while_a_bucket_was_away_reaches_it() {
     let node = bucket.node(&home, "journal");
     let metrics = || node.http().get("/metrics").ok().text();
     let began = Instant::now();
-    while !metrics().contains("bucket_waiting_blobs 0\n") {
+    while !metrics().contains("bucket_waiting_blobs 0.0\n") {
         assert!(began.elapsed() < WAIT_MAX, "{}", metrics());
     }
     node.kill();
