@@ -268,6 +268,10 @@ impl ExternalStore for FolderStore {
         self.run(key, look).await
     }
 
+    fn has_empty_folders(&self) -> bool {
+        true
+    }
+
     async fn make_folder(&self, key: &str) -> Result<()> {
         self.run(key, |folder, key| {
             Place::of(key)?;

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use nexus_kernel::{ByteStream, Error, Result, Timestamp};
+use nexus_kernel::{ByteStream, Error, Kind, Result, Timestamp};
 
 /// Most bytes in the key of an object, as on S3 and GCS.
 pub const KEY_BYTES_MAX: usize = 1024;
@@ -99,6 +99,11 @@ pub trait ExternalStore: Send + Sync + 'static {
         Ok(!self.list(&ask).await?.objects.is_empty())
     }
 
+    /// Whether a folder can be there with nothing in it, as on a disk.
+    fn has_empty_folders(&self) -> bool {
+        false
+    }
+
     /// Makes a folder with nothing in it. In a bucket that is nothing: a folder is there as long as
     /// something is in it.
     async fn make_folder(&self, _key: &str) -> Result<()> {
@@ -108,7 +113,11 @@ pub trait ExternalStore: Send + Sync + 'static {
     /// Removes a folder with nothing in it: in a bucket, the object that some programs make for it.
     async fn remove_folder(&self, key: &str) -> Result<()> {
         let marker = format!("{key}/");
-        self.delete(&marker, &Condition::None).await.map(drop)
+        match self.delete(&marker, &Condition::None).await {
+            // The store holds no object of such a name.
+            Err(error) if error.kind() == Kind::InvalidArgument => Ok(()),
+            removed => removed.map(drop),
+        }
     }
 }
 

@@ -62,6 +62,7 @@ macro_rules! external_store_contract {
             listing::pages_visit_every_name_once,
             listing::a_list_tells_what_head_tells,
             listing::an_empty_store_lists_nothing,
+            listing::an_empty_folder_is_made_and_removed,
             copying::a_copy_has_the_same_bytes,
             copying::a_copy_obeys_its_condition,
             copying::a_copy_of_a_missing_object_is_not_found,

@@ -88,3 +88,13 @@ pub async fn an_empty_store_lists_nothing(store: Store) {
         assert_eq!(list(&store, "", recursive).await, Listing::default());
     }
 }
+
+pub async fn an_empty_folder_is_made_and_removed(store: Store) {
+    store.make_folder("a").await.unwrap();
+    assert_eq!(
+        store.has_folder("a").await.unwrap(),
+        store.has_empty_folders()
+    );
+    store.remove_folder("a").await.unwrap();
+    assert!(!store.has_folder("a").await.unwrap());
+}
