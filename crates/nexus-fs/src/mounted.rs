@@ -30,6 +30,7 @@ use crate::types::{At, Changed, FileKind, MkdirOptions, RemoveOptions};
 use crate::zone::Zone;
 
 mod carrying;
+mod directories;
 mod intents;
 mod listing;
 mod names;
@@ -80,7 +81,7 @@ impl Session {
                 "a store is mounted on a directory below the root",
             ));
         }
-        stores.check(&new)?;
+        let store = stores.open(&new).await?;
         let options = MkdirOptions {
             parents: true,
             exist_ok: true,
@@ -105,7 +106,7 @@ impl Session {
             )
             .with("path", path));
         }
-        stores.mount(found.ino, new).await?;
+        stores.mount(found.ino, new, store).await?;
         stores.of(path, found.ino).await
     }
 

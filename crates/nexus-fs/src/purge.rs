@@ -15,6 +15,7 @@ use tokio::time::timeout;
 
 use crate::fork::{is_forked, part_of, release_fork};
 use crate::keys;
+use crate::mounted::registry::quietly;
 use crate::parts::Parts;
 use crate::records::kind_of;
 use crate::session::Session;
@@ -41,7 +42,8 @@ pub(crate) async fn run(zone: Arc<Shared>) {
     let session = Session::new(&zone, Context::system());
     let mut wait = RETRY_AFTER;
     loop {
-        match session.clear_queue().await {
+        // The tree is out of the namespace: what a mounted store has under its names is not part of it.
+        match quietly(session.clear_queue()).await {
             Ok(()) => {
                 wait = RETRY_AFTER;
                 session.zone.detached.notified().await;

@@ -83,6 +83,8 @@ impl View<'_> {
         parent: u64,
         name: &str,
     ) -> Result<Option<(String, Vec<u64>)>> {
+        let external = self.tree.external().filter(|_| self.at.is_none());
+        let unaware = external.filter(|external| !external.holds(parent));
         let (mut names, mut chain) = (Vec::new(), vec![ino]);
         let (mut here, mut parent, mut name) = (ino, parent, name.to_owned());
         while here != Ino::ROOT.0 {
@@ -101,6 +103,15 @@ impl View<'_> {
         }
         chain.reverse();
         names.reverse();
+        // That a directory is in a mounted store is learned on the way down, which nobody may have gone since
+        // the start.
+        if let Some(external) = unaware {
+            for (dir, name) in chain.iter().zip(&names) {
+                if external.holds(*dir) {
+                    external.freshen(*dir, name).await?;
+                }
+            }
+        }
         Ok(Some((format!("/{}", names.join("/")), chain)))
     }
 }

@@ -55,6 +55,7 @@ impl External for MountedStores {
         match opened {
             Ok(blob) => Ok(blob.body),
             Err(error) if matches!(error.kind(), Kind::Conflict | Kind::NotFound) => {
+                self.look_again_for(object);
                 Err(Error::not_found(
                     "others have changed this file in its store since; list it again to see what is there",
                 )
@@ -74,6 +75,7 @@ impl External for MountedStores {
         let mut held = BTreeMap::new();
         for change in changes {
             self.check_moves(change)?;
+            self.check_links(change)?;
             if let Some(dir) = self.dir(change.parent) {
                 // What is made in it comes later: its number is higher.
                 self.meet_new(&dir, change)?;
@@ -81,6 +83,7 @@ impl External for MountedStores {
                 changed.push((dir, change));
             }
         }
+        self.check_removed_trees(changes).await?;
         if changed.is_empty() {
             return Ok(Carried::default());
         }
@@ -88,7 +91,7 @@ impl External for MountedStores {
         for dir in held.values() {
             guards.push(Arc::clone(&dir.listed).read_owned().await);
         }
-        if self.read_replaced(&changed).await? {
+        if self.read_replaced(&changed).await? || self.keep_emptied(&changed).await? {
             return Ok(Carried {
                 again: true,
                 ..Carried::default()
@@ -130,7 +133,7 @@ impl Held for Uncommitted {
 }
 
 impl MountedStores {
-    /// Directories of a store stay where they are, and so do those above one.
+    /// Directories of a store stay where they are.
     fn check_moves(&self, change: &NameChange<'_>) -> Result<()> {
         let gone = change
             .before
@@ -152,6 +155,16 @@ impl MountedStores {
             )
             .with("name", crate::path::shown(&change.name))
             .with("store", &dir.mount.kept.store)),
+            None => Ok(()),
+        }
+    }
+
+    /// A file of a store gets no second name outside of it either: it could not be written any more.
+    fn check_links(&self, change: &NameChange<'_>) -> Result<()> {
+        let record = change.now.as_ref().and_then(|now| now.record.as_ref());
+        let linked = record.filter(|record| !record.is_dir() && record.links > 1);
+        match linked.and_then(|record| self.dir(record.parent)) {
+            Some(dir) => Err(no_links().with("store", &dir.mount.kept.store)),
             None => Ok(()),
         }
     }
@@ -271,9 +284,7 @@ impl MountedStores {
                 };
                 Ok(Some((now.ino, external)))
             }
-            _ => Err(Error::unsupported(
-                "a mounted store holds files and folders, and no links; copy the file instead",
-            )),
+            _ => Err(no_links()),
         }
     }
 
@@ -301,7 +312,10 @@ impl MountedStores {
             Changed::Refused(Some(found)) => {
                 Err(self.others_were_first(dir, key, condition, &found))
             }
-            Changed::Refused(None) => Err(were_first(key)),
+            Changed::Refused(None) => {
+                dir.look_again();
+                Err(were_first(key))
+            }
         }
     }
 
@@ -327,6 +341,12 @@ impl MountedStores {
 
 fn key_of(dir: &Dir, key: &str) -> (u64, String) {
     (dir.mount.number, key.to_owned())
+}
+
+fn no_links() -> Error {
+    Error::unsupported(
+        "a mounted store holds files and folders, and no links; copy the file instead",
+    )
 }
 
 fn were_first(key: &str) -> Error {

@@ -135,6 +135,16 @@ impl MountedStores {
         self.dirs.get(&ino).map(|dir| Arc::clone(&dir))
     }
 
+    /// Lets the next who asks look at the directory of an object again.
+    pub(super) fn look_again_for(&self, object: &ExternalRecord) {
+        let prefix = object.key.trim_end_matches(|letter| letter != '/');
+        for dir in &self.dirs {
+            if dir.mount.number == object.mount && dir.prefix == prefix {
+                dir.look_again();
+            }
+        }
+    }
+
     pub(super) async fn freshen_name(&self, dir: &Dir, name: &str) -> Result<()> {
         if dir.is_fresh() {
             return Ok(());
@@ -315,6 +325,10 @@ impl MountedStores {
                     .await?;
             }
             taken.folders = self.meet_folders(&caller, dir, &seen).await?;
+            for (ino, key) in differing.own_directories {
+                self.meet(dir, ino, key);
+                taken.folders.push(ino);
+            }
             Ok(taken)
         })
         .await
@@ -360,7 +374,7 @@ impl MountedStores {
 #[derive(Default)]
 struct Taken {
     sync: StoreSync,
-    /// The directories that were seen.
+    /// The directories that are there.
     folders: Vec<u64>,
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use dashmap::DashMap;
 use nexus_api::StoreMount;
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Kind, Result};
 use nexus_service_api::{Context, Expect, Settings};
 use nexus_store_api::{ExternalStore, OpenExternal};
 use parking_lot::RwLock;
@@ -58,7 +58,7 @@ tokio::task_local! {
 }
 
 /// Does something that is not to be done in the stores, too.
-pub(super) async fn quietly<F: Future>(work: F) -> F::Output {
+pub(crate) async fn quietly<F: Future>(work: F) -> F::Output {
     QUIET.scope((), work).await
 }
 
@@ -104,12 +104,12 @@ pub(super) struct Kept {
 }
 
 impl Mounted {
-    fn new(number: u64, kept: Kept) -> Arc<Self> {
+    fn new(number: u64, kept: Kept, store: Option<Arc<dyn ExternalStore>>) -> Arc<Self> {
         Arc::new(Self {
             number,
             kept,
             left_over: LeftOver::default(),
-            store: OnceCell::new(),
+            store: OnceCell::new_with(store),
         })
     }
 
@@ -155,7 +155,7 @@ impl MountedStores {
                         .with("setting", setting.name),
                 );
             };
-            stores.add(Mounted::new(number, kept));
+            stores.add(Mounted::new(number, kept, None));
         }
         stores.load_intents().await?;
         Ok(stores)
@@ -169,11 +169,17 @@ impl MountedStores {
         self.mounts.write().insert(mount.number, mount);
     }
 
-    pub(super) fn check(&self, new: &NewStoreMount) -> Result<()> {
-        self.opener.check(&new.store)
+    pub(super) async fn open(&self, new: &NewStoreMount) -> Result<Arc<dyn ExternalStore>> {
+        self.opener.check(&new.store)?;
+        self.opener.open(&new.store, !new.read_only).await
     }
 
-    pub(super) async fn mount(&self, directory: u64, new: NewStoreMount) -> Result<()> {
+    pub(super) async fn mount(
+        &self,
+        directory: u64,
+        new: NewStoreMount,
+        store: Arc<dyn ExternalStore>,
+    ) -> Result<()> {
         let number = self
             .mounts
             .read()
@@ -192,9 +198,7 @@ impl MountedStores {
             read_only: new.read_only,
             fresh_ms: u64::try_from(new.fresh.as_millis()).unwrap_or(u64::MAX),
         };
-        let mount = Mounted::new(number, kept);
-        // One that can't be opened is not mounted.
-        self.store(&mount).await?;
+        let mount = Mounted::new(number, kept, Some(store));
         let value = serde_json::to_vec(&mount.kept).expect("it is plain data");
         let name = format!("{SETTINGS}{number}");
         self.settings()?
@@ -237,14 +241,21 @@ impl MountedStores {
     }
 
     pub(super) async fn list(&self) -> Result<Vec<StoreMount>> {
-        let mounts = self.all();
-        let caller = Caller::system(self.tree()?);
-        let mut shown = Vec::with_capacity(mounts.len());
-        for mount in mounts {
-            let (path, _) = caller.place_of(Ino(mount.kept.directory)).await?;
-            shown.push(mount.shown(path));
+        let mut shown = Vec::new();
+        for mount in self.all() {
+            let place = self.place_of(&mount).await?;
+            shown.extend(place.map(|(path, _)| mount.shown(path)));
         }
         Ok(shown)
+    }
+
+    /// The path on which a store is mounted, and the inodes on it; none if the directory is gone.
+    pub(super) async fn place_of(&self, mount: &Mounted) -> Result<Option<(String, Vec<u64>)>> {
+        let caller = Caller::system(self.tree()?);
+        match caller.place_of(Ino(mount.kept.directory)).await {
+            Err(error) if error.kind() == Kind::NotFound => Ok(None),
+            place => place.map(Some),
+        }
     }
 
     /// Whether one of these inodes is in a mounted store.

@@ -20,7 +20,7 @@ use crate::path;
 use crate::records::ExternalRecord;
 use crate::steps::{CustomStep, Step};
 use crate::tx::Tx;
-use crate::types::{At, Ino, MkdirOptions, RemoveOptions, WriteOptions};
+use crate::types::{At, MkdirOptions, RemoveOptions, WriteOptions};
 
 impl MountedStores {
     /// Settles what an earlier run has left over. A start waits for no store.
@@ -81,7 +81,12 @@ impl MountedStores {
         store: &dyn ExternalStore,
         intent: &Intent,
     ) -> Result<()> {
-        let path = self.path_of(mount, &intent.key).await?;
+        let Some((root, _)) = self.place_of(mount).await? else {
+            return Ok(());
+        };
+        // The key was made of names.
+        let names = intent.key.split('/').filter_map(name_of);
+        let path = names.fold(root, |path, name| path::join(&path, &name));
         let Some((step, object)) = self.step_of(store, intent, path.clone()).await? else {
             return Ok(());
         };
@@ -102,14 +107,6 @@ impl MountedStores {
             context: intent.author.context(),
         };
         author.run(step, Durability::Relaxed).await.map(drop)
-    }
-
-    async fn path_of(&self, mount: &Mounted, key: &str) -> Result<String> {
-        let root = Ino(mount.kept.directory);
-        let (root, _) = self.caller(mount)?.place_of(root).await?;
-        // The key was made of names.
-        let names = key.split('/').filter_map(name_of);
-        Ok(names.fold(root, |path, name| path::join(&path, &name)))
     }
 
     /// The step that does in the zone what was intended, and the object that came of it; none if the store

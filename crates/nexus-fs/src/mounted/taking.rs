@@ -33,6 +33,8 @@ pub(super) struct Differing {
     pub(super) added: u64,
     pub(super) changed: u64,
     pub(super) removed: u64,
+    /// Directories that stay although the store has no such folders, with the keys that those would have.
+    pub(super) own_directories: Vec<(u64, String)>,
 }
 
 impl Differing {
@@ -51,13 +53,20 @@ impl Differing {
             path: path.clone(),
             names: Vec::new(),
         };
-        for name in gone {
+        for name in gone.into_iter().filter(|name| !seen.contains_key(name)) {
             let Some((dentry, _)) = view.dentry(dir.ino, &name).await? else {
                 continue;
             };
             let record = view.inode(dentry.ino).await?;
             // A directory that was made here has nothing in the store until there is a file in it.
-            if seen.contains_key(&name) || record.is_some_and(|was| was.record.external.is_none()) {
+            if let Some(own) = record.filter(|was| was.record.external.is_none()) {
+                if own.record.is_dir()
+                    && let Ok(key) = dir.key(&name)
+                {
+                    differing
+                        .own_directories
+                        .push((dentry.ino, format!("{key}/")));
+                }
                 continue;
             }
             differing.removed += 1;

@@ -9,7 +9,7 @@ use futures::{StreamExt, TryStreamExt};
 use nexus_driver_memory::MemoryExternalStore;
 use nexus_fs::{
     At, GlobQuery, ListOptions, MkdirOptions, MoveOptions, NewStoreMount, RemoveOptions, Session,
-    UndoOptions, UndoWhat, WriteOptions, Zone,
+    Stores, UndoOptions, UndoWhat, WriteOptions, Zone,
 };
 use nexus_kernel::{Durability, Error, Kind, Result};
 use nexus_service_api::{Context, SystemClock};
@@ -18,6 +18,10 @@ use nexus_store_api::{Changed, Condition, ExternalStore, OpenExternal};
 use super::support::{memory_stores, open, put, text};
 
 mod broken_off;
+mod directories;
+
+/// The address of a bucket that is not there.
+const MISSING: &str = "bucket:missing";
 
 /// One bucket, whatever the address.
 struct OneBucket(Arc<dyn ExternalStore>);
@@ -31,13 +35,17 @@ impl OpenExternal for OneBucket {
         }
     }
 
-    async fn open(&self, _: &str, _: bool) -> Result<Arc<dyn ExternalStore>> {
-        Ok(self.0.clone())
+    async fn open(&self, address: &str, _: bool) -> Result<Arc<dyn ExternalStore>> {
+        match address {
+            MISSING => Err(Error::not_found("there is no such bucket")),
+            _ => Ok(self.0.clone()),
+        }
     }
 }
 
 struct Mounted {
     _zone: Zone,
+    stores: Stores,
     files: Session,
     bucket: Arc<MemoryExternalStore>,
 }
@@ -47,13 +55,15 @@ async fn mounted_with(new: NewStoreMount, objects: &[&str]) -> Mounted {
     for key in objects {
         store(&bucket, key, &format!("of {key}")).await;
     }
-    let zone = open(&memory_stores()).await;
+    let stores = memory_stores();
+    let zone = open(&stores).await;
     let opener = Arc::new(OneBucket(bucket.clone()));
     zone.serve_external(opener).await.unwrap();
     let files = zone.session(Context::system());
     files.mount_store("/m", new).await.unwrap();
     Mounted {
         _zone: zone,
+        stores,
         files,
         bucket,
     }
@@ -182,6 +192,25 @@ async fn a_write_over_a_change_of_others_is_a_conflict() {
     assert_eq!(stored(bucket, "a").await.unwrap(), "ours");
 }
 
+/// Who is told that an object has vanished finds it gone at the next look, however fresh the last one is.
+#[tokio::test]
+async fn an_object_that_vanished_is_looked_for_again() {
+    let mut new = NewStoreMount::new("bucket:b");
+    new.fresh = Duration::from_secs(3600);
+    let Mounted { files, bucket, .. } = &mounted_with(new, &["d/a", "d/b"]).await;
+    let version = files.stat("/m/d/a", At::Latest).await.unwrap().version;
+    bucket.delete("d/a", &Condition::None).await.unwrap();
+    let read = files.read_version("/m/d/a", version).await;
+    assert_eq!(read.unwrap_err().kind(), Kind::NotFound);
+    assert_eq!(names(files, "/m/d").await, ["/m/d/b"]);
+
+    put(files, "/m/c", "first").await;
+    bucket.delete("c", &Condition::None).await.unwrap();
+    let write = files.write("/m/c", Bytes::new(), WriteOptions::default());
+    assert_eq!(write.await.unwrap_err().kind(), Kind::Conflict);
+    put(files, "/m/c", "again").await;
+}
+
 /// What a write or a removal through the zone replaces stays in history, and an undo brings it back to
 /// the bucket.
 #[tokio::test]
@@ -302,6 +331,10 @@ async fn what_a_bucket_cannot_hold_is_refused() {
     let sync = Durability::Sync;
     assert_eq!(
         kind(files.symlink("/zone", "/m/l", sync).await),
+        Kind::Unsupported
+    );
+    assert_eq!(
+        kind(files.hard_link("/m/a", "/link", sync).await),
         Kind::Unsupported
     );
     let whole = RemoveOptions {
