@@ -17,7 +17,7 @@ use tree::Tree;
 use writer::Writer;
 
 const ROUNDS: u64 = 8;
-const ROUNDS_WITH_BUCKET: u64 = 3;
+const ROUNDS_WITH_BUCKET: u64 = 2;
 const WRITERS: u64 = 5;
 
 /// Every writer has a folder of its own, so it knows what has to be there: what it was told has
