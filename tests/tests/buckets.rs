@@ -190,4 +190,8 @@ fn folders_are_mounted_where_the_node_allows_it() {
     assert!(folder.path().join("moved/plan.md").exists());
     cli.ok(["rm", "-r", "/notes/moved"]);
     assert!(!folder.path().join("new").exists());
+
+    cli.ok(["--session", "run", "write", "-p", "/notes/a/b/c", "text"]);
+    cli.ok(["undo", "--session", "run"]);
+    assert!(!folder.path().join("a").exists());
 }

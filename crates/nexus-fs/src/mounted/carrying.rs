@@ -1,5 +1,6 @@
 //! Does in a store what is committed in its directory.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
@@ -98,8 +99,9 @@ impl External for MountedStores {
             });
         }
         let mut carried = Carried::default();
-        // What comes is there before what it was made of goes.
-        changed.sort_by_key(|(_, change)| change.now.is_none());
+        // What comes is there before what it was made of goes, and a folder goes after what is in it.
+        changed
+            .sort_by_key(|(dir, change)| change.now.is_none().then_some(Reverse(dir.prefix.len())));
         let intended = self.intend(by, &changed).await?;
         for (done, (dir, change)) in (0..).zip(changed) {
             match self.carry(&dir, change).await {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;
-use nexus_kernel::Result;
+use nexus_kernel::{Kind, Result};
 use nexus_store_api::ExternalObject;
 use nexus_tree::log::ChangeKind;
 
@@ -44,7 +44,11 @@ impl Differing {
         seen: &BTreeMap<String, Seen>,
         gone: Vec<String>,
     ) -> Result<Self> {
-        let (path, _) = caller.place_of(Ino(dir.ino)).await?;
+        let (path, _) = match caller.place_of(Ino(dir.ino)).await {
+            // An undo reads names of directories that were removed.
+            Err(error) if error.kind() == Kind::NotFound => return Ok(Self::default()),
+            place => place?,
+        };
         let view = caller.tree.view(At::Latest).await?;
         let mut differing = Self::default();
         let mut taking = Taking {

@@ -69,6 +69,11 @@ impl<'p> Places<'p> {
     }
 
     pub(super) async fn directory(&mut self, ino: u64) -> Result<Where> {
+        let stores = self.view.tree.external();
+        if stores.is_some_and(|stores| !stores.holds(ino)) && !self.known.contains_key(&ino) {
+            // By this it is learned whether it is in a mounted store.
+            self.view.path_of(ino).await?;
+        }
         let (mut here, mut newest) = (ino, Revision::ZERO);
         let mut way: Vec<(u64, String)> = Vec::new();
         let end = loop {

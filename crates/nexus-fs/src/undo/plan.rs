@@ -151,12 +151,20 @@ impl Plan {
     }
 
     /// Leaves out what becomes of anything in a directory that goes, or has gone: it goes with all
-    /// that it holds, as it is, and comes back so when this is undone.
+    /// that it holds, as it is, and comes back so when this is undone. Not in a mounted store, which has to be told
+    /// of each name.
     pub(super) async fn without_what_goes(self, tx: &Tx<'_>) -> Result<Self> {
         let mut after = Places::after(tx.view(), &self);
         let mut going = BTreeSet::new();
         for (parent, _) in self.names.keys() {
-            if after.directory(*parent).await?.found().is_none() {
+            if after.directory(*parent).await?.found().is_some() {
+                continue;
+            }
+            let in_store = tx
+                .tree()
+                .external()
+                .is_some_and(|stores| stores.holds(*parent));
+            if !in_store || self.removal_with(*parent, tx.view()).await?.is_none() {
                 going.insert(*parent);
             }
         }

@@ -116,3 +116,31 @@ async fn a_folder_that_others_removed_is_cleared_away() {
     assert!(queued.unwrap().entries.is_empty());
     assert_eq!(text(files, "/m/d/e/a").await, "of d/e/a");
 }
+
+/// An undo takes directories out of a bucket with what was written in them, and can be undone itself.
+#[tokio::test]
+async fn directories_that_were_made_are_undone() {
+    let Mounted { files, bucket, .. } = &mounted(&["a"]).await;
+    let agent = files.acting_for(Some("run".into()), None);
+    put(&agent, "/m/d/e/b", "text").await;
+    put(&agent, "/m/d/c", "text").await;
+    let undo = |session: &str| UndoOptions::new(UndoWhat::OfSession(session.into()));
+    let other = files.acting_for(Some("undo".into()), None);
+    other.undo(undo("run")).await.unwrap();
+    assert_eq!(names(files, "/m").await, ["/m/a"]);
+    files.undo(undo("undo")).await.unwrap();
+    assert_eq!(stored(bucket, "d/e/b").await.unwrap(), "text");
+}
+
+/// An undo reaches the bucket in directories that nobody has looked at since a restart.
+#[tokio::test]
+async fn an_undo_after_a_restart_reaches_the_bucket() {
+    let key = "a/b/c/d/e/f/g/h";
+    let before = mounted(&[key]).await;
+    let agent = before.files.acting_for(Some("run".into()), None);
+    put(&agent, &format!("/m/{key}"), "text").await;
+    let (_zone, files, bucket) = restarted(before).await;
+    let undo = UndoOptions::new(UndoWhat::OfSession("run".into()));
+    files.undo(undo).await.unwrap();
+    assert_eq!(stored(&bucket, key).await.unwrap(), format!("of {key}"));
+}
