@@ -59,8 +59,19 @@ pub(super) fn mask(text: &str) -> String {
 }
 
 fn mask_option(option: &str) -> Cow<'_, str> {
+    // Anywhere in it: its value may be an address with options of its own.
+    const SECRETS: [&str; 7] = [
+        "password",
+        "secret",
+        "token",
+        "signature",
+        "sig=",
+        "sig%3d",
+        "key=",
+    ];
+    let lower = option.to_ascii_lowercase();
     match option.split_once('=') {
-        Some((name, _)) if name.to_ascii_lowercase().contains("password") => {
+        Some((name, _)) if SECRETS.iter().any(|word| lower.contains(word)) => {
             format!("{name}=***").into()
         }
         _ => option.into(),

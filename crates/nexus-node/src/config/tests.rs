@@ -353,6 +353,15 @@ fn passwords_are_never_shown() {
         ("s3://id:secret@host/bucket", "s3://id:***@host/bucket"),
         ("s3://id:se@cret@host/bucket", "s3://id:***@host/bucket"),
         ("postgresql://user@host/db", "postgresql://user@host/db"),
+        (
+            "s3://b?secret_key=x&region=r",
+            "s3://b?secret_key=***&region=r",
+        ),
+        ("az://a/c?sv=1&sig=x", "az://a/c?sv=1&sig=***"),
+        (
+            "az://a/c?endpoint=https://h/%3Fsig%3Dx",
+            "az://a/c?endpoint=***",
+        ),
         ("redb:/a:b@c", "redb:/a:b@c"),
         ("http://host:80/", "http://host:80/"),
         ("redis://:a?b@host:1/2", "redis://:***@host:1/2"),

@@ -31,8 +31,9 @@ impl Mounts {
         if !self.allowed.iter().any(|begin| address.starts_with(begin)) {
             return Err(Error::new(
                 Kind::PermissionDenied,
-                "the setting `mountable` of this node does not allow that store",
+                "the setting `mountable` of this node does not allow that store; check how the address begins",
             )
+            .with("mountable", self.allowed.join(" "))
             .with("store", &uri));
         }
         let opener = MOUNTABLE
