@@ -167,6 +167,26 @@ fn a_mounted_bucket_is_shared_with_others() {
     assert_eq!(s3.stored("reports/q1.csv"), "a,b\n");
 }
 
+#[test]
+fn a_comparison_goes_on_where_it_is_told() {
+    let folder = TempDir::new().expect("there is room for a folder");
+    for name in ["a/1", "b/a/1", "b/b/1", "b.c/1"] {
+        fs::create_dir_all(folder.path().join(name)).expect("there is room");
+    }
+    let home = Home::new();
+    let node = home.start_with(&[("NEXUS_MOUNTABLE", "file:")]);
+    let cli = node.cli();
+    cli.ok([
+        "mount-store",
+        &format!("file:{}", folder.path().display()),
+        "/m",
+    ]);
+    let rest = cli.ok(["mount-store", "sync", "/m", "--from", "/m/b/b"]);
+    assert!(rest.contains("7 names"), "{rest}");
+    let all = cli.ok(["mount-store", "sync", "/m"]);
+    assert!(all.contains("9 names: 2 added"), "{all}");
+}
+
 /// A folder of the node's machine is mounted only where the node's configuration says so.
 #[test]
 fn folders_are_mounted_where_the_node_allows_it() {

@@ -30,7 +30,7 @@ pub struct StoreMount {
 }
 
 /// What others have changed in a store, found by a comparison.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct StoreSync {
     /// Names that are looked at.
     pub names: u64,
@@ -42,6 +42,9 @@ pub struct StoreSync {
     pub removed: u64,
     /// Objects whose key is too long for a name of a file. They don't show.
     pub hidden: u64,
+    /// Of a shallow comparison: the directories that were not looked into, in order.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub directories: Vec<String>,
 }
 
 /// Show a bucket or a folder as a directory, in its own layout.
@@ -85,4 +88,7 @@ pub struct UnmountStore {
 pub struct SyncStore {
     /// The directory.
     pub path: String,
+    /// Only its own names, for who goes through a large store step by step.
+    #[serde(default)]
+    pub shallow: bool,
 }

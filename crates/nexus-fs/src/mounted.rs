@@ -151,16 +151,34 @@ impl Session {
     /// `PermissionDenied` without the right to administer; `NotFound` where no store is mounted; those
     /// of the store.
     pub async fn sync_store(&self, path: &str) -> Result<StoreSync> {
+        self.compare_with_store(path, true).await
+    }
+
+    /// The same of one directory's own names; answers the directories in it.
+    ///
+    /// # Errors
+    ///
+    /// As [`sync_store`](Self::sync_store).
+    pub async fn sync_directory(&self, path: &str) -> Result<StoreSync> {
+        self.compare_with_store(path, false).await
+    }
+
+    async fn compare_with_store(&self, path: &str, deep: bool) -> Result<StoreSync> {
         let stores = self.stores().await?;
         let path = path::normalize(path)?;
         let view = self.view(At::Latest).await?;
         let found = self.seek(&view, Action::Write, path, false).await?;
         let mut sync = StoreSync::default();
-        let mut dirs = vec![found.ino];
+        let mut dirs = stores.compare(found.ino, &mut sync).await?;
         while let Some(dir) = dirs.pop() {
             self.caller.check_goes_on()?;
-            dirs.extend(stores.compare(dir, &mut sync).await?);
+            if deep {
+                dirs.extend(stores.compare(dir, &mut sync).await?);
+            } else if let Some(inode) = view.inode(dir).await? {
+                sync.directories.push(path::join(path, &inode.record.name));
+            }
         }
+        sync.directories.sort_unstable();
         Ok(sync)
     }
 

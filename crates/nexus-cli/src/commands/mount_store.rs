@@ -1,16 +1,19 @@
 //! `mount-store`.
 
-use std::time::Duration;
+use std::path::Path;
+use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
 use nexus_api::{
     ListStores, MountStore as Mount, StoreMount, StoreSync, SyncStore, UnmountStore, ask,
 };
-use nexus_client::{Error, Result};
+use nexus_client::{Client, Error, Result};
 
 use crate::app::App;
 use crate::format;
+use crate::json::of as json;
 use crate::points;
+use crate::report::aside;
 
 #[derive(Args, Debug)]
 #[command(
@@ -56,6 +59,9 @@ enum Action {
     Sync {
         /// The directory, or one in it
         path: String,
+        /// Go on at this directory, where an earlier run has stopped
+        #[arg(long, value_name = "PATH")]
+        from: Option<String>,
     },
     /// Take it out of the tree; nothing is removed from it
     #[command(alias = "rm")]
@@ -90,8 +96,8 @@ impl MountStore {
                 }
                 Ok(())
             }
-            Some(Action::Sync { path }) => {
-                let found = client.call(ask!(SyncStore { path })).await?;
+            Some(Action::Sync { path, from }) => {
+                let found = sync(&client, path, from.as_deref().unwrap_or("/")).await?;
                 app.out.show(|| json(&found), |_| differences(&found))
             }
             Some(Action::Remove { path }) => {
@@ -105,8 +111,39 @@ impl MountStore {
     }
 }
 
-fn json(answer: &impl serde::Serialize) -> serde_json::Value {
-    serde_json::to_value(answer).expect("an answer is plain data")
+/// Directory by directory, in the order of their names; now and then it says how far it is.
+async fn sync(client: &Client, top: String, from: &str) -> Result<StoreSync> {
+    const TELL_EVERY: Duration = Duration::from_secs(5);
+    let from = Path::new(from);
+    let (mut all, mut rest, mut told) = (StoreSync::default(), vec![top], Instant::now());
+    while let Some(path) = rest.pop() {
+        let resume = format!("--from {}", format::shell_word(&path));
+        if told.elapsed() >= TELL_EVERY {
+            aside(&format!(
+                "{}; `{resume}` goes on from here",
+                differences(&all)
+            ));
+            told = Instant::now();
+        }
+        let found = match client
+            .call(ask!(SyncStore {
+                path,
+                shallow: true
+            }))
+            .await
+        {
+            Err(error) if all.names > 0 => return Err(error.with("to go on", resume)),
+            found => found?,
+        };
+        all.names += found.names;
+        all.added += found.added;
+        all.changed += found.changed;
+        all.removed += found.removed;
+        all.hidden += found.hidden;
+        let is_ahead = |path: &String| Path::new(path) >= from || from.starts_with(path);
+        rest.extend(found.directories.into_iter().rev().filter(is_ahead));
+    }
+    Ok(all)
 }
 
 fn line(mounted: &StoreMount) -> String {

@@ -4,12 +4,12 @@ use super::{messages, requests};
 
 messages! {
     StoreMount = StoreMount { path, store, read_only, fresh_ms, }
-    StoreSync = StoreSync { names, added, changed, removed, hidden, }
+    StoreSync = StoreSync { names, added, changed, removed, hidden, directories, }
 }
 
 requests! {
     MountStore = MountStoreRequest { path, store, read_only, fresh_ms, }
     ListStores = ListStoresRequest { }
     UnmountStore = UnmountStoreRequest { path, }
-    SyncStore = SyncStoreRequest { path, }
+    SyncStore = SyncStoreRequest { path, shallow, }
 }

@@ -16,5 +16,10 @@ pub(super) fn serve(table: &mut Table) {
     });
     table.serve(|call, _: ListStores| async move { call.files.mounted_stores().await });
     table.serve(|call, ask: UnmountStore| async move { call.files.unmount_store(&ask.path).await });
-    table.serve(|call, ask: SyncStore| async move { call.files.sync_store(&ask.path).await });
+    table.serve(|call, ask: SyncStore| async move {
+        match ask.shallow {
+            true => call.files.sync_directory(&ask.path).await,
+            false => call.files.sync_store(&ask.path).await,
+        }
+    });
 }
