@@ -1,21 +1,23 @@
 //! [`RecordStore`](nexus_store_api::RecordStore) on SQLite and, with the feature `postgres`, on
 //! PostgreSQL.
 //!
-//! `store` keeps the tables, the same way on both, through sea-orm; `edits` makes its statements.
+//! `driver` keeps the tables, the same way on both, through sea-orm; `edits` makes its statements.
 //! `sqlite` and `postgres` have what differs: above all how the database itself keeps a question from
 //! doing anything but read. Tables are called `nexus_…`; questions go to views with plain names.
 #![deny(missing_docs)]
 
 mod answer;
+mod config;
+mod driver;
 mod edits;
 mod engine;
-mod errors;
+mod error;
 #[cfg(feature = "postgres")]
 mod postgres;
 mod sqlite;
-mod store;
 
 #[cfg(test)]
 mod tests;
 
-pub use store::SqlRecordStore;
+pub use config::{PostgresConfig, SqliteConfig};
+pub use driver::SqlRecordStore;

@@ -9,9 +9,10 @@ use sea_orm::{ConnectionTrait, DatabaseConnection, SqlxPostgresConnector};
 use sqlx::ConnectOptions;
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 
+use crate::config::PostgresConfig;
+use crate::driver::{SqlRecordStore, answered, row};
 use crate::engine::{Dialect, Engine};
-use crate::errors::{no_rights, read_only};
-use crate::store::{SqlRecordStore, answered, row};
+use crate::error::{no_rights, read_only};
 use question::Reader;
 
 mod question;
@@ -44,20 +45,17 @@ struct Postgres {
 }
 
 impl SqlRecordStore {
-    /// The tables in the database at `address`. Questions are asked at `reader`, the address of the same
-    /// database for a role that may change nothing; without one there are none.
-    ///
-    /// It has to be a login of its own: a question could take a `SET ROLE` back.
+    /// The tables in a database of PostgreSQL.
     ///
     /// # Errors
     ///
     /// `InvalidArgument` for what is no address.
-    pub fn postgres(address: &str, reader: Option<&str>) -> Result<Self> {
+    pub fn postgres(config: &PostgresConfig) -> Result<Self> {
         let pool = || PgPoolOptions::new().acquire_timeout(CONNECT_WITHIN);
         let writer = pool()
             .max_connections(1)
-            .connect_lazy_with(parsed(address)?.options(WRITER));
-        let reader = reader.map(parsed).transpose()?;
+            .connect_lazy_with(parsed(&config.address)?.options(WRITER));
+        let reader = config.reader.as_deref().map(parsed).transpose()?;
         let engine = Postgres {
             reader: reader.map(|options| Reader::new(pool(), options)),
         };

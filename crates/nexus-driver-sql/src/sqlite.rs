@@ -1,7 +1,5 @@
 //! The tables in a file.
 
-use std::path::{Path, PathBuf};
-
 use async_trait::async_trait;
 use nexus_kernel::Result;
 use nexus_store_api::{QueryLimits, Rows};
@@ -9,9 +7,10 @@ use sea_orm::{DatabaseConnection, SqlxSqliteConnector};
 use sqlx::ConnectOptions;
 use sqlx::sqlite::{SqliteConnectOptions, SqliteJournalMode, SqlitePoolOptions, SqliteSynchronous};
 
+use crate::config::SqliteConfig;
+use crate::driver::SqlRecordStore;
 use crate::engine::{Dialect, Engine};
-use crate::errors::{cannot_open, full};
-use crate::store::SqlRecordStore;
+use crate::error::{cannot_open, full};
 
 mod question;
 
@@ -29,18 +28,12 @@ const DIALECT: Dialect = Dialect {
 /// Memory for pages, and what the write-ahead log shrinks to.
 const CACHE_BYTES: u64 = 16 << 20;
 
-struct Sqlite {
-    file: PathBuf,
-    reserve_bytes: u64,
-}
-
 impl SqlRecordStore {
-    /// The tables in a file of SQLite, which is made when it is needed. They leave `reserve_bytes` of its
-    /// disk free.
+    /// The tables in a file of SQLite.
     #[must_use]
-    pub fn sqlite(file: &Path, reserve_bytes: u64) -> Self {
+    pub fn sqlite(config: SqliteConfig) -> Self {
         let options = SqliteConnectOptions::new()
-            .filename(file)
+            .filename(&config.file)
             .create_if_missing(true)
             // Readers wait for no writer. A loss of power takes whole transactions, with their mark.
             .journal_mode(SqliteJournalMode::Wal)
@@ -54,16 +47,12 @@ impl SqlRecordStore {
             .max_connections(1)
             .test_before_acquire(false)
             .connect_lazy_with(options);
-        let engine = Sqlite {
-            file: file.to_owned(),
-            reserve_bytes,
-        };
-        Self::new(SqlxSqliteConnector::from_sqlx_sqlite_pool(pool), engine)
+        Self::new(SqlxSqliteConnector::from_sqlx_sqlite_pool(pool), config)
     }
 }
 
 #[async_trait]
-impl Engine for Sqlite {
+impl Engine for SqliteConfig {
     fn dialect(&self) -> &'static Dialect {
         &DIALECT
     }

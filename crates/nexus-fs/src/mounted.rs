@@ -40,6 +40,7 @@ mod taking;
 
 use registry::MountedStores;
 pub use registry::NewStoreMount;
+pub(crate) use registry::quietly;
 
 /// Whether a change was refused because a mounted store does not do such at once.
 pub(crate) fn is_of_a_store(refused: &Error) -> bool {

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use crate::fork::{is_forked, part_of, release_fork};
 use crate::keys;
-use crate::mounted::registry::quietly;
+use crate::mounted::quietly;
 use crate::parts::Parts;
 use crate::records::kind_of;
 use crate::session::Session;

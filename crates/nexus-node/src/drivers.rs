@@ -351,16 +351,17 @@ impl Opening<'_> {
             #[cfg(feature = "driver-sqlite")]
             "sqlite" => {
                 let file = uri.path_or(&self.folder.join("records.sqlite"));
-                let reserve = self.config.disk_reserve_bytes;
+                let mut config = nexus_driver_sql::SqliteConfig::new(file);
+                config.reserve_bytes = self.config.disk_reserve_bytes;
                 Ok(Some(Arc::new(nexus_driver_sql::SqlRecordStore::sqlite(
-                    &file, reserve,
+                    config,
                 ))))
             }
             #[cfg(feature = "driver-postgres")]
             "postgresql" | "postgres" => {
                 let reader = self.config.record_reader.as_ref().map(StoreUri::unmasked);
-                let store =
-                    nexus_driver_sql::SqlRecordStore::postgres(&uri.unmasked(), reader.as_deref());
+                let config = nexus_driver_sql::PostgresConfig::new(uri.unmasked(), reader);
+                let store = nexus_driver_sql::SqlRecordStore::postgres(&config);
                 Ok(Some(Arc::new(store.map_err(|why| why.with("store", uri))?)))
             }
             _ => Err(missing(&uri, Pillar::Records)),

@@ -12,7 +12,7 @@ use sqlx::postgres::{PgConnectOptions, PgConnection, PgPool, PgPoolOptions, PgRo
 use sqlx::{AssertSqlSafe, Column, Executor, Row, SqlSafeStr, Statement, TypeInfo};
 
 use crate::answer::Answer;
-use crate::errors::{away, does_more_than_read, of_sqlx, too_slow, wrong_sql};
+use crate::error::{away, does_more_than_read, of_sqlx, too_slow, wrong_sql};
 
 /// How much longer than a question may take the server is waited for.
 const GRACE: Duration = Duration::from_secs(10);

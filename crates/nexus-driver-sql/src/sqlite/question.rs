@@ -13,7 +13,7 @@ use rusqlite::types::ValueRef;
 use rusqlite::{Connection, OpenFlags, ffi};
 
 use crate::answer::Answer;
-use crate::errors::{away, does_more_than_read, of_sqlite, too_slow, wrong_sql};
+use crate::error::{away, does_more_than_read, of_sqlite, too_slow, wrong_sql};
 
 /// Steps of SQLite's machine between two looks at the clock.
 const STEPS: i32 = 1_000;

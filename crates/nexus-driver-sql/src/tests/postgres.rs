@@ -3,10 +3,14 @@ use nexus_store_api::RecordStore;
 use nexus_testkit::postgres_server::PostgresServer;
 
 use super::{LIMITS, contract, edit, tagged, update};
-use crate::SqlRecordStore;
+use crate::{PostgresConfig, SqlRecordStore};
 
 fn store(server: &PostgresServer, writer: &str, reader: &str) -> SqlRecordStore {
-    SqlRecordStore::postgres(&server.uri(writer), Some(&server.uri(reader))).unwrap()
+    SqlRecordStore::postgres(&PostgresConfig::new(
+        server.uri(writer),
+        Some(server.uri(reader)),
+    ))
+    .unwrap()
 }
 
 #[tokio::test]

@@ -2,12 +2,12 @@ use nexus_kernel::Kind;
 use nexus_store_api::RecordStore;
 
 use super::{cells, contract, edit, tagged, update};
-use crate::SqlRecordStore;
+use crate::{SqlRecordStore, SqliteConfig};
 
 #[tokio::test]
 async fn sqlite_keeps_the_contract() {
     let folder = tempfile::tempdir().unwrap();
-    let store = SqlRecordStore::sqlite(&folder.path().join("a b?.db"), 0);
+    let store = SqlRecordStore::sqlite(SqliteConfig::new(folder.path().join("a b?.db")));
     contract(&store).await;
     assert_eq!(
         cells(&store, "select value from json_each('[4]')").await,
@@ -18,7 +18,8 @@ async fn sqlite_keeps_the_contract() {
 #[tokio::test]
 async fn who_opens_the_file_last_fences_the_other_off() {
     let folder = tempfile::tempdir().unwrap();
-    let [first, second] = [0; 2].map(|_| SqlRecordStore::sqlite(&folder.path().join("db"), 0));
+    let [first, second] =
+        [0; 2].map(|_| SqlRecordStore::sqlite(SqliteConfig::new(folder.path().join("db"))));
     assert!(first.claim().await.unwrap().is_ours && second.claim().await.unwrap().is_ours);
     assert_eq!(
         first
@@ -34,15 +35,21 @@ async fn who_opens_the_file_last_fences_the_other_off() {
 async fn what_is_wrong_with_the_file_is_told() {
     let folder = tempfile::tempdir().unwrap();
     let file = |name| folder.path().join(name);
-    let refusal = async |name, reserve| {
-        let store = SqlRecordStore::sqlite(&file(name), reserve);
+    let refusal = async |name, reserve_bytes| {
+        let store = SqlRecordStore::sqlite(SqliteConfig {
+            file: file(name),
+            reserve_bytes,
+        });
         let kind = edit(&store, [tagged(&["/b"])]).await.unwrap_err().kind();
         assert_eq!(store.check().await.unwrap_err().kind(), kind);
         kind
     };
-    edit(&SqlRecordStore::sqlite(&file("db"), 0), [tagged(&["/a"])])
-        .await
-        .unwrap();
+    edit(
+        &SqlRecordStore::sqlite(SqliteConfig::new(file("db"))),
+        [tagged(&["/a"])],
+    )
+    .await
+    .unwrap();
     assert_eq!(refusal("db", u64::MAX).await, Kind::LimitExceeded);
     let other = rusqlite::Connection::open(file("db")).unwrap();
     other

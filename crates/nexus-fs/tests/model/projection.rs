@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::TryStreamExt;
-use nexus_driver_sql::SqlRecordStore;
+use nexus_driver_sql::{SqlRecordStore, SqliteConfig};
 use nexus_fs::{
     At, ListOptions, LogQuery, NewSnapshot, RetentionLimits, Session, SnapshotQuery, UndoOptions,
     UndoWhat,
@@ -27,7 +27,7 @@ type Rows = Vec<Vec<Cell>>;
 async fn the_tables_say_what_a_walk_of_the_zone_says() {
     for seed in 0..30 {
         let folder = tempfile::tempdir().unwrap();
-        let store = |name| SqlRecordStore::sqlite(&folder.path().join(name), 0);
+        let store = |name| SqlRecordStore::sqlite(SqliteConfig::new(folder.path().join(name)));
         let (following, anew) = (store("following"), store("anew"));
         let mut subject = Subject::new(memory_stores(), 1 << 20).await;
         let mut draw = Draw {

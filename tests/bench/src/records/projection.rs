@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use nexus_api::{AskSql, WaitForRecords, ask};
-use nexus_driver_sql::SqlRecordStore;
+use nexus_driver_sql::{PostgresConfig, SqlRecordStore, SqliteConfig};
 use nexus_fs::{Session, WriteOptions};
 use nexus_kernel::{Durability, Revision};
 use nexus_service_api::Context;
@@ -24,8 +24,17 @@ const PACED_WRITES: usize = 5_000;
 
 pub(crate) async fn run(report: &mut Report, files: usize) -> Result<()> {
     let (folder, server) = (folder()?, PostgresServer::start());
-    let sqlite = || Ok(SqlRecordStore::sqlite(&folder.path().join("records"), 0));
-    let postgres = || SqlRecordStore::postgres(&server.uri("nexus"), Some(&server.uri("reader")));
+    let sqlite = || {
+        Ok(SqlRecordStore::sqlite(SqliteConfig::new(
+            folder.path().join("records"),
+        )))
+    };
+    let postgres = || {
+        SqlRecordStore::postgres(&PostgresConfig::new(
+            server.uri("nexus"),
+            Some(server.uri("reader")),
+        ))
+    };
     for (name, open, target) in [
         ("SQLite", &sqlite as Open<'_>, 20_000.0),
         ("PostgreSQL", &postgres, 10_000.0),

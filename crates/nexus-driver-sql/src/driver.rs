@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 use crate::edits::statements;
 use crate::engine::Engine;
-use crate::errors::{away, of_orm};
+use crate::error::{away, of_orm};
 
 /// How long a lease lasts, by the database's clock.
 const LEASE_MS: i64 = 6_000;
