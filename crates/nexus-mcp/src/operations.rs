@@ -110,7 +110,8 @@ pub(crate) async fn call(call: &Call<'_>, ask: Named) -> Result<Answer> {
         return Ok(Answer::Text(answer));
     }
     let end = answer.floor_char_boundary(TEXT_BYTES_MAX);
-    let note = "[cut here; ask for less with `limit`, and go on with `cursor`]";
+    let note =
+        "[cut here; ask for less with `limit`, and go on with `cursor` if the operation takes one]";
     Ok(Answer::Text(format!("{}\n{note}", &answer[..end])))
 }
 

@@ -22,7 +22,7 @@ pub(crate) async fn whole(call: &Call<'_>, path: &str) -> Result<(bytes::Bytes, 
             .with("bytes_max", WHOLE_BYTES_MAX));
     }
     let file = call.files.read(path, At::Latest).await?;
-    call.seen.is(path, file.stat.etag);
+    call.seen.glimpsed(path, file.stat.etag);
     Ok((file.bytes, file.stat.etag))
 }
 
@@ -49,7 +49,9 @@ pub(crate) async fn rewrite<T>(
         };
         match call.files.write(path, changed.into(), options).await {
             Ok(written) => {
-                call.seen.is(path, written.stat.and_then(|stat| stat.etag));
+                if call.seen.of(path) == etag {
+                    call.seen.is(path, written.stat.and_then(|stat| stat.etag));
+                }
                 return Ok(said);
             }
             Err(error) if error.kind() == Kind::Conflict => {}

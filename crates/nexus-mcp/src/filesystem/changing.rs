@@ -15,7 +15,7 @@ pub(super) struct Write {
 }
 
 /// Replaces what is there, as this tool promises. But over a file that the session has read, what others have
-/// written since is kept or the write refused.
+/// written since is kept or the write refused, until it is read again.
 pub(super) async fn write(call: &Call<'_>, ask: Write) -> Result<CallToolResult> {
     let path = path(call, &ask.path)?;
     let options = WriteOptions::default;
@@ -28,18 +28,16 @@ pub(super) async fn write(call: &Call<'_>, ask: Write) -> Result<CallToolResult>
         match written.await {
             Ok(written) => {
                 let etag = written.changed.stat.and_then(|stat| stat.etag);
-                call.seen.is(&path, etag.filter(|_| !written.merged));
                 if written.merged {
                     text.push_str("; it has the lines that others wrote since you read it, too");
+                } else {
+                    call.seen.is(&path, etag);
                 }
                 return Ok(told(text));
             }
             // It is gone, and made anew.
             Err(error) if error.kind() == Kind::NotFound => {}
-            Err(error) => {
-                call.seen.is(&path, None);
-                return Err(error);
-            }
+            Err(error) => return Err(error),
         }
     }
     let written = call.files.write(&path, content, options()).await;
@@ -85,9 +83,7 @@ pub(super) async fn rename(call: &Call<'_>, ask: Move) -> Result<CallToolResult>
         Kind::AlreadyExists => Error::already_exists(format!("Destination already exists: {to}")),
         _ => as_node_says(error, "rename", &format!("{from}' -> '{to}")),
     })?;
-    let known = call.seen.of(&from);
-    call.seen.is(&from, None);
-    call.seen.is(&to, known);
+    call.seen.moved(&from, &to);
     Ok(told(format!(
         "Successfully moved {} to {}",
         ask.source, ask.destination

@@ -2,7 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use nexus_fs::At;
+use nexus_fs::{At, Etag};
 use nexus_kernel::{Error, Result};
 use rmcp::model::{CallToolResult, ContentBlock, ResourceContents};
 use serde::Deserialize;
@@ -49,14 +49,21 @@ pub(super) async fn text(call: &Call<'_>, ask: Text) -> Result<CallToolResult> {
                 "Cannot specify both head and tail parameters simultaneously",
             ));
         }
-        (Some(count), None) => first(&read(call, &path).await?, count),
-        (None, Some(count)) => last(&read(call, &path).await?, count),
+        (Some(count), None) => first(&fetch(call, &path).await?.0, count),
+        (None, Some(count)) => last(&fetch(call, &path).await?.0, count),
         (None, None) => read(call, &path).await?,
     };
     Ok(told(text))
 }
 
+/// A text that is shown whole.
 async fn read(call: &Call<'_>, path: &str) -> Result<String> {
+    let (text, etag) = fetch(call, path).await?;
+    call.seen.is(path, etag);
+    Ok(text)
+}
+
+async fn fetch(call: &Call<'_>, path: &str) -> Result<(String, Option<Etag>)> {
     let stat = call.files.stat(path, At::Latest).await;
     if stat
         .map_err(|error| as_node_says(error, "open", path))?
@@ -66,8 +73,8 @@ async fn read(call: &Call<'_>, path: &str) -> Result<String> {
             "EISDIR: illegal operation on a directory, read",
         ));
     }
-    let (bytes, _) = whole(call, path).await?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+    let (bytes, etag) = whole(call, path).await?;
+    Ok((String::from_utf8_lossy(&bytes).into_owned(), etag))
 }
 
 fn first(text: &str, count: usize) -> String {

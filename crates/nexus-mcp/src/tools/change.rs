@@ -157,9 +157,7 @@ pub(crate) async fn rename(call: &Call<'_>, ask: Move) -> Result<Answer> {
         ..MoveOptions::default()
     };
     let moved = call.files.rename(&ask.from, &ask.to, options).await?;
-    let known = call.seen.of(&ask.from);
-    call.seen.is(&ask.from, None);
-    call.seen.is(&ask.to, known);
+    call.seen.moved(&ask.from, &ask.to);
     Ok(Answer::Text(format!(
         "Moved as revision {}.",
         moved.revision

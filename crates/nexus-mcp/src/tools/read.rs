@@ -31,7 +31,10 @@ pub(crate) async fn read(call: &Call<'_>, ask: Read) -> Result<Answer> {
         Some(version) => call.files.read_version(&ask.path, version).await?,
         None => call.files.read(&ask.path, At::Latest).await?,
     };
-    if ask.version.is_none() {
+    if ask.version.is_none()
+        && (image(&file.bytes).is_some() || std::str::from_utf8(&file.bytes).is_err())
+    {
+        // It has no lines to be shown some of.
         call.seen.is(&ask.path, file.stat.etag);
     }
     if let Some(mime) = image(&file.bytes) {
@@ -66,11 +69,13 @@ pub(crate) async fn read(call: &Call<'_>, ask: Read) -> Result<Answer> {
         }
     }
     let next = first + lines.count;
-    let etag = file
-        .stat
-        .etag
-        .map(|etag| format!("etag {etag}"))
-        .unwrap_or_default();
+    let mut etag = file.stat.etag;
+    if ask.version.is_none() {
+        call.seen.shown(&ask.path, etag, first - 1..next - 1, all);
+        // It may come back as `based_on`.
+        etag = call.seen.of(&ask.path);
+    }
+    let etag = etag.map(|etag| format!("etag {etag}")).unwrap_or_default();
     let note = match next <= all {
         true => format!("[{etag}; {all} lines in all; go on with offset {next}]"),
         false => format!("[{etag}; end of file]"),

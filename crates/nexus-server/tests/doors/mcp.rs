@@ -274,6 +274,32 @@ async fn no_agent_overwrites_what_it_does_not_know() {
     assert_eq!(text(&server, "/plan").await, "A\nb\ntheirs\n");
 }
 
+/// Some lines of a newer content do not count for all of it; all of its pages do.
+#[tokio::test]
+async fn a_look_at_some_lines_renews_no_stale_copy() {
+    let server = Server::start().await;
+    put(&server, "/plan", "a\nb\nc\n").await;
+    let agent = Agent::start(&server, "bob", Rights::ReadWrite).await;
+    let read = |offset: u32, limit: u32| {
+        agent.call(
+            "read",
+            json!({ "path": "/plan", "offset": offset, "limit": limit }),
+        )
+    };
+    let write = || agent.call("write", json!({ "path": "/plan", "content": "A\nb\nc\n" }));
+    read(1, 3).await.unwrap();
+    put(&server, "/plan", "a\nb\nC\n").await;
+    for _ in 0..2 {
+        read(1, 1).await.unwrap();
+        write().await.unwrap();
+        assert_eq!(text(&server, "/plan").await, "A\nb\nC\n");
+    }
+    read(1, 2).await.unwrap();
+    read(3, 2).await.unwrap();
+    write().await.unwrap();
+    assert_eq!(text(&server, "/plan").await, "A\nb\nc\n");
+}
+
 /// Programs of the newest protocol, which has no sessions, say what a text was made from.
 #[tokio::test]
 async fn without_a_session_a_write_names_what_it_is_based_on() {

@@ -27,8 +27,21 @@ async fn write_file_keeps_what_others_wrote_since_it_was_read() {
     let merged = write("A\nb\nc\n").await.unwrap();
     assert!(merged.contains("lines that others wrote"), "{merged}");
     assert_eq!(text(&server, "/plan").await, "A\nb\nC\n");
+    // Neither that, nor a look at a line, nor an edit has shown it theirs.
+    agent
+        .call("read_text_file", json!({ "path": "/plan", "head": 1 }))
+        .await
+        .unwrap();
+    let edits = json!([{ "oldText": "A", "newText": "Z" }]);
+    agent
+        .call("edit_file", json!({ "path": "/plan", "edits": edits }))
+        .await
+        .unwrap();
+    write("Z\nb\nc\n").await.unwrap();
+    assert_eq!(text(&server, "/plan").await, "Z\nb\nC\n");
     agent.call("read_text_file", read).await.unwrap();
     put(&server, "/plan", "theirs\n").await;
+    write("mine\n").await.unwrap_err();
     write("mine\n").await.unwrap_err();
     assert_eq!(text(&server, "/plan").await, "theirs\n");
 }
