@@ -54,7 +54,8 @@ fn ask_about_the_work_of_agents(node: &Node<'_>) {
     for agent in ["ann", "bob", "cyd"] {
         let key = cli.ok(["keys", "create", agent, "--agent", "--rights", "read-write"]);
         let own = node.cli_with(key.trim());
-        own.ok(["write", "-p", "/project/Plan.MD", agent]);
+        own.ok(["write", "-p", "/project/saved", agent]);
+        own.ok(["mv", "/project/saved", "/project/Plan.MD"]);
         assert!(own.fails(["sql", "select 1"]).contains("rights"));
         assert!(own.fails(["records", "rebuild"]).contains("rights"));
     }
@@ -86,7 +87,7 @@ fn ask_about_the_work_of_agents(node: &Node<'_>) {
     ]);
     assert_eq!(
         table,
-        "owner      author     version\nagent:ann  agent:cyd        3\n"
+        "owner      author     version\nagent:cyd  agent:cyd        3\n"
     );
     assert!(cli.ok(["sql", "--schema"]).contains("on_behalf_of"));
     assert!(
@@ -109,7 +110,7 @@ fn sqlite_answers_questions() {
 fn postgres_answers_the_same_questions() {
     let server = PostgresServer::start();
     ask_about_the_work_of_agents(&on(&Home::new(), &server));
-    let today = "select path from versions where time > now() - interval '1 day' group by 1 having count(distinct author) = 3";
+    let today = "select path from versions join files using (path) where time > now() - interval '1 day' group by 1 having count(distinct versions.author) = 3";
     assert_eq!(server.psql("reader", today), "/project/Plan.MD");
 }
 
@@ -153,7 +154,8 @@ fn files_work_while_the_database_is_away_and_the_tables_catch_up() {
     server.kill();
     cli.ok(["mv", "/a", "/b"]);
     assert!(cli.fails(["sql", "select 1"]).contains("does not answer"));
-    assert!(cli.ok(["records", "status"]).contains("failing"));
+    let status = cli.run(["records", "status"]);
+    assert!(!status.status.success() && status.stdout.starts_with(b"postgresql: failing"));
     let metrics = node.http().get("/metrics").ok().text();
     assert!(
         metrics.contains("nexus_records_failures_total")

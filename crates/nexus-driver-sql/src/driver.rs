@@ -78,7 +78,7 @@ impl SqlRecordStore {
             if let Some(found) = found.filter(|found| found.version == dialect.migrations.len()) {
                 return Ok(found);
             }
-            self.engine.check_room()?;
+            self.engine.check(&self.writer).await?;
             let tx = answered(self.writer.begin()).await?;
             if let Some(lock) = dialect.lock {
                 answered(tx.execute_unprepared(lock)).await?;
@@ -193,7 +193,7 @@ impl RecordStore for SqlRecordStore {
         if self.engine.check(&self.writer).await? {
             self.progress(&self.writer).await?;
         }
-        Ok(())
+        self.engine.check_reader().await
     }
 
     async fn release(&self) {

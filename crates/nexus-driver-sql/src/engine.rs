@@ -28,7 +28,12 @@ pub(crate) trait Engine: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Says what would keep it from working, and whether the database is there yet.
+    /// Says what would keep questions from being answered.
+    async fn check_reader(&self) -> Result<()> {
+        Ok(())
+    }
+
+    /// Says what would keep the tables from being written, and whether the database is there yet.
     async fn check(&self, writer: &DatabaseConnection) -> Result<bool>;
 
     /// Called when the lease was taken.

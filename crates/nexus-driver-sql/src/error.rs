@@ -49,7 +49,7 @@ fn of_postgres(code: &str) -> Error {
         "25006" => read_only(),
         "42501" | "3F000" => no_rights(),
         "28000" | "28P01" => Error::denied(
-            "the database does not let this role in; check the name and password in its address",
+            "the database does not let this role in; check its name, and the password in its address or in PGPASSWORD",
         ),
         "3D000" | "42704" => {
             Error::not_found("there is no such database or role; make it, or check the address")
@@ -87,7 +87,7 @@ pub(crate) fn no_rights() -> Error {
 
 fn other_tables() -> Error {
     Error::conflict(
-        "the database has other tables than Nexus made; give it an empty database or schema",
+        "the database has other tables than Nexus made, or lacks some; give it an empty database or schema",
     )
 }
 

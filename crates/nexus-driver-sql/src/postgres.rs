@@ -12,7 +12,7 @@ use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use crate::config::PostgresConfig;
 use crate::driver::{SqlRecordStore, answered, row};
 use crate::engine::{Dialect, Engine};
-use crate::error::{no_rights, read_only};
+use crate::error::{no_rights, of_orm, read_only};
 use question::Reader;
 
 mod question;
@@ -31,7 +31,8 @@ const DIALECT: Dialect = Dialect {
 /// sqlx tries a server that refuses connections again and again for so long.
 const CONNECT_WITHIN: Duration = Duration::from_secs(4);
 
-const WRITER: [(&str, &str); 3] = [
+const WRITER: [(&str, &str); 4] = [
+    ("client_min_messages", "error"),
     // A node that vanishes in an update does not keep the lease.
     ("idle_in_transaction_session_timeout", "60s"),
     // A plan that was made for an empty table is kept while that grows to millions of rows.
@@ -51,11 +52,20 @@ impl SqlRecordStore {
     ///
     /// `InvalidArgument` for what is no address.
     pub fn postgres(config: &PostgresConfig) -> Result<Self> {
+        let address = parsed(&config.address)?;
         let pool = || PgPoolOptions::new().acquire_timeout(CONNECT_WITHIN);
         let writer = pool()
             .max_connections(1)
-            .connect_lazy_with(parsed(&config.address)?.options(WRITER));
+            .connect_lazy_with(address.clone().options(WRITER));
         let reader = config.reader.as_deref().map(parsed).transpose()?;
+        if reader
+            .as_ref()
+            .is_some_and(|reader| reader.get_database() != address.get_database())
+        {
+            return Err(Error::invalid(
+                "`record_reader` names another database than `record_store`; name the same, with another role",
+            ));
+        }
         let engine = Postgres {
             reader: reader.map(|options| Reader::new(pool(), options)),
         };
@@ -87,10 +97,18 @@ impl Engine for Postgres {
         row(writer, writes).await?.ok_or_else(read_only)?;
         let creates = "SELECT 1 WHERE has_schema_privilege(current_schema(), 'CREATE')";
         row(writer, creates).await?.ok_or_else(no_rights)?;
-        if let Some(reader) = &self.reader {
-            reader.check().await?;
-        }
+        let holds_all_names = "SELECT 1 WHERE getdatabaseencoding() IN ('UTF8', 'SQL_ASCII')";
+        row(writer, holds_all_names).await?.ok_or_else(|| {
+            Error::unsupported("the encoding of the database does not hold every name; make one with ENCODING 'UTF8' TEMPLATE template0")
+        })?;
         Ok(true)
+    }
+
+    async fn check_reader(&self) -> Result<()> {
+        match &self.reader {
+            Some(reader) => reader.check().await,
+            None => Ok(()),
+        }
     }
 
     async fn admit_readers(&self, writer: &DatabaseConnection) -> Result<()> {
@@ -98,10 +116,13 @@ impl Engine for Postgres {
             return Ok(());
         };
         let views: Vec<_> = tables::ALL.iter().map(|table| table.name).collect();
+        let schema = row(writer, "SELECT quote_ident(current_schema())")
+            .await?
+            .ok_or_else(no_rights)?;
+        let schema: String = schema.try_get_by_index(0).map_err(of_orm)?;
+        let (views, role) = (views.join(", "), reader.role().replace('"', "\"\""));
         let grant = format!(
-            "GRANT SELECT ON {} TO \"{}\"",
-            views.join(", "),
-            reader.role().replace('"', "\"\"")
+            "GRANT USAGE ON SCHEMA {schema} TO \"{role}\"; GRANT SELECT ON {views} TO \"{role}\""
         );
         match answered(writer.execute_unprepared(&grant)).await {
             Err(error) if error.kind() == Kind::NotFound => {

@@ -43,9 +43,12 @@ impl SqlRecordStore {
             .pragma("wal_autocheckpoint", (CACHE_BYTES / 4096).to_string())
             .pragma("temp_store", "memory")
             .disable_statement_logging();
+        let file = config.file.clone();
         let pool = SqlitePoolOptions::new()
             .max_connections(1)
             .test_before_acquire(false)
+            // A file that was removed is made anew, and not written on where nobody finds it.
+            .before_acquire(move |_, _| Box::pin(std::future::ready(Ok(file.exists()))))
             .connect_lazy_with(options);
         Self::new(SqlxSqliteConnector::from_sqlx_sqlite_pool(pool), config)
     }
@@ -71,7 +74,10 @@ impl Engine for SqliteConfig {
         let to_come = std::fs::metadata(log).map_or(0, |log| log.len()) + 2 * CACHE_BYTES;
         if disk.f_bavail.saturating_mul(disk.f_frsize) < self.reserve_bytes.saturating_add(to_come)
         {
-            return Err(full().with("file", self.file.display()));
+            return Err(full().with("file", self.file.display()).with(
+                "needs free",
+                format_args!("disk.reserve and {} MiB", to_come >> 20),
+            ));
         }
         Ok(())
     }

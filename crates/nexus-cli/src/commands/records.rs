@@ -7,6 +7,7 @@ use nexus_api::{GetRecordsStatus, RebuildRecords, RecordsStatus, WaitForRecords,
 use nexus_client::{Result, Revision};
 
 use crate::app::App;
+use crate::exit::Exit;
 use crate::{format, json, points};
 
 #[derive(Args, Debug)]
@@ -24,7 +25,7 @@ pub struct Records {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Show how far they have come
+    /// Show how far they have come; ends with status 1 while they are failing
     Status,
     /// Wait until they know of a revision
     Wait {
@@ -43,7 +44,13 @@ impl Records {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
         let status = match self.action {
-            None | Some(Action::Status) => client.call(GetRecordsStatus::default()).await?,
+            None | Some(Action::Status) => {
+                let status = client.call(GetRecordsStatus::default()).await?;
+                if status.problem.is_some() {
+                    app.exit = Exit::Failure;
+                }
+                status
+            }
             Some(Action::Rebuild) => client.call(RebuildRecords::default()).await?,
             Some(Action::Wait { revision, timeout }) => {
                 let timeout_ms = u64::try_from(timeout.as_millis()).ok();

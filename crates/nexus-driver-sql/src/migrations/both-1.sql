@@ -19,6 +19,7 @@ CREATE VIEW metadata AS SELECT * FROM nexus_metadata;
 CREATE VIEW tags AS SELECT * FROM nexus_tags;
 CREATE VIEW operations AS SELECT * FROM nexus_operations;
 CREATE VIEW snapshots AS SELECT * FROM nexus_snapshots;
+-- Most programs save by a rename.
 CREATE VIEW versions AS
-    SELECT path, inode, version, size, etag, actor AS author, session, time, revision
-    FROM nexus_operations WHERE kind IN ('file_write', 'file_copy');
+    SELECT path, inode, version, size, etag, actor AS author, session, time, revision, kind
+    FROM nexus_operations WHERE kind IN ('file_write', 'file_copy', 'file_rename');

@@ -20,11 +20,27 @@ async fn postgres_keeps_the_contract() {
         "boss",
         "alter database postgres set timezone = 'Asia/Tokyo'",
     );
+    server.psql(
+        "boss",
+        "drop schema public; create schema public authorization nexus",
+    );
     contract(&store(&server, "nexus", "reader")).await;
     assert_eq!(
         server.psql("reader", "select created from files"),
         "2026-01-31 21:00:00.12+09"
     );
+}
+
+#[tokio::test]
+async fn a_database_that_cannot_hold_every_name_is_refused() {
+    let server = PostgresServer::start();
+    server.psql(
+        "boss",
+        "create database postgres1 owner nexus encoding 'LATIN1' template template0",
+    );
+    let store =
+        SqlRecordStore::postgres(&PostgresConfig::new(server.uri("nexus") + "1", None)).unwrap();
+    assert_eq!(store.claim().await.unwrap_err().kind(), Kind::Unsupported);
 }
 
 /// One node writes at a time; one whose lease has run out writes nothing, whatever it believes.

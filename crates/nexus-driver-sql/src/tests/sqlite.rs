@@ -32,6 +32,17 @@ async fn who_opens_the_file_last_fences_the_other_off() {
 }
 
 #[tokio::test]
+async fn a_file_that_is_removed_is_made_anew() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = SqlRecordStore::sqlite(SqliteConfig::new(folder.path().join("db")));
+    edit(&store, [tagged(&["/a"])]).await.unwrap();
+    std::fs::remove_file(folder.path().join("db")).unwrap();
+    assert_eq!(store.claim().await.unwrap().mark, None);
+    edit(&store, [tagged(&["/b"])]).await.unwrap();
+    assert_eq!(cells(&store, "select path from tags").await, ["/b".into()]);
+}
+
+#[tokio::test]
 async fn what_is_wrong_with_the_file_is_told() {
     let folder = tempfile::tempdir().unwrap();
     let file = |name| folder.path().join(name);

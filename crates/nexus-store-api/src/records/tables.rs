@@ -100,7 +100,7 @@ tables! {
     OPERATIONS "operations" {
         revision: Integer "the commit; indexed",
         sequence: Integer "its place in the commit, from 0",
-        time: Time "when; indexed",
+        time: Time "when; indexed. Write times as '2026-01-31 12:00', in UTC and without a T",
         actor: Text "who, like user:ada or agent:coder",
         on_behalf_of: Text "for whom",
         key_id: Text "with which key",
@@ -116,17 +116,18 @@ tables! {
         etag: Text "of the file afterwards",
         subject: Text "the snapshot, workspace, policy or key that it is about",
     }
-    /// Every content that was written or copied to a file: a view of operations.
+    /// Every content that a path got by a write, copy or move of a file: a view of operations.
     VERSIONS "versions" {
         path: Text "where the file was at that time; indexed",
         inode: Integer "as in files; indexed",
         version: Integer "its number at that time",
         size: Integer "in bytes",
         etag: Text "the hash of the content",
-        author: Text "who wrote it",
+        author: Text "who put it there",
         session: Text "in which run of an agent; indexed",
         time: Time "when; indexed",
         revision: Integer "the commit, to read it by; indexed",
+        kind: Text "file_write, file_copy or file_rename",
     }
     /// Snapshots.
     SNAPSHOTS "snapshots" {
