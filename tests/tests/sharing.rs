@@ -114,6 +114,27 @@ fn what_is_done_to_a_whole_tree_takes_a_role_on_all_of_it() {
     );
 }
 
+#[test]
+fn no_restriction_is_lost_in_a_mounted_store_or_told_by_a_policy() {
+    let (home, folder) = (Home::new(), tempfile::tempdir().expect("there is room"));
+    let node = home.start_with(&[("NEXUS_MOUNTABLE", "file:")]);
+    let (admin, bob) = (node.cli(), node.cli_with(&key(&node, "bob")));
+    admin.ok([
+        "mount-store",
+        &format!("file:{}", folder.path().display()),
+        "/store",
+    ]);
+    ok(&admin, "mkdir -p /store/folder /project/secrets");
+    refused(&admin, "restrict /store/folder", "restrict the whole mount");
+    ok(&admin, "restrict /project/secrets");
+    refused(&admin, "mv /project /store/project", "keeps no restriction");
+    ok(&admin, "retention set /project/secrets/* --max-versions 9");
+    assert!(!ok(&bob, "log").contains("secrets"));
+    ok(&admin, "restrict /store");
+    ok(&admin, "restrict /");
+    ok(&bob, "lock acquire name:deploy");
+}
+
 /// An agent may do what who delegated may at that moment, passes on less, and ends with any link.
 #[test]
 fn a_delegation_is_never_more_than_each_of_its_links() {

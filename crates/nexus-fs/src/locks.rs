@@ -26,7 +26,6 @@ use crate::records::{ChangeRecord, EndedLeaseRecord};
 use crate::session::Session;
 use crate::time::format_rfc3339;
 use crate::tx::Tx;
-use crate::types::Ino;
 
 mod acquire;
 mod fence;
@@ -197,5 +196,3 @@ fn with_holder(error: Error, row: &Row) -> Error {
         .with("mode", row.mode.as_str())
         .with("expires", format_rfc3339(row.until()))
 }
-
-const ROOT: &[u64] = &[Ino::ROOT.0];

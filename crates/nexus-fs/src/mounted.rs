@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use nexus_api::{StoreMount, StoreSync};
 use nexus_kernel::{Durability, Error, Kind, Result};
-use nexus_service_api::Action;
+use nexus_service_api::{Action, Target};
 use nexus_store_api::OpenExternal;
 
 use crate::external::External;
@@ -201,6 +201,20 @@ impl Session {
             }
         }
         Ok(())
+    }
+
+    /// Asks whether something may be moved by a copy and a removal.
+    pub(crate) async fn check_renumbering(&self, path: &str) -> Result<()> {
+        let view = self.view(At::Latest).await?;
+        let place = self.seek(&view, Action::Delete, path, false).await?.place;
+        if place.kind() != Some(FileKind::Directory) {
+            return Ok(());
+        }
+        let target = Target {
+            path: &place.path,
+            inodes: &place.chain,
+        };
+        self.zone.authorizer.check_renumbering(target).await
     }
 
     /// Removes a directory of a mounted store with all that is in it, the deepest first.

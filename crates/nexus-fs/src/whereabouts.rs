@@ -20,7 +20,10 @@ impl Places for Whereabouts {
             self.0.view(At::Latest).await?,
         );
         let found = session.seek(&view, action, path, true).await?;
+        let above = &found.place.chain[..found.place.chain.len() - 1];
+        let stores = self.0.external();
         Ok(Place {
+            is_in_store: stores.is_some_and(|stores| above.iter().any(|ino| stores.holds(*ino))),
             path: found.place.path.into_owned(),
             inodes: found.place.chain.into_vec(),
             is_directory: found.inode.record.is_dir(),

@@ -397,6 +397,7 @@ impl Session {
         };
         match self.caller.run(step, options.durability).await {
             Err(refused) if is_of_a_store(&refused) => {
+                self.check_renumbering(from).await?;
                 let copied = self.copy(from, to, options).await?;
                 let whole = RemoveOptions {
                     recursive: true,

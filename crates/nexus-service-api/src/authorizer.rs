@@ -46,6 +46,16 @@ pub trait Authorizer: Send + Sync + 'static {
         Ok(())
     }
 
+    /// Asked before a directory is moved by a copy and a removal, which gives all in it other inodes.
+    ///
+    /// # Errors
+    ///
+    /// `Conflict` if something that keeps people out would be lost by that.
+    async fn check_renumbering(&self, target: Target<'_>) -> Result<()> {
+        let _ = target;
+        Ok(())
+    }
+
     /// Whether what `who` may do depends on [`Target::inodes`], and can change while their credential
     /// stays. Only then are all inodes looked up for a path of the past, as in the log, and is each use
     /// of an open file asked for.

@@ -28,6 +28,8 @@ pub struct Place {
     pub inodes: Vec<u64>,
     /// Whether it is a directory.
     pub is_directory: bool,
+    /// Whether it lies below the directory that a store is mounted on, where inodes come and go.
+    pub is_in_store: bool,
     /// Who made it, as `kind:id`.
     pub maker: String,
 }

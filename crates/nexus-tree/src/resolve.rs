@@ -63,7 +63,10 @@ impl<'n> Asked<'n> {
     /// The error with what was asked in place of where it is, which may be out of the
     /// caller's sight.
     pub fn without_path(self, error: &Error) -> Error {
-        let facts = error.context().iter().filter(|(fact, _)| *fact != "path");
+        let facts = error
+            .context()
+            .iter()
+            .filter(|(fact, _)| !["path", nexus_service_api::HIDDEN].contains(fact));
         let told = Error::new(error.kind(), error.message().to_owned());
         let told = facts.fold(told, |told, (fact, value)| told.with(fact, value));
         let told = told.with("ino", self.ino);

@@ -74,7 +74,8 @@ struct Create {
 #[derive(Args, Debug)]
 #[group(id = "change", required = true, multiple = true, args = ["name", "rights", "expires", "never_expires"])]
 struct Update {
-    /// As `nexus keys list` shows it
+    /// As `nexus keys list` shows it, or the key itself
+    #[arg(value_parser = key_id)]
     key_id: String,
     /// What to call it
     #[arg(long)]

@@ -85,6 +85,14 @@ impl Session {
         path: &str,
         when: Revision,
     ) -> Result<bool> {
+        // The pattern of a policy may name what is hidden.
+        let is_of_a_policy = matches!(
+            change.kind,
+            ChangeKind::RetentionSet | ChangeKind::RetentionRemove
+        );
+        if is_of_a_policy && self.caller.follows_inodes() {
+            return Ok(false);
+        }
         let action = if change.kind.is_of_a_tree() {
             Action::Stat
         } else {

@@ -147,7 +147,7 @@ impl<'a> Trace<'a> {
                 None =>
                 // What roles hide is not there, so it is not counted either.
                 {
-                    self.hidden += u64::from(!self.session.caller.follows_inodes())
+                    self.hidden += u64::from(!self.session.caller.follows_inodes());
                 }
             }
         }

@@ -6,9 +6,9 @@ use nexus_service_api::Action;
 
 use super::holding::nobody_holds;
 use super::judge::live;
-use super::resource::{Target, lock_target};
+use super::resource::{Target, lock_target, permit_names};
 use super::rows::{Row, Standing};
-use super::{LockPage, LockQuery, LockState, ROOT, Waiter, lease_of};
+use super::{LockPage, LockQuery, LockState, Waiter, lease_of};
 use crate::keys::{self, LockOn};
 use crate::path;
 use crate::records::unreadable;
@@ -88,7 +88,7 @@ impl Session {
     }
 
     async fn sees_names(&self) -> Result<bool> {
-        seen(self.caller.permit(Action::Read, "/", ROOT).await).map(|seen| seen.is_some())
+        seen(permit_names(&self.caller, Action::Read).await).map(|seen| seen.is_some())
     }
 
     /// The first lock of a range that has a row.

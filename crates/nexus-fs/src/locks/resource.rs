@@ -4,7 +4,7 @@ use bytes::Bytes;
 use nexus_kernel::{Error, Kind, Result};
 use nexus_service_api::Action;
 
-use super::{LOCK_NAME_BYTES_MAX, ROOT};
+use super::LOCK_NAME_BYTES_MAX;
 use crate::caller::Caller;
 use crate::keys;
 use crate::path;
@@ -114,7 +114,7 @@ pub(super) async fn lock_target(caller: &Caller, resource: &str, action: Action)
             Ok(Target::inode(ino, Some(path)))
         }
         Named::Free(name) => {
-            caller.permit(action, "/", ROOT).await?;
+            permit_names(caller, action).await?;
             Ok(Target::free_name(name))
         }
     }
@@ -147,6 +147,16 @@ pub(super) async fn permit_lock(
             target.path = Some(path);
             Ok(())
         }
-        None => caller.permit(action, "/", ROOT).await,
+        None => permit_names(caller, action).await,
     }
+}
+
+/// Free names are in no directory, so no role on the root is about them.
+pub(super) async fn permit_names(caller: &Caller, action: Action) -> Result<()> {
+    let inodes: &[u64] = if caller.follows_inodes() {
+        &[]
+    } else {
+        &[Ino::ROOT.0]
+    };
+    caller.permit(action, "/", inodes).await
 }

@@ -4,12 +4,14 @@ use std::collections::HashSet;
 use std::sync::{Arc, OnceLock, Weak};
 
 use async_trait::async_trait;
+use nexus_api::Role;
 use nexus_kernel::{Error, Result};
-use nexus_relations::Access;
+use nexus_relations::{Access, Filter, Paging};
 use nexus_service_api::{
     Action, Authorizer, Clock, Context, HIDDEN, KeyService, Places, Rights, Settings, Target,
 };
 
+use super::files::STOP;
 use super::ledger::Ledger;
 use super::shares::Shares;
 use super::standing::Standing;
@@ -70,12 +72,16 @@ impl SharingAuthorizer {
         if who.principal.rights == Rights::Admin {
             return Ok(None);
         }
-        let shares = self.shares.get().and_then(Weak::upgrade);
-        let shares = shares.ok_or_else(|| {
-            Error::unavailable("the zone's permissions are not open; ask again when the node runs")
-        })?;
+        let shares = self.shares()?;
         let has_any = !shares.ledger.index()?.engine().is_empty();
         Ok(has_any.then_some(shares))
+    }
+
+    fn shares(&self) -> Result<Arc<Shares>> {
+        let shares = self.shares.get().and_then(Weak::upgrade);
+        shares.ok_or_else(|| {
+            Error::unavailable("the zone's permissions are not open; ask again when the node runs")
+        })
     }
 }
 
@@ -143,22 +149,39 @@ impl Authorizer for SharingAuthorizer {
         action: Action,
         target: Target<'_>,
     ) -> Result<()> {
-        let (Some(shares), Some(top)) = (self.binding(who)?, target.inodes.last()) else {
+        let Some(shares) = self.binding(who)? else {
             return Ok(());
         };
         let barriers: Vec<u64> =
             shares.standing(who, |standing| standing.barriers(needed(action)).collect())?;
-        for barrier in barriers {
-            if shares
-                .places
-                .way_to(barrier)
-                .await?
-                .is_some_and(|way| way.contains(top))
-            {
-                return Err(denied(
-                    "this takes a role on all that is in the directory, and some of it is restricted; do it with the parts that are yours",
-                    target,
-                ));
+        if holds_any(&shares, target, barriers).await? {
+            return Err(denied(
+                "this takes a role on all that is in the directory, and some of it is restricted; do it with the parts that are yours",
+                target,
+            ));
+        }
+        Ok(())
+    }
+
+    async fn check_renumbering(&self, target: Target<'_>) -> Result<()> {
+        let shares = self.shares()?;
+        for relation in [STOP, Role::Denied.as_str()] {
+            let filter = Filter {
+                relation: Some(relation),
+                ..Filter::default()
+            };
+            let tuples = shares
+                .ledger
+                .index()?
+                .engine()
+                .read(&filter, Paging::ALL)?
+                .items;
+            let barriers = tuples
+                .iter()
+                .filter_map(|(tuple, _)| tuple.object.inode())
+                .collect();
+            if holds_any(&shares, target, barriers).await? {
+                return Err(Error::conflict("a mounted store keeps no restriction or denial, and this has some; lift them first, or copy it").with("path", target.path.escape_debug()));
             }
         }
         Ok(())
@@ -167,6 +190,17 @@ impl Authorizer for SharingAuthorizer {
     fn follows_inodes(&self, who: &Context) -> bool {
         !matches!(self.binding(who), Ok(None))
     }
+}
+
+/// Whether one of these inodes is the target's, or below it.
+async fn holds_any(shares: &Shares, target: Target<'_>, inodes: Vec<u64>) -> Result<bool> {
+    for inode in inodes {
+        let way = shares.places.way_to(inode).await?.unwrap_or_default();
+        if target.inodes.last().is_some_and(|top| way.contains(top)) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 const fn needed(action: Action) -> Access {
@@ -179,7 +213,8 @@ const fn needed(action: Action) -> Access {
 
 fn allows(standing: &Standing<'_>, action: Action, target: Target<'_>) -> bool {
     let Some((_, above)) = target.inodes.split_last() else {
-        return false;
+        // Of the zone as a whole, like the free name of a lock: the key decides.
+        return target.path == "/";
     };
     match (action, standing.access(target.inodes)) {
         (Action::Stat, _) if above.is_empty() => true,

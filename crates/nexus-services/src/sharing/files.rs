@@ -13,7 +13,7 @@ use super::names::{MEMBER, shown, subject};
 use super::shares::Shares;
 use super::standing::UNRESTRICTED;
 
-const STOP: &str = "stop";
+pub(super) const STOP: &str = "stop";
 
 /// All of these answer `NotFound` for a path or a name that means nothing to the caller, and those that
 /// change something `PermissionDenied` to who is no owner.
@@ -253,6 +253,9 @@ impl Shares {
 
 /// Programs save a file by putting another in its place, and what kept people out of the first would be gone.
 fn check_directory(place: &Place) -> Result<()> {
+    if place.is_in_store {
+        return Err(Error::unsupported("a folder of a mounted store can be renamed or made anew by others, and would be open then; restrict the whole mount and share folders of it").with("path", place.path.escape_debug()));
+    }
     if place.is_directory {
         return Ok(());
     }

@@ -17,7 +17,9 @@ pub(super) async fn mkdir(tx: &mut Tx<'_>, path: &str, options: &MkdirOptions) -
     let place = tx.resolve(path, true).await?;
     match place.end {
         End::Found(dentry) => {
-            tx.permit(Action::Stat, &place).await?;
+            if tx.caller.is_hidden(&place).await? {
+                tx.permit(Action::Create, &place).await?;
+            }
             let directory = place.kind() == Some(FileKind::Directory);
             if !(directory && options.exist_ok) {
                 return Err(exists(&place.path));
