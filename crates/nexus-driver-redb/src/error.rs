@@ -101,6 +101,6 @@ pub(crate) fn barrier(cause: &Error) -> Error {
 
 fn failed() -> Error {
     Error::unavailable(
-        "the metastore file cannot be read or written; check the disk, then restart the node",
+        "the metastore file cannot be read or written; check the disk, mount it again if a write to it has failed, then restart the node",
     )
 }

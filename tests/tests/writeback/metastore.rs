@@ -50,11 +50,15 @@ fn name(key: u64) -> Bytes {
 }
 
 fn open(disk: &ThinDisk) -> Arc<RedbMetastore> {
+    try_open(disk).expect("the store opens")
+}
+
+fn try_open(disk: &ThinDisk) -> nexus_kernel::Result<Arc<RedbMetastore>> {
     let config = RedbConfig {
         free_bytes_min: 0,
         ..RedbConfig::new(disk.files().join("metastore.redb"))
     };
-    RedbMetastore::open(&config).expect("the store opens")
+    RedbMetastore::open(&config)
 }
 
 /// What a metastore has acknowledged as durable survives a loss of power, also when a commit before it
@@ -80,7 +84,16 @@ async fn commits_after_one_that_failed_late_are_durable() {
     drop(store);
 
     disk.free();
-    let store = open(&disk);
+    let store = try_open(&disk).unwrap_or_else(|refusal| {
+        // The ext4 of Linux 7.3 lets nobody read what it failed to write, until it is mounted again.
+        let read = std::fs::read(disk.files().join("metastore.redb"));
+        assert!(
+            read.is_err() && refusal.message().contains("mount it again"),
+            "{refusal:?}"
+        );
+        disk.remount();
+        open(&disk)
+    });
     let seen = failed.found(&store).await;
     assert!([0, 400].contains(&seen), "{seen} rows of a failed commit");
     let later = (5000..5003).map(|key| Rows {
