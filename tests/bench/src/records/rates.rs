@@ -14,7 +14,7 @@ use nexus_testkit::redis_server::RedisServer;
 use crate::report::{Report, time};
 use crate::sample::{each, rounds};
 
-const ROUNDS: usize = 2_000;
+const ROUNDS: usize = 20_000;
 const PER_ROUND: u32 = 1_000;
 const CHECK_MAX: Duration = Duration::from_micros(1);
 /// One in 100 ms.
@@ -43,7 +43,8 @@ pub(crate) async fn run(report: &mut Report) -> Result<()> {
     let (before, began) = (store.stats().answered, Instant::now());
     let shared = check(store.clone()).await;
     let asked = (store.stats().answered - before) as f64;
-    let a_second = asked / began.elapsed().as_secs_f64();
+    // The first is made at once.
+    let a_second = (asked - 1.0) / began.elapsed().as_secs_f64();
     row(
         report,
         "rate limit check, on Redis, p50",
