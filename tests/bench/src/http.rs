@@ -127,7 +127,7 @@ pub(crate) async fn serve_echo() -> Result<()> {
 
 pub(crate) async fn run(report: &mut Report, node: &Path) -> Result<()> {
     let echo = Server::echo()?;
-    let base = cpu_per_call(&echo, |_| request("POST", "/echo", "", &[7; 1024])).await?;
+    let base = cpu_per_call(&echo, |_| request("POST", "/echo", "", &[7; 1024]), None).await?;
     let data = folder()?;
     let (server, key) = Server::new_node(node, data.path())?;
     let put = |i: usize| {
@@ -137,38 +137,32 @@ pub(crate) async fn run(report: &mut Report, node: &Path) -> Result<()> {
         );
         request("PUT", &path, &key, &[7; 1024])
     };
-    let get = |i: usize| {
+    let ask = |method, i: usize| {
         request(
-            "GET",
+            method,
             &format!("/api/v2/files/bench/f{}", i % 500),
             &key,
             b"",
         )
     };
-    let head = |i: usize| {
-        request(
-            "HEAD",
-            &format!("/api/v2/files/bench/f{}", i % 500),
-            &key,
-            b"",
-        )
-    };
+    let (get, head) = (|i| ask("GET", i), |i| ask("HEAD", i));
+    let caught_up = request("GET", "/api/v2/records/wait", &key, b"");
     let baseline = format!("axum echo of 1 KiB {}", time(base));
     for (what, most, cpu) in [
         (
             "HTTP write 1 KiB relaxed, server CPU",
             200,
-            cpu_per_call(&server, put).await?,
+            cpu_per_call(&server, put, Some(&caught_up)).await?,
         ),
         (
             "HTTP read 1 KiB, server CPU",
             100,
-            cpu_per_call(&server, get).await?,
+            cpu_per_call(&server, get, None).await?,
         ),
         (
             "HTTP stat, server CPU",
             80,
-            cpu_per_call(&server, head).await?,
+            cpu_per_call(&server, head, None).await?,
         ),
     ] {
         let ratio = cpu.as_secs_f64() / base.as_secs_f64();
@@ -185,7 +179,12 @@ pub(crate) async fn run(report: &mut Report, node: &Path) -> Result<()> {
     Ok(())
 }
 
-async fn cpu_per_call(server: &Server, request: impl Fn(usize) -> Vec<u8>) -> Result<Duration> {
+/// `last` waits for what the calls leave to be done, which counts too.
+async fn cpu_per_call(
+    server: &Server,
+    request: impl Fn(usize) -> Vec<u8>,
+    last: Option<&[u8]>,
+) -> Result<Duration> {
     let mut stream = TcpStream::connect(&server.address).await?;
     stream.set_nodelay(true)?;
     let mut buffer = Vec::with_capacity(4096);
@@ -195,6 +194,9 @@ async fn cpu_per_call(server: &Server, request: impl Fn(usize) -> Vec<u8>) -> Re
     let before = server.cpu()?;
     for i in 0..CALLS {
         call(&mut stream, &request(i), &mut buffer).await?;
+    }
+    if let Some(last) = last {
+        call(&mut stream, last, &mut buffer).await?;
     }
     Ok((server.cpu()? - before) / u32::try_from(CALLS)?)
 }

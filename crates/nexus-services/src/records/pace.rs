@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::progress::Progress;
 
 /// Changes gather so long before they are taken together; and so often writers are looked at.
-pub(super) const TICK: Duration = Duration::from_millis(40);
+pub(super) const TICK: Duration = Duration::from_millis(20);
 /// From so many commits a second on, writers are busy.
 const BUSY: f64 = 2_500.0;
 /// While they are, the projector rests so many times as long as it has worked.
