@@ -182,9 +182,7 @@ impl RecordStore for SqlRecordStore {
             ((), next) = futures::future::try_join(write, edits.try_next()).await?;
         }
         set(&tx, &self.renewed()).await?;
-        answered(tx.commit()).await?;
-        self.engine.updated();
-        Ok(())
+        answered(tx.commit()).await
     }
 
     async fn query(&self, sql: &str, limits: QueryLimits) -> Result<Rows> {

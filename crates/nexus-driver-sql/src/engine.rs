@@ -41,8 +41,5 @@ pub(crate) trait Engine: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Called when an update was committed.
-    fn updated(&self) {}
-
     async fn query(&self, sql: &str, limits: QueryLimits) -> Result<Rows>;
 }
