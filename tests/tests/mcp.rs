@@ -99,6 +99,23 @@ fn an_agents_program_works_over_standard_input() {
     assert_eq!(cli.ok(["ls", "/"]), "");
 }
 
+/// A node that dies right after its answer has answered: the program gets no second one that says otherwise.
+#[test]
+fn an_answer_stands_though_its_stream_breaks_off() {
+    let node = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let cli = Cli::new(&format!("http://{}", node.local_addr().unwrap()), "sk-any");
+    std::thread::spawn(move || {
+        let (mut stream, _) = node.accept().unwrap();
+        BufReader::new(&stream).skip_until(b'}').unwrap();
+        let head = "HTTP/1.1 200 OK\r\ncontent-type: text/event-stream\r\ncontent-length: 999";
+        let answer = json!({ "jsonrpc": "2.0", "id": 1, "result": {} });
+        write!(stream, "{head}\r\n\r\ndata: {answer}\n\n").unwrap();
+    });
+    let ping = json!({ "jsonrpc": "2.0", "id": 1, "method": "ping" });
+    let said = cli.ok_with_input(["mcp"], format!("{ping}\n").as_bytes());
+    assert!(said.contains("result") && !said.contains("error"), "{said}");
+}
+
 /// What a program sends is refused by its id, with what is wrong, or done: half a character becomes U+FFFD.
 #[test]
 fn no_message_of_a_program_is_lost() {

@@ -89,6 +89,11 @@ impl Relay {
                 }
             }
             self.out.print(&told).await?;
+            if told.get("result").or(told.get("error")).is_some() {
+                // The request has its answer, also if the node dies before the stream ends.
+                while let Ok(Some(_)) = answer.next().await {}
+                break;
+            }
         }
         Ok(())
     }
