@@ -218,13 +218,28 @@ impl<'a> Walk<'a> {
 
     /// Adds entries up to `limit` in all; says whether there are more.
     pub(crate) async fn fill(&mut self, entries: &mut Vec<DirEntry>, limit: usize) -> Result<bool> {
-        while let Some(entry) = self.next(limit - entries.len() + 1).await? {
+        while entries.len() < limit || !self.goes_on_in_a_store() {
+            let Some(entry) = self.next(limit - entries.len() + 1).await? else {
+                return Ok(false);
+            };
             if entries.len() == limit {
-                return Ok(true);
+                break;
             }
             entries.push(entry);
         }
-        Ok(false)
+        Ok(true)
+    }
+
+    /// Whether a mounted store has said that there are more entries. To fetch one would take in a page of them.
+    fn goes_on_in_a_store(&self) -> bool {
+        let (Some(stores), Some(level)) = (self.session.zone.mounted.get(), self.levels.last())
+        else {
+            return false;
+        };
+        let after = level.after.as_deref();
+        self.sees_all
+            && self.view.at.is_none()
+            && after.is_some_and(|name| stores.goes_on_after(level.ino, name))
     }
 
     /// The next entry; `want` says how many more the caller is likely to take.

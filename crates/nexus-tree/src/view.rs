@@ -251,7 +251,11 @@ impl<'a> View<'a> {
         after: Option<&str>,
         limit: usize,
     ) -> Result<(Vec<Child>, Option<String>)> {
-        let mut again = false;
+        if let Some(external) = self.tree.external_of(dir) {
+            // Before the rows are read, which would be read once more after a look at the store.
+            let from = Some(after.unwrap_or_default());
+            external.reaches(dir, from, false).await?;
+        }
         loop {
             let page = self.scan(keys::dentries(dir, after), limit).await?;
             let entries = page.entries.into_iter();
@@ -264,10 +268,9 @@ impl<'a> View<'a> {
             // A full page tells nothing of what comes after it.
             let full = page.more || children.len() == limit;
             let upto = last.as_deref().filter(|_| full);
-            if external.reaches(dir, upto, again).await? {
+            if external.reaches(dir, upto, true).await? {
                 return Ok((children, last.filter(|_| full)));
             }
-            again = true;
         }
     }
 

@@ -12,13 +12,13 @@ use std::time::Instant;
 
 use nexus_api::StoreSync;
 use nexus_kernel::{Durability, Error, Result};
-use nexus_store_api::{ExternalStore, ListRequest, Listing};
+use nexus_store_api::{ExternalObject, ExternalStore, ListRequest, Listing};
 use parking_lot::Mutex;
 use tokio::sync::RwLock;
 
 use super::names::{name_of, part_of};
 use super::registry::{Mounted, MountedStores, quietly};
-use super::taking::{Differing, Seen};
+use super::taking::{Differing, Scanned, Seen};
 use crate::caller::Caller;
 use crate::records::{ExternalRecord, kind_of};
 use crate::types::{At, FileKind};
@@ -53,7 +53,7 @@ pub(super) struct Listed {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-enum Reach {
+pub(super) enum Reach {
     #[default]
     Nothing,
     Upto(String),
@@ -64,7 +64,7 @@ enum Reach {
 const SINGLE_MAX: usize = 10_000;
 
 impl Reach {
-    fn has(&self, name: &str) -> bool {
+    pub(super) fn has(&self, name: &str) -> bool {
         match self {
             Self::Nothing => false,
             Self::Upto(last) => name <= last.as_str(),
@@ -185,6 +185,14 @@ impl MountedStores {
         Ok(reached)
     }
 
+    /// Whether the store has said that a directory goes on after this name, the last that was looked at.
+    pub(crate) fn goes_on_after(&self, ino: u64, name: &str) -> bool {
+        self.dir(ino).is_some_and(|dir| {
+            let listed = dir.listed.try_read();
+            listed.is_ok_and(|listed| listed.reach.last() == Some(name))
+        })
+    }
+
     /// Looks at a whole directory, and answers those in it.
     pub(super) async fn compare(&self, ino: u64, sync: &mut StoreSync) -> Result<Vec<u64>> {
         let dir = self.dir(ino).ok_or_else(|| {
@@ -219,7 +227,8 @@ impl MountedStores {
                 seen.insert(name.to_owned(), Seen::Folder(format!("{key}/")));
             }
         }
-        self.take(dir, seen, vec![name.to_owned()]).await?;
+        self.take(dir, seen, vec![name.to_owned()], &Scanned::default())
+            .await?;
         if listed.single.len() >= SINGLE_MAX {
             listed.single.clear();
         }
@@ -237,33 +246,37 @@ impl MountedStores {
             limit: PAGE,
         };
         let page = store.list(&request).await?;
-        let mut hidden = 0;
-        let mut seen = BTreeMap::new();
-        for (part, what) in parts(dir, &page) {
-            match name_of(part) {
-                // An object with the name of a folder shows, and the folder does not.
-                Some(name) => _ = seen.entry(name.into_owned()).or_insert(what),
-                None => hidden += 1,
-            }
-        }
-        let reach = match (&page.next, last_part(dir, &page)) {
+        let last = last_part(dir, &page).map(str::to_owned);
+        let (mut seen, hidden) = names(dir, page.objects, page.folders);
+        let reach = match (&page.next, last) {
             (None, _) => Reach::All,
             (Some(_), Some(last)) => {
-                for folder in late_folders(&*store, dir, last).await? {
+                for folder in late_folders(&*store, dir, &last).await? {
                     let key = format!("{}{folder}/", dir.prefix);
                     let name = name_of(&folder).map(Cow::into_owned);
                     seen.entry(name.unwrap_or_default())
                         .or_insert(Seen::Folder(key));
                 }
-                Reach::Upto(last.to_owned())
+                Reach::Upto(last)
             }
             (Some(_), None) => listed.reach.clone(),
         };
-        let gone = self.gone(dir, listed, &reach, &seen).await?;
-        let mut taken = self.take(dir, seen.clone(), gone).await?;
+        let is_settled = dir.mount.left_over.below(&dir.prefix).is_empty();
+        let scanned = self.scan(dir, &listed.reach, &reach).await?;
+        let mut gone = scanned.without(&seen);
+        gone.retain(|name| !listed.early.contains(name));
+        let early = seen.keys().rev().take_while(|name| !reach.has(name));
+        let early: Vec<_> = early.cloned().collect();
+        // Settling changes rows after they were scanned.
+        let scanned = if is_settled {
+            scanned
+        } else {
+            Scanned::default()
+        };
+        let mut taken = self.take(dir, seen, gone, &scanned).await?;
         taken.sync.hidden = hidden;
-        listed.early.extend(seen.into_keys());
         listed.early.retain(|name| !reach.has(name));
+        listed.early.extend(early);
         listed.since = Some(began);
         listed.next = page.next;
         if reach == Reach::All {
@@ -273,32 +286,19 @@ impl MountedStores {
         Ok(taken)
     }
 
-    /// Names of the zone between the old reach and the new one that the store did not give.
-    async fn gone(
-        &self,
-        dir: &Dir,
-        listed: &Listed,
-        reach: &Reach,
-        seen: &BTreeMap<String, Seen>,
-    ) -> Result<Vec<String>> {
-        let caller = self.caller(&dir.mount)?;
-        let view = caller.tree.view(At::Latest).await?;
-        let mut after = listed.reach.last().map(str::to_owned);
-        let mut gone = Vec::new();
+    /// The names that the zone has between the old reach and the new one.
+    async fn scan(&self, dir: &Dir, old: &Reach, new: &Reach) -> Result<Scanned> {
+        let tree = self.tree()?;
+        let view = tree.view(At::Latest).await?;
+        let mut after = old.last().map(str::to_owned);
+        let mut children = Vec::new();
         loop {
-            let children = view.children(dir.ino, after.as_deref(), PAGE);
-            let (children, last) = quietly(children).await?;
-            for child in children {
-                if !reach.has(&child.name) {
-                    return Ok(gone);
-                }
-                if !seen.contains_key(&child.name) && !listed.early.contains(&child.name) {
-                    gone.push(child.name);
-                }
-            }
-            match last {
-                Some(last) => after = Some(last),
-                None => return Ok(gone),
+            let (page, last) = quietly(view.children(dir.ino, after.as_deref(), PAGE)).await?;
+            children.extend(page.into_iter().take_while(|child| new.has(&child.name)));
+            after = last.filter(|last| new.has(last) && new.last() != Some(last));
+            if after.is_none() {
+                let span = (old.clone(), new.clone());
+                return Ok(Scanned { span, children });
             }
         }
     }
@@ -309,13 +309,14 @@ impl MountedStores {
         dir: &Dir,
         seen: BTreeMap<String, Seen>,
         gone: Vec<String>,
+        scanned: &Scanned,
     ) -> Result<Taken> {
         self.settle_in(dir, &seen).await?;
         let mut taken = Taken::default();
         taken.sync.names = seen.len() as u64;
         let caller = self.caller(&dir.mount)?;
         quietly(async {
-            let differing = Differing::find(&caller, dir, &seen, gone).await?;
+            let differing = Differing::find(&caller, dir, &seen, gone, scanned).await?;
             taken.sync.added = differing.added;
             taken.sync.changed = differing.changed;
             taken.sync.removed = differing.removed;
@@ -378,19 +379,34 @@ struct Taken {
     folders: Vec<u64>,
 }
 
-/// What a page has in a directory, by the part of the key that is the name.
-fn parts<'p>(dir: &'p Dir, page: &'p Listing) -> impl Iterator<Item = (&'p str, Seen)> {
-    let below = |key: &'p str| key.strip_prefix(&*dir.prefix);
-    let files = page.objects.iter().filter_map(move |object| {
+/// What a page has in a directory, by name; and how many keys no name stands for.
+fn names(
+    dir: &Dir,
+    objects: Vec<ExternalObject>,
+    folders: Vec<String>,
+) -> (BTreeMap<String, Seen>, u64) {
+    let mut hidden = 0;
+    let mut named = |part: &str| {
+        let name = name_of(part).map(Cow::into_owned);
+        hidden += u64::from(name.is_none());
+        name
+    };
+    let files = objects.into_iter().filter_map(|object| {
         // Some programs make an object for the folder itself.
-        let part = below(&object.key).filter(|part| !part.is_empty());
-        Some((part?, Seen::File(object.clone())))
+        let part = object.key.strip_prefix(&*dir.prefix);
+        let name = named(part.filter(|part| !part.is_empty())?)?;
+        Some((name, Seen::File(object)))
     });
-    let folders = page.folders.iter().filter_map(move |key| {
-        let part = below(key)?.strip_suffix('/')?;
-        Some((part, Seen::Folder(key.clone())))
-    });
-    files.chain(folders)
+    let mut seen: BTreeMap<_, _> = files.collect();
+    for key in folders {
+        let part = key.strip_prefix(&*dir.prefix);
+        let part = part.and_then(|part| part.strip_suffix('/'));
+        if let Some(name) = part.and_then(&mut named) {
+            // An object with the name of a folder shows, and the folder does not.
+            seen.entry(name).or_insert(Seen::Folder(key));
+        }
+    }
+    (seen, hidden)
 }
 
 /// The part of the last key of a page.

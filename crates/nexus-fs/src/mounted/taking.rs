@@ -1,19 +1,22 @@
 //! Takes into the tree what a store has.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use nexus_kernel::{Kind, Result};
 use nexus_store_api::ExternalObject;
 use nexus_tree::log::ChangeKind;
 
-use super::listing::Dir;
+use super::listing::{Dir, Reach};
+use crate::cache::CachedInode;
 use crate::caller::Caller;
 use crate::path;
 use crate::records::{DentryRecord, ExternalRecord, InodeRecord, kind_code, kind_of};
 use crate::steps::{CustomStep, Step, set_author};
 use crate::tx::Tx;
 use crate::types::{At, FileKind, Ino, RemoveOptions};
+use crate::view::{Child, View};
 
 const FILE_MODE: u32 = 0o644;
 const DIRECTORY_MODE: u32 = 0o755;
@@ -24,6 +27,50 @@ pub(super) enum Seen {
     File(ExternalObject),
     /// With what the keys in it begin with.
     Folder(String),
+}
+
+/// All names that a directory of the zone has beyond one reach and within another, in order.
+#[derive(Default)]
+pub(super) struct Scanned {
+    pub(super) span: (Reach, Reach),
+    pub(super) children: Vec<Child>,
+}
+
+impl Scanned {
+    /// Those that were not seen.
+    pub(super) fn without(&self, seen: &BTreeMap<String, Seen>) -> Vec<String> {
+        let mut seen = seen.keys().peekable();
+        let names = self.children.iter().map(|child| &child.name);
+        let unseen = names.filter(|name| {
+            while seen.next_if(|seen| seen < name).is_some() {}
+            seen.next_if_eq(name).is_none()
+        });
+        unseen.cloned().collect()
+    }
+
+    /// What the zone has under each name that was seen. Only names outside of the span are looked up.
+    async fn inodes(
+        &self,
+        view: &View<'_>,
+        dir: u64,
+        seen: &BTreeMap<String, Seen>,
+    ) -> Result<Vec<Option<Arc<CachedInode>>>> {
+        let mut children = self.children.iter().peekable();
+        let mut inos = Vec::with_capacity(seen.len());
+        for name in seen.keys() {
+            while children.next_if(|child| child.name < *name).is_some() {}
+            inos.push(match children.next_if(|child| child.name == *name) {
+                Some(child) => Some(child.dentry.ino),
+                None if !self.span.0.has(name) && self.span.1.has(name) => None,
+                None => view.dentry(dir, name).await?.map(|(dentry, _)| dentry.ino),
+            });
+        }
+        let there: Vec<u64> = inos.iter().flatten().copied().collect();
+        let mut inodes = view.inodes(&there).await?.into_iter();
+        Ok(Vec::from_iter(
+            inos.iter().map(|ino| ino.and_then(|_| inodes.next()?)),
+        ))
+    }
 }
 
 /// What has to change for a directory to be as its store has it.
@@ -43,6 +90,7 @@ impl Differing {
         dir: &Dir,
         seen: &BTreeMap<String, Seen>,
         gone: Vec<String>,
+        scanned: &Scanned,
     ) -> Result<Self> {
         let (path, _) = match caller.place_of(Ino(dir.ino)).await {
             // An undo reads names of directories that were removed.
@@ -76,11 +124,8 @@ impl Differing {
             differing.removed += 1;
             differing.steps.push(remove(path::join(&path, &name)));
         }
-        for (name, what) in seen {
-            let there = match view.dentry(dir.ino, name).await? {
-                Some((dentry, _)) => view.inode(dentry.ino).await?,
-                None => None,
-            };
+        let inodes = scanned.inodes(&view, dir.ino, seen).await?;
+        for ((name, what), there) in seen.iter().zip(inodes) {
             match (there.as_ref().map(|there| &there.record), what) {
                 (Some(record), Seen::Folder(_)) if record.is_dir() => continue,
                 (Some(record), Seen::File(object)) if is_same(record, object) => continue,
@@ -127,6 +172,8 @@ struct Taking {
 #[async_trait]
 impl CustomStep for Taking {
     async fn apply(&self, tx: &mut Tx<'_>) -> Result<Option<u64>> {
+        let names = self.names.iter().map(|(name, _)| (self.dir, name.clone()));
+        tx.preload([], names.collect::<Vec<_>>()).await?;
         for (name, what) in &self.names {
             match what {
                 Seen::File(object) => self.take_file(tx, name, object).await?,

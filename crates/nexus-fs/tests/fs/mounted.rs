@@ -262,6 +262,37 @@ async fn large_folders_are_listed_in_pages() {
     assert_eq!(listed, expected);
 }
 
+/// A page of a listing takes in one page of the store, and what others did to it shows the next time.
+#[tokio::test]
+async fn a_page_takes_in_no_more_than_it_shows() {
+    let keys: Vec<String> = (0..1_002).map(|n| format!("{n:04}")).collect();
+    let keys: Vec<&str> = keys.iter().map(String::as_str).collect();
+    let Mounted { files, bucket, .. } = &mounted(&keys).await;
+    let page = files.list("/m", ListOptions::default()).await.unwrap();
+    assert_eq!((page.entries.len(), page.next.is_some()), (1_000, true));
+    let taken = ListOptions {
+        at: At::Revision(files.sync().await.unwrap()),
+        cursor: page.next,
+        ..ListOptions::default()
+    };
+    assert!(files.list("/m", taken).await.unwrap().entries.is_empty());
+
+    for gone in ["0000", "0500", "0999"] {
+        bucket.delete(gone, &Condition::None).await.unwrap();
+    }
+    store(bucket, "0001", "longer than before").await;
+    store(bucket, "0500x", "new").await;
+    let details = ListOptions {
+        details: true,
+        ..ListOptions::default()
+    };
+    let page = files.list("/m", details).await.unwrap();
+    assert_eq!((page.entries.len(), page.next), (1_000, None));
+    let paths = [0, 499, 998].map(|at| &*page.entries[at].path);
+    assert_eq!(paths, ["/m/0001", "/m/0500x", "/m/1000"]);
+    assert_eq!(page.entries[0].stat.as_ref().unwrap().size, 18);
+}
+
 /// Keys that no file could be called show under a name that stands for them.
 #[tokio::test]
 async fn odd_keys_have_names() {
