@@ -307,11 +307,14 @@ impl MountedStores {
     async fn take(
         &self,
         dir: &Dir,
-        seen: BTreeMap<String, Seen>,
-        gone: Vec<String>,
+        mut seen: BTreeMap<String, Seen>,
+        mut gone: Vec<String>,
         scanned: &Scanned,
     ) -> Result<Taken> {
-        self.settle_in(dir, &seen).await?;
+        for waiting in self.settle_in(dir, &seen).await? {
+            seen.remove(&waiting);
+            gone.retain(|name| *name != waiting);
+        }
         let mut taken = Taken::default();
         taken.sync.names = seen.len() as u64;
         let caller = self.caller(&dir.mount)?;

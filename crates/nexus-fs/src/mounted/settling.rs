@@ -2,6 +2,7 @@
 //!
 //! Nothing is done in the store here: a change that has not reached it has not happened.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -39,21 +40,38 @@ impl MountedStores {
     }
 
     /// Settles what a look at a directory would take for changes of others: intents in it, and those below
-    /// folders that come or go.
-    pub(super) async fn settle_in(&self, dir: &Dir, seen: &BTreeMap<String, Seen>) -> Result<()> {
+    /// folders that come or go. Answers the names that have to stay as they are, because the store refuses to
+    /// tell what has come of theirs.
+    pub(super) async fn settle_in(
+        &self,
+        dir: &Dir,
+        seen: &BTreeMap<String, Seen>,
+    ) -> Result<Vec<String>> {
+        let mut waiting = Vec::new();
         for intent in dir.mount.left_over.below(&dir.prefix) {
-            let below = intent.key[dir.prefix.len()..].split_once('/');
-            let folder = below.and_then(|(part, _)| name_of(part));
-            if let Some(folder) = folder.filter(|name| seen.contains_key(&**name)) {
+            let key = &intent.key[dir.prefix.len()..];
+            let below = key.split_once('/');
+            let name = name_of(below.map_or(key, |(part, _)| part));
+            let folder = name
+                .as_deref()
+                .filter(|name| below.is_some() && seen.contains_key(*name));
+            if let Some(folder) = folder {
                 let tree = self.tree()?;
                 let view = tree.view(At::Latest).await?;
-                if quietly(view.dentry(dir.ino, &folder)).await?.is_some() {
+                if quietly(view.dentry(dir.ino, folder)).await?.is_some() {
                     continue;
                 }
             }
-            Box::pin(self.settle(&dir.mount, &intent)).await?;
+            match Box::pin(self.settle(&dir.mount, &intent)).await {
+                // A folder that comes may have more in it; the intent waits there.
+                Err(error) if error.kind() == Kind::PermissionDenied && folder.is_some() => {}
+                Err(error) if error.kind() == Kind::PermissionDenied => {
+                    waiting.extend(name.map(Cow::into_owned));
+                }
+                settled => settled?,
+            }
         }
-        Ok(())
+        Ok(waiting)
     }
 
     async fn settle(&self, mount: &Mounted, intent: &Intent) -> Result<()> {
@@ -64,8 +82,10 @@ impl MountedStores {
         let store = self.store(mount).await?;
         match quietly(self.commit_if_done(mount, &*store, intent)).await {
             Ok(()) => {}
-            Err(error) if error.kind() == Kind::Unavailable => return Err(error),
-            // Such as with credentials that have run out: then nobody gets into the directory anyway.
+            Err(error) if matches!(error.kind(), Kind::Unavailable | Kind::PermissionDenied) => {
+                return Err(error);
+            }
+            // Such as with a bucket that is not found: then nobody gets into the directory anyway.
             Err(error) if store.has_folder(&intent.key).await.is_err() => return Err(error),
             // It would keep everybody out of the directory for good.
             Err(failure) => {

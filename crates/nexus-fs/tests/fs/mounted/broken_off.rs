@@ -40,6 +40,7 @@ struct Fateful {
     next: Mutex<Option<(&'static str, Fate)>>,
     stands_still: Notify,
     refuses_credentials: AtomicBool,
+    refuses_reading: AtomicBool,
 }
 
 impl Fateful {
@@ -85,6 +86,9 @@ impl ExternalStore for Fateful {
 
     async fn head(&self, key: &str) -> Result<Option<ExternalObject>> {
         self.admit()?;
+        if self.refuses_reading.load(Ordering::Relaxed) {
+            return Err(Error::denied("these credentials may only list"));
+        }
         self.bucket.head(key).await
     }
 
@@ -130,6 +134,7 @@ impl Node {
             next: Mutex::default(),
             stands_still: Notify::new(),
             refuses_credentials: AtomicBool::default(),
+            refuses_reading: AtomicBool::default(),
         };
         store(&far.bucket, "a", "of a").await;
         store(&far.bucket, "d/b", "of b").await;
@@ -227,6 +232,30 @@ async fn expired_credentials_lose_no_author() {
     node.far.refuses_credentials.store(false, Ordering::Relaxed);
     assert_eq!(text(&node.agent, "/m/a").await, "ours");
     assert_eq!(node.logged().await, ["/m/a"]);
+}
+
+/// While the store lists and refuses to be read, what was broken off waits, and the rest of it shows.
+#[tokio::test]
+async fn credentials_that_only_list_lose_no_author() {
+    for (key, path) in [("a", "/m/a"), ("d/b", "/m/d/b")] {
+        let node = Node::new().await;
+        let change = async {
+            match key {
+                "a" => _ = put(&node.agent, path, "ours").await,
+                _ => _ = node.agent.remove(path, RemoveOptions::default()).await,
+            }
+        };
+        node.meet(key, Fate::NeverAnswered, change).await;
+        node.far.refuses_reading.store(true, Ordering::Relaxed);
+        let node = node.restart().await;
+        store(&node.far.bucket, "z", "of others").await;
+        let meanwhile = names(&node.agent, "/m").await;
+        node.far.refuses_reading.store(false, Ordering::Relaxed);
+        names(&node.agent, "/m").await;
+        assert_eq!(node.logged().await, [path]);
+        assert_eq!(meanwhile, ["/m/a", "/m/d", "/m/d/b", "/m/z"]);
+        assert!(!node.has_intents().await);
+    }
 }
 
 /// After a crash the store is asked although nobody looks, and what was written is in history.
