@@ -318,6 +318,18 @@ pub(crate) async fn visible(
     chain: &[u64],
     entries: Vec<DirEntry>,
 ) -> Result<Vec<DirEntry>> {
+    let directory = entries.first().and_then(|entry| path::split(&entry.path));
+    if let Some((path, _)) = directory {
+        let inos: Vec<u64> = entries.iter().map(|entry| entry.ino.0).collect();
+        let directory = Target {
+            path,
+            inodes: chain,
+        };
+        let (authorizer, who) = (&session.zone.authorizer, &session.caller.context);
+        if authorizer.sees_entries(who, directory, &inos) {
+            return Ok(entries);
+        }
+    }
     let mut chains = Vec::with_capacity(entries.len() * (chain.len() + 1));
     for entry in &entries {
         chains.extend_from_slice(chain);

@@ -1,6 +1,7 @@
 //! Where things are, for services that go by inodes.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use async_trait::async_trait;
 use nexus_kernel::Result;
@@ -39,5 +40,9 @@ impl Places for Whereabouts {
             found => found,
         };
         Ok(found)
+    }
+
+    fn moves(&self) -> Option<u64> {
+        Some(self.0.counters.moves.load(Ordering::Acquire))
     }
 }

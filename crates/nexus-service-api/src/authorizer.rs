@@ -30,6 +30,13 @@ pub trait Authorizer: Send + Sync + 'static {
     /// filtered entry by entry. May answer `false` when unsure.
     async fn sees_all_below(&self, who: &Context, target: Target<'_>) -> bool;
 
+    /// Whether these entries of a directory, by their inodes, are all visible to `who`, so that they need
+    /// not be filtered one by one. May answer `false` when unsure.
+    fn sees_entries(&self, who: &Context, directory: Target<'_>, entries: &[u64]) -> bool {
+        let _ = (who, directory, entries);
+        false
+    }
+
     /// Asked besides [`authorize`](Self::authorize) before something is done to a directory with all below
     /// it at once: a copy, fork, merge, move, removal or restore.
     ///

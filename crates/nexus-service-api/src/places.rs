@@ -17,6 +17,12 @@ pub trait Places: Send + Sync + 'static {
 
     /// The path of an inode, and the inodes from the root's down to it; none if it is not in the tree.
     async fn way_to(&self, inode: u64) -> Result<Option<(String, Vec<u64>)>>;
+
+    /// A number that changes before a commit returns after which [`way_to`](Self::way_to) may answer another
+    /// way for an inode than before; not for one that is new or gone. None if nobody counts.
+    fn moves(&self) -> Option<u64> {
+        None
+    }
 }
 
 /// A file or directory.

@@ -39,6 +39,12 @@ impl KeyAuthorizer {
             .map_err(|why| self.refusal(why, who, action, path))
     }
 
+    pub(crate) fn reaches_all_below(&self, who: &Context, path: &str) -> bool {
+        let prefix = who.principal.prefix.as_ref();
+        prefix.is_none_or(|prefix| place(path, prefix) == Place::Within)
+            && self.decide(&who.principal, Action::Stat, path).is_ok()
+    }
+
     fn decide(&self, who: &Principal, action: Action, path: &str) -> Result<(), Refusal> {
         if who.kind == PrincipalKind::System {
             return Ok(());
@@ -101,14 +107,7 @@ impl Authorizer for KeyAuthorizer {
     }
 
     async fn sees_all_below(&self, who: &Context, target: Target<'_>) -> bool {
-        let within = match &who.principal.prefix {
-            Some(prefix) => place(target.path, prefix) == Place::Within,
-            None => true,
-        };
-        within
-            && self
-                .decide(&who.principal, Action::Stat, target.path)
-                .is_ok()
+        self.reaches_all_below(who, target.path)
     }
 }
 

@@ -15,6 +15,7 @@ mod relations;
 mod shares;
 mod standing;
 mod table;
+mod ways;
 
 pub use authorizer::SharingAuthorizer;
 pub use entities::{Entity, Relationship};

@@ -73,6 +73,8 @@ pub struct Counters {
     pub misses: AtomicU64,
     pub commits: AtomicU64,
     pub retries: AtomicU64,
+    /// Commits after which an inode may lie where it did not, other than a new one.
+    pub moves: AtomicU64,
 }
 
 /// The stored layout that a new zone has.

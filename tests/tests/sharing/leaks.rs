@@ -21,6 +21,8 @@ use nexus_services::sharing::{Shares, SharingAuthorizer};
 use nexus_testkit::metastore::{Faults, FaultyMetastore};
 use nexus_tests::Random;
 
+mod ways;
+
 struct World {
     zone: Zone,
     keys: Keys,

@@ -15,6 +15,7 @@ use super::files::STOP;
 use super::ledger::Ledger;
 use super::shares::Shares;
 use super::standing::Standing;
+use super::ways::Ways;
 use crate::authorizer::KeyAuthorizer;
 
 /// Allows what both the key, as the [`KeyAuthorizer`] judges it, and the caller's role allow.
@@ -61,6 +62,7 @@ impl SharingAuthorizer {
             keys,
             clock,
             by_key: self.by_key.clone(),
+            ways: Ways::default(),
         });
         let set = self.shares.set(Arc::downgrade(&shares));
         set.map_err(|_| Error::conflict("an authorizer guards one zone; make another"))?;
@@ -88,7 +90,12 @@ impl SharingAuthorizer {
 #[async_trait]
 impl Authorizer for SharingAuthorizer {
     async fn authorize(&self, who: &Context, action: Action, target: Target<'_>) -> Result<()> {
-        let Some(shares) = self.binding(who)? else {
+        if who.principal.rights == Rights::Admin {
+            return self.by_key.judge(who, action, target.path);
+        }
+        let shares = self.shares()?;
+        let by_role = shares.standing_if_any(who, |standing| allows(standing, action, target))?;
+        let Some(is_allowed) = by_role else {
             return self.by_key.judge(who, action, target.path);
         };
         // A key's refusal names the action, and that would tell whether something hidden is there.
@@ -98,10 +105,11 @@ impl Authorizer for SharingAuthorizer {
             action
         };
         self.by_key.judge(who, as_told, target.path)?;
-        if shares.standing(who, |standing| allows(standing, action, target))? {
+        if is_allowed {
             return Ok(());
         }
-        let ways = Box::pin(ways(&shares, who)).await?;
+        let below_root = target.inodes.get(1..).unwrap_or_default();
+        let ways = Box::pin(shares.ways_among(who, below_root)).await?;
         shares.standing(who, |standing| {
             without_role(standing, &ways, action, target)
         })?
@@ -115,7 +123,9 @@ impl Authorizer for SharingAuthorizer {
         let mut closed = shares.standing(who, |standing| without_view(standing, targets))?;
         closed.retain(|i| seen[*i]);
         if !closed.is_empty() {
-            let ways = ways(&shares, who).await?;
+            let inodes = closed.iter().filter_map(|i| targets[*i].inodes.last());
+            let inodes: Vec<u64> = inodes.copied().collect();
+            let ways = shares.ways_among(who, &inodes).await?;
             for i in closed {
                 seen[i] = targets[i]
                     .inodes
@@ -137,7 +147,18 @@ impl Authorizer for SharingAuthorizer {
         let by_role = self
             .binding(who)
             .and_then(|shares| shares.map_or(Ok(true), |shares| shares.standing(who, is_clear)));
-        by_role.unwrap_or(false) && self.by_key.sees_all_below(who, target).await
+        by_role.unwrap_or(false) && self.by_key.reaches_all_below(who, target.path)
+    }
+
+    fn sees_entries(&self, who: &Context, directory: Target<'_>, entries: &[u64]) -> bool {
+        let views = |standing: &Standing<'_>| {
+            let views = standing.views_in(directory.inodes);
+            entries.iter().all(|inode| views(*inode))
+        };
+        let by_role = self
+            .binding(who)
+            .and_then(|shares| shares.map_or(Ok(true), |shares| shares.standing(who, views)));
+        by_role.unwrap_or(false) && self.by_key.reaches_all_below(who, directory.path)
     }
 
     async fn authorize_below(
@@ -247,20 +268,6 @@ fn exists(target: Target<'_>) -> bool {
             .split('/')
             .filter(|name| !name.is_empty())
             .count()
-}
-
-/// The directories that lead to what is shared with somebody.
-async fn ways(shares: &Shares, who: &Context) -> Result<HashSet<u64>> {
-    let mut ways = HashSet::new();
-    for inode in shares.standing(who, |standing| Vec::from_iter(standing.granted()))? {
-        if let Some((_, mut way)) = shares.places.way_to(inode).await?
-            && shares.standing(who, |standing| standing.access(&way) >= Access::View)?
-        {
-            way.pop();
-            ways.extend(way);
-        }
-    }
-    Ok(ways)
 }
 
 /// What somebody is told who lacks the role: the same as if what they do not know of were not there.

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use nexus_kernel::Result;
-use nexus_relations::Object;
+use nexus_relations::{Files, Object};
 use nexus_service_api::{Clock, Context, KeyService, Places, PrincipalKind, Rights};
 
 use super::ledger::Ledger;
 use super::names::{Known, unescaped};
 use super::standing::Standing;
+use super::ways::Ways;
 use crate::authorizer::{KeyAuthorizer, administer};
 
 /// The roles, groups and relationships of a zone; [`SharingAuthorizer::open`](super::SharingAuthorizer::open)
@@ -23,6 +24,7 @@ pub struct Shares {
     pub(super) keys: Arc<dyn KeyService>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) by_key: KeyAuthorizer,
+    pub(super) ways: Ways,
 }
 
 impl Shares {
@@ -38,14 +40,23 @@ impl Shares {
         who: &Context,
         ask: impl FnOnce(&Standing<'_>) -> T,
     ) -> Result<T> {
-        let delegation = self.keys.delegation(&who.principal);
         let index = self.ledger.index()?;
-        Ok(ask(&Standing::new(
-            &index,
-            &who.principal,
-            delegation.as_ref(),
-            self.clock.now(),
-        )))
+        Ok(ask(&self.standing_in(&index, who)))
+    }
+
+    /// The same; none in a zone without relationships, where keys alone decide.
+    pub(super) fn standing_if_any<T>(
+        &self,
+        who: &Context,
+        ask: impl FnOnce(&Standing<'_>) -> T,
+    ) -> Result<Option<T>> {
+        let index = self.ledger.index()?;
+        Ok((!index.engine().is_empty()).then(|| ask(&self.standing_in(&index, who))))
+    }
+
+    fn standing_in<'a>(&self, index: &'a Files, who: &Context) -> Standing<'a> {
+        let delegation = self.keys.delegation(&who.principal);
+        Standing::new(index, &who.principal, delegation.as_ref(), self.clock.now())
     }
 
     /// The most that their account lets a subject do; none if they are kept out.

@@ -80,6 +80,11 @@ impl<'a> Standing<'a> {
         own.chain(self.denials_of_agents())
     }
 
+    /// Whether roles bind them, or whoever delegated to them.
+    pub(super) fn has_roles(&self) -> bool {
+        self.roles.is_some()
+    }
+
     /// The inodes on which they were given a role.
     pub(super) fn granted(&self) -> impl Iterator<Item = u64> {
         self.roles

@@ -116,8 +116,25 @@ impl Tx<'_> {
         Ok(())
     }
 
+    /// Whether an inode that was there before, or once, may come to lie elsewhere. An undo makes inodes
+    /// under their old numbers.
+    fn moves(&self) -> bool {
+        let mut named = self.dentries.values().filter(|slot| slot.is_changed());
+        let mut parents = self
+            .inodes
+            .values()
+            .filter_map(|slot| Some((slot.base.as_ref()?.0.parent, slot.now.as_ref()?.parent)));
+        self.moves_directory
+            || named.any(|slot| {
+                slot.now
+                    .is_some_and(|now| self.operation.is_some() || !self.is_new(now.ino))
+            })
+            || parents.any(|(before, now)| before != now)
+    }
+
     fn into_effect(self, room: Option<Reservation>) -> Effect {
         Effect {
+            moves: self.moves(),
             room,
             inodes: self.inodes,
             dentries: self.dentries,
@@ -189,6 +206,7 @@ struct Effect {
     inodes: BTreeMap<u64, Slot<InodeRecord>>,
     dentries: BTreeMap<(u64, String), Slot<DentryRecord>>,
     touched: BTreeSet<u64>,
+    moves: bool,
     moves_directory: bool,
     detaches: bool,
     room: Option<Reservation>,
@@ -230,6 +248,9 @@ impl Effect {
                 std::mem::forget(std::mem::take(&mut self.pinned));
             }
             _ => tree.cache.unchanged(changing),
+        }
+        if self.moves {
+            tree.counters.moves.fetch_add(1, Ordering::AcqRel);
         }
         if self.detaches {
             tree.detached.notify_one();
