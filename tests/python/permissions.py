@@ -72,5 +72,63 @@ def an_agent_has_what_its_user_has(folder):
     same([bob.get_agent("analyst"), bob.delete_agent("analyst"), ann.delete_agent("analyst")], [None, False, True])
 
 
+def a_namespace_is_a_type_of_the_schema():
+    config = {
+        "relations": {"owner": {}, "editor": {}, "signer": {}, "viewer": {"union": ["editor", "owner"]}},
+        "permissions": {"read": ["viewer"], "sign": {"intersection": ["owner", "signer"]}, "burn": []},
+    }
+    plan = ("document", "plan")
+    root.namespace_create("document", config)
+    root.register_namespace({"object_type": "report", "config": {"relations": {"reader": {}}}})
+    same(root.get_namespace("document"), {"object_type": "document", "config": config})
+    assert {"file", "group", "document", "report"} <= {one["object_type"] for one in root.namespace_list()}
+    made = root.rebac_create(ANN, "owner", plan, expires_at=datetime(2200, 1, 1))
+    checks = [(ANN, "read", plan), (ANN, "sign", plan), (ANN, "burn", plan), (BOB, "read", plan)]
+    same(root.rebac_check_batch(checks), [True, False, False, False])
+    config["permissions"]["burn"] = ["owner"]
+    root.namespace_create("document", config)
+    same(root.rebac_check(ANN, "burn", plan), True)
+    for kind, wrong, words in [
+        ("file", config, "built in"),
+        ("a {} definition b", config, "begins with a letter"),
+        ("other", {"permissions": {"read": ["missing"]}}, "missing"),
+        ("other", {"relations": {"a": {"tupleToUserset": {}}}}, "nexus relations schema"),
+        ("other", {"relation": {}}, "leave the rest out"),
+    ]:
+        with raises(ValidationError, words):
+            root.namespace_create(kind, wrong)
+    for call in [ann.namespace_list, lambda: ann.namespace_delete("report")]:
+        with raises(NexusPermissionError):
+            call()
+    with raises(ValidationError, "relationship"):
+        root.namespace_delete("document")
+    root.rebac_delete(made)
+    same([root.namespace_delete("document"), root.namespace_delete("document")], [True, False])
+    same([root.get_namespace("document"), root.get_namespace("report")["object_type"]], [None, "report"])
+
+
+def consent_decides_who_is_found(folder):
+    top, fixer = ("file", folder), ("agent", "fixer")
+    root.mkdir(folder)
+    for user in ["ann", "bob"]:
+        root.share_with_user(top, user)
+
+    def found_by(requester):
+        return root.rebac_expand_with_privacy("read", top, requester=requester)
+
+    same(root.rebac_expand_with_privacy("read", top, respect_consent=False), [ANN, BOB])
+    same([found_by(BOB), root.revoke_consent(ANN, BOB)], [[BOB], False])
+    root.grant_consent(ANN, BOB, expires_at=datetime(2200, 1, 1))
+    same([found_by(BOB), found_by(ANN), found_by(fixer)], [[ANN, BOB], [ANN], []])
+    root.make_public(BOB)
+    same([found_by(ANN), found_by(fixer)], [[ANN, BOB], [BOB]])
+    same([root.revoke_consent(ANN, BOB), root.make_private(BOB), root.make_private(BOB)], [True, True, False])
+    same([found_by(BOB), found_by(fixer)], [[BOB], []])
+    with raises(NexusPermissionError):
+        bob.grant_consent(ANN, BOB)
+    with raises(ValidationError, "opens no file"):
+        root.make_public(top)
+
+
 if __name__ == "__main__":
     run_checks()

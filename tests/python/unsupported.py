@@ -16,7 +16,7 @@ def the_methods_are_listed():
 
 def a_method_that_is_missing_says_so():
     for call in [
-        lambda: blocking.namespace_list(),
+        lambda: blocking.get_rebac_option("max_depth"),
         lambda: blocking.list_mounts(),
         lambda: blocking.sandbox_list(),
         lambda: blocking.skills_list(),

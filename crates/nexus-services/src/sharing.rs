@@ -11,6 +11,7 @@ mod files;
 mod groups;
 mod ledger;
 mod names;
+mod namespaces;
 mod relations;
 mod shares;
 mod standing;
@@ -19,5 +20,6 @@ mod ways;
 
 pub use authorizer::SharingAuthorizer;
 pub use entities::{Entity, Relationship};
+pub use namespaces::Namespace;
 pub use shares::Shares;
 pub use table::TABLE;

@@ -137,11 +137,20 @@ pub(super) struct Expand {
 }
 
 pub(super) async fn expand(call: &Call, ask: Expand) -> Outcome {
+    Reply::of(&holders(call, &ask.permission, &ask.object).await?)
+}
+
+/// The agents and users who have a permission.
+pub(super) async fn holders(
+    call: &Call,
+    permission: &str,
+    object: &Entity,
+) -> Result<Vec<[String; 2]>> {
     let mut found = Vec::new();
     for kind in ["agent", "user"] {
-        found.extend(search(call, &Entity::new(kind, ""), &ask.permission, &ask.object).await?);
+        found.extend(search(call, &Entity::new(kind, ""), permission, object).await?);
     }
-    Reply::of(&found)
+    Ok(found)
 }
 
 #[derive(Deserialize)]

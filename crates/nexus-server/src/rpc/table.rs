@@ -3,7 +3,9 @@
 use futures::future::BoxFuture;
 
 use super::call::{Call, Outcome, parse};
-use super::{agents, bulk, content, history, keys, relations, shares, tree, workspaces};
+use super::{
+    agents, bulk, consent, content, history, keys, namespaces, relations, shares, tree, workspaces,
+};
 
 /// A method.
 pub(super) struct Method {
@@ -48,9 +50,11 @@ methods! {
     get_available_namespaces: tree::namespaces,
     get_etag: tree::get_etag,
     get_metadata: tree::get_metadata,
+    get_namespace: namespaces::get,
     get_version: history::get_version,
     get_workspace_info: workspaces::info,
     glob: tree::glob,
+    grant_consent: consent::grant,
     grep: tree::grep,
     is_directory: tree::is_directory,
     list: tree::list,
@@ -59,7 +63,12 @@ methods! {
     list_outgoing_shares: shares::list,
     list_versions: history::list_versions,
     list_workspaces: workspaces::list,
+    make_private: consent::make_private,
+    make_public: consent::make_public,
     mkdir: tree::mkdir,
+    namespace_create: namespaces::create,
+    namespace_delete: namespaces::delete,
+    namespace_list: namespaces::list,
     read: content::read,
     read_bulk: bulk::read,
     read_range: content::read_range,
@@ -68,13 +77,16 @@ methods! {
     rebac_create: relations::create,
     rebac_delete: relations::delete,
     rebac_expand: relations::expand,
+    rebac_expand_with_privacy: consent::expand,
     rebac_explain: relations::explain,
     rebac_list_objects: relations::list_objects,
     rebac_list_tuples: relations::list_tuples,
     register_agent: agents::register,
+    register_namespace: namespaces::register,
     register_workspace: workspaces::register,
     rename: tree::rename,
     rename_bulk: bulk::rename,
+    revoke_consent: consent::revoke,
     revoke_share: shares::revoke,
     revoke_share_by_id: relations::delete,
     rmdir: tree::rmdir,

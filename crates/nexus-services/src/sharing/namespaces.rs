@@ -1,0 +1,181 @@
+//! Types of things as clients of the Python Nexus describe them: *namespaces*, in JSON.
+//!
+//! Each is a definition in the zone's schema, under a comment with the JSON that it was made of. One that
+//! somebody has edited since is a definition like any other, and no namespace.
+
+use std::fmt::Write;
+
+use nexus_kernel::{Error, Result};
+use nexus_service_api::Context;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+
+use super::shares::Shares;
+use crate::register::shown;
+
+const MARK: &str = "// namespace ";
+const BUILT_IN: [&str; 4] = ["agent", "file", "group", "user"];
+/// These clients give relations no types.
+const SUBJECTS: &str = "user | agent | group#member | user:* | agent:* |
+        user with expiration | agent with expiration | group#member with expiration |
+        user:* with expiration | agent:* with expiration";
+
+/// A type of things, with its relations and permissions.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Namespace {
+    /// What the type is called.
+    pub object_type: String,
+    /// `relations` and `permissions`, by name. Each is `{}` if it is written; else a list of which one is
+    /// enough, or such a list as `union` or `intersection`.
+    pub config: Map<String, Value>,
+}
+
+impl Namespace {
+    /// As the schema has it.
+    fn text(&self) -> Result<String> {
+        let kind = name(&self.object_type)?;
+        let mut text = format!("use expiration\n{MARK}{}\n", json!(self));
+        _ = writeln!(text, "definition {kind} {{");
+        for (part, members) in &self.config {
+            let members = members.as_object();
+            let members = members.filter(|_| ["relations", "permissions"].contains(&&**part));
+            let members = members.ok_or_else(|| {
+                Error::invalid("a namespace has `relations` and `permissions`, each an object; leave the rest out")
+                    .with("found", shown(part))
+            })?;
+            for (member, rule) in members {
+                let member = name(member)?;
+                _ = match expression(rule).map_err(|error| error.with("name", member))? {
+                    Some(value) => writeln!(text, "    permission {member} = {value}"),
+                    None => writeln!(text, "    relation {member}: {SUBJECTS}"),
+                };
+            }
+        }
+        Ok(text + "}\n")
+    }
+}
+
+/// Both answer `PermissionDenied` to who may not administer the zone.
+impl Shares {
+    /// Files and groups, and the namespaces that were set.
+    pub async fn namespaces(&self, who: &Context) -> Result<Vec<Namespace>> {
+        self.administer(who).await?;
+        let index = self.ledger.index()?;
+        let own = found_in(index.definitions()).map(|(namespace, _)| namespace);
+        Ok(built_in().chain(own).collect())
+    }
+
+    /// Makes, replaces or, without a config, removes a namespace; says whether there was one.
+    ///
+    /// # Errors
+    ///
+    /// `InvalidArgument` for what is malformed or built in, `Unsupported` for rules that only a schema can
+    /// state; as [`set_schema`](Self::set_schema) if relationships would not fit any more.
+    pub async fn set_namespace(
+        &self,
+        who: &Context,
+        object_type: &str,
+        config: Option<Map<String, Value>>,
+    ) -> Result<bool> {
+        let turn = self.ledger.turn(who).await;
+        self.administer(who).await?;
+        let of_it = |error: Error| error.with("namespace", shown(object_type));
+        if BUILT_IN.contains(&object_type) {
+            let message = "this type is built in and can't be changed; give yours another name";
+            return Err(of_it(Error::invalid(message)));
+        }
+        let namespace = config.map(|config| Namespace {
+            object_type: object_type.to_owned(),
+            config,
+        });
+        let text = namespace.as_ref().map(Namespace::text).transpose();
+        let text = text.map_err(of_it)?.unwrap_or_default();
+        let before = self.ledger.index()?.definitions().to_owned();
+        let old = found_in(&before).find(|(old, _)| old.object_type == object_type);
+        let now = match &old {
+            Some((_, old)) => before.replacen(old, &text, 1),
+            None if text.is_empty() => return Ok(false),
+            None if is_of_openfga(&before) => {
+                return Err(of_it(Error::unsupported(
+                    "the zone's definitions are a model of OpenFGA; add the type there, with `nexus relations schema`",
+                )));
+            }
+            None => format!("{}\n\n{text}", before.trim_end()),
+        };
+        if now != before {
+            turn.define(now).await.map_err(of_it)?;
+        }
+        Ok(old.is_some())
+    }
+}
+
+/// The namespaces of a schema, each with its text.
+fn found_in(definitions: &str) -> impl Iterator<Item = (Namespace, String)> {
+    definitions.lines().filter_map(|line| {
+        let namespace: Namespace = serde_json::from_str(line.strip_prefix(MARK)?).ok()?;
+        let text = namespace.text().ok()?;
+        definitions.contains(&text).then_some((namespace, text))
+    })
+}
+
+fn is_of_openfga(definitions: &str) -> bool {
+    let mut lines = definitions.lines().map(str::trim);
+    let first = lines.find(|line| !line.is_empty() && !line.starts_with('#'));
+    first.is_some_and(|line| line.starts_with("model"))
+}
+
+/// In the words of these clients.
+fn built_in() -> impl Iterator<Item = Namespace> {
+    let file = json!({
+        "relations": { "direct_owner": {}, "direct_editor": {}, "direct_viewer": {}, "denied": {} },
+        "permissions": {
+            "read": ["direct_viewer", "direct_editor", "direct_owner"],
+            "write": ["direct_editor", "direct_owner"],
+            "execute": ["direct_owner"],
+        },
+    });
+    let group = json!({ "relations": { "member": {} }, "permissions": {} });
+    let both = [("file", file), ("group", group)].into_iter();
+    both.map(|(kind, config)| Namespace {
+        object_type: kind.to_owned(),
+        config: config.as_object().cloned().unwrap_or_default(),
+    })
+}
+
+/// What a rule computes; none for a relation that is written.
+fn expression(rule: &Value) -> Result<Option<String>> {
+    let unknown = || {
+        Error::unsupported(
+            "a rule of a namespace is {}, a list of names, or a `union` or `intersection` of names; write others with `nexus relations schema`",
+        )
+    };
+    let (parts, sign) = match rule {
+        Value::Object(rule) => match Vec::from_iter(rule)[..] {
+            [] => return Ok(None),
+            [(how, parts)] if how == "union" => (parts, " + "),
+            [(how, parts)] if how == "intersection" => (parts, " & "),
+            _ => return Err(unknown()),
+        },
+        parts => (parts, " + "),
+    };
+    let parts = parts.as_array().ok_or_else(unknown)?.iter();
+    let parts = parts.map(|part| name(part.as_str().ok_or_else(unknown)?));
+    let parts: Vec<_> = parts.collect::<Result<_>>()?;
+    Ok(Some(match parts.is_empty() {
+        true => "nil".to_owned(),
+        false => parts.join(sign),
+    }))
+}
+
+/// A word that a schema takes for a name and nothing else.
+fn name(word: &str) -> Result<&str> {
+    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
+    if word.starts_with(|letter: char| letter.is_ascii_alphabetic())
+        && word.chars().all(is_plain)
+        && !["nil", "self"].contains(&word)
+    {
+        return Ok(word);
+    }
+    let message = "a name in a namespace begins with a letter, has letters, digits and `_`, and is not `nil` or `self`; choose another";
+    Err(Error::invalid(message).with("found", shown(word)))
+}
