@@ -538,6 +538,7 @@ fn opened(wire: v1::Opened) -> Result<Opened> {
         stat: convert::stat(stat)?,
         handle: wire.handle,
         head: wire.head,
+        size_max: wire.size_max,
     })
 }
 

@@ -278,6 +278,21 @@ impl Handle {
         self.file.stat(&self.session.zone).await
     }
 
+    /// How large the zone's quota lets it grow as things are; none without a quota of bytes. No room is
+    /// kept for it.
+    ///
+    /// # Errors
+    ///
+    /// Whatever the metastore answers.
+    pub async fn size_max(&self) -> Result<Option<u64>> {
+        let zone = &self.session.zone;
+        let Some(room) = zone.meter.as_ref().and_then(|meter| meter.room()) else {
+            return Ok(None);
+        };
+        let stored = self.file.refresh(zone).await?.record.size;
+        Ok(Some(stored.saturating_add(room)))
+    }
+
     /// Up to `length` bytes from `offset`; fewer at the end of the file, none beyond it.
     ///
     /// # Errors

@@ -26,7 +26,13 @@ pub(crate) fn errno(error: &Error) -> Errno {
         Kind::LimitExceeded if has("names_max") => Errno::EMLINK,
         Kind::LimitExceeded if has("size") || has("bytes_max") => Errno::EFBIG,
         Kind::LimitExceeded if has("bytes") || has("levels") => Errno::ENAMETOOLONG,
-        Kind::LimitExceeded if has("quota_files") || has("quota_bytes") => Errno::EDQUOT,
+        Kind::LimitExceeded
+            if ["quota_files", "quota_bytes", "quota_size_max"]
+                .into_iter()
+                .any(has) =>
+        {
+            Errno::EDQUOT
+        }
         Kind::LimitExceeded => Errno::ENOSPC,
         Kind::Unsupported if has("read_only") => Errno::EROFS,
         // Who moves something copies it then, and removes the original.

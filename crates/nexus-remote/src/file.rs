@@ -16,6 +16,10 @@ use crate::locks::{self, Locks};
 use crate::patience::{Patience, patiently};
 use crate::shared::Shared;
 
+mod quota;
+
+use quota::Extent;
+
 /// A journal that holds more is flushed: the node would do the same of itself.
 const JOURNAL_BYTES_MAX: usize = 64 << 20;
 
@@ -53,6 +57,7 @@ struct State {
     /// None when the node has forgotten it.
     handle: Option<u64>,
     journal: Journal,
+    extent: Extent,
     /// Others have changed the file, and the node has lost what was written to it here.
     is_changed: bool,
 }
@@ -89,6 +94,7 @@ impl OpenFile {
                 handle: opened.handle,
                 is_changed: false,
                 journal: Journal::new(opened.stat.size),
+                extent: Extent::of(opened),
             }),
             head: parking_lot::Mutex::default(),
             gathered: AtomicBool::new(false),
@@ -225,6 +231,7 @@ impl OpenFile {
         let mut state = self.state.lock().await;
         self.check(&mut state)?;
         self.make_room(&mut state).await?;
+        self.admit(&mut state, &write).await?;
         match write {
             Write::Put(offset, bytes) => put(&mut state.journal, offset, bytes),
             Write::Append(mut bytes) => {

@@ -166,6 +166,7 @@ impl RemoteVolume {
                     stat,
                     handle: None,
                     head: Bytes::new(),
+                    size_max: None,
                 })
             }
             made => made,

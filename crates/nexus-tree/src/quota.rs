@@ -107,6 +107,13 @@ impl Meter {
         (held.files.cast_unsigned(), held.bytes.cast_unsigned())
     }
 
+    /// How many more bytes fit, if they are limited.
+    pub fn room(&self) -> Option<u64> {
+        let (quota, held) = &*self.0.lock();
+        let used = held.growth().bytes.cast_unsigned();
+        quota.bytes.map(|most| most.saturating_sub(used))
+    }
+
     /// Refuses a file that would not fit even into the empty zone, before it is sent.
     pub fn check_size(&self, bytes: u64) -> Result<()> {
         match self.0.lock().0.bytes.filter(|most| bytes > *most) {

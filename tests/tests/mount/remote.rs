@@ -12,6 +12,7 @@ use tempfile::TempDir;
 mod command;
 mod keys;
 mod loss;
+mod quota;
 mod work;
 
 /// `nexus mount`, and the directory it serves. Unmounted when dropped.

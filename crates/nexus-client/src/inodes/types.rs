@@ -81,6 +81,8 @@ pub struct Opened {
     pub handle: Option<u64>,
     /// As many of its first bytes as were asked for, and there are.
     pub head: Bytes,
+    /// How large the zone's quota lets it grow as things are; none without a quota of bytes.
+    pub size_max: Option<u64>,
 }
 
 /// Something done to an open file.

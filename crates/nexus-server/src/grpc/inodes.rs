@@ -37,12 +37,13 @@ impl InodesDoor {
         context.deadline = None;
         let session = self.0.files(context);
         let handle = Arc::new(session.open_handle(ino, mode).await?);
-        let stat = handle.stat().await?;
+        let (stat, size_max) = (handle.stat().await?, handle.size_max().await?);
         let number = self.0.handles.insert(files, handle)?;
         Ok(Opened {
             stat: Some(convert::stat(stat)),
             handle: Some(number),
             head: Bytes::new(),
+            size_max,
         })
     }
 }
@@ -122,6 +123,7 @@ impl Inodes for InodesDoor {
                 stat: Some(convert::stat(stat)),
                 handle: None,
                 head: Bytes::new(),
+                size_max: None,
             })
         };
         answer(&self.0, request, make).await

@@ -1,0 +1,39 @@
+//! The quota of a zone, as programs meet it.
+
+use std::fs::{self, File};
+use std::io::{ErrorKind, Write};
+
+use nexus_tests::Home;
+
+use super::Remote;
+use crate::sharing::ok;
+
+/// The write that passes the quota is refused; what came before is kept, and room that is made counts at once.
+#[test]
+fn a_write_beyond_the_quota_is_refused_as_it_is_made() {
+    let home = Home::new();
+    let node = home.start();
+    let key = ok(&node.cli(), "zone create a --bytes 100");
+    let remote = Remote::mount(node.cli_with(&key));
+    fs::write(remote.path("other"), [0; 30]).unwrap();
+    let mut file = File::create(remote.path("file")).unwrap();
+    file.write_all(&[1; 70]).unwrap();
+    for refused in [file.write_all(&[2]), file.set_len(71)] {
+        assert_eq!(refused.unwrap_err().kind(), ErrorKind::QuotaExceeded);
+    }
+    fs::remove_file(remote.path("other")).unwrap();
+    file.write_all(&[1; 30]).unwrap();
+    file.sync_all().unwrap();
+    drop(file);
+    let mut file = File::options()
+        .append(true)
+        .open(remote.path("file"))
+        .unwrap();
+    let refused = file.write_all(&[2]).unwrap_err();
+    assert_eq!(refused.kind(), ErrorKind::QuotaExceeded);
+    drop(file);
+    assert_eq!(fs::read(remote.path("file")).unwrap(), [1; 100]);
+    fs::write(remote.path("file"), [b'x'; 100]).unwrap();
+    remote.unmount();
+    assert_eq!(ok(&node.cli_with(&key), "cat /file"), "x".repeat(100));
+}
