@@ -49,11 +49,10 @@ pub(crate) async fn run(report: &mut Report, mib: usize) -> Result<()> {
     let store = Arc::new(S3Store::open(config("blobs"), Arc::new(SystemEntropy)).await?);
     blobs(report, &store, &sdk).await;
     streams(report, &store, &sdk, mib).await?;
-    let far = S3Store::open(config("node"), Arc::new(SystemEntropy)).await?;
-    node(report, Arc::new(far)).await?;
+    node(report, &config).await?;
     let mounted = S3Bucket::open(config("mounted"), Arc::new(SystemEntropy)).await?;
-    let bare = listing(report, &mounted, &sdk).await;
-    listing_in_a_zone(report, mounted, bare).await
+    listing(report, &mounted, &sdk).await;
+    listing_in_a_zone(report, mounted, &sdk).await
 }
 
 fn key(name: &str) -> ObjectKey {
@@ -158,32 +157,46 @@ async fn tiered(folder: &Path, far: Arc<dyn ObjectStore>) -> Result<TieredStore>
     Ok(TieredStore::open(Arc::new(near), far, rows, config, world).await?)
 }
 
-async fn node(report: &mut Report, far: Arc<dyn ObjectStore>) -> Result<()> {
-    let plain = TestZone::new().await?;
-    let start = Instant::now();
-    plain.fill("/f", FILES, |i| noise(i, FILE)).await?;
-    let on_folder = start.elapsed();
-    let cache = folder()?;
-    let store = Arc::new(tiered(cache.path(), far).await?);
-    let metastore = RedbMetastore::open(&RedbConfig::new(cache.path().join("metastore.redb")))?;
-    let zone = TestZone::on(metastore, Arc::clone(&store) as _).await?;
-    let start = Instant::now();
-    zone.fill("/f", FILES, |i| noise(i, FILE)).await?;
-    let ours = start.elapsed();
-    let ratio = ours.as_secs_f64() / on_folder.as_secs_f64();
+/// In turns, each with new stores; the round with the median ratio counts.
+async fn node(report: &mut Report, config: &dyn Fn(&str) -> S3Config) -> Result<()> {
+    let (mut rounds, mut last) = (Vec::new(), None);
+    for round in 0..ROUNDS {
+        drop(last.take());
+        let plain = TestZone::new().await?;
+        rustix::fs::sync();
+        let start = Instant::now();
+        plain.fill("/f", FILES, |i| noise(i, FILE)).await?;
+        let on_folder = start.elapsed();
+        let cache = folder()?;
+        let far = S3Store::open(config(&format!("node{round}")), Arc::new(SystemEntropy)).await?;
+        let store = Arc::new(tiered(cache.path(), Arc::new(far)).await?);
+        let metastore = RedbMetastore::open(&RedbConfig::new(cache.path().join("metastore.redb")))?;
+        let zone = TestZone::on(metastore, Arc::clone(&store) as _).await?;
+        rustix::fs::sync();
+        let start = Instant::now();
+        zone.fill("/f", FILES, |i| noise(i, FILE)).await?;
+        let ours = start.elapsed();
+        while store.stats().waiting_blobs > 0 {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        let uploaded = (start.elapsed(), store.stats().packs);
+        rounds.push((ours.div_duration_f64(on_folder), ours, on_folder, uploaded));
+        last = Some((store, plain, zone, cache));
+    }
+    rounds.sort_by(|a, b| a.0.total_cmp(&b.0));
+    let (ratio, ours, on_folder, (uploaded, packs)) = rounds[ROUNDS / 2];
+    let (least, most) = (rounds[0].0, rounds[ROUNDS - 1].0);
     report.row(
         format!("{FILES} files of 20 KiB into a node on a bucket, `journal`"),
         time(ours),
-        format!("on a folder {}", time(on_folder)),
+        format!(
+            "on a folder {}; rounds {least:.2} to {most:.2}",
+            time(on_folder)
+        ),
         Some(ratio),
         "<= 1.1",
         ratio <= 1.1,
     );
-    while store.stats().waiting_blobs > 0 {
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
-    let uploaded = start.elapsed();
-    let packs = store.stats().packs;
     let what = "the same, until the bucket has them";
     report.judged(
         what,
@@ -193,6 +206,7 @@ async fn node(report: &mut Report, far: Arc<dyn ObjectStore>) -> Result<()> {
         "",
         None,
     );
+    let (store, plain, _zone, _cache) = last.expect("there was a round");
     again(report, &*store, &*plain.objects).await
 }
 
@@ -227,28 +241,36 @@ async fn again(report: &mut Report, ours: &dyn ObjectStore, plain: &dyn ObjectSt
     Ok(())
 }
 
-/// Answers how long the SDK takes.
-async fn listing(report: &mut Report, mounted: &S3Bucket, sdk: &Sdk) -> Duration {
+/// The median times of a listing and of the SDK's, call by call in turns.
+async fn beside_the_sdk(
+    sdk: &Sdk,
+    calls: usize,
+    list: impl AsyncFn(usize),
+) -> (Duration, Duration) {
+    let (mut ours, mut bare) = (Vec::new(), Vec::new());
+    for i in 0..calls {
+        let start = Instant::now();
+        list(i).await;
+        ours.push(start.elapsed().as_secs_f64());
+        let start = Instant::now();
+        assert_eq!(sdk.list("mounted/").await, 1_000);
+        bare.push(start.elapsed().as_secs_f64());
+    }
+    [ours, bare]
+        .map(|times| Duration::from_secs_f64(median(times)))
+        .into()
+}
+
+async fn listing(report: &mut Report, mounted: &S3Bucket, sdk: &Sdk) {
     let ask = ListRequest {
         limit: 1_000,
         ..ListRequest::default()
     };
-    let [ours, bare] = in_turns(async |ours| {
-        let listed = each(20, |_| async {
-            let count = match ours {
-                true => mounted
-                    .list(&ask)
-                    .await
-                    .expect("the server answers")
-                    .objects
-                    .len(),
-                false => sdk.list("mounted/").await,
-            };
-            assert_eq!(count, 1_000);
-        });
-        listed.await.p50()
-    })
-    .await;
+    let by_driver = async |_| {
+        let page = mounted.list(&ask).await.expect("the server answers");
+        assert_eq!(page.objects.len(), 1_000);
+    };
+    let (ours, bare) = beside_the_sdk(sdk, 100, by_driver).await;
     let ratio = ours.as_secs_f64() / bare.as_secs_f64();
     report.row(
         format!("list 1,000 of {LISTED} objects of a bucket, by the driver, p50"),
@@ -258,7 +280,6 @@ async fn listing(report: &mut Report, mounted: &S3Bucket, sdk: &Sdk) -> Duration
         "<= 1.2",
         ratio <= 1.2,
     );
-    bare
 }
 
 struct OneBucket(Arc<dyn ExternalStore>);
@@ -274,7 +295,7 @@ impl OpenExternal for OneBucket {
     }
 }
 
-async fn listing_in_a_zone(report: &mut Report, bucket: S3Bucket, bare: Duration) -> Result<()> {
+async fn listing_in_a_zone(report: &mut Report, bucket: S3Bucket, sdk: &Sdk) -> Result<()> {
     const MOUNTS: usize = 20;
     let zone = TestZone::new().await?;
     let bucket = Arc::new(OneBucket(Arc::new(bucket)));
@@ -296,17 +317,13 @@ async fn listing_in_a_zone(report: &mut Report, bucket: S3Bucket, bare: Duration
         let page = zone.files.list(&format!("/{top}/{i}"), options).await;
         assert_eq!(page.expect("the server answers").entries.len(), 1_000);
     };
-    let mut first = Vec::new();
     for i in 0..MOUNTS {
         list("stale", i).await;
-        let start = Instant::now();
-        list("fresh", i).await;
-        first.push(start.elapsed().as_secs_f64());
     }
-    let first = Duration::from_secs_f64(median(first));
-    let fresh = each(MOUNTS, |i| list("fresh", i % MOUNTS)).await.p50();
-    let stale = each(MOUNTS, |i| list("stale", i % MOUNTS)).await.p50();
-    for (when, ours) in [
+    let first = beside_the_sdk(sdk, MOUNTS, async |i| list("fresh", i).await).await;
+    let fresh = beside_the_sdk(sdk, 100, async |i| list("fresh", i % MOUNTS).await).await;
+    let stale = beside_the_sdk(sdk, 100, async |i| list("stale", i % MOUNTS).await).await;
+    for (when, (ours, bare)) in [
         ("the first time", first),
         ("while fresh", fresh),
         ("asking the bucket again", stale),

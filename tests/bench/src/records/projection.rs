@@ -114,13 +114,14 @@ impl Bench<'_> {
         }
         rounds.sort_by(|a, b| (a.0 / a.1).total_cmp(&(b.0 / b.1)));
         let (beside, alone) = rounds[ROUNDS / 2];
+        let [least, most] = [0, ROUNDS - 1].map(|round| rounds[round].0 / rounds[round].1);
         report.row(
             format!(
                 "{}: durable creates beside the projector, {WRITERS} writers",
                 self.name
             ),
             rate(beside),
-            format!("without it {}", rate(alone)),
+            format!("without it {}; rounds {least:.2} to {most:.2}", rate(alone)),
             Some(beside / alone),
             ">= 0.95",
             beside / alone >= 0.95,
