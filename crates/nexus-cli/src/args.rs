@@ -7,8 +7,8 @@ use crate::app::App;
 use crate::commands::{
     agents, archive, care, completions, copy, credentials, cursors, delegate, diff, edit, grep,
     history, keys, lineage, links, list, lock, log, mcp, metadata, mount, mount_store, names, read,
-    records, refusals, relations, retention, search, sharing, snapshot, sql, undo, users, watch,
-    workspace, write, zone,
+    records, refusals, relations, retention, runs, search, sharing, snapshot, sql, undo, users,
+    watch, workspace, write, zone,
 };
 use crate::connection::Connection;
 use crate::exit::Exit;
@@ -41,6 +41,7 @@ fn after_help() -> String {
 Paths are those of the node; only `cp` knows both sides and marks the node's with `nx:`.
 
 Examples:
+  nexus run -- make package                     Try a command on this folder; needs no node
   nexus write /notes/todo.txt 'call Ada' -p     Write a file, and the directory it is in
   nexus cp -r ./project nx:/project             Copy a folder to the node; again to resume
   nexus ls -l /project                          List it
@@ -76,6 +77,8 @@ macro_rules! commands {
 }
 
 commands! {
+    /// Run a command on a private view of this folder, then keep or drop what it did
+    Run(runs::RunCommand),
     /// List a directory
     Ls(list::Ls),
     /// Draw a directory as a tree

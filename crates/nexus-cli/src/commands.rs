@@ -28,6 +28,7 @@ pub(crate) mod records;
 pub(crate) mod refusals;
 pub(crate) mod relations;
 pub(crate) mod retention;
+pub(crate) mod runs;
 pub(crate) mod search;
 pub(crate) mod sharing;
 pub(crate) mod snapshot;

@@ -52,18 +52,7 @@ pub(crate) async fn read_text(file: &Path) -> Result<String> {
                 .with("file", file.display()),
         );
     }
-    let wide = |unit: fn([u8; 2]) -> u16| {
-        let units = bytes.as_chunks().0.iter().copied().map(unit);
-        char::decode_utf16(units)
-            .collect::<Result<String, _>>()
-            .ok()
-    };
-    let text = match bytes[..] {
-        [0xFF, 0xFE, ..] => wide(u16::from_le_bytes),
-        [0xFE, 0xFF, ..] => wide(u16::from_be_bytes),
-        _ => String::from_utf8(bytes).ok(),
-    };
-    text.ok_or_else(|| {
+    nexus_text::decode(&bytes).ok_or_else(|| {
         Error::invalid("the text is in a code page, or no text; save it as UTF-8")
             .with("file", file.display())
     })

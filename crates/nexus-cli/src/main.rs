@@ -7,6 +7,9 @@ use nexus_cli::{App, Cli, Output, has_colors, run};
 use nexus_client::Timestamp;
 
 fn main() -> ExitCode {
+    if let Some(exit) = nexus_run::become_sandbox() {
+        return exit;
+    }
     let cli = Cli::parse_with_zone(std::env::args_os().collect());
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()

@@ -8,6 +8,7 @@ const SERVICE_API: &str = "nexus-service-api";
 const API: &str = "nexus-api";
 const STORE_API: &str = "nexus-store-api";
 const ARCHIVE: &str = "nexus-archive";
+const TEXT: &str = "nexus-text";
 const TESTKIT: &str = "nexus-testkit";
 const TEST_S3: &str = "nexus-test-s3";
 const DRIVER: &str = "nexus-driver-";
@@ -17,12 +18,21 @@ pub(super) const REFERENCE_DRIVER: &str = "nexus-driver-memory";
 fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
     Ok(Some(match package {
         "nexus-node" | "nexus-tests" | TEST_S3 | "nexus-bench" | "xtask" => return Ok(None),
-        KERNEL => &[],
+        KERNEL | TEXT => &[],
+        "nexus-run" => &[KERNEL, TEXT],
         API | ARCHIVE | STORE_API | "nexus-relations" => &[KERNEL],
         SERVICE_API => &[KERNEL, API],
         "nexus-proto" => &[KERNEL, API],
         "nexus-tree" => &[KERNEL, API, SERVICE_API],
-        "nexus-fs" => &[KERNEL, API, SERVICE_API, STORE_API, ARCHIVE, "nexus-tree"],
+        "nexus-fs" => &[
+            KERNEL,
+            API,
+            SERVICE_API,
+            STORE_API,
+            ARCHIVE,
+            TEXT,
+            "nexus-tree",
+        ],
         "nexus-services" => &[KERNEL, API, SERVICE_API, STORE_API, "nexus-relations"],
         TESTKIT => &[KERNEL, SERVICE_API, STORE_API, "nexus-fs"],
         "nexus-fuse" | "nexus-mcp" => &[KERNEL, SERVICE_API, "nexus-fs"],
@@ -53,6 +63,8 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
             "nexus-client",
             "nexus-fuse",
             "nexus-remote",
+            "nexus-run",
+            TEXT,
         ],
         name if name.starts_with(DRIVER) => &[KERNEL, SERVICE_API, STORE_API],
         _ => return Err(Unplaced),

@@ -86,6 +86,14 @@ impl Diff {
         }
     }
 
+    /// The same with how each file of a directory differs.
+    pub(crate) fn with_patch(self) -> Self {
+        Self {
+            patch: true,
+            ..self
+        }
+    }
+
     pub(crate) async fn run(mut self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
         self.path.settle(&client, At::latest()).await?;

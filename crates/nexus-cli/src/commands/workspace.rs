@@ -237,12 +237,15 @@ impl Merge {
         if report.conflicts.iter().any(|conflict| !conflict.resolved) {
             app.exit = Exit::Conflict;
         }
-        app.out
-            .show(|| json::of(&report), |style| whole(&report, style))
+        app.out.show(
+            || json::of(&report),
+            |style| whole(&report, style, "--strategy"),
+        )
     }
 }
 
-fn whole(report: &MergeReport, style: Style) -> String {
+/// `flags` are those that decide conflicts.
+pub(super) fn whole(report: &MergeReport, style: Style, flags: &str) -> String {
     let mut lines = Vec::new();
     for change in &report.changes {
         let from = change.old_path.as_deref().map(format::printable);
@@ -261,7 +264,7 @@ fn whole(report: &MergeReport, style: Style) -> String {
         (Some(revision), _) => format!("merged into {into} in r{revision}"),
         (None, true) => format!("{into} has it all already"),
         (None, false) if stuck => {
-            "nothing was merged; decide conflicts with --strategy, or change one side".to_owned()
+            format!("nothing was merged; decide conflicts with {flags}, or change one side")
         }
         (None, false) => "nothing was merged yet: this was a dry run".to_owned(),
     });

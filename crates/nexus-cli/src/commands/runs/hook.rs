@@ -1,0 +1,62 @@
+//! After each tool of an agent's program: a point, and what the tool changed, for the model to read.
+//!
+//! Claude Code, Codex CLI and Gemini CLI name their event in `hook_event_name`, and take the text in
+//! `hookSpecificOutput`; Copilot CLI does neither.
+
+use std::io::{Read, stdin};
+
+use nexus_client::Result;
+use nexus_run::{Reply, Request};
+use serde_json::{Value, json};
+
+use super::show;
+use crate::app::App;
+use crate::style::Style;
+
+/// An event has the tool's whole output.
+const EVENT_BYTES_MAX: u64 = 64 << 20;
+
+/// What the programs write for themselves, all the time.
+const THEIR_OWN: [&str; 5] = [
+    "~/.claude",
+    "~/.codex",
+    "~/.copilot",
+    "~/.gemini",
+    "~/.cache/",
+];
+
+/// Outside of a run it says nothing, so that the hook can stay installed.
+pub(super) fn answer(app: &mut App, is_inside: bool) -> Result<()> {
+    // The point is made whatever the event looks like.
+    let event: Value =
+        serde_json::from_reader(stdin().lock().take(EVENT_BYTES_MAX)).unwrap_or_default();
+    let mut labels = ["/tool_input/command", "/tool_name", "/toolName"].into_iter();
+    let label = labels
+        .find_map(|place| event.pointer(place)?.as_str())
+        .unwrap_or("tool");
+    let reply = is_inside
+        .then(|| Request::Mark(label.to_owned()).ask_own_run())
+        .transpose()?;
+    let Some(Reply::Summary(mut summary)) = reply else {
+        return Ok(());
+    };
+    summary
+        .lines
+        .retain(|line| !THEIR_OWN.iter().any(|own| line.path.starts_with(own)));
+    if summary.lines.is_empty() {
+        return Ok(());
+    }
+    let text = format!(
+        "Files changed by this step:\n{}\nIf any of that was not meant, take the step back: nexus run back {} {}",
+        show::lines(&summary, Style::default()).join("\n"),
+        summary.run,
+        summary.since
+    );
+    let answer = match event["hook_event_name"].as_str() {
+        Some(name) => {
+            json!({"hookSpecificOutput": {"hookEventName": name, "additionalContext": text}})
+        }
+        None => json!({"additionalContext": text}),
+    };
+    app.out.line(&answer.to_string())
+}

@@ -1,0 +1,257 @@
+//! A run in a fork of a directory of a node. The fork is mounted with the user's key, which the
+//! command does not get; what the command changes outside of it is staged as in any run.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::TryStreamExt;
+use nexus_client::{
+    At, Client, Durability, Error, ForkOptions, Kind, MergeOptions, MergeStrategy, RemoveOptions,
+    Result, Revision, TreeChange, TreeDiffQuery,
+};
+use nexus_remote::RemoteVolume;
+use nexus_run::{Ended, Fork, Line, Mark, OnConflict, Reply, Request, Run, Runs, Session, Summary};
+use nexus_service_api::{Entropy, SystemClock, SystemEntropy};
+
+use super::show;
+use crate::app::App;
+use crate::commands::diff::Diff;
+use crate::commands::workspace;
+use crate::exit::Exit;
+use crate::format::printable;
+use crate::io::io_error;
+use crate::location::RemotePath;
+use crate::{json, report};
+
+/// How long programs wait for a node that does not answer: less than the mount gives a request.
+const PATIENCE: Duration = Duration::from_secs(25);
+
+async fn client(app: &mut App, fork: &Fork) -> Result<Client> {
+    if app.url() != fork.url {
+        let message = "the run is on another node; name that one by --url, with a key for it";
+        return Err(Error::invalid(message).with("node", &fork.url));
+    }
+    app.client().await
+}
+
+/// Beside the directory; in it, for a key that reaches no further.
+pub(super) async fn fork(app: &mut App, origin: &RemotePath, run: &str) -> Result<Fork> {
+    let (client, origin) = (app.client().await?, origin.to_string());
+    let mut path = format!("{origin}.run-{run}");
+    let mut made = client.fork(&origin, &path, ForkOptions::default()).await;
+    if made
+        .as_ref()
+        .is_err_and(|error| error.kind() == Kind::PermissionDenied)
+    {
+        path = format!("{origin}/.run-{run}");
+        made = client.fork(&origin, &path, ForkOptions::default()).await;
+    }
+    Ok(Fork {
+        url: app.url().to_owned(),
+        revision: made?.revision.0,
+        origin,
+        path,
+    })
+}
+
+pub(super) async fn session(
+    app: &mut App,
+    runs: &Runs,
+    run: Run,
+    fork: &Fork,
+    mut session: Session,
+) -> Result<Ended> {
+    let before = client(app, fork).await?.revision().await?;
+    let request_id = format!("run-{:032x}", SystemEntropy.id());
+    let client = app
+        .client_named(&request_id, Some(&format!("run:{}", run.name())))
+        .await?;
+    let options = nexus_remote::Options {
+        clock: Arc::new(SystemClock),
+        request_id,
+        patience: PATIENCE,
+        durability: Durability::default(),
+    };
+    let volume = Arc::new(RemoteVolume::start(client, options).await?);
+    let place = runs.mount_place(run.name());
+    // One that a killed run left cannot be looked at, and mounting clears it away.
+    let _ = std::fs::create_dir_all(&place);
+    let mount = nexus_fuse::Mount::start(volume, &place, nexus_fuse::Options::default()).await?;
+    session.passage = Some(place.join(fork.path.trim_start_matches('/')));
+    let ended = tokio::task::block_in_place(|| session.run(run));
+    let unmounted = mount.unmount().await;
+    let mut ended = ended?;
+    unmounted?;
+    add_changes(app, &mut ended.summary, fork, before.0).await?;
+    Ok(ended)
+}
+
+/// Puts what was changed in the fork since a revision before what was changed outside of it.
+pub(super) async fn add_changes(
+    app: &mut App,
+    summary: &mut Summary,
+    fork: &Fork,
+    since: u64,
+) -> Result<()> {
+    let query = TreeDiffQuery {
+        path: fork.path.clone(),
+        from: At::revision(Revision(since)),
+        ..TreeDiffQuery::default()
+    };
+    let changes: Vec<TreeChange> = client(app, fork)
+        .await?
+        .diff_tree_all(query)
+        .try_collect()
+        .await?;
+    let mut lines = Vec::new();
+    for change in &changes {
+        let stat = change.new.as_ref().or(change.old.as_ref());
+        let ending = if stat.is_some_and(nexus_client::Stat::is_dir) {
+            "/"
+        } else {
+            ""
+        };
+        let mut add = |mark, path: &str| {
+            let path = path
+                .strip_prefix(&fork.path)
+                .unwrap_or(path)
+                .trim_start_matches('/');
+            let bytes = stat
+                .filter(|stat| mark != Mark::Deleted && !stat.is_dir())
+                .map_or(0, |stat| stat.size);
+            let path = printable(if path.is_empty() { "." } else { path }) + ending;
+            lines.push(Line {
+                mark,
+                path,
+                files: change.below.max(1),
+                bytes,
+                lines: None,
+                modes: None,
+                outside: false,
+            });
+        };
+        change
+            .old_path
+            .iter()
+            .for_each(|old| add(Mark::Deleted, old));
+        match (&change.old, &change.new) {
+            (_, None) => add(Mark::Deleted, &change.path),
+            (Some(_), _) if change.old_path.is_none() => add(Mark::Modified, &change.path),
+            _ => add(Mark::Added, &change.path),
+        }
+    }
+    summary.files += lines.iter().map(|line| line.files).sum::<u64>();
+    summary
+        .changes
+        .splice(..0, lines.iter().map(|line| (line.mark, line.path.clone())));
+    summary.lines.splice(..0, lines);
+    Ok(())
+}
+
+pub(super) async fn ask(
+    app: &mut App,
+    runs: &Runs,
+    name: &str,
+    fork: &Fork,
+    request: Request,
+) -> Result<()> {
+    match &request {
+        Request::Summary => {}
+        Request::Diff(paths) => {
+            client(app, fork).await?;
+            let whole = PathBuf::from(".");
+            for path in paths
+                .iter()
+                .map(|path| &path.0)
+                .chain(paths.is_empty().then_some(&whole))
+            {
+                let path: PathBuf = PathBuf::from(&fork.path).join(path).components().collect();
+                Diff::between(&path.to_string_lossy(), fork.revision.to_string(), None)
+                    .with_patch()
+                    .run(app)
+                    .await?;
+            }
+            if !paths.is_empty() {
+                return Ok(());
+            }
+        }
+        _ => {
+            let message = "a run on a node has no points: every revision of its fork is one, for `nexus log` and `nexus restore`";
+            return Err(Error::unsupported(message).with("fork", &fork.path));
+        }
+    }
+    let mut reply = runs.ask(name, &request)?;
+    if let Reply::Summary(summary) = &mut reply {
+        add_changes(app, summary, fork, fork.revision).await?;
+    }
+    show::reply(app, &reply)
+}
+
+pub(super) async fn merge(
+    app: &mut App,
+    fork: &Fork,
+    paths: &[PathBuf],
+    on_conflict: OnConflict,
+) -> Result<()> {
+    if paths.iter().any(|path| path.as_os_str() != ".") {
+        return Err(Error::unsupported(
+            "a fork is merged whole: keep all of the run, or `.` for the fork alone",
+        ));
+    }
+    let strategy = match on_conflict {
+        OnConflict::Stop => MergeStrategy::Report,
+        OnConflict::Skip => MergeStrategy::Ours,
+        OnConflict::Overwrite => MergeStrategy::Theirs,
+    };
+    let report = client(app, fork)
+        .await?
+        .merge(
+            &fork.path,
+            MergeOptions {
+                strategy,
+                ..MergeOptions::default()
+            },
+        )
+        .await?;
+    if report.conflicts.iter().any(|conflict| !conflict.resolved) {
+        app.exit = Exit::Conflict;
+    }
+    app.out.show(
+        || json::of(&report),
+        |style| workspace::whole(&report, style, "--skip-conflicts or --force"),
+    )
+}
+
+pub(super) async fn remove(app: &mut App, runs: &Runs, name: &str, fork: &Fork) -> Result<()> {
+    let options = RemoveOptions {
+        recursive: true,
+        ..RemoveOptions::default()
+    };
+    match client(app, fork).await?.remove(&fork.path, options).await {
+        Err(error) if error.kind() != Kind::NotFound => return Err(error),
+        _ => {}
+    }
+    let place = runs.mount_place(name);
+    // There is a mount only if the run was killed.
+    let _ = rustix::mount::unmount(&place, rustix::mount::UnmountFlags::DETACH);
+    match std::fs::remove_dir(&place) {
+        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+            let message = "a killed run has left its mount; remove that by `nexus umount`";
+            Err(io_error(message, &error).with("directory", place.display()))
+        }
+        _ => Ok(()),
+    }
+}
+
+pub(super) fn point_to_log(name: &str) {
+    report::note(&format!(
+        "what it did on the node: nexus log --session run:{name}"
+    ));
+}
+
+pub(super) fn point_to_undo() {
+    report::note(
+        "a merge on the node is taken back by `nexus undo`, with the revision that `keep` printed",
+    );
+}

@@ -1,0 +1,273 @@
+//! Runs and their changes as people read them.
+
+use std::io::{Write, stderr};
+use std::time::Duration;
+
+use nexus_client::{Result, Timestamp};
+use nexus_run::{Event, FileDiff, Line, Listed, Mark, Outcome, Reply, State, Summary};
+
+use crate::app::App;
+use crate::exit::Exit;
+use crate::format::{count, printable, size};
+use crate::style::{Paint, Style, has_colors};
+use crate::{json, report};
+
+/// The column of paths is no wider than this.
+const PATH_WIDTH_MAX: usize = 40;
+const REFUSALS_SHOWN: usize = 5;
+/// Of a command, in a list.
+const COMMAND_WIDTH: usize = 60;
+
+/// Whether a summary ends with what can be done next.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Advice {
+    Given,
+    None,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Way {
+    Keep,
+    Undo,
+}
+
+/// For people on standard error, so that standard output is the command's alone.
+pub(super) fn ended(
+    app: &mut App,
+    summary: &Summary,
+    took: Option<Duration>,
+    advice: Advice,
+) -> Result<()> {
+    if app.out.is_json() {
+        return app.out.line(&json::of(summary).to_string());
+    }
+    let style = Style {
+        color: has_colors(&stderr()),
+        ..app.out.style()
+    };
+    // Nobody is left to tell if this fails.
+    let _ = writeln!(stderr(), "{}", whole(summary, took, advice, style));
+    warn_if_torn(summary.may_be_torn);
+    Ok(())
+}
+
+pub(super) fn reply(app: &mut App, reply: &Reply) -> Result<()> {
+    match reply {
+        Reply::Summary(summary) => {
+            warn_if_torn(summary.may_be_torn);
+            app.out.show(
+                || json::of(summary),
+                |style| whole(summary, None, Advice::None, style),
+            )
+        }
+        Reply::Diff(files) => files.iter().try_for_each(|file| diff(app, file)),
+        Reply::Points(points) => app.out.show_each(points, |point, style| {
+            format!(
+                "{:>3}  {}  {}",
+                point.number,
+                style.time(Timestamp(point.time)),
+                point.label
+            )
+        }),
+    }
+}
+
+pub(super) fn warn_if_torn(may_be_torn: bool) {
+    if may_be_torn {
+        report::warn(
+            "the machine went down during this run: files that its command had not flushed may be cut short",
+        );
+    }
+}
+
+fn whole(summary: &Summary, took: Option<Duration>, advice: Advice, style: Style) -> String {
+    let name = &summary.run;
+    let changed = if summary.lines.is_empty() {
+        "nothing".to_owned()
+    } else {
+        count(summary.files, "file")
+    };
+    let since = if summary.since > 0 {
+        format!(" since point {}", summary.since)
+    } else {
+        String::new()
+    };
+    let took = took.map_or_else(String::new, |took| format!(" in {}", length(took)));
+    let colon = if summary.lines.is_empty() { "" } else { ":" };
+    let mut text = vec![format!(
+        "run {} changed {changed}{since}{took}{colon}",
+        style.paint(Paint::Strong, name)
+    )];
+    text.extend(lines(summary, style));
+    if !summary.refused.is_empty() {
+        let (first, rest) = summary
+            .refused
+            .split_at(summary.refused.len().min(REFUSALS_SHOWN));
+        let more = if rest.is_empty() {
+            String::new()
+        } else {
+            format!(" and {} more", rest.len())
+        };
+        text.push(format!("refused by rules: {}{more}", first.join(", ")));
+    }
+    if advice == Advice::Given && !summary.lines.is_empty() {
+        text.push(format!("keep it: nexus run keep {name}   look: nexus run diff {name}   drop it: nexus run drop {name}"));
+    }
+    text.join("\n")
+}
+
+fn length(took: Duration) -> String {
+    match took.as_secs() {
+        0..10 => format!("{:.1} s", took.as_secs_f64()),
+        seconds @ 10..120 => format!("{seconds} s"),
+        seconds => format!("{} min", seconds / 60),
+    }
+}
+
+pub(super) fn lines(summary: &Summary, style: Style) -> Vec<String> {
+    let widths = summary.lines.iter().map(|line| line.path.chars().count());
+    let width = widths
+        .filter(|width| *width <= PATH_WIDTH_MAX)
+        .max()
+        .unwrap_or(0)
+        .max(16);
+    let line = |line: &Line| {
+        let mark = match line.mark {
+            Mark::Added => style.paint(Paint::Added, "A"),
+            Mark::Modified => "M".to_owned(),
+            Mark::Deleted => style.paint(Paint::Removed, "D"),
+        };
+        format!("  {mark} {:width$}   {}", line.path, details(line))
+            .trim_end()
+            .to_owned()
+    };
+    summary.lines.iter().map(line).collect()
+}
+
+fn details(line: &Line) -> String {
+    let mut details = Vec::new();
+    if line.files > 1 {
+        details.push(count(line.files, "file"));
+    }
+    match line.lines {
+        Some((0, 0)) => {}
+        Some((added, 0)) => details.push(format!("+{added}")),
+        Some((added, removed)) => details.push(format!("+{added} -{removed}")),
+        None if line.bytes > 0 => details.push(size(line.bytes)),
+        None => {}
+    }
+    details.extend(
+        line.modes
+            .map(|(from, to)| format!("mode {from:o} to {to:o}")),
+    );
+    details.extend(line.outside.then(|| "outside the project".to_owned()));
+    details.join(", ")
+}
+
+/// Into a file or a pipe it is exact, so that `git apply` and `patch -p1` take it.
+fn diff(app: &mut App, file: &FileDiff) -> Result<()> {
+    if app.out.is_json() {
+        return app.out.line(&json::of(file).to_string());
+    }
+    let side = |letter, is_there| {
+        if is_there {
+            format!("{letter}/{}", file.path.trim_start_matches('/'))
+        } else {
+            "/dev/null".to_owned()
+        }
+    };
+    let (old, new) = (
+        side('a', file.mark != Mark::Added),
+        side('b', file.mark != Mark::Deleted),
+    );
+    let mut text = file.modes.map_or_else(String::new, |(from, to)| {
+        format!("Mode of {}: {from:o} to {to:o}\n", file.path)
+    });
+    match file.hunks.as_deref() {
+        Some("") if file.modes.is_some() => {}
+        Some(hunks) if !hunks.is_empty() => {
+            text.push_str(&format!("--- {old}\n+++ {new}\n{hunks}"))
+        }
+        _ => text.push_str(&format!("Files {old} and {new} differ\n")),
+    }
+    match app.out.is_live() {
+        true => app.out.line(&app.out.style().diff(&text)),
+        false => app.out.bytes(text.as_bytes()),
+    }
+}
+
+pub(super) fn list(app: &mut App, runs: &[Listed]) -> Result<()> {
+    let width = runs.iter().map(|run| run.name.len()).max().unwrap_or(0);
+    app.out.show_each(runs, |run, style| {
+        let state = match run.state {
+            State::Running => "running",
+            State::Ended => "ended",
+            State::Interrupted => "interrupted",
+            State::HalfKept => "half kept",
+            State::Kept => "kept",
+            State::Unreadable => "unreadable",
+        };
+        let (files, time) = (count(run.files, "file"), style.time(Timestamp(run.begun)));
+        let command = printable(&run.command);
+        format!(
+            "{:width$}  {state:11}  {files:>11}  {time}  {}  {command:.COMMAND_WIDTH$}",
+            run.name, run.project
+        )
+    })
+}
+
+pub(super) fn event(app: &mut App, event: &Event) -> Result<()> {
+    app.out
+        .show_each(std::slice::from_ref(event), |event, style| {
+            let by = event
+                .process
+                .as_ref()
+                .map_or_else(String::new, |by| format!("{}[{}]", by.name, by.pid));
+            let to = event
+                .to
+                .as_ref()
+                .map_or_else(String::new, |to| format!(" -> {to}"));
+            format!(
+                "{}  {by:22}  {:7}  {}{to}",
+                style.time(Timestamp(event.time)),
+                event.kind,
+                event.subject
+            )
+        })
+}
+
+pub(super) fn outcome(app: &mut App, name: &str, outcome: &Outcome, way: Way) -> Result<()> {
+    if !outcome.applied {
+        app.exit = Exit::Conflict;
+    }
+    let text = |style: Style| {
+        let mut text: Vec<_> = outcome
+            .merged
+            .iter()
+            .map(|path| format!("merged    {path}"))
+            .collect();
+        text.extend(
+            outcome
+                .not_empty
+                .iter()
+                .map(|path| format!("stays     {path}/: it has files that the run did not see")),
+        );
+        for conflict in &outcome.conflicts {
+            text.push(format!(
+                "conflict  {}: {}",
+                style.paint(Paint::Strong, &conflict.path),
+                conflict.reason
+            ));
+        }
+        let files = count(outcome.files, "file");
+        text.push(match (way, outcome.applied) {
+            (Way::Keep, true) if outcome.files == 0 => format!("no file was left to keep of {name}"),
+            (Way::Keep, true) => format!("kept {files} of {name}   take it back: nexus run undo {name}   forget the run: nexus run drop {name}"),
+            (Way::Keep, false) => "nothing was kept: --skip-conflicts keeps the rest, --force takes the run's files".to_owned(),
+            (Way::Undo, true) => format!("took back {files}; the changes are in {name} again"),
+            (Way::Undo, false) => "nothing was taken back: --skip-conflicts undoes the rest".to_owned(),
+        });
+        text.join("\n")
+    };
+    app.out.show(|| json::of(outcome), text)
+}

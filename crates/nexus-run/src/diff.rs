@@ -1,0 +1,101 @@
+//! What a run changed, line by line.
+
+use std::io;
+use std::path::PathBuf;
+
+use nexus_kernel::Result;
+use nexus_text::{LINE_STEPS_MAX, steps_to_compare};
+use serde::{Deserialize, Serialize};
+
+use crate::failure::Context;
+use crate::files::contents::Contents;
+use crate::paths::readable;
+use crate::run::Run;
+use crate::stage::Change;
+use crate::summary::Mark;
+use crate::thing::{Body, Thing};
+
+/// How one path was changed.
+#[derive(Debug, Deserialize, Serialize)]
+pub struct FileDiff {
+    /// What became of it.
+    pub mark: Mark,
+    /// From the project, or from `~`.
+    pub path: String,
+    /// The permission bits before and now, if they differ.
+    pub modes: Option<(u32, u32)>,
+    /// The hunks of a unified diff; none unless both sides are texts that can be compared.
+    pub hunks: Option<String>,
+}
+
+pub(crate) struct Patch {
+    hunks: String,
+    pub(crate) added: usize,
+    pub(crate) removed: usize,
+}
+
+impl Run {
+    pub(crate) fn diff(&self, paths: &[PathBuf]) -> Result<Vec<FileDiff>> {
+        let selection = self.selection(paths)?;
+        let changes = self
+            .state
+            .stage
+            .changes()
+            .filter(|change| selection.has(&change.path));
+        let mut diffs = Vec::new();
+        for change in self.that_matter(changes)? {
+            if change
+                .from
+                .iter()
+                .chain(&change.to)
+                .all(Thing::is_directory)
+                && change.modes().is_none()
+            {
+                continue;
+            }
+            let patch =
+                compare(&self.contents, &change).could_not("compare a file", &change.path)?;
+            diffs.push(FileDiff {
+                mark: change.mark(),
+                path: self.shown(&change.path),
+                modes: change.modes(),
+                hunks: patch.map(|patch| patch.hunks),
+            });
+        }
+        Ok(diffs)
+    }
+}
+
+pub(crate) fn compare(contents: &Contents, change: &Change) -> io::Result<Option<Patch>> {
+    let text = |thing: &Option<Thing>| match thing {
+        None
+        | Some(Thing {
+            body: Body::Directory,
+            ..
+        }) => Ok(Some(String::new())),
+        Some(Thing {
+            body: Body::Link(target),
+            ..
+        }) => Ok(Some(format!("link to {}\n", readable(target)))),
+        Some(file) => contents.text_of(&change.path, file),
+    };
+    let (Some(old), Some(new)) = (text(&change.from)?, text(&change.to)?) else {
+        return Ok(None);
+    };
+    let is_whole = old.is_empty() || new.is_empty();
+    if !is_whole && steps_to_compare(&old, &new, LINE_STEPS_MAX).is_none() {
+        return Ok(None);
+    }
+    let patch = diffy::create_patch(&old, &new);
+    let lines = || patch.hunks().iter().flat_map(diffy::Hunk::lines);
+    Ok(Some(Patch {
+        added: lines()
+            .filter(|line| matches!(line, diffy::Line::Insert(_)))
+            .count(),
+        removed: lines()
+            .filter(|line| matches!(line, diffy::Line::Delete(_)))
+            .count(),
+        // Without the two lines that name the files.
+        hunks: patch.to_string().split_inclusive('\n').skip(2).collect(),
+    }))
+}

@@ -1,0 +1,110 @@
+//! Where the bytes of a thing are: in the real files, or among the run's contents.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+
+use nexus_text::TEXT_BYTES_MAX;
+
+use crate::stage::Change;
+use crate::thing::{Body, Stamp, Thing};
+
+pub(crate) mod contents;
+pub(crate) mod real;
+
+use contents::Contents;
+
+impl Contents {
+    /// The bytes of a file that is or was at `path`; none if it was real, and is no longer.
+    pub(crate) fn bytes_of(&self, path: &Path, file: &Thing) -> io::Result<Option<File>> {
+        if let Some(content) = file.content() {
+            return self.open(content).map(Some);
+        }
+        let Some(real) = real::present(real::open(path))? else {
+            return Ok(None);
+        };
+        Ok((Some(Stamp::of(&real.metadata()?)) == file.stamp()).then_some(real))
+    }
+
+    /// The same, if it is a text whose lines can be compared.
+    pub(crate) fn text_of(&self, path: &Path, file: &Thing) -> io::Result<Option<String>> {
+        if !file.is_file() || self.size_of(file)? > TEXT_BYTES_MAX {
+            return Ok(None);
+        }
+        self.bytes_of(path, file)?.map_or(Ok(None), read_text)
+    }
+
+    pub(crate) fn size_of(&self, thing: &Thing) -> io::Result<u64> {
+        Ok(match thing.body {
+            Body::Staged(content) => self.metadata(content)?.len(),
+            Body::Real { stamp, .. } => stamp.size,
+            _ => 0,
+        })
+    }
+
+    /// Whether two things differ in no more than times.
+    pub(crate) fn are_same(
+        &self,
+        path: &Path,
+        a: Option<&Thing>,
+        b: Option<&Thing>,
+    ) -> io::Result<bool> {
+        let (Some(a), Some(b)) = (a, b) else {
+            return Ok(a.is_none() && b.is_none());
+        };
+        Ok((a.mode, a.uid, a.gid) == (b.mode, b.uid, b.gid) && self.have_same_body(path, a, b)?)
+    }
+
+    pub(crate) fn have_same_body(&self, path: &Path, a: &Thing, b: &Thing) -> io::Result<bool> {
+        if !a.is_file() || !b.is_file() {
+            return Ok(a.body == b.body);
+        }
+        if a.stamp().is_some() && a.stamp() == b.stamp()
+            || a.content().is_some() && a.content() == b.content()
+        {
+            return Ok(true);
+        }
+        if self.size_of(a)? != self.size_of(b)? {
+            return Ok(false);
+        }
+        match (self.bytes_of(path, a)?, self.bytes_of(path, b)?) {
+            (Some(a), Some(b)) => have_same_bytes(a, b),
+            _ => Ok(false),
+        }
+    }
+
+    /// Whether a change leaves something other than it found. Sockets mean nothing without their
+    /// process, and do not count.
+    pub(crate) fn matters(&self, Change { path, from, to }: &Change) -> io::Result<bool> {
+        let is_socket = |thing: &Thing| thing.body == Body::Socket;
+        if from.iter().chain(to).all(is_socket) {
+            return Ok(false);
+        }
+        Ok(!self.are_same(path, from.as_ref(), to.as_ref())?)
+    }
+}
+
+fn read_text(file: File) -> io::Result<Option<String>> {
+    let mut bytes = Vec::new();
+    // Most that is no text says so at its beginning.
+    (&file).take(4096).read_to_end(&mut bytes)?;
+    if bytes.contains(&0) {
+        return Ok(None);
+    }
+    file.take(TEXT_BYTES_MAX).read_to_end(&mut bytes)?;
+    Ok(nexus_text::as_text(&bytes))
+}
+
+fn have_same_bytes(a: File, b: File) -> io::Result<bool> {
+    let mut pieces = [Vec::new(), Vec::new()];
+    loop {
+        for (file, piece) in [&a, &b].into_iter().zip(&mut pieces) {
+            piece.clear();
+            piece.reserve(64 << 10);
+            file.take(64 << 10).read_to_end(piece)?;
+        }
+        if pieces[0] != pieces[1] || pieces[0].is_empty() {
+            return Ok(pieces[0] == pieces[1]);
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! The contents of a run: plain files under numbers, so that writing to one costs what it does on
+//! the disk, and a copy shares its blocks where the filesystem can.
+
+use std::fs::{self, File, Metadata};
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use crate::thing::Content;
+
+/// Up to so many files are flushed one by one. For more it is quicker to flush their filesystem,
+/// though that waits for what others wrote too.
+pub(crate) const SINGLE_FLUSHES_MAX: usize = 64;
+
+pub(crate) struct Contents {
+    folder: PathBuf,
+    next: AtomicU64,
+}
+
+impl Contents {
+    pub(crate) fn new(folder: PathBuf) -> Self {
+        Self {
+            folder,
+            next: AtomicU64::new(1),
+        }
+    }
+
+    pub(crate) fn folder(&self) -> &Path {
+        &self.folder
+    }
+
+    /// This number is not given out, though its file may be gone.
+    pub(crate) fn reserve(&mut self, content: Content) {
+        *self.next.get_mut() = (content + 1).max(*self.next.get_mut());
+    }
+
+    /// Numbers from here on have not been given out.
+    pub(crate) fn next(&self) -> Content {
+        self.next.load(Ordering::Relaxed)
+    }
+
+    fn path(&self, content: Content) -> PathBuf {
+        self.folder.join(content.to_string())
+    }
+
+    /// Passes over what a crash left before the journal knew of it.
+    fn make<T>(&self, make: impl Fn(&Path) -> io::Result<T>) -> io::Result<(Content, T)> {
+        loop {
+            let content = self.next.fetch_add(1, Ordering::Relaxed);
+            match make(&self.path(content)) {
+                Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
+                made => return Ok((content, made?)),
+            }
+        }
+    }
+
+    pub(crate) fn create(&self) -> io::Result<(Content, File)> {
+        self.make(|path| {
+            File::options()
+                .read(true)
+                .write(true)
+                .create_new(true)
+                .mode(0o600)
+                .open(path)
+        })
+    }
+
+    fn create_by(&self, fill: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<Content> {
+        let (content, mut file) = self.create()?;
+        fill(&mut file).inspect_err(|_| self.remove(content))?;
+        Ok(content)
+    }
+
+    pub(crate) fn create_with(&self, text: &str) -> io::Result<Content> {
+        self.create_by(|file| file.write_all(text.as_bytes()))
+    }
+
+    pub(crate) fn copy(&self, from: &File) -> io::Result<Content> {
+        self.create_by(|to| copy(from, to))
+    }
+
+    /// Holds on to a real file whose name is about to go: by a second name where it has no other
+    /// and is on the same filesystem, else by a copy.
+    pub(crate) fn rescue(&self, path: &Path, file: &File) -> io::Result<Content> {
+        let is_alone = file.metadata()?.nlink() == 1;
+        match is_alone.then(|| self.make(|second| fs::hard_link(path, second))) {
+            Some(Ok((content, ()))) => Ok(content),
+            _ => self.copy(file),
+        }
+    }
+
+    pub(crate) fn open(&self, content: Content) -> io::Result<File> {
+        File::open(self.path(content))
+    }
+
+    pub(crate) fn open_to_write(&self, content: Content) -> io::Result<File> {
+        File::options()
+            .read(true)
+            .write(true)
+            .open(self.path(content))
+    }
+
+    pub(crate) fn metadata(&self, content: Content) -> io::Result<Metadata> {
+        fs::metadata(self.path(content))
+    }
+
+    pub(crate) fn remove(&self, content: Content) {
+        // What stays takes room until the run is dropped, and no more.
+        let _ = fs::remove_file(self.path(content));
+    }
+
+    /// Makes the contents from this number on durable.
+    pub(crate) fn flush_from(&self, first: Content) -> io::Result<()> {
+        let (folder, all) = (File::open(&self.folder)?, first..self.next());
+        if all.clone().nth(SINGLE_FLUSHES_MAX).is_some() {
+            return Ok(rustix::fs::syncfs(folder)?);
+        }
+        for content in all {
+            super::real::present(self.open(content))?
+                .map(|file| file.sync_all())
+                .transpose()?;
+        }
+        folder.sync_all()
+    }
+}
+
+/// Copies the bytes and the time of a file that was just opened.
+pub(crate) fn copy(mut from: &File, to: &mut File) -> io::Result<()> {
+    // Between files this is `copy_file_range`.
+    io::copy(&mut from, to)?;
+    to.set_modified(from.metadata()?.modified()?)
+}

@@ -1,0 +1,93 @@
+//! The real files. No symbolic link is ever followed to them: a run may have a directory where
+//! they have a link, and what lies behind that link is under other rules.
+
+use std::ffi::{OsStr, OsString};
+use std::fs::{File, Metadata};
+use std::io;
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use rustix::fs::{CWD, Dir, FileType, Mode, OFlags, ResolveFlags, openat2, readlinkat};
+use rustix::io::Errno;
+
+use crate::thing::{Body, Stamp, Thing, modified};
+
+fn open_with(path: &Path, flags: OFlags) -> io::Result<File> {
+    let flags = flags | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    Ok(openat2(CWD, path, flags, Mode::empty(), ResolveFlags::NO_SYMLINKS)?.into())
+}
+
+/// To be read. Should it have become a pipe, nobody waits for its writer.
+pub(crate) fn open(path: &Path) -> io::Result<File> {
+    open_with(path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY)
+}
+
+/// For calls that take a directory and a name.
+pub(crate) fn handle(path: &Path) -> io::Result<File> {
+    open_with(path, OFlags::PATH)
+}
+
+/// None where the error says that nothing is at a path.
+pub(crate) fn present<T>(found: io::Result<T>) -> io::Result<Option<T>> {
+    match found.as_ref().err().and_then(Errno::from_io_error) {
+        Some(Errno::NOENT | Errno::NOTDIR | Errno::LOOP) => Ok(None),
+        _ => found.map(Some),
+    }
+}
+
+pub(crate) fn metadata(path: &Path) -> io::Result<Option<Metadata>> {
+    present(handle(path))?
+        .map(|file| file.metadata())
+        .transpose()
+}
+
+pub(crate) fn is_directory(path: &Path) -> bool {
+    matches!(metadata(path), Ok(Some(found)) if found.is_dir())
+}
+
+pub(crate) fn thing(path: &Path) -> io::Result<Option<Thing>> {
+    metadata(path)?
+        .map(|found| thing_of(path, &found))
+        .transpose()
+}
+
+pub(crate) fn thing_of(path: &Path, found: &Metadata) -> io::Result<Thing> {
+    let body = match FileType::from_raw_mode(found.mode()) {
+        FileType::RegularFile => Body::Real {
+            stamp: Stamp::of(found),
+            copy: None,
+        },
+        FileType::Directory => Body::Directory,
+        FileType::Symlink => {
+            let target = readlinkat(handle(path)?, "", Vec::new())?;
+            Body::Link(OsString::from_vec(target.into_bytes()).into())
+        }
+        FileType::Fifo => Body::Pipe,
+        FileType::Socket => Body::Socket,
+        _ => Body::Device,
+    };
+    Ok(Thing {
+        body,
+        mode: found.mode() & 0o7777,
+        uid: found.uid(),
+        gid: found.gid(),
+        modified: modified(found),
+    })
+}
+
+/// The names in a directory; none if there is no directory.
+pub(crate) fn names(directory: &Path) -> io::Result<Vec<OsString>> {
+    let Some(opened) = present(open_with(directory, OFlags::RDONLY | OFlags::DIRECTORY))? else {
+        return Ok(Vec::new());
+    };
+    let mut names = Vec::new();
+    for entry in Dir::new(opened)? {
+        let entry = entry?;
+        let name = OsStr::from_bytes(entry.file_name().to_bytes());
+        if name != "." && name != ".." {
+            names.push(name.to_owned());
+        }
+    }
+    Ok(names)
+}

@@ -1,0 +1,220 @@
+//! Which steps make the real files what a run wishes, as they are now.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use nexus_kernel::Result;
+use nexus_text::{LINE_STEPS_MAX, Merged, merge_lines};
+
+use crate::failure::Context;
+use crate::files::contents::Contents;
+use crate::files::real;
+use crate::paths::parent;
+use crate::stage::Change;
+use crate::thing::{Body, Thing, is_directory};
+
+const CHANGED: &str = "it was changed here too, and is no text that can be merged";
+const SAME_LINES: &str = "the same lines were changed here too";
+const STALE: &str = "it was changed here, and the run replaced it without having read that";
+const CAME: &str = "something else of this name was made here";
+const WENT: &str = "it was removed here";
+const CHANGED_AND_REMOVED: &str = "it was changed here, and would be removed";
+const NOT_EMPTY: &str = "it is a directory with files that the run did not see";
+const NO_DIRECTORY: &str = "what it is in is no directory here";
+
+pub(super) struct Wish {
+    pub(super) change: Change,
+    pub(super) stale: bool,
+}
+
+pub(super) struct Plan {
+    /// From what is there now, in the order of the paths.
+    pub(super) steps: Vec<Change>,
+    pub(super) merged: Vec<PathBuf>,
+    pub(super) not_empty: Vec<PathBuf>,
+    pub(super) conflicts: Vec<(PathBuf, &'static str)>,
+}
+
+enum Decision {
+    Nothing,
+    Take(Option<Thing>),
+    Merge(Thing),
+    Conflict(&'static str),
+}
+
+type Steps = BTreeMap<PathBuf, Change>;
+
+impl Plan {
+    pub(super) fn new(contents: &Contents, wishes: Vec<Wish>, overwrite: bool) -> Result<Self> {
+        let mut plan = Self {
+            steps: Vec::new(),
+            merged: Vec::new(),
+            not_empty: Vec::new(),
+            conflicts: Vec::new(),
+        };
+        let mut steps = Steps::new();
+        for wish in wishes {
+            let path = &wish.change.path;
+            let found = real::thing(path).could_not("look at a file", path)?;
+            let to =
+                match decide(contents, &wish, found.as_ref()).could_not("compare a file", path)? {
+                    Decision::Nothing => continue,
+                    Decision::Take(to) => to,
+                    Decision::Merge(to) => {
+                        plan.merged.push(path.clone());
+                        Some(to)
+                    }
+                    Decision::Conflict(_) if overwrite => wish.change.to,
+                    Decision::Conflict(reason) => {
+                        plan.conflicts.push((wish.change.path, reason));
+                        continue;
+                    }
+                };
+            steps.insert(
+                path.clone(),
+                Change {
+                    path: wish.change.path,
+                    from: found,
+                    to,
+                },
+            );
+        }
+        plan.spare_full_directories(&mut steps)?;
+        plan.provide_directories(&mut steps)?;
+        plan.steps = steps.into_values().collect();
+        plan.conflicts.sort();
+        Ok(plan)
+    }
+
+    /// A directory goes only when all in it does.
+    fn spare_full_directories(&mut self, steps: &mut Steps) -> Result<()> {
+        let goes =
+            |step: &&Change| is_directory(step.from.as_ref()) && !is_directory(step.to.as_ref());
+        let going: Vec<_> = steps
+            .values()
+            .rev()
+            .filter(goes)
+            .map(|step| step.path.clone())
+            .collect();
+        for directory in going {
+            let names = real::names(&directory).could_not("list a directory", &directory)?;
+            if names.iter().all(|name| {
+                steps
+                    .get(&directory.join(name))
+                    .is_some_and(|step| step.to.is_none())
+            }) {
+                continue;
+            }
+            match steps.remove(&directory).and_then(|step| step.to) {
+                None => self.not_empty.push(directory),
+                Some(_) => self.conflicts.push((directory, NOT_EMPTY)),
+            }
+        }
+        Ok(())
+    }
+
+    /// What is made needs its directory: one that others removed is made again.
+    fn provide_directories(&mut self, steps: &mut Steps) -> Result<()> {
+        let is_new = |step: &&Change| step.from.is_none();
+        let made: Vec<_> = steps
+            .values()
+            .filter(is_new)
+            .map(|step| step.path.clone())
+            .collect();
+        let mut provided = PathBuf::new();
+        for path in made {
+            if parent(&path) == provided {
+                continue;
+            }
+            if provide(steps, parent(&path))
+                .could_not("look at a directory", parent(&path))?
+                .is_some()
+            {
+                provided = parent(&path).to_owned();
+            } else {
+                steps.remove(&path);
+                self.conflicts.push((path, NO_DIRECTORY));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The directory that will be at a path; none if something else is in the way.
+fn provide(steps: &mut Steps, path: &Path) -> io::Result<Option<Thing>> {
+    if let Some(step) = steps.get(path) {
+        return Ok(step.to.clone().filter(Thing::is_directory));
+    }
+    if let Some(found) = real::thing(path)? {
+        return Ok(Some(found).filter(Thing::is_directory));
+    }
+    let like_above = provide(steps, parent(path))?;
+    if like_above.is_some() {
+        steps.insert(
+            path.to_owned(),
+            Change {
+                path: path.to_owned(),
+                from: None,
+                to: like_above.clone(),
+            },
+        );
+    }
+    Ok(like_above)
+}
+
+fn decide(contents: &Contents, wish: &Wish, found: Option<&Thing>) -> io::Result<Decision> {
+    let Change { path, from, to } = &wish.change;
+    if contents.are_same(path, found, to.as_ref())? {
+        return Ok(Decision::Nothing);
+    }
+    if wish.stale {
+        return Ok(Decision::Conflict(STALE));
+    }
+    if contents.are_same(path, found, from.as_ref())? {
+        return Ok(Decision::Take(to.clone()));
+    }
+    Ok(match (from, found, to) {
+        (_, None, _) => Decision::Conflict(WENT),
+        (Some(from), Some(found), None) if contents.have_same_body(path, from, found)? => {
+            Decision::Take(None)
+        }
+        (_, Some(_), None) => Decision::Conflict(CHANGED_AND_REMOVED),
+        (None, Some(found), Some(to)) if contents.have_same_body(path, found, to)? => {
+            Decision::Nothing
+        }
+        (None, Some(_), Some(_)) => Decision::Conflict(CAME),
+        (Some(from), Some(found), Some(to)) => merge(contents, path, [from, found, to])?,
+    })
+}
+
+/// Of the body, the mode and the owners, each is that of the side that changed it.
+fn merge(contents: &Contents, path: &Path, [from, found, to]: [&Thing; 3]) -> io::Result<Decision> {
+    let pick = |of: fn(&Thing) -> u32| {
+        if of(to) == of(from) {
+            of(found)
+        } else {
+            of(to)
+        }
+    };
+    let with = |body| Thing {
+        mode: pick(|thing| thing.mode),
+        uid: pick(|thing| thing.uid),
+        gid: pick(|thing| thing.gid),
+        ..to.with(body)
+    };
+    if contents.have_same_body(path, from, found)? || contents.have_same_body(path, found, to)? {
+        return Ok(Decision::Take(Some(with(to.body.clone()))));
+    }
+    let text = |thing| contents.text_of(path, thing);
+    let (Some(base), Some(ours), Some(theirs)) = (text(from)?, text(found)?, text(to)?) else {
+        return Ok(Decision::Conflict(CHANGED));
+    };
+    Ok(match merge_lines([&base, &ours, &theirs], LINE_STEPS_MAX) {
+        Some(Merged::Clean(text)) => {
+            Decision::Merge(with(Body::Staged(contents.create_with(&text)?)))
+        }
+        Some(Merged::Marked(_)) => Decision::Conflict(SAME_LINES),
+        None => Decision::Conflict(CHANGED),
+    })
+}

@@ -1,0 +1,278 @@
+//! Taking steps in the real files, so that each is old or new whenever the machine stops.
+//!
+//! What takes room comes first: every new file is written as a draft beside its place, and flushed.
+//! Then names change, and what is only removed goes last, so that a file that moves is never nowhere.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::ffi::OsStr;
+use std::fs::File;
+use std::io;
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use nexus_kernel::{Error, Result};
+use rustix::fs::{self, AtFlags, FileType, Gid, Mode, OFlags, Uid, XattrFlags};
+use rustix::io::Errno;
+
+use crate::failure::Context;
+use crate::files::contents::{self, Contents, SINGLE_FLUSHES_MAX};
+use crate::files::real;
+use crate::paths::parent;
+use crate::stage::Change;
+use crate::thing::{Body, Content, Stamp, Thing, is_directory};
+
+fn draft_name(run: &str, step: usize) -> String {
+    format!(".nexus-keep-{run}-{step}")
+}
+
+/// Removes the drafts that were left when these steps were cut off.
+pub(super) fn clear_drafts(run: &str, steps: &[Change]) {
+    for (number, step) in steps.iter().enumerate() {
+        for directory in step.path.ancestors().skip(1).flat_map(real::handle) {
+            // Nearly always there is none.
+            let _ = fs::unlinkat(directory, draft_name(run, number), AtFlags::empty());
+        }
+    }
+}
+
+pub(super) fn take(run: &str, contents: &Contents, steps: &[Change]) -> Result<()> {
+    let mut writer = Writer {
+        contents,
+        flushes_singly: steps.len() <= SINGLE_FLUSHES_MAX,
+        directories: HashMap::new(),
+        drafted: HashMap::new(),
+    };
+    for step in steps.iter().filter(|step| is_directory(step.from.as_ref())) {
+        open_up(step).could_not("change a directory", &step.path)?;
+    }
+    let mut drafts = Vec::new();
+    for (number, step) in steps.iter().enumerate() {
+        let draft = writer.draft(step, draft_name(run, number));
+        drafts.push(draft.could_not("write a file", &step.path)?);
+    }
+    writer.flush(drafts.iter().flatten().map(|draft| parent(draft)))?;
+
+    let changes_kind = |step: &&Change| {
+        step.to.is_some() && is_directory(step.from.as_ref()) != is_directory(step.to.as_ref())
+    };
+    let replaced: HashSet<_> = steps
+        .iter()
+        .filter(|step| step.from.is_some())
+        .filter(changes_kind)
+        .map(|step| step.path.as_path())
+        .collect();
+    let is_in_the_way =
+        |step: &&Change| step.path.ancestors().any(|above| replaced.contains(above));
+    for step in steps.iter().rev().filter(is_in_the_way) {
+        writer.remove(step)?;
+    }
+    for (step, draft) in steps
+        .iter()
+        .zip(&drafts)
+        .filter(|(step, _)| step.to.is_some())
+    {
+        let expected = step.from.as_ref().filter(|_| !is_in_the_way(&step));
+        writer.put(step, expected, draft.as_deref())?;
+    }
+    for step in steps.iter().rev() {
+        match &step.to {
+            None if !is_in_the_way(&step) => writer.remove(step)?,
+            Some(to) if to.is_directory() => {
+                close(step, to).could_not("change a directory", &step.path)?
+            }
+            _ => {}
+        }
+    }
+    writer.flush(steps.iter().map(|step| parent(&step.path)))
+}
+
+struct Writer<'a> {
+    contents: &'a Contents,
+    flushes_singly: bool,
+    /// Those that were used last.
+    directories: HashMap<PathBuf, File>,
+    /// The first draft of each content, which its other names are links to.
+    drafted: HashMap<Content, PathBuf>,
+}
+
+fn name(path: &Path) -> &OsStr {
+    path.file_name().unwrap_or_default()
+}
+
+impl Writer<'_> {
+    /// Opens the directories of two paths.
+    fn beside(&mut self, paths: [&Path; 2]) -> io::Result<[&File; 2]> {
+        if self.directories.len() > 64 {
+            self.directories.clear();
+        }
+        for directory in paths.map(parent) {
+            if !self.directories.contains_key(directory) {
+                let handle = real::handle(directory)?;
+                if !handle.metadata()?.is_dir() {
+                    return Err(Errno::NOTDIR.into());
+                }
+                self.directories.insert(directory.to_owned(), handle);
+            }
+        }
+        Ok(paths.map(|path| &self.directories[parent(path)]))
+    }
+
+    /// Writes what a step brings, unless that is a directory, into the nearest one that there is.
+    fn draft(&mut self, step: &Change, draft_name: String) -> io::Result<Option<PathBuf>> {
+        let Some(thing) = step.to.as_ref().filter(|to| !to.is_directory()) else {
+            return Ok(None);
+        };
+        let mut draft = parent(&step.path).join(&draft_name);
+        while real::present(self.beside([&draft; 2]))?.is_none() {
+            draft = parent(parent(&draft)).join(&draft_name);
+        }
+        let twin = thing
+            .content()
+            .and_then(|content| self.drafted.get(&content).cloned());
+        let (contents, flushes) = (self.contents, self.flushes_singly);
+        let [here, there] = self.beside([&draft, twin.as_ref().unwrap_or(&draft)])?;
+        if twin.is_some_and(|twin| {
+            fs::linkat(there, name(&twin), here, &draft_name, AtFlags::empty()).is_ok()
+        }) {
+            return Ok(Some(draft));
+        }
+        let mode = Mode::from_raw_mode(thing.mode);
+        match (&thing.body, thing.content()) {
+            (_, Some(content)) => {
+                let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
+                let mut file =
+                    fs::openat(here, &draft_name, flags, Mode::RUSR | Mode::WUSR)?.into();
+                contents::copy(&contents.open(content)?, &mut file)?;
+                if step.from.as_ref().is_some_and(Thing::is_file) {
+                    copy_extended_attributes(&step.path, &file);
+                }
+                give(here, draft_name.as_ref(), thing)?;
+                fs::fchmod(&file, mode)?;
+                if flushes {
+                    file.sync_all()?;
+                }
+                self.drafted.insert(content, draft.clone());
+            }
+            (Body::Link(target), _) => {
+                fs::symlinkat(target, here, &draft_name)?;
+                give(here, draft_name.as_ref(), thing)?;
+            }
+            (Body::Pipe, _) => fs::mknodat(here, &draft_name, FileType::Fifo, mode, 0)?,
+            (Body::Socket, _) => fs::mknodat(here, &draft_name, FileType::Socket, mode, 0)?,
+            _ => return Err(io::Error::other("Nexus makes no devices")),
+        }
+        Ok(Some(draft))
+    }
+
+    fn put(&mut self, step: &Change, expected: Option<&Thing>, draft: Option<&Path>) -> Result<()> {
+        let path = step.path.as_path();
+        check_unchanged(path, expected)?;
+        let [here, there] = self
+            .beside([path, draft.unwrap_or(path)])
+            .could_not("write a file", path)?;
+        match draft {
+            Some(draft) => {
+                fs::renameat(there, name(draft), here, name(path)).could_not("write a file", path)
+            }
+            None if expected.is_some() => Ok(()),
+            None => fs::mkdirat(here, name(path), Mode::RWXU).could_not("make a directory", path),
+        }
+    }
+
+    fn remove(&mut self, Change { path, from, .. }: &Change) -> Result<()> {
+        let Some(from) = from else { return Ok(()) };
+        check_unchanged(path, Some(from))?;
+        let flags = if from.is_directory() {
+            AtFlags::REMOVEDIR
+        } else {
+            AtFlags::empty()
+        };
+        self.directories.remove(path);
+        let [here, _] = self.beside([path; 2]).could_not("remove a file", path)?;
+        fs::unlinkat(here, name(path), flags).could_not("remove a file", path)
+    }
+
+    /// Makes what was done in these directories durable.
+    fn flush<'a>(&self, directories: impl Iterator<Item = &'a Path>) -> Result<()> {
+        let mut disks = HashSet::new();
+        for path in directories.collect::<BTreeSet<_>>() {
+            let mut flush = || match real::present(real::open(path))? {
+                Some(directory) if self.flushes_singly => directory.sync_all(),
+                Some(directory) if disks.insert(directory.metadata()?.dev()) => {
+                    Ok(fs::syncfs(directory)?)
+                }
+                _ => Ok(()),
+            };
+            flush().could_not("flush a directory", path)?;
+        }
+        Ok(())
+    }
+}
+
+/// Looks once more, a moment before: writing the drafts may have taken a while.
+fn check_unchanged(path: &Path, expected: Option<&Thing>) -> Result<()> {
+    let found = real::metadata(path).could_not("look at a file", path)?;
+    let stamp = found
+        .as_ref()
+        .map(|found| found.is_file().then(|| Stamp::of(found)));
+    if stamp == expected.map(Thing::stamp) {
+        return Ok(());
+    }
+    let message = "a file was changed just now, and is left as it is; do the same again to go on";
+    Err(Error::conflict(message).with("path", path.display()))
+}
+
+/// A directory that is emptied or filled has to be writable meanwhile, as it was in the run.
+fn open_up(step: &Change) -> io::Result<()> {
+    match &step.from {
+        Some(from) if from.mode & 0o700 != 0o700 => set_mode(&step.path, from.mode | 0o700),
+        _ => Ok(()),
+    }
+}
+
+fn close(step: &Change, to: &Thing) -> io::Result<()> {
+    let path = &step.path;
+    // A new directory takes this bit from the one above, with its group.
+    let is_new = !is_directory(step.from.as_ref());
+    let inherited = real::metadata(path)?
+        .filter(|_| is_new)
+        .map_or(0, |made| made.mode() & 0o2000);
+    give(&real::handle(parent(path))?, name(path), to)?;
+    set_mode(path, to.mode | inherited)
+}
+
+fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
+    let handle = real::handle(path)?;
+    Ok(fs::chmod(
+        format!("/proc/self/fd/{}", handle.as_raw_fd()),
+        Mode::from_raw_mode(mode),
+    )?)
+}
+
+/// Gives a thing to its owners, as far as this user may.
+fn give(directory: &File, name: &OsStr, thing: &Thing) -> io::Result<()> {
+    let (me, mine) = (rustix::process::geteuid(), rustix::process::getegid());
+    let uid = Some(Uid::from_raw(thing.uid)).filter(|uid| *uid != me && me.is_root());
+    let gid = Some(Gid::from_raw(thing.gid)).filter(|gid| *gid != mine);
+    if uid.is_none() && gid.is_none() {
+        return Ok(());
+    }
+    match fs::chownat(directory, name, uid, gid, AtFlags::SYMLINK_NOFOLLOW) {
+        Err(Errno::PERM | Errno::INVAL) => Ok(()),
+        given => Ok(given?),
+    }
+}
+
+/// Access lists and labels stay with a file that is replaced, as far as this user may set them.
+fn copy_extended_attributes(old: &Path, new: &File) {
+    let mut names = [0; 1024];
+    let length = fs::llistxattr(old, &mut names).unwrap_or(0);
+    let names = names[..length].split(|byte| *byte == 0);
+    for name in names.filter(|name| !name.is_empty() && *name != b"security.capability") {
+        let mut value = vec![0; 64 << 10];
+        if let Ok(length) = fs::lgetxattr(old, name, &mut value) {
+            let _ = fs::fsetxattr(new, name, &value[..length], XattrFlags::empty());
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! Paths: as they are stored, as they are shown, and the folders of the user.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::fmt::Write;
+use std::ops::Bound;
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::path::{Component, Path, PathBuf};
+
+use nexus_kernel::{Error, Result};
+
+/// The folders of a user.
+#[derive(Clone, Debug)]
+pub struct Places {
+    pub(crate) home: PathBuf,
+    /// Where the rules are.
+    pub(crate) config: PathBuf,
+    /// Where the runs are.
+    pub(crate) runs: PathBuf,
+}
+
+impl Places {
+    /// By `HOME`, `XDG_CONFIG_HOME` and `XDG_DATA_HOME`.
+    ///
+    /// # Errors
+    ///
+    /// `InvalidArgument` without a home folder.
+    pub fn of_user() -> Result<Self> {
+        let named = |name| {
+            std::env::var_os(name)
+                .map(PathBuf::from)
+                .filter(|path| path.is_absolute())
+        };
+        let home = named("HOME")
+            .or_else(std::env::home_dir)
+            .filter(|home| home.is_absolute());
+        let home = home.ok_or_else(|| Error::invalid("this user has no home folder; set HOME"))?;
+        let below = |name, usual| resolved(&named(name).unwrap_or_else(|| home.join(usual)));
+        Ok(Self {
+            config: resolved(&below("XDG_CONFIG_HOME", ".config").join("nexus")),
+            runs: resolved(&below("XDG_DATA_HOME", ".local/share").join("nexus/runs")),
+            home: resolved(&home),
+        })
+    }
+
+    /// A path as short as it can be named from `project`.
+    pub(crate) fn shown(&self, project: &Path, path: &Path) -> String {
+        match (path.strip_prefix(project), path.strip_prefix(&self.home)) {
+            (Ok(rest), _) if rest.as_os_str().is_empty() => ".".to_owned(),
+            (Ok(rest), _) if rest.starts_with("~") => format!("./{}", readable(rest)),
+            (Ok(rest), _) => readable(rest),
+            (_, Ok(rest)) if rest.as_os_str().is_empty() => "~".to_owned(),
+            (_, Ok(rest)) => format!("~/{}", readable(rest)),
+            _ => readable(path),
+        }
+    }
+
+    /// What [`shown`](Self::shown) shows, as a whole path. Its last name is not followed.
+    pub(crate) fn whole(&self, project: &Path, typed: &Path) -> PathBuf {
+        let path = match typed.strip_prefix("~") {
+            Ok(rest) => self.home.join(rest),
+            Err(_) => project.join(typed),
+        };
+        match (path.parent(), path.file_name()) {
+            (Some(parent), Some(name)) => resolved(parent).join(name),
+            _ => resolved(&path),
+        }
+    }
+}
+
+/// A whole path without symbolic links, as far as it exists.
+pub(crate) fn resolved(path: &Path) -> PathBuf {
+    let mut whole = PathBuf::new();
+    for component in path.components() {
+        match component {
+            Component::ParentDir => drop(whole.pop()),
+            component => whole.push(component),
+        }
+        whole = whole.canonicalize().unwrap_or(whole);
+    }
+    whole
+}
+
+/// What a map has at a path and below it. Paths sort by their components, so that is one range.
+pub(crate) fn subtree<'a, K: Ord + std::borrow::Borrow<Path>, V>(
+    map: &'a BTreeMap<K, V>,
+    top: &'a Path,
+) -> impl Iterator<Item = (&'a K, &'a V)> {
+    let from = map.range::<Path, _>((Bound::Included(top), Bound::Unbounded));
+    from.take_while(move |(path, _)| (*path).borrow().starts_with(top))
+}
+
+/// Where `path` is when `from`, which is above it or it, has become `to`.
+pub(crate) fn moved(path: &Path, from: &Path, to: &Path) -> PathBuf {
+    let rest = path.components().skip(from.components().count());
+    to.components().chain(rest).collect()
+}
+
+/// The directory of a path; the root is its own.
+pub(crate) fn parent(path: &Path) -> &Path {
+    path.parent().unwrap_or(path)
+}
+
+/// With `\xff` for what is not UTF-8, and escapes for what would steer a terminal.
+pub(crate) fn readable(path: &Path) -> String {
+    let mut text = String::new();
+    for chunk in path.as_os_str().as_bytes().utf8_chunks() {
+        for c in chunk.valid().chars() {
+            match c.is_control() {
+                true => text.extend(c.escape_default()),
+                false => text.push(c),
+            }
+        }
+        text.extend(chunk.invalid().escape_ascii().map(char::from));
+    }
+    text
+}
+
+/// For `#[serde(with)]`: a path as text, with `%FF` for `%` and for bytes that are not UTF-8.
+pub(crate) mod escaped {
+    use serde::{Deserialize, Deserializer, Serializer};
+
+    use super::{Cow, OsStrExt, OsString, OsStringExt, Path, PathBuf, Write};
+
+    pub(crate) fn serialize<S: Serializer>(path: &Path, out: S) -> Result<S::Ok, S::Error> {
+        if let Some(plain) = path.to_str().filter(|text| !text.contains('%')) {
+            return out.serialize_str(plain);
+        }
+        let mut text = String::new();
+        for chunk in path.as_os_str().as_bytes().utf8_chunks() {
+            text.push_str(&chunk.valid().replace('%', "%25"));
+            for byte in chunk.invalid() {
+                write!(text, "%{byte:02X}").map_err(serde::ser::Error::custom)?;
+            }
+        }
+        out.serialize_str(&text)
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<PathBuf, D::Error> {
+        let text = String::deserialize(from)?;
+        Ok(
+            match Cow::from(percent_encoding::percent_decode_str(&text)) {
+                Cow::Borrowed(_) => text.into(),
+                Cow::Owned(bytes) => OsString::from_vec(bytes).into(),
+            },
+        )
+    }
+}
+
+/// A path in a list or an option that is stored or sent.
+#[derive(Clone, Debug, serde::Deserialize, serde::Serialize)]
+pub struct AnyPath(#[serde(with = "escaped")] pub PathBuf);

@@ -1,0 +1,211 @@
+//! What may be done where. Of the rules on the way to a path the last one counts.
+
+use std::collections::HashMap;
+use std::fmt;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+use globset::{Glob, GlobMatcher};
+use nexus_kernel::{Error, Result};
+use serde::{Deserialize, Serialize};
+
+use crate::paths::{self, parent, resolved};
+
+mod sources;
+
+pub(crate) use sources::{load, remember};
+
+/// What a command may do with a path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Access {
+    /// Read it and change it, in the run.
+    Allow,
+    /// Read it.
+    ReadOnly,
+    /// What the person at the terminal says.
+    Ask,
+    /// See that it is there.
+    Deny,
+    /// Nothing: it is not there.
+    Hidden,
+}
+
+impl Access {
+    /// Whether it allows nothing without a question that the other does not.
+    fn is_within(self, other: Self) -> bool {
+        self as u8 >= other as u8
+    }
+}
+
+impl fmt::Display for Access {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.pad(match self {
+            Self::Allow => "allow",
+            Self::ReadOnly => "read-only",
+            Self::Ask => "ask",
+            Self::Deny => "deny",
+            Self::Hidden => "hidden",
+        })
+    }
+}
+
+/// For a path and all below it.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct Rule {
+    /// What may be done.
+    pub access: Access,
+    /// From the project, from `~` or whole. `DIRECTORY/**/GLOB` is every such name below a directory.
+    #[serde(with = "paths::escaped")]
+    pub path: PathBuf,
+}
+
+/// A rule for names at any depth. It can only take away.
+struct Pattern {
+    base: PathBuf,
+    name: GlobMatcher,
+    access: Access,
+}
+
+pub(crate) struct Rules {
+    project: PathBuf,
+    paths: HashMap<PathBuf, Access>,
+    patterns: Vec<Pattern>,
+}
+
+/// What holds for a path.
+pub(crate) struct Verdict<'a> {
+    pub(crate) access: Access,
+    /// Where the rule that says so begins.
+    pub(crate) from: &'a Path,
+}
+
+impl Rules {
+    fn new(project: &Path) -> Self {
+        let paths = HashMap::from([(PathBuf::from("/"), Access::ReadOnly)]);
+        Self {
+            project: project.to_owned(),
+            paths,
+            patterns: Vec::new(),
+        }
+    }
+
+    /// Takes the place of an earlier rule for the same whole path.
+    pub(crate) fn set(&mut self, path: PathBuf, access: Access) {
+        self.paths.insert(path, access);
+    }
+
+    /// Adds a rule whose path is whole.
+    fn add(&mut self, Rule { access, path }: &Rule) -> Result<()> {
+        let wrong = |why: &str| {
+            Error::invalid(why.to_owned()).with("rule", format!("{access} {}", path.display()))
+        };
+        let is_pattern = parent(path).ends_with("**");
+        let base = match () {
+            () if is_pattern => parent(parent(path)),
+            () if path.ends_with("**") => parent(path),
+            () => path,
+        };
+        if base.as_os_str().as_bytes().contains(&b'*') && !base.exists() {
+            return Err(wrong(
+                "a rule names a path, or names at any depth as in DIRECTORY/**/*.pem",
+            ));
+        }
+        if !is_pattern {
+            // A symbolic link, and what it leads to.
+            self.set(base.to_owned(), *access);
+            self.set(resolved(base), *access);
+            return Ok(());
+        }
+        if *access == Access::Allow {
+            return Err(wrong(
+                "a pattern can only take rights away; name the paths to allow",
+            ));
+        }
+        let name = Glob::new(&path.file_name().unwrap_or_default().to_string_lossy());
+        let name = name
+            .map_err(|error| wrong(&error.kind().to_string()))?
+            .compile_matcher();
+        self.patterns.push(Pattern {
+            base: base.to_owned(),
+            name,
+            access: *access,
+        });
+        Ok(())
+    }
+
+    /// `is_real` says whether a directory is among the real files. Patterns do not hold in others:
+    /// a package that is unpacked may have a `.env`.
+    pub(crate) fn verdict<'a>(
+        &self,
+        path: &'a Path,
+        is_real: &impl Fn(&Path) -> bool,
+    ) -> Verdict<'a> {
+        if let Some(&access) = self.paths.get(path) {
+            return Verdict { access, from: path };
+        }
+        let (Some(directory), Some(name)) = (path.parent(), path.file_name()) else {
+            return Verdict {
+                access: Access::Hidden,
+                from: path,
+            };
+        };
+        let mut verdict = self.verdict(directory, is_real);
+        for pattern in &self.patterns {
+            if !verdict.access.is_within(pattern.access)
+                && pattern.name.is_match(name)
+                && self.reaches(pattern, directory)
+                && is_real(directory)
+            {
+                verdict = Verdict {
+                    access: pattern.access,
+                    from: path,
+                };
+            }
+        }
+        verdict
+    }
+
+    /// A pattern that begins outside of the project does not reach into it.
+    fn reaches(&self, pattern: &Pattern, directory: &Path) -> bool {
+        directory.starts_with(&pattern.base)
+            && (pattern.base.starts_with(&self.project) || !directory.starts_with(&self.project))
+    }
+
+    /// Whether something below a hidden directory is not hidden, so that the way there is seen.
+    pub(crate) fn shows_below(&self, directory: &Path) -> bool {
+        self.paths()
+            .any(|(path, access)| access != Access::Hidden && path.starts_with(directory))
+    }
+
+    /// The rules for single paths.
+    pub(crate) fn paths(&self) -> impl Iterator<Item = (&Path, Access)> {
+        self.paths
+            .iter()
+            .map(|(path, access)| (path.as_path(), *access))
+    }
+
+    /// Those, and the patterns by where they begin.
+    pub(crate) fn all(&self) -> impl Iterator<Item = (&Path, Access)> {
+        self.paths().chain(
+            self.patterns
+                .iter()
+                .map(|pattern| (pattern.base.as_path(), pattern.access)),
+        )
+    }
+
+    /// As they could be written, by path.
+    pub(crate) fn written(&self) -> Vec<Rule> {
+        let paths = self.paths().map(|(path, access)| Rule {
+            access,
+            path: path.to_owned(),
+        });
+        let patterns = self.patterns.iter().map(|pattern| Rule {
+            access: pattern.access,
+            path: pattern.base.join("**").join(pattern.name.glob().glob()),
+        });
+        let mut all: Vec<_> = paths.chain(patterns).collect();
+        all.sort_by(|a, b| a.path.cmp(&b.path));
+        all
+    }
+}

@@ -1,0 +1,204 @@
+//! Where rules come from, the later over the earlier: the defaults, the user's own file, the
+//! project's, and the flags and answers of the run.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Read, Write};
+use std::path::{Path, PathBuf};
+
+use nexus_kernel::{Error, Result};
+use serde::{Deserialize, Serialize};
+
+use super::{Access, Rule, Rules};
+use crate::failure::Context;
+use crate::paths::{Places, resolved};
+
+const DEFAULTS: &str = include_str!("defaults.toml");
+const DEFAULTS_FILE: &str = "run-defaults.toml";
+const USER_FILE: &str = "run.toml";
+const PROJECT_FILE: &str = ".nexus/run.toml";
+const FILE_BYTES_MAX: u64 = 1 << 20;
+
+/// A file of rules, or in the user's own one its part for one project.
+#[derive(Default, Deserialize, Serialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+struct Table {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    path: Option<PathBuf>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    allow: Vec<PathBuf>,
+    #[serde(
+        alias = "read_only",
+        alias = "readonly",
+        skip_serializing_if = "Vec::is_empty"
+    )]
+    read_only: Vec<PathBuf>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    ask: Vec<PathBuf>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    deny: Vec<PathBuf>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    hidden: Vec<PathBuf>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    project: Vec<Table>,
+}
+
+impl Table {
+    /// Those that hold in a project, with whole paths.
+    fn rules(self, places: &Places, project: &Path) -> Vec<Rule> {
+        let lists = [
+            (Access::Allow, self.allow),
+            (Access::ReadOnly, self.read_only),
+            (Access::Ask, self.ask),
+            (Access::Deny, self.deny),
+            (Access::Hidden, self.hidden),
+        ];
+        let mut rules = Vec::new();
+        for (access, paths) in lists {
+            rules.extend(paths.iter().map(|path| Rule {
+                access,
+                path: places.whole(project, path),
+            }));
+        }
+        for part in self.project {
+            if part
+                .path
+                .as_ref()
+                .is_some_and(|path| resolved(&places.whole(&places.home, path)) == project)
+            {
+                rules.extend(part.rules(places, project));
+            }
+        }
+        rules
+    }
+}
+
+/// The rules for a command in `project`. Those of the run have whole paths.
+pub(crate) fn load(places: &Places, project: &Path, of_run: &[Rule]) -> Result<Rules> {
+    let mut rules = Rules::new(project);
+    // A user without a home of their own has the root for one.
+    if places.home.parent().is_some() && places.home.is_dir() {
+        rules.set(places.home.clone(), Access::Allow);
+    }
+    rules.set(project.to_owned(), Access::Allow);
+    let read = |file: &Path, usual: &str| -> Result<Vec<Rule>> {
+        let text = read_text(file)?;
+        Ok(parse(file, text.as_deref().unwrap_or(usual))?.rules(places, project))
+    };
+    let defaults = places.config.join(DEFAULTS_FILE);
+    // Where it cannot be written for people to change, the same list holds without a file.
+    let _ = write_new(&defaults, DEFAULTS);
+    for (file, usual) in [(defaults, DEFAULTS), (places.config.join(USER_FILE), "")] {
+        for rule in read(&file, usual)? {
+            rules
+                .add(&rule)
+                .map_err(|error| error.with("file", file.display()))?;
+        }
+    }
+    let file = project.join(PROJECT_FILE);
+    let of_project = read(&file, "")?;
+    let in_file = |error: Error| error.with("file", file.display());
+    of_project
+        .iter()
+        .try_for_each(|rule| check_takes_away(&rules, rule))
+        .map_err(in_file)?;
+    of_project
+        .iter()
+        .try_for_each(|rule| rules.add(rule))
+        .map_err(in_file)?;
+    of_run.iter().try_for_each(|rule| rules.add(rule))?;
+    // No command sees the runs, the rules, or the keys that may lie beside them.
+    for own in [&places.runs, &places.config] {
+        rules.paths.retain(|path, _| !path.starts_with(own));
+        rules.set(own.clone(), Access::Hidden);
+    }
+    Ok(rules)
+}
+
+/// Whoever can write in a project, as a command that was kept or a stranger's repository, must not
+/// open the home folder by it.
+fn check_takes_away(rules: &Rules, rule: &Rule) -> Result<()> {
+    let mut trial = Rules::new(&rules.project);
+    trial.paths.clear();
+    trial.add(rule)?;
+    match trial.paths().find(|(path, access)| !access.is_within(rules.verdict(path, &|_| true).access)) {
+        None => Ok(()),
+        Some((path, access)) => Err(Error::invalid(
+            "a project's rules can only take rights away; give this one as a flag, or in your own run.toml",
+        )
+        .with("rule", format!("{access} {}", path.display()))),
+    }
+}
+
+/// Adds an answer to the user's own file, for every later run in the project.
+pub(crate) fn remember(places: &Places, project: &Path, rule: &Rule) -> Result<()> {
+    let file = resolved(&places.config.join(USER_FILE));
+    let mut part = Table {
+        path: Some(project.to_owned()),
+        ..Table::default()
+    };
+    match rule.access {
+        Access::Allow => part.allow.push(rule.path.clone()),
+        _ => part.deny.push(rule.path.clone()),
+    }
+    let added = toml::to_string(&Table {
+        project: vec![part],
+        ..Table::default()
+    });
+    let added = added
+        .map_err(io::Error::other)
+        .could_not("remember the answer", &file)?;
+    let text = format!("{}\n{added}", read_text(&file)?.unwrap_or_default());
+    let draft = draft(&file, text.trim_start()).could_not("remember the answer", &file)?;
+    fs::rename(draft, &file).could_not("remember the answer", &file)
+}
+
+fn parse(file: &Path, text: &str) -> Result<Table> {
+    toml::from_str(text).map_err(|error| {
+        let line = text[..error.span().map_or(0, |span| span.start)]
+            .matches('\n')
+            .count()
+            + 1;
+        Error::invalid(format!("the rules cannot be read: {}", error.message()))
+            .with("file", file.display())
+            .with("line", line)
+    })
+}
+
+fn read_text(file: &Path) -> Result<Option<String>> {
+    let mut bytes = Vec::new();
+    let opened = crate::files::real::open(&resolved(file));
+    match opened.and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)) {
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
+            return Ok(None);
+        }
+        read => read.could_not("read the rules", file)?,
+    };
+    let wrong = |why| Error::invalid(why).with("file", file.display());
+    if bytes.len() as u64 == FILE_BYTES_MAX {
+        return Err(wrong(
+            "the rules have a megabyte or more; is it the right file?",
+        ));
+    }
+    let text = nexus_text::decode(&bytes);
+    text.map(Some)
+        .ok_or_else(|| wrong("the rules are in a code page; save them as UTF-8"))
+}
+
+/// Whole or not at all: half a list of secrets would be taken for the list.
+fn write_new(file: &Path, text: &str) -> io::Result<()> {
+    if file.exists() {
+        return Ok(());
+    }
+    fs::rename(draft(file, text)?, file)
+}
+
+fn draft(file: &Path, text: &str) -> io::Result<PathBuf> {
+    fs::create_dir_all(crate::paths::parent(file))?;
+    let path = file.with_extension(format!("{}.new", std::process::id()));
+    let mut draft = File::create(&path)?;
+    let written = draft
+        .write_all(text.as_bytes())
+        .and_then(|()| draft.sync_all());
+    written.inspect_err(|_| drop(fs::remove_file(&path)))?;
+    Ok(path)
+}

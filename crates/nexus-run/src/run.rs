@@ -1,0 +1,335 @@
+//! One run: its journal, and what that says.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use nexus_kernel::{Error, Result};
+use serde::{Deserialize, Serialize};
+
+use crate::failure::Context;
+use crate::files::contents::Contents;
+use crate::journal::{self, FORMAT, Fork, Journal, Line, Record};
+use crate::paths::Places;
+use crate::rules::Rule;
+use crate::stage::{Change, Entry, Set, Stage};
+use crate::{clock, thing};
+
+pub(crate) const JOURNAL: &str = "journal";
+pub(crate) const CONTENTS: &str = "contents";
+
+/// A run, as it was when it was opened.
+pub struct Run {
+    pub(crate) name: String,
+    pub(crate) folder: PathBuf,
+    pub(crate) places: Places,
+    pub(crate) contents: Contents,
+    pub(crate) state: State,
+    journal: Journal,
+}
+
+/// A state of a run that it can go back to. Point 0 is the beginning.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct Point {
+    /// From 1.
+    pub number: usize,
+    /// In nanoseconds since 1970.
+    pub time: i64,
+    /// The command that it comes after.
+    pub label: String,
+}
+
+/// What the records add up to.
+#[derive(Default)]
+pub(crate) struct State {
+    format: u32,
+    pub(crate) project: PathBuf,
+    pub(crate) fork: Option<Fork>,
+    pub(crate) begun: i64,
+    /// How many commands were entered, and the first.
+    pub(crate) commands: usize,
+    pub(crate) command: String,
+    not_started: usize,
+    /// The start of the machine in which a command was entered and not left.
+    pub(crate) entered: Option<String>,
+    /// Whether the machine went down under a command.
+    lost_power: bool,
+    pub(crate) rules: Vec<Rule>,
+    pub(crate) refused: Vec<PathBuf>,
+    pub(crate) stage: Stage,
+    pub(crate) points: Vec<Point>,
+    /// The keeps that can be undone, the last one last.
+    pub(crate) keeps: Vec<Keep>,
+    /// Steps in the real files that were begun and not finished.
+    pub(crate) unfinished: Vec<Change>,
+    /// Since when the run may have missed changes of the real files.
+    pub(crate) looking_since: i64,
+}
+
+/// What a keep did, or was about to do.
+#[derive(Default)]
+pub(crate) struct Keep {
+    pub(crate) steps: BTreeMap<PathBuf, Change>,
+    /// What left the stage; none while it is not finished.
+    released: Option<Vec<(PathBuf, Entry)>>,
+    /// How many points there were.
+    points: usize,
+}
+
+impl State {
+    fn apply(&mut self, (at, record): Line) {
+        match record {
+            Record::Begun {
+                format,
+                project,
+                fork,
+            } => {
+                (self.format, self.project, self.fork) = (format, project, fork);
+                (self.begun, self.looking_since) = (at, at);
+            }
+            Record::Entered { command, boot } => {
+                self.commands += 1;
+                if self.commands == 1 {
+                    self.command = command;
+                }
+                self.lost_power |= self.entered.as_ref().is_some_and(|last| *last != boot);
+                self.entered = Some(boot);
+            }
+            Record::Left { status } => {
+                self.entered = None;
+                self.not_started += usize::from(status.is_none());
+            }
+            Record::Ruled { rule, .. } => self.rules.push(rule),
+            Record::Refused { path, .. } => self.refused.push(path),
+            Record::Changed { sets, .. } | Record::WentBack { sets, .. } => {
+                sets.into_iter().for_each(|set| self.stage.set(set, at));
+            }
+            Record::Point { label } => {
+                let number = self.points.len() + 1;
+                self.points.push(Point {
+                    number,
+                    time: at,
+                    label,
+                });
+                self.stage.mark_point();
+            }
+            Record::Keeping { steps } => {
+                let unfinished = self.keeps.pop_if(|keep| keep.released.is_none());
+                let mut keep = unfinished.unwrap_or_default();
+                keep.steps
+                    .extend(steps.iter().map(|step| (step.path.clone(), step.clone())));
+                keep.points = self.points.len();
+                self.keeps.push(keep);
+                self.unfinished = steps;
+            }
+            Record::Kept { paths } => self.release(paths.into_iter().map(|path| path.0), at),
+            Record::Undoing { steps } => self.unfinished = steps,
+            Record::Undone => self.take_back(at),
+        }
+    }
+
+    fn release(&mut self, paths: impl Iterator<Item = PathBuf>, at: i64) {
+        let mut released = Vec::new();
+        for path in paths {
+            released.extend(
+                self.stage
+                    .get(&path)
+                    .map(|entry| (path.clone(), entry.clone())),
+            );
+            self.stage.set(Set(path, None), at);
+        }
+        if let Some(keep) = self.keeps.last_mut() {
+            keep.released = Some(released);
+        }
+        self.settle(at);
+    }
+
+    /// What the last keep took from the stage is there again, below what was changed since.
+    fn take_back(&mut self, at: i64) {
+        let Keep {
+            steps, released, ..
+        } = self.keeps.pop().unwrap_or_default();
+        for (path, mut entry) in released.into_iter().flatten() {
+            // The real file is a new one, so it is known by the bytes that the keep saved.
+            let stamp = |thing: &Option<thing::Thing>| thing.as_ref()?.stamp();
+            if let Some(step) = steps
+                .get(&path)
+                .filter(|step| stamp(&step.from) == stamp(&entry.before))
+            {
+                entry.before = step.from.clone();
+            }
+            if let Some(later) = self.stage.get(&path) {
+                entry.now = later.now.clone();
+            }
+            self.stage.set(Set::new(&path, entry), at);
+        }
+        self.settle(at);
+    }
+
+    fn settle(&mut self, at: i64) {
+        self.unfinished.clear();
+        self.stage.mark_point();
+        self.looking_since = at;
+    }
+}
+
+impl Run {
+    pub(crate) fn replay(name: &str, places: &Places, mut journal: Journal) -> Result<Self> {
+        let folder = places.runs.join(name);
+        let (mut state, mut contents) = (State::default(), Contents::new(folder.join(CONTENTS)));
+        journal.replay(|line| {
+            if let Record::Changed { sets, .. } = &line.1 {
+                let staged = sets
+                    .iter()
+                    .filter_map(|set| set.1.as_ref()?.now.as_ref()?.content());
+                staged.for_each(|content| contents.reserve(content));
+            }
+            state.apply(line);
+            state.format <= FORMAT
+        })?;
+        if state.format > FORMAT {
+            let message = "a later version of Nexus made this run; use that one for it";
+            return Err(Error::unsupported(message).with("run", name));
+        }
+        Ok(Self {
+            name: name.to_owned(),
+            folder,
+            places: places.clone(),
+            contents,
+            state,
+            journal,
+        })
+    }
+
+    /// What it is called.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// The directory of a node that it works in, if it does.
+    #[must_use]
+    pub fn fork(&self) -> Option<&Fork> {
+        self.state.fork.as_ref()
+    }
+
+    /// Whether a command was ever started in it.
+    #[must_use]
+    pub fn was_entered(&self) -> bool {
+        self.state.commands > self.state.not_started
+    }
+
+    /// Whether the machine went down under a command, so that files may lack what was written last.
+    #[must_use]
+    pub fn may_be_torn(&self) -> bool {
+        let state = &self.state;
+        state.lost_power
+            || state
+                .entered
+                .as_ref()
+                .is_some_and(|boot| *boot != clock::boot())
+    }
+
+    pub(crate) fn journal(&self) -> &Journal {
+        &self.journal
+    }
+
+    pub(crate) fn shown(&self, path: &Path) -> String {
+        self.places.shown(&self.state.project, path)
+    }
+
+    pub(crate) fn append(&mut self, record: Record) -> io::Result<()> {
+        let line = (clock::now(), record);
+        self.journal.append(&line)?;
+        self.state.apply(line);
+        Ok(())
+    }
+
+    pub(crate) fn record(&mut self, record: Record) -> Result<()> {
+        self.append(record)
+            .could_not("write the run", self.journal.path())
+    }
+
+    pub(crate) fn record_durably(&mut self, record: Record) -> Result<()> {
+        self.record(record)?;
+        self.journal
+            .flush()
+            .could_not("write the run", self.journal.path())
+    }
+
+    /// Makes a point, unless nothing was changed since the last one.
+    pub(crate) fn mark(&mut self, label: &str) -> Result<()> {
+        match self.state.stage.has_moved_since_point() {
+            true => self.record(Record::Point {
+                label: label.to_owned(),
+            }),
+            false => Ok(()),
+        }
+    }
+
+    /// What makes the stage what it was at a point.
+    pub(crate) fn way_back(&self, point: usize) -> Result<Vec<Set>> {
+        let last = self.state.points.len();
+        if point > last {
+            let message = format!("there is no point {point}; those of this run are 0 to {last}");
+            return Err(Error::not_found(message));
+        }
+        if self
+            .state
+            .keeps
+            .last()
+            .is_some_and(|keep| point <= keep.points)
+        {
+            let name = &self.name;
+            return Err(Error::conflict(format!(
+                "changes were kept since point {point}; take that back first: nexus run undo {name}"
+            )));
+        }
+        Ok(self
+            .state
+            .stage
+            .sets_to(&self.stage_when(|then| then.points.len() == point)?))
+    }
+
+    /// The stage at the first moment at which something was so.
+    pub(crate) fn stage_when(&self, was_so: impl Fn(&State) -> bool) -> Result<Stage> {
+        let mut then = State::default();
+        journal::read(self.journal.path(), |line| {
+            then.apply(line);
+            !was_so(&then)
+        })?;
+        Ok(then.stage)
+    }
+
+    /// The whole paths that somebody means by what they typed, which must be changed ones.
+    pub(crate) fn selection(&self, typed: &[PathBuf]) -> Result<Selection> {
+        let mut tops = Vec::new();
+        for typed in typed {
+            let top = self.places.whole(&self.state.project, typed);
+            if !self
+                .state
+                .stage
+                .entries()
+                .any(|(path, _)| path.starts_with(&top))
+            {
+                let message = "the run has changed nothing there; name a path as its summary does";
+                return Err(Error::not_found(message).with("path", top.display()));
+            }
+            tops.push(top);
+        }
+        Ok(Selection(tops))
+    }
+}
+
+/// Paths with what is below them; everything, if there are none.
+pub(crate) struct Selection(Vec<PathBuf>);
+
+impl Selection {
+    pub(crate) fn has(&self, path: &Path) -> bool {
+        self.0.is_empty() || self.0.iter().any(|top| path.starts_with(top))
+    }
+
+    pub(crate) fn leads_through(&self, directory: &Path) -> bool {
+        self.0.iter().any(|top| top.starts_with(directory))
+    }
+}

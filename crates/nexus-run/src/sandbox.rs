@@ -1,0 +1,149 @@
+//! The namespaces of a command: users, mounts, processes and IPC of its own, with the view for its root.
+//!
+//! Three processes take part. This one stays outside and serves the view. It starts its own program
+//! again as the *maker*, which has one thread and so may enter a new user namespace, and mounts the
+//! view there. The maker's child is *process 1* of the sandbox: it puts the mounts together, gives up
+//! its rights and starts the command. It ends when the command does, or when the channel to the
+//! outside closes; the kernel then ends all others, and the mounts go with them.
+
+use std::ffi::OsString;
+use std::fs;
+use std::io;
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::process::CommandExt;
+use std::process::{Child, Command};
+
+use nexus_kernel::{Error, Result};
+
+use crate::failure::Context;
+
+mod channel;
+mod inside;
+pub(crate) mod layout;
+mod mounts;
+
+use channel::{Channel, Message};
+pub use inside::become_sandbox;
+use layout::Layout;
+pub(crate) use mounts::PROGRAM_INSIDE;
+
+/// The name that the maker is started under.
+const MAKER: &str = "nexus-run-sandbox";
+
+pub(crate) struct Sandbox {
+    maker: Child,
+    channel: Channel,
+}
+
+/// Passes signals on to all in a sandbox.
+pub(crate) struct Signaller(Channel);
+
+impl Sandbox {
+    /// Makes the namespaces and mounts the view. The command starts once the device that this
+    /// answers is served.
+    pub(crate) fn make(
+        layout: Layout,
+        command: &[OsString],
+        environment: Vec<(&str, OsString)>,
+        streams: [OwnedFd; 3],
+    ) -> Result<(Self, OwnedFd)> {
+        let (channel, theirs) = Channel::pair().could_not("start the sandbox", MAKER)?;
+        // With the user's key a command would change a node's files for real.
+        let maker = Command::new("/proc/self/exe")
+            .arg0(MAKER)
+            .args(command)
+            .envs(environment)
+            .env_remove("NEXUS_API_KEY")
+            .stdin(theirs)
+            .spawn();
+        let sandbox = Self {
+            maker: maker.could_not("start the sandbox", "/proc/self/exe")?,
+            channel,
+        };
+        sandbox.send(
+            &Message::Layout(layout),
+            &streams.each_ref().map(AsFd::as_fd),
+        )?;
+        sandbox.receive()?;
+        map_owners(sandbox.maker.id())
+            .map_err(|error| Error::unavailable(inside::forbidden(&error)))?;
+        sandbox.send(&Message::Done, &[])?;
+        let device = sandbox.receive()?.pop().ok_or_else(ended_early)?;
+        Ok((sandbox, device))
+    }
+
+    fn send(&self, message: &Message, files: &[std::os::fd::BorrowedFd<'_>]) -> Result<()> {
+        self.channel
+            .send(message, files)
+            .could_not("talk to the sandbox", MAKER)
+    }
+
+    /// Waits until its next step is done.
+    fn receive(&self) -> Result<Vec<OwnedFd>> {
+        match self
+            .channel
+            .receive()
+            .could_not("talk to the sandbox", MAKER)?
+        {
+            Some((Message::Done, files)) => Ok(files),
+            Some((Message::Failed(why), _)) => Err(Error::unavailable(why)),
+            Some((Message::NoProgram(why), _)) => Err(Error::not_found(why)),
+            _ => Err(ended_early()),
+        }
+    }
+
+    pub(crate) fn signaller(&self) -> Result<Signaller> {
+        self.channel
+            .try_clone()
+            .map(Signaller)
+            .could_not("talk to the sandbox", MAKER)
+    }
+
+    /// Waits for the command's status, as a shell has it.
+    pub(crate) fn wait(mut self) -> Result<u8> {
+        self.receive()?;
+        let status = self.maker.wait().could_not("wait for the command", MAKER)?;
+        Ok(status.code().unwrap_or(128 + libc::SIGKILL) as u8)
+    }
+}
+
+impl Drop for Sandbox {
+    fn drop(&mut self) {
+        self.channel.close();
+        let _ = self.maker.kill().and_then(|()| self.maker.wait());
+    }
+}
+
+impl Signaller {
+    pub(crate) fn send(&self, signal: i32) {
+        // Fails when all have ended.
+        let _ = self.0.send(&Message::Signal(signal), &[]);
+    }
+}
+
+fn ended_early() -> Error {
+    Error::unavailable("the sandbox ended before its command began; was it killed?")
+}
+
+/// Everybody is inside who they are outside. Root may say so of all, another user of themselves.
+fn map_owners(maker: u32) -> io::Result<()> {
+    let (uid, gid) = (rustix::process::geteuid(), rustix::process::getegid());
+    if !uid.is_root() {
+        fs::write(format!("/proc/{maker}/setgroups"), "deny")?;
+    }
+    for (map, own) in [("uid_map", uid.as_raw()), ("gid_map", gid.as_raw())] {
+        let known = match uid.is_root() {
+            true => fs::read_to_string(format!("/proc/self/{map}"))?,
+            false => format!("{own} {own} 1"),
+        };
+        let ranges =
+            known.lines().filter_map(
+                |line| match line.split_whitespace().collect::<Vec<_>>()[..] {
+                    [first, _, count] => Some(format!("{first} {first} {count}\n")),
+                    _ => None,
+                },
+            );
+        fs::write(format!("/proc/{maker}/{map}"), ranges.collect::<String>())?;
+    }
+    Ok(())
+}

@@ -1,0 +1,140 @@
+//! What is mounted where in a sandbox. Its root is the view, read-only, so that nothing can be
+//! reached but through the rules or by a mount that is named here. That includes the sockets of the
+//! machine, such as Docker's and the session bus: through the view they lead to nobody.
+
+use std::collections::BTreeMap;
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use nexus_kernel::Result;
+use serde::{Deserialize, Serialize};
+
+use crate::control;
+use crate::failure::Context;
+use crate::files::real;
+use crate::paths::{AnyPath, resolved};
+use crate::rules::{Access, Rules};
+
+/// Programs and libraries come straight from their disk, unless a rule says something of them.
+const SYSTEM: [&str; 8] = [
+    "/usr",
+    "/bin",
+    "/sbin",
+    "/lib",
+    "/lib32",
+    "/lib64",
+    "/nix/store",
+    "/gnu/store",
+];
+/// Each run has its own of these, by the names in its folder.
+const PRIVATE: [(&str, &str); 2] = [("/tmp", "tmp"), ("/var/tmp", "var-tmp")];
+
+#[derive(Deserialize, Serialize)]
+pub(crate) struct Layout {
+    /// An empty directory that the view is mounted on.
+    pub(super) root: AnyPath,
+    /// Those above before those below.
+    pub(super) mounts: Vec<(AnyPath, Source)>,
+    pub(super) control: AnyPath,
+    /// The command's terminal, if it has one.
+    pub(crate) terminal: Option<AnyPath>,
+    /// Where the command starts.
+    pub(super) directory: AnyPath,
+    /// Whether a rule may refuse a file that its mount allows.
+    pub(crate) checks_opens: bool,
+}
+
+#[derive(Deserialize, Serialize)]
+pub(super) enum Source {
+    /// The same path of the view, writable.
+    View,
+    /// The same path of the machine, read-only.
+    System,
+    /// A directory that is written for real.
+    Own(AnyPath),
+}
+
+impl Layout {
+    /// `passage` is a directory that stands in the place of a path, and is written for real.
+    pub(crate) fn new(
+        folder: &Path,
+        rules: &Rules,
+        directory: &Path,
+        passage: Option<(&Path, &Path)>,
+    ) -> Result<Self> {
+        let own = |name: &str| {
+            let path = folder.join(name);
+            let made = fs::create_dir_all(&path)
+                .and_then(|()| fs::set_permissions(&path, Permissions::from_mode(0o1777)));
+            made.could_not("make a folder of the run", &path)
+                .map(|()| AnyPath(path))
+        };
+        let mut mounts = BTreeMap::new();
+        for system in SYSTEM
+            .map(Path::new)
+            .into_iter()
+            .filter(|system| real::is_directory(system))
+        {
+            let is_below = rules
+                .all()
+                .any(|(path, access)| access != Access::ReadOnly && path.starts_with(system));
+            if !is_below && rules.verdict(system, &|_| true).access == Access::ReadOnly {
+                mounts.insert(system.to_owned(), Source::System);
+            }
+        }
+        for (path, name) in PRIVATE
+            .into_iter()
+            .filter(|(path, _)| Path::new(path).is_dir())
+        {
+            mounts.insert(resolved(Path::new(path)), Source::Own(own(name)?));
+        }
+        let is_widened = add_views(&mut mounts, rules);
+        if let Some((place, source)) = passage {
+            mounts.retain(|path, _| !path.starts_with(place));
+            mounts.insert(place.to_owned(), Source::Own(AnyPath(source.to_owned())));
+        }
+        let is_plain = |(path, access): (&Path, Access)| {
+            matches!(access, Access::Allow | Access::Hidden)
+                || access == Access::ReadOnly && path.parent().is_none()
+        };
+        Ok(Self {
+            root: own("root")?,
+            mounts: mounts
+                .into_iter()
+                .map(|(path, source)| (AnyPath(path), source))
+                .collect(),
+            control: AnyPath(folder.join(control::SOCKET)),
+            terminal: None,
+            directory: AnyPath(directory.to_owned()),
+            checks_opens: is_widened || !rules.all().all(is_plain),
+        })
+    }
+}
+
+/// Mounts the view where something may be changed, and where a rule names something that a private
+/// directory covers. Answers whether that takes in more than some rule names.
+fn add_views(mounts: &mut BTreeMap<PathBuf, Source>, rules: &Rules) -> bool {
+    let mut is_widened = false;
+    for (path, access) in rules.paths().collect::<BTreeMap<_, _>>() {
+        let mount_of = |path: &Path| path.ancestors().find_map(|above| mounts.get(above));
+        let is_wanted = match (mount_of(path), access) {
+            (Some(Source::View), _) | (_, Access::Hidden) => false,
+            (Some(Source::Own(_)), _) | (_, Access::Allow | Access::Ask) => true,
+            _ => false,
+        };
+        // A symbolic link has a rule of its own for what it leads to.
+        let Some(place) = path
+            .ancestors()
+            .find(|above| real::is_directory(above))
+            .filter(|_| is_wanted && !path.is_symlink())
+        else {
+            continue;
+        };
+        if place == path || !mounts.contains_key(place) {
+            is_widened |= place != path;
+            mounts.insert(place.to_owned(), Source::View);
+        }
+    }
+    is_widened
+}

@@ -1,0 +1,390 @@
+//! One command in a run, from its start to its end.
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{self, IsTerminal, stderr, stdin, stdout};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::unix::fs::FileTypeExt;
+use std::os::unix::net::UnixListener;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use fuser::{Notifier, SessionACL};
+use nexus_kernel::{Error, Result};
+use parking_lot::Mutex;
+use rustix::event::{PollFd, PollFlags, poll};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGWINCH};
+use signal_hook::iterator::Signals;
+
+use crate::failure::Context;
+use crate::files::real;
+use crate::journal::Record;
+use crate::paths::{AnyPath, Places, parent, resolved};
+use crate::requests::Request;
+use crate::rules::{self, Access, Rule, Rules};
+use crate::run::Run;
+use crate::sandbox::layout::Layout;
+use crate::sandbox::{PROGRAM_INSIDE, Sandbox};
+use crate::summary::Summary;
+use crate::terminal::{self, Slave, Terminal};
+use crate::view::watcher::{self, Watches};
+use crate::view::{Served, View};
+use crate::{RUN_VARIABLE, clock, control};
+
+/// So many requests of the kernel are served at once; each open question takes one.
+const THREADS: usize = 4;
+
+/// A command to be run in a run.
+pub struct Session {
+    /// The program and its arguments.
+    pub command: Vec<OsString>,
+    /// Hold from now on in the run, over those of the files.
+    pub rules: Vec<Rule>,
+    /// How long a question waits for its answer.
+    pub patience: Duration,
+    /// A directory that is shown in place of the project, and is written for real.
+    pub passage: Option<PathBuf>,
+}
+
+/// How a command has ended.
+pub struct Ended {
+    /// As a shell has it.
+    pub status: u8,
+    /// From its start.
+    pub took: Duration,
+    /// What it changed.
+    pub summary: Summary,
+    /// Still taken.
+    pub run: Run,
+}
+
+type Shared = Arc<Mutex<Option<View>>>;
+
+impl Rule {
+    /// All that hold for a new run in a project with these flags, their paths as short as they can be.
+    ///
+    /// # Errors
+    ///
+    /// `InvalidArgument` for rules that cannot be read.
+    pub fn all(places: &Places, project: &Path, flags: &[Self]) -> Result<Vec<Self>> {
+        let rules = rules::load(places, project, &whole(places, project, flags))?.written();
+        Ok(rules
+            .into_iter()
+            .map(|rule| Self {
+                path: places.shown(project, &rule.path).into(),
+                ..rule
+            })
+            .collect())
+    }
+}
+
+fn whole(places: &Places, directory: &Path, rules: &[Rule]) -> Vec<Rule> {
+    rules
+        .iter()
+        .map(|rule| Rule {
+            access: rule.access,
+            path: places.whole(directory, &rule.path),
+        })
+        .collect()
+}
+
+impl Session {
+    /// Runs the command to its end, with this process's terminal and standard streams. What it left
+    /// running is ended with it. See [`become_sandbox`](crate::become_sandbox).
+    ///
+    /// # Errors
+    ///
+    /// `Unavailable` where the system allows no sandbox, `NotFound` for a program that there is
+    /// not, `InvalidArgument` for rules that cannot be read.
+    pub fn run(self, mut run: Run) -> Result<Ended> {
+        let project = run.state.project.clone();
+        let here = std::env::current_dir().map_or_else(|_| project.clone(), |here| resolved(&here));
+        let rules = self.rules_for(&mut run, &here)?;
+        let directory = if here.starts_with(&project) {
+            &here
+        } else {
+            &project
+        };
+        let passage = self
+            .passage
+            .as_deref()
+            .map(|passage| (project.as_path(), passage));
+        let layout = Layout::new(&run.folder, &rules, directory, passage)?;
+        let words: Vec<_> = self
+            .command
+            .iter()
+            .map(|word| word.to_string_lossy())
+            .collect();
+        let command = words.join(" ");
+        // What a command left that was cut off is not this one's.
+        run.mark("interrupted")?;
+        let since = run.state.points.len();
+        let first_content = if run.state.entered.is_some() {
+            0
+        } else {
+            run.contents.next()
+        };
+        run.record_durably(Record::Entered {
+            command: command.clone(),
+            boot: clock::boot(),
+        })?;
+
+        let (listener, watches) = (control::listen(&run.folder)?, Watches::new());
+        let news = watches
+            .signal()
+            .could_not("watch the real files", &project)?;
+        let name = run.name.clone();
+        let view = Arc::new(Mutex::new(Some(View::new(run, rules, watches))));
+        let started = Instant::now();
+        let terminal = Terminal::open(self.patience)
+            .could_not("make a terminal for the command", "/dev/ptmx")?;
+        let (terminal, slave) = terminal
+            .map(|(terminal, slave)| (Arc::new(terminal), slave))
+            .unzip();
+        let serving = Serving {
+            view: &view,
+            terminal: terminal.as_ref(),
+            listener,
+            news,
+        };
+        let status = serving.serve(layout, &self.command, &name, slave);
+        terminal.inspect(|terminal| terminal.restore());
+        let took = started.elapsed();
+
+        let mut run = view
+            .lock()
+            .take()
+            .map(|view| view.run)
+            .ok_or_else(|| Error::unavailable("the view has gone"))?;
+        let summary = run.summary_since(since)?;
+        run.mark(&command)?;
+        run.contents
+            .flush_from(first_content)
+            .could_not("flush the run", run.contents.folder())?;
+        run.record_durably(Record::Left {
+            status: status.as_ref().ok().copied(),
+        })?;
+        Ok(Ended {
+            status: status?,
+            took,
+            summary,
+            run,
+        })
+    }
+
+    fn rules_for(&self, run: &mut Run, here: &Path) -> Result<Rules> {
+        let project = run.state.project.clone();
+        let unfit = |why| Err(Error::invalid(why).with("folder", project.display()));
+        if !run.state.unfinished.is_empty() {
+            let name = &run.name;
+            return Err(Error::conflict(format!(
+                "the run is half kept; finish that first: nexus run keep {name}"
+            )));
+        }
+        if project.parent().is_none()
+            || ["/proc", "/sys", "/dev"]
+                .iter()
+                .any(|own| project.starts_with(own))
+        {
+            return unfit("a run cannot be on this folder; go to the project first");
+        }
+        if !real::metadata(&project)
+            .could_not("look at the run's folder", &project)?
+            .is_some_and(|found| found.is_dir())
+        {
+            return unfit("the run's folder is gone; put it back, or drop the run");
+        }
+        let flags = whole(&run.places, here, &self.rules);
+        let rules = rules::load(
+            &run.places,
+            &project,
+            &[&run.state.rules[..], &flags].concat(),
+        )?;
+        if rules.verdict(&project, &real::is_directory).access == Access::Hidden {
+            return unfit(
+                "a rule hides this folder; `nexus run rules` shows them, and `--allow .` overrules it",
+            );
+        }
+        flags
+            .into_iter()
+            .try_for_each(|rule| run.record(Record::Ruled { rule, asked: false }))?;
+        Ok(rules)
+    }
+}
+
+impl Run {
+    /// What the last command changed, which was entered after this point.
+    fn summary_since(&self, point: usize) -> Result<Summary> {
+        let stage = &self.state.stage;
+        let mut summary = match point == self.state.points.len() {
+            true => self.summarize(stage.changes_since_point())?,
+            false => {
+                let then = self.stage_when(|then| then.commands == self.state.commands)?;
+                let sets = stage.sets_to(&then);
+                self.summarize(
+                    sets.iter()
+                        .filter_map(|set| stage.change_from(&set.0, set.1.as_ref())),
+                )?
+            }
+        };
+        summary.since = point;
+        summary.point += usize::from(stage.has_moved_since_point());
+        Ok(summary)
+    }
+}
+
+/// What is done beside a command.
+struct Serving<'a> {
+    view: &'a Shared,
+    terminal: Option<&'a Arc<Terminal>>,
+    listener: UnixListener,
+    news: Option<OwnedFd>,
+}
+
+impl Serving<'_> {
+    fn serve(
+        &self,
+        mut layout: Layout,
+        command: &[OsString],
+        run: &str,
+        slave: Option<Slave>,
+    ) -> Result<u8> {
+        let start = "start the command";
+        let mut signals =
+            Signals::new([SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGWINCH]).could_not(start, run)?;
+        let served = Served {
+            view: Arc::clone(self.view),
+            terminal: Mutex::new(self.terminal.cloned()),
+            checks_opens: layout.checks_opens,
+        };
+        layout.terminal = slave.as_ref().map(|slave| AnyPath(slave.path.clone()));
+        let environment = environment(run, slave.is_some());
+        let (sandbox, device) = Sandbox::make(
+            layout,
+            command,
+            environment,
+            streams(slave).could_not(start, run)?,
+        )?;
+        let mut config = fuser::Config::default();
+        config.n_threads = Some(THREADS);
+        let kernel = fuser::Session::from_fd(served, device, SessionACL::All, config)
+            .and_then(fuser::Session::spawn);
+        let kernel = kernel.could_not("serve the view", "/dev/fuse")?.notifier();
+        let (signaller, last_signal) = (sandbox.signaller()?, signals.handle());
+        let (ended, ending) = io::pipe().could_not(start, run)?;
+        let (ended, kernel) = (ended.as_fd(), &kernel);
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                for signal in &mut signals {
+                    match signal {
+                        SIGWINCH => self
+                            .terminal
+                            .into_iter()
+                            .for_each(|terminal| terminal.resize()),
+                        signal => signaller.send(signal),
+                    }
+                }
+            });
+            scope.spawn(move || {
+                whenever_readable(self.listener.as_fd(), ended, || self.answer(kernel))
+            });
+            if let Some(news) = self.news.as_ref().map(AsFd::as_fd) {
+                scope.spawn(move || {
+                    whenever_readable(news, ended, || {
+                        self.with_view(kernel, |view| view.read_news(news))
+                            .is_some()
+                    })
+                });
+            }
+            if let Some(terminal) = self.terminal {
+                scope.spawn(move || {
+                    whenever_readable(stdin().as_fd(), ended, || terminal.relay_input())
+                });
+                scope.spawn(|| terminal.relay_output());
+            }
+            let status = sandbox.wait();
+            drop(ending);
+            last_signal.close();
+            status
+        })
+    }
+
+    /// The kernel knows what this has outdated before it returns.
+    fn with_view<T>(&self, kernel: &Notifier, work: impl FnOnce(&mut View) -> T) -> Option<T> {
+        let (done, outdated) = self
+            .view
+            .lock()
+            .as_mut()
+            .map(|view| (work(view), view.take_outdated()))?;
+        watcher::tell(kernel, outdated);
+        Some(done)
+    }
+
+    fn answer(&self, kernel: &Notifier) -> bool {
+        // What goes wrong with a connection is for who made it to tell.
+        let _ = self.listener.accept().and_then(|(stream, _)| {
+            control::answer(stream, |request: Request| {
+                let reply = self.with_view(kernel, |view| request.answer(view));
+                reply.unwrap_or_else(|| {
+                    Err(Error::unavailable("the command has just ended; ask again"))
+                })
+            })
+        });
+        true
+    }
+}
+
+/// Calls `read` each time, until that says false or `ended` is closed.
+fn whenever_readable(file: BorrowedFd<'_>, ended: BorrowedFd<'_>, mut read: impl FnMut() -> bool) {
+    loop {
+        let mut both = [file, ended].map(|file| PollFd::from_borrowed_fd(file, PollFlags::IN));
+        let polled = rustix::io::retry_on_intr(|| poll(&mut both, None));
+        if polled.is_err() || !both[1].revents().is_empty() || !read() {
+            return;
+        }
+    }
+}
+
+fn environment(run: &str, has_terminal: bool) -> Vec<(&'static str, OsString)> {
+    let mut path =
+        std::env::var_os("PATH").unwrap_or_else(|| "/usr/local/bin:/usr/bin:/bin".into());
+    path.push(":");
+    path.push(parent(Path::new(PROGRAM_INSIDE)));
+    let mut variables = vec![(RUN_VARIABLE, run.into()), ("PATH", path)];
+    variables.extend(std::env::var_os("TMPDIR").map(|_| ("TMPDIR", "/tmp".into())));
+    if has_terminal {
+        // What bash runs before each prompt.
+        let point = format!(
+            r#"HISTTIMEFORMAT= history 1 | {{ read -r _ typed; {PROGRAM_INSIDE} run point -- "$typed"; }}"#
+        );
+        variables.push(("PROMPT_COMMAND", point.into()));
+    }
+    variables
+}
+
+/// The command's standard input, output and error.
+fn streams(slave: Option<Slave>) -> io::Result<[OwnedFd; 3]> {
+    let errors = stderr().as_fd().try_clone_to_owned()?;
+    if let Some(Slave { file, .. }) = slave {
+        let errors = if errors.is_terminal() {
+            file.try_clone()?
+        } else {
+            errors
+        };
+        return Ok([file.try_clone()?, file, errors]);
+    }
+    let mut input = File::from(stdin().as_fd().try_clone_to_owned()?);
+    let kind = input.metadata()?.file_type();
+    let input = if input.is_terminal() && !terminal::is_in_foreground() {
+        File::open("/dev/null")?.into()
+    } else if kind.is_file() || kind.is_dir() || kind.is_block_device() {
+        // Through `/proc/self/fd` the command could open the real thing again, to write.
+        let (piped, mut pipe) = io::pipe()?;
+        std::thread::spawn(move || io::copy(&mut input, &mut pipe));
+        piped.into()
+    } else {
+        input.into()
+    };
+    Ok([input, stdout().as_fd().try_clone_to_owned()?, errors])
+}

@@ -1,0 +1,181 @@
+//! What a run has changed. A path without an entry shows what the real files have.
+
+use std::collections::{BTreeMap, HashMap};
+use std::ffi::OsStr;
+use std::ops::Bound;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use crate::paths::{self, parent};
+use crate::thing::{Content, Thing};
+
+/// A path that was changed. None is nothing at that path.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub(crate) struct Entry {
+    /// What the real files had at the first change.
+    pub(crate) before: Option<Thing>,
+    pub(crate) now: Option<Thing>,
+    /// Others had changed it by then, and the run went by what it had been earlier.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) stale: bool,
+}
+
+/// An entry is set, or taken away.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub(crate) struct Set(
+    #[serde(with = "paths::escaped")] pub(crate) PathBuf,
+    pub(crate) Option<Entry>,
+);
+
+impl Set {
+    /// What came and went again leaves no entry.
+    pub(crate) fn new(path: &Path, entry: Entry) -> Self {
+        let is_something = entry.before.is_some() || entry.now.is_some();
+        Self(path.to_owned(), is_something.then_some(entry))
+    }
+}
+
+/// What is at a path becomes something else.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub(crate) struct Change {
+    #[serde(with = "paths::escaped")]
+    pub(crate) path: PathBuf,
+    pub(crate) from: Option<Thing>,
+    pub(crate) to: Option<Thing>,
+}
+
+#[derive(Default)]
+pub(crate) struct Stage {
+    entries: BTreeMap<PathBuf, Entry>,
+    names: HashMap<Content, Vec<PathBuf>>,
+    /// When names last came or went in a directory.
+    touched: HashMap<PathBuf, i64>,
+    /// The entries at the last point, of the paths that were set since.
+    at_point: BTreeMap<PathBuf, Option<Entry>>,
+}
+
+impl Stage {
+    pub(crate) fn get(&self, path: &Path) -> Option<&Entry> {
+        self.entries.get(path)
+    }
+
+    pub(crate) fn entries(&self) -> impl Iterator<Item = (&PathBuf, &Entry)> {
+        self.entries.iter()
+    }
+
+    /// The entries of one directory, by their names.
+    pub(crate) fn children<'a>(
+        &'a self,
+        directory: &'a Path,
+    ) -> impl Iterator<Item = (&'a OsStr, &'a Entry)> {
+        let mut after = directory.to_owned();
+        std::iter::from_fn(move || {
+            loop {
+                let range = (Bound::Excluded(after.as_path()), Bound::Unbounded);
+                let (path, entry) = self.entries.range::<Path, _>(range).next()?;
+                let name = path.strip_prefix(directory).ok()?.iter().next()?;
+                // No name has a NUL, so this sorts between all below `name` and its next sibling.
+                let mut past = name.to_owned();
+                past.push("\0");
+                after = directory.join(past);
+                if parent(path) == directory {
+                    return Some((name, entry));
+                }
+            }
+        })
+    }
+
+    /// The names of a staged file.
+    pub(crate) fn names(&self, content: Content) -> &[PathBuf] {
+        self.names.get(&content).map_or(&[], Vec::as_slice)
+    }
+
+    pub(crate) fn touched(&self, directory: &Path) -> Option<i64> {
+        self.touched.get(directory).copied()
+    }
+
+    pub(crate) fn set(&mut self, Set(path, entry): Set, at: i64) {
+        let content = |entry: Option<&Entry>| entry?.now.as_ref()?.content();
+        let (named, is_there) = (
+            content(entry.as_ref()),
+            entry.as_ref().map(|e| e.now.is_some()),
+        );
+        let came_with_real = entry.as_ref().is_some_and(|entry| entry.before.is_some());
+        let old = match entry {
+            Some(entry) => self.entries.insert(path.clone(), entry),
+            None => self.entries.remove(&path),
+        };
+        if let Some(content) = content(old.as_ref())
+            && let Some(names) = self.names.get_mut(&content)
+        {
+            names.retain(|name| *name != path);
+            if names.is_empty() {
+                self.names.remove(&content);
+            }
+        }
+        if let Some(content) = named {
+            self.names.entry(content).or_default().push(path.clone());
+        }
+        // The thing that is set has its own time.
+        self.touched.remove(&path);
+        if is_there != Some(old.as_ref().map_or(came_with_real, |old| old.now.is_some())) {
+            self.touched.insert(parent(&path).to_owned(), at);
+        }
+        self.at_point.entry(path).or_insert(old);
+    }
+
+    /// What differs from the real files as the run found them, in the order of the paths. Some
+    /// changes may leave all as it was.
+    pub(crate) fn changes(&self) -> impl Iterator<Item = Change> {
+        self.entries().map(|(path, entry)| Change {
+            path: path.clone(),
+            from: entry.before.clone(),
+            to: entry.now.clone(),
+        })
+    }
+
+    /// The same since the last point.
+    pub(crate) fn changes_since_point(&self) -> impl Iterator<Item = Change> {
+        self.at_point
+            .iter()
+            .filter_map(|(path, then)| self.change_from(path, then.as_ref()))
+    }
+
+    /// From what a path showed when it had that entry, to what it shows now.
+    pub(crate) fn change_from(&self, path: &Path, then: Option<&Entry>) -> Option<Change> {
+        let (from, to) = match (then, self.get(path)) {
+            (Some(then), Some(now)) => (&then.now, &now.now),
+            (Some(then), None) => (&then.now, &then.before),
+            (None, Some(now)) => (&now.before, &now.now),
+            (None, None) => return None,
+        };
+        Some(Change {
+            path: path.to_owned(),
+            from: from.clone(),
+            to: to.clone(),
+        })
+    }
+
+    pub(crate) fn has_moved_since_point(&self) -> bool {
+        self.changes_since_point().next().is_some()
+    }
+
+    pub(crate) fn mark_point(&mut self) {
+        self.at_point.clear();
+    }
+
+    /// What makes this stage the other one, in the order of the paths.
+    pub(crate) fn sets_to(&self, other: &Self) -> Vec<Set> {
+        let gone = self.entries().filter(|(path, _)| other.get(path).is_none());
+        let differ = other
+            .entries()
+            .filter(|(path, entry)| self.get(path) != Some(entry));
+        let gone = gone.map(|(path, _)| Set(path.clone(), None));
+        let mut sets: Vec<_> = gone
+            .chain(differ.map(|(path, entry)| Set::new(path, entry.clone())))
+            .collect();
+        sets.sort_by(|a, b| a.0.cmp(&b.0));
+        sets
+    }
+}

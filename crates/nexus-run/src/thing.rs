@@ -1,0 +1,97 @@
+//! What can be at a path, in the real files or in a run.
+
+use std::fs::Metadata;
+use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{clock, paths};
+
+/// The number of a file in the run's own folder.
+pub(crate) type Content = u64;
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub(crate) struct Thing {
+    pub(crate) body: Body,
+    /// Permission bits.
+    pub(crate) mode: u32,
+    pub(crate) uid: u32,
+    pub(crate) gid: u32,
+    /// Of a staged file that of its content counts instead.
+    pub(crate) modified: i64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Body {
+    /// A file of the run. Names with the same content are hard links.
+    Staged(Content),
+    /// A real file, and a copy of it if one was taken.
+    Real {
+        stamp: Stamp,
+        copy: Option<Content>,
+    },
+    Directory,
+    Link(#[serde(with = "paths::escaped")] PathBuf),
+    Pipe,
+    Socket,
+    Device,
+}
+
+/// What tells a real file from what it was. The time of its inode is left out: that moves when
+/// another name of it comes or goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub(crate) struct Stamp {
+    ino: u64,
+    pub(crate) size: u64,
+    modified: i64,
+}
+
+impl Stamp {
+    pub(crate) fn of(metadata: &Metadata) -> Self {
+        Self {
+            ino: metadata.ino(),
+            size: metadata.size(),
+            modified: modified(metadata),
+        }
+    }
+}
+
+pub(crate) fn modified(metadata: &Metadata) -> i64 {
+    metadata.modified().map_or(0, clock::nanos)
+}
+
+impl Thing {
+    pub(crate) fn with(&self, body: Body) -> Self {
+        Self { body, ..*self }
+    }
+
+    pub(crate) fn is_directory(&self) -> bool {
+        self.body == Body::Directory
+    }
+
+    pub(crate) fn is_file(&self) -> bool {
+        matches!(self.body, Body::Staged(_) | Body::Real { .. })
+    }
+
+    /// Where the run has its bytes, if it has.
+    pub(crate) fn content(&self) -> Option<Content> {
+        match self.body {
+            Body::Staged(content) => Some(content),
+            Body::Real { copy, .. } => copy,
+            _ => None,
+        }
+    }
+
+    pub(crate) fn stamp(&self) -> Option<Stamp> {
+        match self.body {
+            Body::Real { stamp, .. } => Some(stamp),
+            _ => None,
+        }
+    }
+}
+
+pub(crate) fn is_directory(thing: Option<&Thing>) -> bool {
+    thing.is_some_and(Thing::is_directory)
+}

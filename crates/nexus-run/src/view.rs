@@ -1,0 +1,382 @@
+//! The filesystem that a command sees: the stage over the real files, as the rules allow.
+//!
+//! It holds no open files for the kernel. Every request names an inode, so that the kernel need
+//! not ask at all to open and close, and what it has read once costs what it does on a disk. It
+//! keeps what it was told until the `watcher` says otherwise.
+
+use std::collections::{HashMap, HashSet};
+use std::ffi::{OsStr, OsString};
+use std::fs::{File, Metadata};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use fuser::{Errno, FileAttr};
+
+use crate::files::real;
+use crate::journal::Record;
+use crate::paths::parent;
+use crate::requests::Answering;
+use crate::rules::{Access, Rules, Verdict};
+use crate::run::Run;
+use crate::stage::Set;
+use crate::thing::{Body, Content, Stamp, Thing, is_directory};
+
+mod attributes;
+mod callers;
+mod changing;
+mod filesystem;
+mod listing;
+mod nodes;
+pub(crate) mod watcher;
+
+pub(crate) use filesystem::Served;
+
+use attributes::Owners;
+use callers::Callers;
+use nodes::{Ino, Nodes};
+use watcher::{Outdated, Watches};
+
+/// How long the kernel keeps what it will be told the changes of, and what it will not.
+const WATCHED: Duration = Duration::from_secs(3600);
+const UNWATCHED: Duration = Duration::from_secs(1);
+
+const OPEN_FILES_MAX: usize = 256;
+const REFUSALS_MAX: usize = 1000;
+const NAME_BYTES_MAX: usize = 255;
+
+/// What the sandbox has its own of. The real ones would show the process that serves the view.
+const NEVER_SHOWN: [&str; 3] = ["/proc", "/sys", "/dev"];
+
+pub(crate) struct View {
+    pub(crate) run: Run,
+    rules: Rules,
+    nodes: Nodes,
+    watches: Watches,
+    owners: Owners,
+    callers: Callers,
+    /// The contents that no point has, which are written in place.
+    fresh: HashSet<Content>,
+    /// The files that were used last.
+    open: HashMap<Ino, Arc<File>>,
+    /// Directories that are being read.
+    listings: HashMap<Ino, listing::Listing>,
+    refused: HashSet<PathBuf>,
+    /// What the kernel has yet to be told.
+    outdated: Vec<Outdated>,
+}
+
+/// Why a request is not done.
+enum Stop {
+    Failed(Errno),
+    /// It is tried again when the person has answered.
+    Ask(Question),
+}
+
+struct Question {
+    path: PathBuf,
+    /// What the answer will hold for.
+    subtree: PathBuf,
+    need: Need,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Need {
+    Read,
+    Change,
+}
+
+impl From<Errno> for Stop {
+    fn from(errno: Errno) -> Self {
+        Self::Failed(errno)
+    }
+}
+
+impl From<io::Error> for Stop {
+    fn from(error: io::Error) -> Self {
+        Self::Failed(error.into())
+    }
+}
+
+type Done<T> = Result<T, Stop>;
+
+/// What a path or an inode shows.
+enum Shown {
+    Real(Metadata),
+    Staged(Thing),
+}
+
+impl Shown {
+    fn thing(self, path: &Path) -> io::Result<Thing> {
+        match self {
+            Self::Real(found) => real::thing_of(path, &found),
+            Self::Staged(thing) => Ok(thing),
+        }
+    }
+}
+
+/// An answer, and how long the kernel may keep it.
+type ForAWhile<T> = (T, Duration);
+
+impl View {
+    pub(crate) fn new(run: Run, rules: Rules, watches: Watches) -> Self {
+        Self {
+            refused: run.state.refused.iter().cloned().collect(),
+            run,
+            rules,
+            nodes: Nodes::new(),
+            watches,
+            owners: Owners::of_process(),
+            callers: Callers::default(),
+            fresh: HashSet::new(),
+            open: HashMap::new(),
+            listings: HashMap::new(),
+            outdated: Vec::new(),
+        }
+    }
+
+    fn verdict<'a>(&self, path: &'a Path) -> Verdict<'a> {
+        self.rules.verdict(path, &real::is_directory)
+    }
+
+    fn is_hidden(&self, path: &Path) -> bool {
+        self.verdict(path).access == Access::Hidden && !self.rules.shows_below(path)
+    }
+
+    fn permit(&mut self, path: &Path, need: Need) -> Done<()> {
+        let Verdict { access, from } = self.verdict(path);
+        let errno = match (access, need) {
+            (Access::Allow, _) | (Access::ReadOnly, Need::Read) => return Ok(()),
+            // It lists what is not hidden in it.
+            (Access::Hidden, Need::Read) if self.rules.shows_below(path) => return Ok(()),
+            (Access::Ask, _) => {
+                let is_top = from == path || real::is_directory(path);
+                let subtree = if is_top { path } else { parent(path) }.to_owned();
+                return Err(Stop::Ask(Question {
+                    path: path.to_owned(),
+                    subtree,
+                    need,
+                }));
+            }
+            (Access::ReadOnly, Need::Change) => Errno::EROFS,
+            (Access::Deny | Access::Hidden, _) => Errno::EACCES,
+        };
+        if self.refused.len() < REFUSALS_MAX && self.refused.insert(path.to_owned()) {
+            self.run.append(Record::Refused {
+                by: self.callers.process(),
+                path: path.to_owned(),
+            })?;
+        }
+        Err(errno.into())
+    }
+
+    /// Whether the real names in a directory show: not in one that the run has made.
+    fn shows_real(&self, directory: &Path) -> bool {
+        let entry = self.run.state.stage.get(directory);
+        entry.is_none_or(|entry| is_directory(entry.before.as_ref()))
+            && !NEVER_SHOWN.iter().any(|never| directory.starts_with(never))
+    }
+
+    fn real(&self, path: &Path) -> io::Result<Option<Metadata>> {
+        match self.shows_real(parent(path)) {
+            true => real::metadata(path),
+            false => Ok(None),
+        }
+    }
+
+    /// Whatever the rules say.
+    fn at(&self, path: &Path) -> io::Result<Option<Shown>> {
+        Ok(match self.run.state.stage.get(path) {
+            Some(entry) => entry.now.clone().map(Shown::Staged),
+            None => self.real(path)?.map(Shown::Real),
+        })
+    }
+
+    fn thing_at(&self, path: &Path) -> io::Result<Option<Thing>> {
+        self.at(path)?.map(|shown| shown.thing(path)).transpose()
+    }
+
+    /// An inode, by one of its names or by the last that it had.
+    fn of(&self, ino: Ino) -> Done<(Arc<Path>, Shown)> {
+        let node = self.nodes.get(ino)?;
+        let path = node.path();
+        let shown = match node.orphan.as_deref() {
+            None => self.at(&path)?,
+            Some(Thing {
+                body: Body::Real { .. },
+                ..
+            }) => real::metadata(&path)?.map(Shown::Real),
+            Some(thing) => Some(Shown::Staged(thing.clone())),
+        };
+        Ok((path, shown.ok_or(Errno::ENOENT)?))
+    }
+
+    fn child(&self, directory: Ino, name: &OsStr) -> Done<PathBuf> {
+        let directory = self.nodes.get(directory)?;
+        match () {
+            () if directory.orphan.is_some() => Err(Errno::ENOENT.into()),
+            () if name.len() > NAME_BYTES_MAX => Err(Errno::ENAMETOOLONG.into()),
+            () => Ok(directory.path().join(name)),
+        }
+    }
+
+    /// The kernel holds on to an inode that is found until it says that it forgets it.
+    fn look_up(&mut self, directory: Ino, name: &OsStr) -> Done<ForAWhile<Option<FileAttr>>> {
+        let path = self.child(directory, name)?;
+        let lasts = self.watch(directory)?;
+        let shown = if self.is_hidden(&path) {
+            None
+        } else {
+            self.at(&path)?
+        };
+        let Some(shown) = shown else {
+            return Ok((None, lasts));
+        };
+        let mut attributes = self.attributes(&path, &shown)?;
+        let names = match &shown {
+            Shown::Staged(Thing {
+                body: Body::Staged(content),
+                ..
+            }) => self.run.state.stage.names(*content),
+            _ => &[],
+        };
+        attributes.ino = self.nodes.hold(&path, names, &attributes, lasts);
+        Ok((Some(attributes), lasts))
+    }
+
+    fn forget(&mut self, ino: Ino, lookups: u64) {
+        let Some(node) = self.nodes.release(ino, lookups) else {
+            return;
+        };
+        self.open.remove(&ino);
+        self.listings.remove(&ino);
+        self.watches.remove(ino);
+        if let Some(Body::Staged(content)) = node.orphan.map(|thing| thing.body)
+            && self.fresh.remove(&content)
+        {
+            self.run.contents.remove(content);
+        }
+    }
+
+    fn get_attributes(&self, ino: Ino) -> Done<ForAWhile<FileAttr>> {
+        let ((path, shown), node) = (self.of(ino)?, self.nodes.get(ino)?);
+        let mut attributes = self.attributes(&path, &shown)?;
+        if attributes.kind != node.kind {
+            return Err(Errno::ESTALE.into());
+        }
+        attributes.ino = ino;
+        if node.orphan.is_some() {
+            attributes.nlink = 0;
+        }
+        Ok((attributes, node.lasts))
+    }
+
+    fn read_link(&self, ino: Ino) -> Done<PathBuf> {
+        let (path, shown) = self.of(ino)?;
+        match shown.thing(&path)?.body {
+            Body::Link(target) => Ok(target),
+            _ => Err(Errno::EINVAL.into()),
+        }
+    }
+
+    fn check_open(&mut self, ino: Ino, need: Need) -> Done<()> {
+        self.permit(&self.nodes.get(ino)?.path(), need)
+    }
+
+    fn readable(&mut self, ino: Ino) -> Done<Arc<File>> {
+        if let Some(file) = self.open.get(&ino) {
+            return Ok(Arc::clone(file));
+        }
+        let (path, shown) = self.of(ino)?;
+        self.permit(&path, Need::Read)?;
+        let file = match shown {
+            Shown::Staged(Thing {
+                body: Body::Staged(content),
+                ..
+            }) => self.run.contents.open_to_write(content)?,
+            Shown::Real(found) if found.is_file() => {
+                let node = self.nodes.get_mut(ino)?;
+                node.read = Some(Stamp::of(&found));
+                let file = real::open(&path)?;
+                if node.lasts != WATCHED {
+                    // Nobody would say when another file has its name.
+                    return Ok(Arc::new(file));
+                }
+                file
+            }
+            _ => return Err(Errno::ESTALE.into()),
+        };
+        Ok(self.keep_open(ino, file))
+    }
+
+    fn keep_open(&mut self, ino: Ino, file: File) -> Arc<File> {
+        if self.open.len() >= OPEN_FILES_MAX {
+            self.open.clear();
+        }
+        let file = Arc::new(file);
+        self.open.insert(ino, Arc::clone(&file));
+        file
+    }
+
+    /// The names in a directory that are not hidden, in no order.
+    fn names(&self, directory: &Path) -> io::Result<Vec<OsString>> {
+        let staged: HashMap<_, _> = self.run.state.stage.children(directory).collect();
+        let mut names = if self.shows_real(directory) {
+            real::names(directory)?
+        } else {
+            Vec::new()
+        };
+        names.retain(|name| !staged.contains_key(name.as_os_str()));
+        let made = staged.iter().filter(|(_, entry)| entry.now.is_some());
+        names.extend(made.map(|(name, _)| name.to_os_string()));
+        names.retain(|name| !self.is_hidden(&directory.join(name)));
+        Ok(names)
+    }
+
+    /// What has to be flushed for an inode to be durable in the run.
+    fn to_flush(&self, ino: Ino) -> Done<Vec<File>> {
+        let mut files = Vec::new();
+        if let (
+            _,
+            Shown::Staged(Thing {
+                body: Body::Staged(content),
+                ..
+            }),
+        ) = self.of(ino)?
+        {
+            files.extend([
+                self.run.contents.open(content)?,
+                File::open(self.run.contents.folder())?,
+            ]);
+        }
+        files.push(self.run.journal().file().try_clone()?);
+        Ok(files)
+    }
+}
+
+impl Answering for View {
+    fn run(&mut self) -> &mut Run {
+        &mut self.run
+    }
+
+    /// Who has such a file open goes on with what it was; its name leads to another inode.
+    fn will_set(&mut self, sets: &[Set]) {
+        for Set(path, entry) in sets {
+            let old = self.thing_at(path).ok().flatten();
+            let will_be_directory = match entry {
+                Some(entry) => is_directory(entry.now.as_ref()),
+                None => real::is_directory(path),
+            };
+            let stays = will_be_directory && is_directory(old.as_ref());
+            self.outdate(path, !stays);
+            if let Some(old) = old.filter(|_| !stays) {
+                self.nodes.unname(path, old);
+            }
+        }
+    }
+
+    fn freeze(&mut self) {
+        self.fresh.clear();
+    }
+}

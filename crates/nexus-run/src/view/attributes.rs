@@ -1,0 +1,118 @@
+//! Attributes as the kernel is told them, which judges every access by them.
+
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
+use std::io;
+use std::path::Path;
+
+use fuser::{FileAttr, FileType, INodeNo};
+
+use super::{Shown, View};
+use crate::clock;
+use crate::thing::{Body, Thing};
+
+/// Numbers of what the run has made lie above those of real inodes.
+const STAGED_FILES: u64 = 1 << 62;
+const OTHER_STAGED: u64 = 1 << 61;
+
+/// A number below 2^61 that is the same in every command of a run.
+pub(super) fn number_of(name: impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(name) >> 3
+}
+
+impl View {
+    pub(super) fn attributes(&self, path: &Path, shown: &Shown) -> io::Result<FileAttr> {
+        let mut attributes = match shown {
+            Shown::Real(found) => FileAttr::try_from(found)?,
+            Shown::Staged(thing) => self.staged_attributes(path, thing)?,
+        };
+        if attributes.kind == FileType::Directory {
+            // Says that the directories in it are not counted.
+            attributes.nlink = 1;
+            if let Some(touched) = self.run.state.stage.touched(path).map(clock::time) {
+                attributes.mtime = attributes.mtime.max(touched);
+                attributes.ctime = attributes.ctime.max(touched);
+            }
+        }
+        self.owners.present(&mut attributes);
+        Ok(attributes)
+    }
+
+    fn staged_attributes(&self, path: &Path, thing: &Thing) -> io::Result<FileAttr> {
+        let time = clock::time(thing.modified);
+        let plain = |kind, size| FileAttr {
+            ino: INodeNo(OTHER_STAGED | number_of(path)),
+            size,
+            blocks: 0,
+            atime: time,
+            mtime: time,
+            ctime: time,
+            crtime: time,
+            kind,
+            perm: 0,
+            nlink: 1,
+            uid: 0,
+            gid: 0,
+            rdev: 0,
+            blksize: 4096,
+            flags: 0,
+        };
+        let attributes = match &thing.body {
+            &Body::Staged(content) => FileAttr {
+                ino: INodeNo(STAGED_FILES | content),
+                nlink: self.run.state.stage.names(content).len() as u32,
+                // Programs write so much at once, and each write is a request.
+                blksize: 128 << 10,
+                ..FileAttr::try_from(&self.run.contents.metadata(content)?)?
+            },
+            Body::Real { stamp, .. } => plain(FileType::RegularFile, stamp.size),
+            Body::Directory => plain(FileType::Directory, 4096),
+            Body::Link(target) => plain(FileType::Symlink, target.as_os_str().len() as u64),
+            Body::Pipe => plain(FileType::NamedPipe, 0),
+            Body::Socket => plain(FileType::Socket, 0),
+            Body::Device => plain(FileType::CharDevice, 0),
+        };
+        Ok(FileAttr {
+            perm: thing.mode as u16,
+            uid: thing.uid,
+            gid: thing.gid,
+            ..attributes
+        })
+    }
+}
+
+/// A user other than root has one user and one group in the sandbox, and the kernel lets nobody
+/// change a file that belongs to another (`HAS_UNMAPPED_ID` in its `inode_permission`). So what the
+/// user may really change is presented as theirs.
+pub(super) struct Owners {
+    uid: u32,
+    gid: u32,
+    groups: Vec<u32>,
+}
+
+impl Owners {
+    pub(super) fn of_process() -> Self {
+        let groups = rustix::process::getgroups().unwrap_or_default();
+        Self {
+            uid: rustix::process::geteuid().as_raw(),
+            gid: rustix::process::getegid().as_raw(),
+            groups: groups
+                .into_iter()
+                .map(rustix::process::Gid::as_raw)
+                .collect(),
+        }
+    }
+
+    fn present(&self, attributes: &mut FileAttr) {
+        if self.uid == 0 {
+            return;
+        }
+        let is_member = attributes.gid == self.gid || self.groups.contains(&attributes.gid);
+        let may = (attributes.perm >> if is_member { 3 } else { 0 }) & 0o7;
+        if attributes.uid != self.uid && may & 0o2 != 0 {
+            (attributes.uid, attributes.perm) = (self.uid, attributes.perm & !0o700 | may << 6);
+        }
+        if attributes.uid == self.uid || is_member {
+            attributes.gid = self.gid;
+        }
+    }
+}

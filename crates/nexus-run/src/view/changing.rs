@@ -1,0 +1,381 @@
+//! The requests that change something. Each becomes one line of the journal.
+
+use std::ffi::OsStr;
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use fuser::{Errno, FileAttr, Owner};
+
+use super::nodes::Ino;
+use super::{Done, ForAWhile, Need, Shown, View};
+use crate::clock;
+use crate::files::real;
+use crate::journal::{Action, Record};
+use crate::paths::{AnyPath, moved};
+use crate::stage::{Entry, Set};
+use crate::thing::{Body, Stamp, Thing};
+
+/// What is made at a name.
+pub(super) enum New {
+    File,
+    Other(Body),
+}
+
+/// What is set of an inode.
+pub(super) struct Attributes {
+    pub(super) mode: Option<u32>,
+    pub(super) uid: Option<u32>,
+    pub(super) gid: Option<u32>,
+    pub(super) size: Option<u64>,
+    pub(super) modified: Option<i64>,
+}
+
+/// Whether a change goes on from the bytes of a file.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Bytes {
+    Taken,
+    Discarded,
+}
+
+impl View {
+    /// What makes `now` the thing at a path. At the first change it notes what is really there,
+    /// and when a text gets a successor it saves that text, to merge by.
+    fn set(&mut self, path: &Path, now: Option<Thing>, bytes: Bytes) -> io::Result<Set> {
+        let mut entry = match (self.run.state.stage.get(path), self.real(path)) {
+            (Some(entry), _) => entry.clone(),
+            (None, found) => match found? {
+                None => Entry {
+                    before: None,
+                    now: None,
+                    stale: false,
+                },
+                Some(found) => Entry {
+                    before: Some(real::thing_of(path, &found)?),
+                    now: None,
+                    stale: found.is_file() && self.is_stale(path, &found, bytes),
+                },
+            },
+        };
+        let gets_successor = entry.now.is_none() && now.as_ref().is_some_and(Thing::is_file);
+        if let Some(before) = entry.before.as_mut().filter(|_| gets_successor)
+            && let Body::Real { stamp, copy: None } = before.body
+            && let Ok(Some(text)) = self.run.contents.text_of(path, before)
+        {
+            before.body = Body::Real {
+                stamp,
+                copy: Some(self.run.contents.create_with(&text)?),
+            };
+        }
+        entry.now = now;
+        Ok(Set::new(path, entry))
+    }
+
+    /// Whether others have changed a real file, and the run is about to lose that unseen.
+    fn is_stale(&self, path: &Path, found: &std::fs::Metadata, bytes: Bytes) -> bool {
+        let read = self
+            .nodes
+            .at(path)
+            .and_then(|ino| self.nodes.get(ino).ok()?.read);
+        let changed = found
+            .ctime()
+            .saturating_mul(1_000_000_000)
+            .saturating_add(found.ctime_nsec());
+        match read {
+            Some(read) => read != Stamp::of(found),
+            None => bytes == Bytes::Discarded && changed > self.run.state.looking_since,
+        }
+    }
+
+    fn commit(
+        &mut self,
+        did: Action,
+        path: &Path,
+        to: Option<&Path>,
+        sets: Vec<Set>,
+    ) -> io::Result<()> {
+        let (by, to) = (self.callers.process(), to.map(|to| AnyPath(to.to_owned())));
+        self.run.append(Record::Changed {
+            by,
+            did,
+            path: path.to_owned(),
+            to,
+            sets,
+        })
+    }
+
+    /// A thing that may get another name or mode: of a real file, a copy.
+    fn taken_in(&mut self, path: &Path, thing: Thing) -> Done<Thing> {
+        match thing.body {
+            Body::Real { .. } => {
+                let content = self.run.contents.copy(&real::open(path)?)?;
+                self.fresh.insert(content);
+                if let Some(ino) = self.nodes.at(path) {
+                    self.open.remove(&ino);
+                }
+                Ok(thing.with(Body::Staged(content)))
+            }
+            Body::Device => Err(Errno::EPERM.into()),
+            _ => Ok(thing),
+        }
+    }
+
+    /// An inode becomes another thing, under all its names.
+    fn replace(
+        &mut self,
+        ino: Ino,
+        old: &Thing,
+        new: Thing,
+        did: Action,
+        bytes: Bytes,
+    ) -> Done<()> {
+        let node = self.nodes.get_mut(ino)?;
+        if let Some(orphan) = &mut node.orphan {
+            **orphan = new;
+            self.open.remove(&ino);
+            return Ok(());
+        }
+        let path = node.path();
+        let names = match old.body {
+            Body::Staged(content) => self.run.state.stage.names(content).to_vec(),
+            _ => vec![path.to_path_buf()],
+        };
+        let sets = names
+            .iter()
+            .map(|name| self.set(name, Some(new.clone()), bytes))
+            .collect::<Result<_, _>>()?;
+        Ok(self.commit(did, &path, None, sets)?)
+    }
+
+    /// A name has gone from the stage. What it was lives on while it is open, or has other names.
+    fn unname(&mut self, path: &Path, was: Thing) {
+        let other = was
+            .content()
+            .and_then(|content| self.run.state.stage.names(content).first());
+        if let (Some(orphan), Some(other)) = (self.nodes.unname(path, was), other) {
+            self.nodes.name(orphan, other);
+        }
+    }
+
+    /// For a name that was just given.
+    fn found(&mut self, directory: Ino, name: &OsStr) -> Done<ForAWhile<FileAttr>> {
+        let (found, lasts) = self.look_up(directory, name)?;
+        Ok((found.ok_or(Errno::EIO)?, lasts))
+    }
+
+    fn free_name(&mut self, directory: Ino, name: &OsStr) -> Done<PathBuf> {
+        let path = self.child(directory, name)?;
+        self.permit(&path, Need::Change)?;
+        match self.at(&path)? {
+            Some(_) => Err(Errno::EEXIST.into()),
+            None => Ok(path),
+        }
+    }
+
+    pub(super) fn make(
+        &mut self,
+        directory: Ino,
+        name: &OsStr,
+        new: &New,
+        mode: u32,
+        by: Owner,
+    ) -> Done<ForAWhile<FileAttr>> {
+        let path = self.free_name(directory, name)?;
+        let (above, shown) = self.of(directory)?;
+        let above = shown.thing(&above)?;
+        let (body, file, did) = match new {
+            New::File => {
+                let (content, file) = self.run.contents.create()?;
+                self.fresh.insert(content);
+                (Body::Staged(content), Some(file), Action::Create)
+            }
+            New::Other(Body::Directory) => (Body::Directory, None, Action::Mkdir),
+            New::Other(link @ Body::Link(_)) => (link.clone(), None, Action::Symlink),
+            New::Other(body) => (body.clone(), None, Action::Create),
+        };
+        let mut thing = Thing {
+            body,
+            mode: mode & 0o7777,
+            uid: by.uid,
+            gid: by.gid,
+            modified: clock::now(),
+        };
+        if above.mode & libc::S_ISGID != 0 {
+            thing.gid = above.gid;
+            thing.mode |= if thing.is_directory() {
+                libc::S_ISGID
+            } else {
+                0
+            };
+        }
+        let set = self.set(&path, Some(thing), Bytes::Discarded)?;
+        self.commit(did, &path, None, vec![set])?;
+        let made = self.found(directory, name)?;
+        if let Some(file) = file {
+            self.nodes.get_mut(made.0.ino)?.writer = self.callers.thread;
+            self.keep_open(made.0.ino, file);
+        }
+        Ok(made)
+    }
+
+    pub(super) fn link(
+        &mut self,
+        ino: Ino,
+        directory: Ino,
+        name: &OsStr,
+    ) -> Done<ForAWhile<FileAttr>> {
+        let to = self.free_name(directory, name)?;
+        let (from, shown) = self.of(ino)?;
+        self.permit(&from, Need::Change)?;
+        if self.nodes.get(ino)?.orphan.is_some() {
+            return Err(Errno::ENOENT.into());
+        }
+        let thing = self.taken_in(&from, shown.thing(&from)?)?;
+        let sets = vec![
+            self.set(&from, Some(thing.clone()), Bytes::Taken)?,
+            self.set(&to, Some(thing), Bytes::Discarded)?,
+        ];
+        self.commit(Action::Link, &from, Some(&to), sets)?;
+        self.found(directory, name)
+    }
+
+    /// What is at a path that is about to go.
+    fn removable(&mut self, path: &Path) -> Done<Option<Thing>> {
+        self.permit(path, Need::Change)?;
+        match self.thing_at(path)? {
+            Some(thing) if thing.is_directory() && !self.names(path)?.is_empty() => {
+                Err(Errno::ENOTEMPTY.into())
+            }
+            thing => Ok(thing),
+        }
+    }
+
+    pub(super) fn remove(&mut self, directory: Ino, name: &OsStr) -> Done<()> {
+        let path = self.child(directory, name)?;
+        let was = self.removable(&path)?.ok_or(Errno::ENOENT)?;
+        let set = self.set(&path, None, Bytes::Discarded)?;
+        self.commit(Action::Remove, &path, None, vec![set])?;
+        self.unname(&path, was);
+        Ok(())
+    }
+
+    /// All that is real below a directory is copied, and all of it has to be allowed at both ends:
+    /// nothing leaves its rule by being moved. What is hidden stays behind.
+    pub(super) fn rename(
+        &mut self,
+        from: (Ino, &OsStr),
+        to: (Ino, &OsStr),
+        may_replace: bool,
+    ) -> Done<()> {
+        let (from, to) = (self.child(from.0, from.1)?, self.child(to.0, to.1)?);
+        let replaced = self.removable(&to)?;
+        if replaced.is_some() && !may_replace {
+            return Err(Errno::EEXIST.into());
+        }
+        let (mut moving, mut ahead) = (Vec::new(), vec![from.clone()]);
+        while let Some(path) = ahead.pop() {
+            self.permit(&path, Need::Change)?;
+            self.permit(&moved(&path, &from, &to), Need::Change)?;
+            let thing = self.thing_at(&path)?.ok_or(Errno::ENOENT)?;
+            if thing.is_directory() {
+                ahead.extend(self.names(&path)?.iter().map(|name| path.join(name)));
+            }
+            moving.push((path, thing));
+        }
+        let mut sets = Vec::new();
+        for (path, thing) in moving {
+            let thing = self.taken_in(&path, thing)?;
+            sets.push(self.set(&path, None, Bytes::Taken)?);
+            sets.push(self.set(&moved(&path, &from, &to), Some(thing), Bytes::Discarded)?);
+        }
+        self.commit(Action::Rename, &from, Some(&to), sets)?;
+        if let Some(replaced) = replaced {
+            self.unname(&to, replaced);
+        }
+        self.nodes
+            .below(&from)
+            .into_iter()
+            .for_each(|(_, ino)| self.watches.remove(ino));
+        self.nodes.rename(&from, &to);
+        Ok(())
+    }
+
+    pub(super) fn writable(&mut self, ino: Ino) -> Done<Arc<File>> {
+        self.fresh_content(ino, Action::Write, Bytes::Taken)
+    }
+
+    /// The content of a file to be written to: a new one, if it is real or a point has it.
+    fn fresh_content(&mut self, ino: Ino, did: Action, bytes: Bytes) -> Done<Arc<File>> {
+        let (path, shown) = self.of(ino)?;
+        let (thing, thread) = (shown.thing(&path)?, self.callers.thread);
+        if matches!(thing.body, Body::Staged(content) if self.fresh.contains(&content)) {
+            let node = self.nodes.get_mut(ino)?;
+            if std::mem::replace(&mut node.writer, thread) != thread && node.orphan.is_none() {
+                self.commit(did, &path, None, Vec::new())?;
+            }
+            return self.readable(ino);
+        }
+        self.permit(&path, Need::Change)?;
+        let contents = &self.run.contents;
+        let content = match bytes {
+            Bytes::Discarded => contents.create()?.0,
+            Bytes::Taken => {
+                contents.copy(&contents.bytes_of(&path, &thing)?.ok_or(Errno::ESTALE)?)?
+            }
+        };
+        self.fresh.insert(content);
+        self.replace(ino, &thing, thing.with(Body::Staged(content)), did, bytes)?;
+        self.nodes.get_mut(ino)?.writer = thread;
+        Ok(self.keep_open(ino, self.run.contents.open_to_write(content)?))
+    }
+
+    pub(super) fn set_attributes(
+        &mut self,
+        ino: Ino,
+        set: &Attributes,
+    ) -> Done<ForAWhile<FileAttr>> {
+        if let Some(size) = set.size {
+            let bytes = if size == 0 {
+                Bytes::Discarded
+            } else {
+                Bytes::Taken
+            };
+            self.fresh_content(ino, Action::Write, bytes)?
+                .set_len(size)?;
+        }
+        let (shown, _) = self.get_attributes(ino)?;
+        let is_file = shown.kind == fuser::FileType::RegularFile;
+        if let Some(modified) = set.modified.filter(|_| is_file) {
+            self.fresh_content(ino, Action::Touch, Bytes::Taken)?
+                .set_modified(clock::time(modified))?;
+        }
+        let mode = set
+            .mode
+            .map(|mode| mode & 0o7777)
+            .filter(|mode| *mode != u32::from(shown.perm));
+        let (uid, gid) = (
+            set.uid.filter(|uid| *uid != shown.uid),
+            set.gid.filter(|gid| *gid != shown.gid),
+        );
+        let did = match () {
+            () if uid.or(gid).is_some() => Action::Chown,
+            () if mode.is_some() => Action::Chmod,
+            () if set.modified.is_some() && !is_file => Action::Touch,
+            () => return self.get_attributes(ino),
+        };
+        let (path, old) = self.of(ino)?;
+        self.permit(&path, Need::Change)?;
+        let old = Shown::thing(old, &path)?;
+        let new = Thing {
+            mode: mode.unwrap_or(old.mode),
+            uid: uid.unwrap_or(old.uid),
+            gid: gid.unwrap_or(old.gid),
+            modified: set.modified.unwrap_or_else(|| clock::nanos(shown.mtime)),
+            ..self.taken_in(&path, old.clone())?
+        };
+        self.replace(ino, &old, new, did, Bytes::Taken)?;
+        self.get_attributes(ino)
+    }
+}

@@ -1,0 +1,480 @@
+//! The kernel's requests, one method each.
+//!
+//! What is not here answers `ENOSYS`, after which the kernel does without for good: it creates by
+//! `mknod`, keeps locks itself, and asks nothing when a file is closed.
+#![expect(clippy::too_many_arguments, reason = "fuser's trait has them")]
+
+use std::ffi::OsStr;
+use std::io;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use fuser::{
+    BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation,
+    INodeNo, InitFlags, KernelConfig, LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr,
+    ReplyData, ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite,
+    Request, TimeOrNow, WriteFlags,
+};
+use parking_lot::Mutex;
+
+use super::changing::{Attributes, New};
+use super::{Done, ForAWhile, Need, Question, Stop, View};
+use crate::clock;
+use crate::journal::Record;
+use crate::rules::{self, Access, Rule};
+use crate::terminal::Terminal;
+use crate::thing::Body;
+
+/// A view as the kernel's threads share it.
+pub(crate) struct Served {
+    /// None when the command has ended.
+    pub(crate) view: Arc<Mutex<Option<View>>>,
+    /// Where questions are asked, one at a time.
+    pub(crate) terminal: Mutex<Option<Arc<Terminal>>>,
+    /// Whether a rule may refuse a file that its mount allows. Reading and writing are refused in
+    /// any case, but programs expect that when they open.
+    pub(crate) checks_opens: bool,
+}
+
+impl Served {
+    fn locked<T>(&self, request: &Request, work: impl FnOnce(&mut View) -> Done<T>) -> Done<T> {
+        let mut view = self.view.lock();
+        let view = view.as_mut().ok_or(Errno::EIO)?;
+        view.callers.thread = request.pid();
+        work(view)
+    }
+
+    /// While a question waits for its answer, other requests go on.
+    fn serve<T>(
+        &self,
+        request: &Request,
+        mut work: impl FnMut(&mut View) -> Done<T>,
+    ) -> Result<T, Errno> {
+        loop {
+            match self.locked(request, &mut work) {
+                Ok(done) => return Ok(done),
+                Err(Stop::Failed(errno)) => return Err(errno),
+                Err(Stop::Ask(question)) => {
+                    if let Err(Stop::Failed(errno)) = self.ask(request, question) {
+                        return Err(errno);
+                    }
+                }
+            }
+        }
+    }
+
+    fn ask(
+        &self,
+        request: &Request,
+        Question {
+            path,
+            subtree,
+            need,
+        }: Question,
+    ) -> Done<()> {
+        let terminal = self.terminal.lock();
+        let question = self.locked(request, |view| {
+            let verb = if need == Need::Read { "read" } else { "change" };
+            let (who, what, all) = (
+                view.callers.process().name,
+                view.run.shown(&path),
+                view.run.shown(&subtree),
+            );
+            let question = format!(
+                "{} wants to {verb} {what}. Allow {all}?",
+                who.escape_debug()
+            );
+            // The answer to the question before may have settled this one.
+            Ok(Some(question).filter(|_| view.verdict(&path).access == Access::Ask))
+        })?;
+        let Some(question) = question else {
+            return Ok(());
+        };
+        let answer = terminal
+            .as_ref()
+            .and_then(|terminal| Some((terminal, terminal.ask(&question)?)));
+        self.locked(request, |view| {
+            let Some((terminal, answer)) = answer else {
+                // Nobody has said no, so the next command asks again.
+                view.rules.set(subtree, Access::Deny);
+                return Ok(());
+            };
+            let rule = Rule {
+                access: answer.access,
+                path: subtree,
+            };
+            view.rules.set(rule.path.clone(), rule.access);
+            if answer.is_for_good
+                && let Err(error) =
+                    rules::remember(&view.run.places, &view.run.state.project, &rule)
+            {
+                terminal.say(&error.to_string());
+            }
+            Ok(view.run.append(Record::Ruled { rule, asked: true })?)
+        })
+    }
+
+    fn make(
+        &self,
+        request: &Request,
+        at: (INodeNo, &OsStr),
+        new: &New,
+        mode: u32,
+        by: Owner,
+        reply: ReplyEntry,
+    ) {
+        entry(
+            reply,
+            self.serve(request, |view| view.make(at.0, at.1, new, mode, by)),
+        );
+    }
+
+    fn flush_inode(&self, request: &Request, ino: INodeNo, reply: ReplyEmpty) {
+        let files = self.serve(request, |view| view.to_flush(ino));
+        empty(
+            reply,
+            files.and_then(|files| Ok(files.iter().try_for_each(std::fs::File::sync_data)?)),
+        );
+    }
+}
+
+fn entry(reply: ReplyEntry, found: Result<ForAWhile<FileAttr>, Errno>) {
+    match found {
+        Ok((attributes, lasts)) => reply.entry(&lasts, &attributes, Generation(0)),
+        Err(errno) => reply.error(errno),
+    }
+}
+
+fn attributes(reply: ReplyAttr, found: Result<ForAWhile<FileAttr>, Errno>) {
+    match found {
+        Ok((attributes, lasts)) => reply.attr(&lasts, &attributes),
+        Err(errno) => reply.error(errno),
+    }
+}
+
+fn empty(reply: ReplyEmpty, done: Result<(), Errno>) {
+    match done {
+        Ok(()) => reply.ok(),
+        Err(errno) => reply.error(errno),
+    }
+}
+
+/// An entry with inode 0 says that there is no such name, in a way that the kernel remembers.
+const NOTHING: FileAttr = FileAttr {
+    ino: INodeNo(0),
+    size: 0,
+    blocks: 0,
+    atime: SystemTime::UNIX_EPOCH,
+    mtime: SystemTime::UNIX_EPOCH,
+    ctime: SystemTime::UNIX_EPOCH,
+    crtime: SystemTime::UNIX_EPOCH,
+    kind: FileType::RegularFile,
+    perm: 0,
+    nlink: 0,
+    uid: 0,
+    gid: 0,
+    rdev: 0,
+    blksize: 0,
+    flags: 0,
+};
+
+impl Filesystem for Served {
+    fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
+        let wanted = InitFlags::FUSE_DO_READDIRPLUS
+            | InitFlags::FUSE_PARALLEL_DIROPS
+            | InitFlags::FUSE_CACHE_SYMLINKS
+            | InitFlags::FUSE_AUTO_INVAL_DATA
+            | InitFlags::FUSE_NO_OPEN_SUPPORT
+            | InitFlags::FUSE_NO_OPENDIR_SUPPORT;
+        config
+            .add_capabilities(wanted)
+            .map_err(|lacking| io::Error::other(format!("the kernel's FUSE lacks {lacking:?}")))
+    }
+
+    fn lookup(&self, request: &Request, directory: INodeNo, name: &OsStr, reply: ReplyEntry) {
+        let found = self.serve(request, |view| view.look_up(directory, name));
+        entry(
+            reply,
+            found.map(|(found, lasts)| (found.unwrap_or(NOTHING), lasts)),
+        );
+    }
+
+    fn forget(&self, _: &Request, ino: INodeNo, lookups: u64) {
+        if let Some(view) = self.view.lock().as_mut() {
+            view.forget(ino, lookups);
+        }
+    }
+
+    fn getattr(&self, request: &Request, ino: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
+        attributes(reply, self.serve(request, |view| view.get_attributes(ino)));
+    }
+
+    fn setattr(
+        &self,
+        request: &Request,
+        ino: INodeNo,
+        mode: Option<u32>,
+        uid: Option<u32>,
+        gid: Option<u32>,
+        size: Option<u64>,
+        _accessed: Option<TimeOrNow>,
+        modified: Option<TimeOrNow>,
+        _changed: Option<SystemTime>,
+        _: Option<FileHandle>,
+        _created: Option<SystemTime>,
+        _: Option<SystemTime>,
+        _: Option<SystemTime>,
+        _: Option<BsdFileFlags>,
+        _: bool,
+        reply: ReplyAttr,
+    ) {
+        let modified = modified.map(|time| match time {
+            TimeOrNow::SpecificTime(time) => clock::nanos(time),
+            TimeOrNow::Now => clock::now(),
+        });
+        let set = Attributes {
+            mode,
+            uid,
+            gid,
+            size,
+            modified,
+        };
+        attributes(
+            reply,
+            self.serve(request, |view| view.set_attributes(ino, &set)),
+        );
+    }
+
+    fn readlink(&self, request: &Request, ino: INodeNo, reply: ReplyData) {
+        match self.serve(request, |view| view.read_link(ino)) {
+            Ok(target) => reply.data(target.as_os_str().as_bytes()),
+            Err(errno) => reply.error(errno),
+        }
+    }
+
+    fn mknod(
+        &self,
+        request: &Request,
+        directory: INodeNo,
+        name: &OsStr,
+        mode: u32,
+        _umask: u32,
+        _device: u32,
+        by: Owner,
+        reply: ReplyEntry,
+    ) {
+        let new = match mode & libc::S_IFMT {
+            libc::S_IFREG => New::File,
+            libc::S_IFIFO => New::Other(Body::Pipe),
+            libc::S_IFSOCK => New::Other(Body::Socket),
+            _ => return reply.error(Errno::EPERM),
+        };
+        self.make(request, (directory, name), &new, mode, by, reply);
+    }
+
+    fn mkdir(
+        &self,
+        request: &Request,
+        directory: INodeNo,
+        name: &OsStr,
+        mode: u32,
+        _umask: u32,
+        by: Owner,
+        reply: ReplyEntry,
+    ) {
+        self.make(
+            request,
+            (directory, name),
+            &New::Other(Body::Directory),
+            mode,
+            by,
+            reply,
+        );
+    }
+
+    fn symlink(
+        &self,
+        request: &Request,
+        directory: INodeNo,
+        name: &OsStr,
+        target: &Path,
+        by: Owner,
+        reply: ReplyEntry,
+    ) {
+        let new = New::Other(Body::Link(target.to_owned()));
+        self.make(request, (directory, name), &new, 0o777, by, reply);
+    }
+
+    fn link(
+        &self,
+        request: &Request,
+        ino: INodeNo,
+        directory: INodeNo,
+        name: &OsStr,
+        reply: ReplyEntry,
+    ) {
+        entry(
+            reply,
+            self.serve(request, |view| view.link(ino, directory, name)),
+        );
+    }
+
+    fn unlink(&self, request: &Request, directory: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        empty(
+            reply,
+            self.serve(request, |view| view.remove(directory, name)),
+        );
+    }
+
+    fn rmdir(&self, request: &Request, directory: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        self.unlink(request, directory, name, reply);
+    }
+
+    fn rename(
+        &self,
+        request: &Request,
+        from: INodeNo,
+        name: &OsStr,
+        to: INodeNo,
+        new_name: &OsStr,
+        flags: RenameFlags,
+        _: Option<Owner>,
+        reply: ReplyEmpty,
+    ) {
+        if !RenameFlags::RENAME_NOREPLACE.contains(flags) {
+            return reply.error(Errno::EINVAL);
+        }
+        empty(
+            reply,
+            self.serve(request, |view| {
+                view.rename((from, name), (to, new_name), flags.is_empty())
+            }),
+        );
+    }
+
+    fn open(&self, request: &Request, ino: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
+        if !self.checks_opens {
+            return reply.error(Errno::ENOSYS);
+        }
+        let need = if flags.0 & libc::O_ACCMODE == libc::O_RDONLY {
+            Need::Read
+        } else {
+            Need::Change
+        };
+        match self.serve(request, |view| view.check_open(ino, need)) {
+            Ok(()) => reply.opened(FileHandle(0), FopenFlags::FOPEN_KEEP_CACHE),
+            Err(errno) => reply.error(errno),
+        }
+    }
+
+    fn opendir(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {
+        reply.error(Errno::ENOSYS);
+    }
+
+    fn read(
+        &self,
+        request: &Request,
+        ino: INodeNo,
+        _: FileHandle,
+        offset: u64,
+        size: u32,
+        _: OpenFlags,
+        _: Option<LockOwner>,
+        reply: ReplyData,
+    ) {
+        let file = match self.serve(request, |view| view.readable(ino)) {
+            Ok(file) => file,
+            Err(errno) => return reply.error(errno),
+        };
+        let mut bytes = Vec::with_capacity(size as usize);
+        // The kernel takes a short answer for the end of the file.
+        while bytes.len() < size as usize {
+            let at = offset + bytes.len() as u64;
+            match rustix::io::pread(&file, rustix::buffer::spare_capacity(&mut bytes), at) {
+                Ok(0) => break,
+                Ok(_) => {}
+                Err(error) => return reply.error(io::Error::from(error).into()),
+            }
+        }
+        bytes.truncate(size as usize);
+        reply.data(&bytes);
+    }
+
+    fn write(
+        &self,
+        request: &Request,
+        ino: INodeNo,
+        _: FileHandle,
+        offset: u64,
+        data: &[u8],
+        _: WriteFlags,
+        _: OpenFlags,
+        _: Option<LockOwner>,
+        reply: ReplyWrite,
+    ) {
+        // With the view locked, so that no point is made in between.
+        match self.serve(request, |view| {
+            Ok(view.writable(ino)?.write_all_at(data, offset)?)
+        }) {
+            Ok(()) => reply.written(data.len() as u32),
+            Err(errno) => reply.error(errno),
+        }
+    }
+
+    fn fsync(&self, request: &Request, ino: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
+        self.flush_inode(request, ino, reply);
+    }
+
+    fn fsyncdir(&self, request: &Request, ino: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
+        self.flush_inode(request, ino, reply);
+    }
+
+    fn readdirplus(
+        &self,
+        request: &Request,
+        directory: INodeNo,
+        _: FileHandle,
+        after: u64,
+        mut reply: ReplyDirectoryPlus,
+    ) {
+        let mut add = |place, name: &OsStr, attributes: &FileAttr, lasts: Duration| {
+            reply.add(
+                attributes.ino,
+                place,
+                name,
+                &lasts,
+                attributes,
+                Generation(0),
+            )
+        };
+        match self.serve(request, |view| view.list(directory, after, &mut add)) {
+            Ok(()) => reply.ok(),
+            Err(errno) => reply.error(errno),
+        }
+    }
+
+    fn statfs(&self, request: &Request, _: INodeNo, reply: ReplyStatfs) {
+        let disk = |view: &mut View| {
+            Ok(rustix::fs::statvfs(view.run.contents.folder()).map_err(io::Error::from)?)
+        };
+        match self.serve(request, disk) {
+            Ok(disk) => {
+                let (block, fragment) = (disk.f_bsize as u32, disk.f_frsize as u32);
+                reply.statfs(
+                    disk.f_blocks,
+                    disk.f_bfree,
+                    disk.f_bavail,
+                    disk.f_files,
+                    disk.f_ffree,
+                    block,
+                    255,
+                    fragment,
+                );
+            }
+            Err(errno) => reply.error(errno),
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! Reading a directory. The place of a name is its hash, so that a reader needs no state here and
+//! misses nothing while names come and go.
+
+use std::ffi::{OsStr, OsString};
+use std::sync::Arc;
+use std::time::Duration;
+
+use fuser::{Errno, FileAttr};
+
+use super::attributes::number_of;
+use super::nodes::Ino;
+use super::{Done, Need, Stop, View};
+use crate::paths::parent;
+
+/// Names by their places, which begin after those of `.` and `..`.
+pub(super) type Listing = Arc<[(u64, OsString)]>;
+
+impl View {
+    /// Hands `add` the entries after a place, until it says that one did not fit.
+    pub(super) fn list(
+        &mut self,
+        directory: Ino,
+        after: u64,
+        add: &mut impl FnMut(u64, &OsStr, &FileAttr, Duration) -> bool,
+    ) -> Done<()> {
+        let (own, lasts) = self.get_attributes(directory)?;
+        let path = self.nodes.get(directory)?.path();
+        self.permit(&path, Need::Read)?;
+        if after == 0 || !self.listings.contains_key(&directory) {
+            self.watch(directory)?;
+            let names = self.names(&path)?.into_iter();
+            let mut listing: Vec<_> = names.map(|name| (number_of(&name) + 3, name)).collect();
+            listing.sort_unstable();
+            self.listings.insert(directory, listing.into());
+        }
+        let above = FileAttr {
+            ino: self.nodes.at(parent(&path)).unwrap_or(directory),
+            ..own
+        };
+        for (place, name, attributes) in [(1, ".", own), (2, "..", above)] {
+            if place > after && add(place, name.as_ref(), &attributes, lasts) {
+                return Ok(());
+            }
+        }
+        let listing = Arc::clone(&self.listings[&directory]);
+        let rest = &listing[listing.partition_point(|(place, _)| *place <= after)..];
+        if rest.is_empty() {
+            self.listings.remove(&directory);
+        }
+        for (place, name) in rest {
+            let (attributes, lasts) = match self.look_up(directory, name) {
+                Ok((Some(attributes), lasts)) => (attributes, lasts),
+                Ok((None, _)) => continue,
+                // A mount of somebody else's, or one whose server is gone, hides no other name.
+                Err(Stop::Failed(Errno::EACCES | Errno::ENOTCONN | Errno::ESTALE)) => continue,
+                Err(stop) => return Err(stop),
+            };
+            if add(*place, name, &attributes, lasts) {
+                self.forget(attributes.ino, 1);
+                break;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,173 @@
+//! The inodes that the kernel knows, and their paths.
+
+use std::collections::{BTreeMap, HashMap};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use fuser::{Errno, FileAttr, FileType};
+
+use crate::paths::{moved, subtree};
+use crate::thing::{Stamp, Thing};
+
+pub(super) type Ino = fuser::INodeNo;
+
+pub(super) struct Node {
+    /// Never empty: an orphan keeps its last one.
+    names: Vec<Arc<Path>>,
+    lookups: u64,
+    pub(super) kind: FileType,
+    /// How long the kernel may keep its attributes.
+    pub(super) lasts: Duration,
+    /// What it is, when it has no name any more.
+    pub(super) orphan: Option<Box<Thing>>,
+    /// The real file when it was read last.
+    pub(super) read: Option<Stamp>,
+    /// The thread that wrote to it last.
+    pub(super) writer: u32,
+}
+
+impl Node {
+    fn new(kind: FileType, lasts: Duration) -> Self {
+        Self {
+            names: Vec::with_capacity(1),
+            lookups: 0,
+            kind,
+            lasts,
+            orphan: None,
+            read: None,
+            writer: 0,
+        }
+    }
+
+    pub(super) fn path(&self) -> Arc<Path> {
+        Arc::clone(&self.names[0])
+    }
+}
+
+pub(super) struct Nodes {
+    nodes: HashMap<Ino, Node>,
+    named: BTreeMap<Arc<Path>, Ino>,
+    /// The next number for an inode whose own is taken.
+    spare: u64,
+}
+
+impl Nodes {
+    pub(super) fn new() -> Self {
+        let root = Node {
+            lookups: 1,
+            ..Node::new(FileType::Directory, super::WATCHED)
+        };
+        let mut nodes = Self {
+            nodes: HashMap::from([(Ino::ROOT, root)]),
+            named: BTreeMap::new(),
+            spare: 1 << 63,
+        };
+        nodes.name(Ino::ROOT, Path::new("/"));
+        nodes
+    }
+
+    pub(super) fn get(&self, ino: Ino) -> Result<&Node, Errno> {
+        self.nodes.get(&ino).ok_or(Errno::ESTALE)
+    }
+
+    pub(super) fn get_mut(&mut self, ino: Ino) -> Result<&mut Node, Errno> {
+        self.nodes.get_mut(&ino).ok_or(Errno::ESTALE)
+    }
+
+    pub(super) fn at(&self, path: &Path) -> Option<Ino> {
+        self.named.get(path).copied()
+    }
+
+    pub(super) fn below(&self, top: &Path) -> Vec<(Arc<Path>, Ino)> {
+        subtree(&self.named, top)
+            .map(|(path, ino)| (Arc::clone(path), *ino))
+            .collect()
+    }
+
+    /// Counts a lookup of what is at `path` and has these `links`. A new inode gets the number of
+    /// its attributes where that is free: git takes a file with another number for a changed one.
+    pub(super) fn hold(
+        &mut self,
+        path: &Path,
+        links: &[PathBuf],
+        attributes: &FileAttr,
+        lasts: Duration,
+    ) -> Ino {
+        let is_alike = |ino: &Ino| {
+            self.nodes
+                .get(ino)
+                .is_some_and(|node| node.kind == attributes.kind)
+        };
+        let named = self.at(path).filter(is_alike);
+        let linked = || links.iter().find_map(|link| self.at(link));
+        let ino = named.or_else(linked).unwrap_or_else(|| {
+            let mut ino = attributes.ino;
+            while ino.0 == 0 || self.nodes.contains_key(&ino) {
+                self.spare += 1;
+                ino = fuser::INodeNo(self.spare);
+            }
+            ino
+        });
+        let node = self
+            .nodes
+            .entry(ino)
+            .or_insert_with(|| Node::new(attributes.kind, lasts));
+        (node.lookups, node.lasts) = (node.lookups + 1, lasts);
+        if named.is_none() {
+            self.name(ino, path);
+        }
+        ino
+    }
+
+    /// The inode, if these were its last lookups.
+    pub(super) fn release(&mut self, ino: Ino, lookups: u64) -> Option<Node> {
+        let node = self.nodes.get_mut(&ino).filter(|_| ino != Ino::ROOT)?;
+        node.lookups = node.lookups.saturating_sub(lookups);
+        if node.lookups > 0 {
+            return None;
+        }
+        let node = self.nodes.remove(&ino)?;
+        for name in &node.names {
+            if self.at(name) == Some(ino) {
+                self.named.remove(name);
+            }
+        }
+        Some(node)
+    }
+
+    pub(super) fn name(&mut self, ino: Ino, path: &Path) {
+        let Some(node) = self.nodes.get_mut(&ino) else {
+            return;
+        };
+        if node.orphan.take().is_some() {
+            node.names.clear();
+        }
+        let path = Arc::from(path);
+        node.names.push(Arc::clone(&path));
+        self.named.insert(path, ino);
+    }
+
+    /// Takes its name from what was at a path; answers the inode if that leaves it an orphan.
+    pub(super) fn unname(&mut self, path: &Path, was: Thing) -> Option<Ino> {
+        let ino = self.named.remove(path)?;
+        let node = self.nodes.get_mut(&ino)?;
+        if node.names.len() > 1 {
+            node.names.retain(|name| **name != *path);
+            return None;
+        }
+        node.orphan = Some(Box::new(was));
+        Some(ino)
+    }
+
+    pub(super) fn rename(&mut self, from: &Path, to: &Path) {
+        for (old, ino) in self.below(from) {
+            self.named.remove(&old);
+            self.name(ino, &moved(&old, from, to));
+            if let Some(node) = self.nodes.get_mut(&ino) {
+                node.names.retain(|name| *name != old);
+                node.read = None;
+            }
+        }
+    }
+}

@@ -1,0 +1,190 @@
+//! What others do to the real files, told to the kernel. Only directories that a command has looked
+//! into are watched.
+
+use std::collections::HashMap;
+use std::ffi::{OsStr, OsString};
+use std::io;
+use std::mem::MaybeUninit;
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+use std::time::Duration;
+
+use fuser::Notifier;
+use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
+
+use super::nodes::Ino;
+use super::{Done, UNWATCHED, View, WATCHED};
+use crate::paths::parent;
+
+/// Filesystems that are changed without this kernel's knowing, by their numbers in statfs(2): NFS,
+/// CIFS, SMB2, FUSE, 9P and Ceph.
+const SHARED_FILESYSTEMS: [u32; 6] = [
+    0x6969,
+    0xFF53_4D42,
+    0xFE53_4D42,
+    0x6573_5546,
+    0x0102_1997,
+    0x00C3_6400,
+];
+
+pub(crate) struct Watches {
+    /// None where the user may have no more of these.
+    inotify: Option<OwnedFd>,
+    /// Half of what the user may have: their editor wants some too.
+    most: usize,
+    /// None for a directory that cannot be watched.
+    of_directory: HashMap<Ino, Option<i32>>,
+    directories: HashMap<i32, Ino>,
+}
+
+/// What the kernel has to ask again.
+pub(crate) enum Outdated {
+    Name(Ino, OsString),
+    Inode(Ino),
+    AllNames,
+}
+
+impl Watches {
+    pub(crate) fn new() -> Self {
+        let allowed = std::fs::read_to_string("/proc/sys/fs/inotify/max_user_watches");
+        Self {
+            inotify: inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK).ok(),
+            most: allowed
+                .ok()
+                .and_then(|text| text.trim().parse().ok())
+                .unwrap_or(8192)
+                / 2,
+            of_directory: HashMap::new(),
+            directories: HashMap::new(),
+        }
+    }
+
+    /// What can be read when there is news.
+    pub(crate) fn signal(&self) -> io::Result<Option<OwnedFd>> {
+        self.inotify.as_ref().map(OwnedFd::try_clone).transpose()
+    }
+
+    fn add(&mut self, ino: Ino, directory: &Path) -> Option<i32> {
+        let inotify = self
+            .inotify
+            .as_ref()
+            .filter(|_| self.directories.len() < self.most)?;
+        if SHARED_FILESYSTEMS.contains(&(rustix::fs::statfs(directory).ok()?.f_type as u32)) {
+            return None;
+        }
+        let names = WatchFlags::CREATE | WatchFlags::DELETE | WatchFlags::MOVE;
+        // The last flag refuses a directory that is watched under another path.
+        let how = WatchFlags::ONLYDIR | WatchFlags::DONT_FOLLOW | WatchFlags::MASK_CREATE;
+        let watch = inotify::add_watch(
+            inotify,
+            directory,
+            names | WatchFlags::MODIFY | WatchFlags::ATTRIB | how,
+        )
+        .ok()?;
+        self.directories.insert(watch, ino);
+        Some(watch)
+    }
+
+    pub(super) fn remove(&mut self, ino: Ino) {
+        if let (Some(Some(watch)), Some(inotify)) = (self.of_directory.remove(&ino), &self.inotify)
+        {
+            self.directories.remove(&watch);
+            // It went by itself if its directory did.
+            let _ = inotify::remove_watch(inotify, watch);
+        }
+    }
+}
+
+impl View {
+    /// Watches a directory before anything in it is looked at; answers how long what is found there
+    /// may be kept.
+    pub(super) fn watch(&mut self, directory: Ino) -> Done<Duration> {
+        let watch = match self.watches.of_directory.get(&directory) {
+            Some(watch) => *watch,
+            None => {
+                let path = self.nodes.get(directory)?.path();
+                if !self.shows_real(&path) {
+                    return Ok(WATCHED);
+                }
+                let watch = self.watches.add(directory, &path);
+                self.watches.of_directory.insert(directory, watch);
+                watch
+            }
+        };
+        Ok(if watch.is_some() { WATCHED } else { UNWATCHED })
+    }
+
+    /// What is at a path was changed; with its name, it may be something else altogether.
+    pub(super) fn outdate(&mut self, path: &Path, with_its_name: bool) {
+        let mut inodes: Vec<_> = self.nodes.at(path).into_iter().collect();
+        if with_its_name
+            && let (Some(directory), Some(name)) = (self.nodes.at(parent(path)), path.file_name())
+        {
+            inodes = self
+                .nodes
+                .below(path)
+                .into_iter()
+                .map(|(_, ino)| ino)
+                .collect();
+            inodes.iter().for_each(|ino| self.watches.remove(*ino));
+            self.outdated
+                .push(Outdated::Name(directory, name.to_owned()));
+            inodes.push(directory);
+        }
+        for ino in inodes {
+            self.open.remove(&ino);
+            self.outdated.push(Outdated::Inode(ino));
+        }
+    }
+
+    /// Reads what has happened to the real files, or a good part of it.
+    pub(crate) fn read_news(&mut self, inotify: BorrowedFd<'_>) {
+        let mut buffer = [MaybeUninit::uninit(); 16 << 10];
+        let mut news = inotify::Reader::new(inotify.as_fd(), &mut buffer);
+        while let Ok(event) = news.next() {
+            let directory = self
+                .watches
+                .directories
+                .get(&event.wd())
+                .and_then(|ino| self.nodes.get(*ino).ok());
+            if event.events().contains(ReadFlags::QUEUE_OVERFLOW) {
+                let all = self.nodes.below(Path::new("/"));
+                self.open.clear();
+                self.outdated.push(Outdated::AllNames);
+                self.outdated
+                    .extend(all.into_iter().map(|(_, ino)| Outdated::Inode(ino)));
+            } else if let (Some(directory), Some(name)) = (directory, event.file_name()) {
+                let path = directory.path().join(OsStr::from_bytes(name.to_bytes()));
+                if self.run.state.stage.get(&path).is_none() {
+                    self.outdate(
+                        &path,
+                        !event
+                            .events()
+                            .intersects(ReadFlags::MODIFY | ReadFlags::ATTRIB),
+                    );
+                }
+            }
+            if news.is_buffer_empty() {
+                break;
+            }
+        }
+    }
+
+    pub(crate) fn take_outdated(&mut self) -> Vec<Outdated> {
+        std::mem::take(&mut self.outdated)
+    }
+}
+
+/// Must not be called with the view locked: the kernel waits for requests that are under way.
+pub(crate) fn tell(kernel: &Notifier, outdated: Vec<Outdated>) {
+    for outdated in outdated {
+        // Fails for what the kernel has forgotten meanwhile. Before Linux 6.16 it knows no
+        // `AllNames`, and keeps names until their time is over.
+        let _ = match outdated {
+            Outdated::Name(directory, name) => kernel.inval_entry(directory, &name),
+            Outdated::Inode(ino) => kernel.inval_inode(ino, 0, 0),
+            Outdated::AllNames => kernel.inc_epoch(),
+        };
+    }
+}
