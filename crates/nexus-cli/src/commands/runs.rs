@@ -75,6 +75,9 @@ struct Flags {
     /// How long a question waits before the answer is no
     #[arg(long, value_name = "TIME", default_value = "2m", value_parser = points::length)]
     ask_timeout: Duration,
+    /// Print no summary afterwards
+    #[arg(short, long, help_heading = None::<&str>)]
+    quiet: bool,
 }
 
 impl Flags {
@@ -238,7 +241,7 @@ impl Action {
                 Reply::Summary(summary) if summary.lines.is_empty() && !app.out.is_json() => Ok(()),
                 reply => show::reply(app, &reply),
             },
-            Self::Exec { name, flags, command } if name == own && flags.rules().is_empty() => enter::exec_inside(app, &command),
+            Self::Exec { name, flags, command } if name == own && flags.rules().is_empty() => enter::exec_inside(app, &flags, &command),
             _ => Err(Error::invalid(
                 "inside a run there are show, diff, points, point, back and exec, for that run and without new rules; \
                  do the rest from outside",

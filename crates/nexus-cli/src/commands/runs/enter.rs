@@ -1,9 +1,10 @@
 //! Running a command in a run.
 
 use std::ffi::OsString;
+use std::time::Duration;
 
 use nexus_client::Result;
-use nexus_run::{Ended, Reply, Request, Run, Runs, Session};
+use nexus_run::{Ended, Reply, Request, Run, Runs, Session, Summary};
 
 use super::{Flags, drop_run, here, on_node, show};
 use crate::app::App;
@@ -34,7 +35,7 @@ pub(super) async fn begin(
     if summary.lines.is_empty() && !is_named {
         drop_run(app, runs, &name).await?;
     }
-    show::ended(app, &summary, Some(took), show::Advice::Given)
+    tell(app, flags, &summary, Some(took), show::Advice::Given)
 }
 
 pub(super) async fn exec(
@@ -48,7 +49,13 @@ pub(super) async fn exec(
         true => session(app, runs.take(name)?, runs, flags, command).await?,
         false => first(app, runs.begin(name, &here()?, None)?, runs, flags, command).await?,
     };
-    show::ended(app, &ended.summary, Some(ended.took), show::Advice::None)
+    tell(
+        app,
+        flags,
+        &ended.summary,
+        Some(ended.took),
+        show::Advice::None,
+    )
 }
 
 pub(super) async fn go_on(
@@ -63,7 +70,7 @@ pub(super) async fn go_on(
     if let Some(fork) = run.fork() {
         on_node::add_changes(app, &mut summary, fork, fork.revision).await?;
     }
-    show::ended(app, &summary, None, show::Advice::Given)
+    tell(app, flags, &summary, None, show::Advice::Given)
 }
 
 /// A run whose first command could not be started is not left behind.
@@ -104,7 +111,7 @@ async fn session(
 }
 
 /// The view is there already.
-pub(super) fn exec_inside(app: &mut App, command: &[OsString]) -> Result<()> {
+pub(super) fn exec_inside(app: &mut App, flags: &Flags, command: &[OsString]) -> Result<()> {
     let words: Vec<_> = command.iter().map(|word| word.to_string_lossy()).collect();
     let label = words.join(" ");
     Request::Mark(format!("before {label}")).ask_own_run()?;
@@ -114,7 +121,20 @@ pub(super) fn exec_inside(app: &mut App, command: &[OsString]) -> Result<()> {
     let failed = |error| io_error("could not start the command", &error).with("program", &words[0]);
     app.exit = status.map_err(failed)?.into();
     match Request::Mark(label).ask_own_run()? {
-        Reply::Summary(summary) => show::ended(app, &summary, None, show::Advice::None),
+        Reply::Summary(summary) => tell(app, flags, &summary, None, show::Advice::None),
         other => show::reply(app, &other),
+    }
+}
+
+fn tell(
+    app: &mut App,
+    flags: &Flags,
+    summary: &Summary,
+    took: Option<Duration>,
+    advice: show::Advice,
+) -> Result<()> {
+    match flags.quiet {
+        true => Ok(()),
+        false => show::ended(app, summary, took, advice),
     }
 }
