@@ -25,6 +25,7 @@ mod real_tree;
 mod records;
 mod refusals;
 mod released;
+mod runs;
 mod sharing;
 mod streaming;
 mod tour;

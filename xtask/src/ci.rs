@@ -59,7 +59,7 @@ struct NeedyTests {
     skip: &'static str,
 }
 
-const NEEDY: [NeedyTests; 2] = [
+const NEEDY: [NeedyTests; 3] = [
     NeedyTests {
         name: "mount",
         can_run: can_mount,
@@ -67,6 +67,14 @@ const NEEDY: [NeedyTests; 2] = [
         filter: "binary(mount)|package(nexus-node)&test(mount)|package(nexus-tests)&test(/^mount::/)",
         exclude: &["--exclude", "nexus-fuse"],
         skip: "mount",
+    },
+    NeedyTests {
+        name: "runs",
+        can_run: can_make_sandboxes,
+        why: "this machine does not let us make sandboxes: their tests take root, /dev/fuse and user namespaces",
+        filter: "package(nexus-tests)&test(/^runs::/)",
+        exclude: &[],
+        skip: "runs::",
     },
     NeedyTests {
         name: "writeback",
@@ -103,6 +111,14 @@ pub(crate) fn can_mount() -> bool {
         .write(true)
         .open("/dev/fuse");
     device.is_ok() && succeeds("unshare", ["--mount", "true"])
+}
+
+fn can_make_sandboxes() -> bool {
+    can_mount()
+        && succeeds(
+            "unshare",
+            ["--map-root-user", "--pid", "--fork", "--mount-proc", "true"],
+        )
 }
 
 /// Whether this machine lets us make a disk out of a file, and mount it.

@@ -150,7 +150,23 @@ impl Run {
         Err(Error::not_found(message).with("folder", project.display()))
     }
 
-    fn plan(&self, wishes: Vec<Wish>, on_conflict: OnConflict) -> Result<Plan> {
+    fn plan(&self, mut wishes: Vec<Wish>, on_conflict: OnConflict) -> Result<Plan> {
+        // A directory that was made before a crash may not have its mode yet.
+        let unfinished: HashSet<_> = self
+            .state
+            .unfinished
+            .iter()
+            .map(|step| &step.path)
+            .collect();
+        for Wish { change, .. } in &mut wishes {
+            if unfinished.contains(&change.path)
+                && is_directory(change.to.as_ref())
+                && real::is_directory(&change.path)
+            {
+                change.from =
+                    real::thing(&change.path).could_not("look at a directory", &change.path)?;
+            }
+        }
         steps::clear_drafts(&self.name, &self.state.unfinished);
         Plan::new(&self.contents, wishes, on_conflict == OnConflict::Overwrite)
     }

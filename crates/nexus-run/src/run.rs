@@ -7,13 +7,14 @@ use std::path::{Path, PathBuf};
 use nexus_kernel::{Error, Result};
 use serde::{Deserialize, Serialize};
 
+use crate::clock;
 use crate::failure::Context;
 use crate::files::contents::Contents;
 use crate::journal::{self, FORMAT, Fork, Journal, Line, Record};
 use crate::paths::Places;
 use crate::rules::Rule;
 use crate::stage::{Change, Entry, Set, Stage};
-use crate::{clock, thing};
+use crate::thing::Thing;
 
 pub(crate) const JOURNAL: &str = "journal";
 pub(crate) const CONTENTS: &str = "contents";
@@ -76,6 +77,17 @@ pub(crate) struct Keep {
     points: usize,
 }
 
+impl Keep {
+    /// A step that is taken again may begin halfway: with room made for it, or with its directory.
+    fn add(&mut self, mut step: Change) {
+        let is_halfway = step.from.as_ref().is_none_or(Thing::is_directory);
+        if let Some(earlier) = self.steps.remove(&step.path).filter(|_| is_halfway) {
+            step.from = earlier.from;
+        }
+        self.steps.insert(step.path.clone(), step);
+    }
+}
+
 impl State {
     fn apply(&mut self, (at, record): Line) {
         match record {
@@ -116,8 +128,7 @@ impl State {
             Record::Keeping { steps } => {
                 let unfinished = self.keeps.pop_if(|keep| keep.released.is_none());
                 let mut keep = unfinished.unwrap_or_default();
-                keep.steps
-                    .extend(steps.iter().map(|step| (step.path.clone(), step.clone())));
+                steps.iter().for_each(|step| keep.add(step.clone()));
                 keep.points = self.points.len();
                 self.keeps.push(keep);
                 self.unfinished = steps;
@@ -151,7 +162,7 @@ impl State {
         } = self.keeps.pop().unwrap_or_default();
         for (path, mut entry) in released.into_iter().flatten() {
             // The real file is a new one, so it is known by the bytes that the keep saved.
-            let stamp = |thing: &Option<thing::Thing>| thing.as_ref()?.stamp();
+            let stamp = |thing: &Option<Thing>| thing.as_ref()?.stamp();
             if let Some(step) = steps
                 .get(&path)
                 .filter(|step| stamp(&step.from) == stamp(&entry.before))
@@ -313,7 +324,7 @@ impl Run {
                 .any(|(path, _)| path.starts_with(&top))
             {
                 let message = "the run has changed nothing there; name a path as its summary does";
-                return Err(Error::not_found(message).with("path", top.display()));
+                return Err(Error::not_found(message).with("path", typed.display()));
             }
             tops.push(top);
         }

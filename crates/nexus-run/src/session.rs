@@ -206,6 +206,13 @@ impl Session {
                 "a rule hides this folder; `nexus run rules` shows them, and `--allow .` overrules it",
             );
         }
+        let limits_project =
+            |(path, access): (&Path, Access)| access != Access::Allow && path.starts_with(&project);
+        if self.passage.is_some() && rules.all().any(limits_project) {
+            return Err(Error::unsupported(
+                "in a node's directory the rights of the key hold, and no rules; start from a folder that no rule is about",
+            ));
+        }
         flags
             .into_iter()
             .try_for_each(|rule| run.record(Record::Ruled { rule, asked: false }))?;

@@ -175,6 +175,10 @@ fn decide(contents: &Contents, wish: &Wish, found: Option<&Thing>) -> io::Result
         return Ok(Decision::Take(to.clone()));
     }
     Ok(match (from, found, to) {
+        // A keep that was cut off may have made room for it already.
+        (Some(from), None, Some(to)) if from.is_directory() != to.is_directory() => {
+            Decision::Take(Some(to.clone()))
+        }
         (_, None, _) => Decision::Conflict(WENT),
         (Some(from), Some(found), None) if contents.have_same_body(path, from, found)? => {
             Decision::Take(None)

@@ -162,8 +162,10 @@ fn start(
     let outside = channel
         .try_clone()
         .could_not("talk to `nexus run`", MAKER)?;
+    outside
+        .send(&Message::Done, &[])
+        .could_not("talk to `nexus run`", MAKER)?;
     std::thread::spawn(move || {
-        let _ = outside.send(&Message::Done, &[]);
         while let Ok(Some((Message::Signal(signal), _))) = outside.receive() {
             // The group of process 1 is -1 to kill(2), which means all others.
             let _ = Signal::from_named_raw(signal)

@@ -1,0 +1,104 @@
+//! `nexus run`: commands work in a private view, and the real files change only by a keep.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use nexus_tests::{binary, sh};
+use tempfile::TempDir;
+
+mod borders;
+mod harm;
+mod keeping;
+mod kills;
+mod model;
+mod on_node;
+mod points;
+mod rules;
+mod trouble;
+mod work;
+
+/// What every script can call.
+const FUNCTIONS: &str = r#"
+# Every name below a directory with its kind, mode, target and bytes.
+tree() { (cd "$1" && find . -printf '%p %y %m %l\n' | LC_ALL=C sort && find . -type f -print0 | LC_ALL=C sort -z | xargs -0r cksum); }
+same() { [ "$1" = "$2" ] || { printf 'expected:\n%s\nfound:\n%s\n' "$2" "$1"; exit 1; }; }
+has() { case "$1" in *"$2"*) ;; *) printf 'expected "%s" in:\n%s\n' "$2" "$1"; exit 1;; esac; }
+# The command fails, and says this.
+refused() { why=$1; shift; if said=$("$@" 2>&1); then echo "not refused: $*: $said"; exit 1; fi; has "$said" "$why"; }
+# Starts a shell in a run, in the background; `inside` has it run a line, and `leave` ends it.
+enter() { mkfifo ../../in ../../out; nexus run -q "$@" -- sh <../../in >../../out 2>&1 & entered=$!; exec 8>../../in 9<../../out; inside true; }
+inside() { echo "$1; echo END" >&8; while read -r line <&9 && [ "$line" != END ]; do echo "$line"; done; }
+leave() { exec 8>&- 9<&-; wait $entered; rm ../../in ../../out; }
+"#;
+
+/// A user's home folder with a project in it.
+struct Desk(TempDir);
+
+impl Desk {
+    /// The script makes the project.
+    #[track_caller]
+    fn with(script: &str) -> Self {
+        let desk = Self(TempDir::with_prefix("nexus-desk-").expect("it is writable"));
+        std::fs::create_dir_all(desk.project()).expect("it is writable");
+        desk.sh(script);
+        desk
+    }
+
+    fn home(&self) -> PathBuf {
+        self.0.path().join("home")
+    }
+
+    fn project(&self) -> PathBuf {
+        self.home().join("project")
+    }
+
+    /// Runs a script in the project, outside of any run; what it said.
+    #[track_caller]
+    fn sh(&self, script: &str) -> String {
+        let nexus = binary("nexus");
+        let programs = nexus.parent().unwrap_or(Path::new("/")).display();
+        let (home, desk) = (self.home(), self.0.path().display());
+        let places = format!(
+            "export RUSTUP_HOME=\"${{RUSTUP_HOME:-$HOME/.rustup}}\" HOME='{}' DESK='{desk}' PATH='{programs}':\"$PATH\"\n\
+             export XDG_DATA_HOME=\"$DESK/data\" XDG_CONFIG_HOME=\"$DESK/config\"\nunset NEXUS_RUN\numask 022",
+            home.display()
+        );
+        sh(&self.project(), &format!("{places}\n{FUNCTIONS}\n{script}"))
+    }
+
+    /// Runs a script in a run; the lines of its summary, each as its mark and path.
+    #[track_caller]
+    fn exec(&self, run: &str, script: &str) -> Vec<String> {
+        let output = self
+            .nexus()
+            .args(["run", "exec", run, "--", "sh", "-euc", script])
+            .output()
+            .expect("it starts");
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "{said}");
+        let lines = said
+            .lines()
+            .skip_while(|line| !line.starts_with("run "))
+            .filter(|line| line.starts_with("  "));
+        lines
+            .map(|line| {
+                line.split_whitespace()
+                    .take(2)
+                    .collect::<Vec<_>>()
+                    .join(" ")
+            })
+            .collect()
+    }
+
+    fn nexus(&self) -> Command {
+        let mut nexus = Command::new(binary("nexus"));
+        nexus
+            .env("HOME", self.home())
+            .env_remove("NEXUS_RUN")
+            .current_dir(self.project());
+        nexus
+            .env("XDG_DATA_HOME", self.0.path().join("data"))
+            .env("XDG_CONFIG_HOME", self.0.path().join("config"));
+        nexus
+    }
+}

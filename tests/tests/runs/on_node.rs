@@ -1,0 +1,32 @@
+//! A run in a fork of a directory of a node.
+
+use nexus_tests::Home;
+
+use super::Desk;
+
+#[test]
+fn a_run_works_in_a_fork_with_the_rights_of_its_key() {
+    let home = Home::new();
+    let node = home.start();
+    Desk::with("echo local > local").sh(&format!(
+        r#"export NEXUS_URL={} NEXUS_API_KEY={}
+        seq 20 | nexus write -p /team/project/text; nexus write /team/project/gone x
+        refused "no rules" nexus run --on nx:/team/project --deny text -- true
+        for prefix in /team /team/project; do (
+            export NEXUS_API_KEY=$(nexus keys create "agent${{#prefix}}" --agent --rights read-write --prefix $prefix 2>/dev/null)
+            said=$(nexus run --on nx:/team/project --name r -- sh -ec 'test ! -e local; sed -i s/^2$/two/ text; rm gone; echo x > ~/.rc' 2>&1)
+            has "$said" "M text"; has "$said" "D gone"; has "$said" "A ~/.rc"
+            has "$(nexus run exec r -- touch new 2>&1)" "changed 1 file"
+            has "$(nexus run diff r)" "+two"
+            has "$(nexus log --session run:r)" "agent${{#prefix}}"
+            same "$(nexus cat /team/project/gone)" x
+            if [ $prefix = /team/project ]; then nexus edit /team/project/text --old 18 --new eighteen; nexus run keep r; fi
+            nexus run drop r
+        ) done
+        same "$(nexus ls /team | xargs) $(nexus ls /team/project | xargs)" "project/ new text"
+        same "$(nexus cat /team/project/text | grep '[a-z]' | xargs) $(cat ~/.rc) $(ls)" "two eighteen x local"
+        if grep $DESK /proc/self/mounts; then exit 1; fi"#,
+        node.url(),
+        node.key()
+    ));
+}

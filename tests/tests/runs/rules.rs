@@ -1,0 +1,93 @@
+//! Rules go by path, and the most specific one counts.
+
+use super::Desk;
+
+const HOME: &str = "mkdir -p ~/.ssh ~/other ~/notes/deep docs/made; echo key > ~/.ssh/id; echo hosts > ~/.ssh/known_hosts
+    echo theirs > ~/other/.env; echo ours > .env; echo doc > docs/a; echo pem > docs/made/k.pem
+    for n in $(seq 100); do echo note > ~/notes/deep/$n; done; echo top > ~/notes/top";
+
+#[test]
+fn secrets_are_not_there_unless_the_user_says_so() {
+    Desk::with(HOME).sh(
+        r#"same "$(nexus run -q -- sh -c 'ls -A ~ ~/other | grep "^\."; cat .env')" ours
+        refused "No such file" nexus run -- cat ~/.ssh/id
+        refused "Permission denied" nexus run -- mkdir ~/.ssh
+        nexus run -- sh -ec 'mkdir ~/package; echo example > ~/package/.env; mv ~/package ~/unpacked; cat ~/unpacked/.env'
+        same "$(nexus run -q --read-only ~/.ssh/known_hosts -- sh -c 'ls ~/.ssh; cat ~/.ssh/*' | xargs)" "known_hosts hosts"
+        same "$(NEXUS_API_KEY=sk-1 nexus run -q -- sh -c 'echo "${NEXUS_API_KEY:-none}"')" none
+        sed -i 's|"~/.ssh", ||' $DESK/config/nexus/run-defaults.toml
+        same "$(nexus run -q -- cat ~/.ssh/id)" key"#,
+    );
+}
+
+#[test]
+fn each_kind_of_rule_holds_from_files_and_flags() {
+    Desk::with(HOME).sh(
+        r#"mkdir .nexus; printf 'read-only = ["docs"]\r\nallow = ["docs/made"]\r\nhidden = ["**/*.pem"]\r\n' | iconv -t UTF-16 > .nexus/run.toml
+        refused "Read-only" nexus run -- sh -c ': >> docs/a'
+        refused "refused by rules: docs/a" nexus run -- rm docs/a
+        nexus run -- sh -ec 'echo x > docs/made/x; test ! -e docs/made/k.pem'
+        nexus run --allow docs -- rm docs/a
+        nexus run --deny .env -- stat .env
+        refused "Permission denied" nexus run --name r --deny .env -- sh -c ': < .env'
+        refused "Permission denied" nexus run exec r -- cat .env
+        refused "Permission denied" nexus run --deny ~/notes -- ls ~/notes
+        refused "Permission denied" nexus run --ask ~/notes -- cat ~/notes/top
+        has "$(nexus run rules)" "hidden     **/*.pem""#,
+    );
+}
+
+#[test]
+fn rules_that_cannot_hold_are_named() {
+    Desk::with(HOME).sh(r#"mkdir .nexus; ln -s ~/.ssh innocent
+        for path in '~/.ssh' '~/.ssh/id' innocent /etc ../other/.env; do
+            echo "allow = ['$path']" > .nexus/run.toml
+            refused "can only take rights away" nexus run -- true
+        done
+        printf '\nhiden = ["a"]' > .nexus/run.toml; refused "line: 2" nexus run -- true
+        printf '# caf\351' > .nexus/run.toml; refused "code page" nexus run -- true
+        rm .nexus/run.toml
+        refused "DIRECTORY/**/" nexus run --hidden '*.pem' -- true
+        refused "a rule hides this folder" nexus run --hidden . -- true
+        same "$(nexus run list)" """#);
+}
+
+/// Starts its arguments on a terminal; gives each question the next of the answers in `$ANSWERS`.
+const AT_A_TERMINAL: &str = r#"cat > $DESK/person.py <<'END'
+import os, pty, sys
+answers, said, asked = os.environ["ANSWERS"].split(), b"", 0
+pid, terminal = pty.fork()
+if pid == 0:
+    os.execvp(sys.argv[1], sys.argv[1:])
+try:
+    while piece := os.read(terminal, 4096):
+        said += piece
+        if said.count(b"then Enter") > asked:
+            os.write(terminal, b"".join(a.encode() + b"\r" for a in answers[asked:asked + 1]))
+            asked += 1
+except OSError:
+    pass
+print(said.decode(), f"questions: {asked}, status: {os.waitstatus_to_exitcode(os.wait()[1])}")
+END
+person() { answers=$1; shift; ANSWERS=$answers python3 $DESK/person.py "$@"; }
+"#;
+
+#[test]
+fn an_answer_becomes_a_rule_for_its_subtree() {
+    Desk::with(HOME).sh(&format!(
+        r#"{AT_A_TERMINAL}
+        echo 'ask = ["~/notes", "~/other"]' > $DESK/config.toml; mkdir -p $DESK/config/nexus; mv $DESK/config.toml $DESK/config/nexus/run.toml
+        all='cat $(seq -f ~/notes/deep/%g 100)'
+        said=$(person y nexus run --name r -- sh -c "test -t 0 && $all")
+        has "$said" "cat wants to read ~/notes/deep/1. Allow ~/notes/deep?"; has "$said" "questions: 1, status: 0"
+        has "$(person '' nexus run exec r -- sh -c "$all")" "questions: 0, status: 0"
+        has "$(person 'what n' nexus run -- sh -c "$all")" "questions: 2, status: 1"
+        said=$(person '' nexus run --ask-timeout 1s -- sh -c "$all")
+        has "$said" "no answer, so no"; has "$said" "questions: 1, status: 1"
+        has "$(person 'a v' nexus run -- sh -c 'cat ~/notes/top; echo > ~/other/new')" "questions: 2"
+        has "$(person '' nexus run -- sh -c "$all")" "questions: 0, status: 0"
+        refused "Permission denied" nexus run -- ls ~/other
+        mkdir ~/elsewhere; cd ~/elsewhere
+        has "$(person n nexus run -- cat ~/notes/top)" "questions: 1""#
+    ));
+}
