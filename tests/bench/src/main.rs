@@ -21,6 +21,7 @@ mod permissions;
 mod read;
 mod records;
 mod report;
+mod runs;
 mod sample;
 mod scale;
 mod start;
@@ -42,10 +43,10 @@ use report::Report;
 #[derive(Parser)]
 struct Args {
     /// Only these groups: create, read, stream, archive, grep, http, feed, lock, scale, history,
-    /// start, diff, undo, fork, stores, records, permissions, revocations, zones, mount.
+    /// start, diff, undo, fork, stores, records, permissions, revocations, zones, mount, run.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
-    /// Files in the groups `scale`, `history`, `start` and `diff`; also the number of `revocations`.
+    /// Files in the groups `scale`, `history`, `start`, `diff` and `run`; also the number of `revocations`.
     #[arg(long, default_value_t = 1_000_000)]
     files: usize,
     /// MiB in the groups `stream` and `stores`, and in that row of the group `mount`.
@@ -73,6 +74,9 @@ struct Args {
     /// Serve a baseline of the group `mount` on this directory.
     #[arg(long, hide = true)]
     serve_memory: Option<PathBuf>,
+    /// Do this to many files here, for the group `run`.
+    #[arg(long, hide = true)]
+    work: Option<String>,
     /// Print JSON instead of a table.
     #[arg(long)]
     json: bool,
@@ -92,6 +96,9 @@ async fn main() -> Result<()> {
     }
     if let Some(directory) = &args.serve_memory {
         return mount::serve_memory(directory);
+    }
+    if let Some(verb) = &args.work {
+        return runs::work(verb);
     }
     let mut report = Report::default();
     let measured = measure(&args, &mut report).await;
@@ -166,20 +173,22 @@ async fn measure(args: &Args, report: &mut Report) -> Result<()> {
     if wanted("zones") {
         zones::run(report, &args.node)?;
     }
-    if wanted("mount") {
+    if wanted("mount") && can_mount(args, "mount") {
         mount(args, report)?;
+    }
+    if wanted("run") && can_mount(args, "run") {
+        runs::run(report, &args.node, args.files)?;
     }
     Ok(())
 }
 
-/// Where all is measured, a machine that cannot mount leaves this out.
+/// Where all is measured, a machine that cannot mount leaves such a group out.
+fn can_mount(args: &Args, group: &str) -> bool {
+    let tell = |reason: &anyhow::Error| eprintln!("{group}: left out: {reason:#}");
+    !args.only.is_empty() || mount::check_machine().inspect_err(tell).is_ok()
+}
+
 fn mount(args: &Args, report: &mut Report) -> Result<()> {
-    if args.only.is_empty()
-        && let Err(reason) = mount::check_machine()
-    {
-        eprintln!("mount: left out: {reason:#}");
-        return Ok(());
-    }
     let options = MountOptions {
         node: &args.node,
         rows: &args.rows,

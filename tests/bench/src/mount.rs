@@ -5,7 +5,7 @@ mod figures;
 mod large;
 mod memory;
 mod small;
-mod subjects;
+pub(crate) mod subjects;
 mod trees;
 
 use std::path::Path;
@@ -14,6 +14,7 @@ use anyhow::{Result, bail};
 use tokio::signal::unix::{SignalKind, signal};
 
 pub(crate) use memory::serve as serve_memory;
+pub(crate) use trees::peak_mib;
 
 use crate::report::Report;
 use subjects::{Running, Subjects};

@@ -18,7 +18,7 @@ use tempfile::TempDir;
 use crate::zone::folder;
 
 /// The three, in the order in which they are measured.
-pub(super) struct Subjects {
+pub(crate) struct Subjects {
     // Dropped in this order: what is mounted goes before the folder it is in.
     pub memory: Served,
     pub nexus: Served,
@@ -29,7 +29,7 @@ pub(super) struct Subjects {
 }
 
 impl Subjects {
-    pub(super) fn start(node: &Path, running: &Running) -> Result<Self> {
+    pub(crate) fn start(node: &Path, running: &Running) -> Result<Self> {
         let folder = folder()?;
         let top = folder.path().canonicalize()?;
         for name in ["ext4", "memory", "nexus", "data"] {
@@ -79,7 +79,7 @@ fn mount_command(node: &Path, top: &Path) -> Command {
 }
 
 /// A process that serves a mount, unmounted with this value.
-pub(super) struct Served {
+pub(crate) struct Served {
     child: Child,
     input: Option<ChildStdin>,
     output: BufReader<ChildStdout>,
@@ -120,7 +120,7 @@ impl Served {
         bail!("the process ended before it had mounted; what it said is above");
     }
 
-    pub(super) fn root(&self) -> &Path {
+    pub(crate) fn root(&self) -> &Path {
         &self.directory
     }
 
@@ -151,7 +151,7 @@ impl Drop for Served {
 
 /// What runs for the benchmark, so that it can be ended from outside.
 #[derive(Clone, Default)]
-pub(super) struct Running(Arc<State>);
+pub(crate) struct Running(Arc<State>);
 
 #[derive(Default)]
 struct State {

@@ -126,7 +126,7 @@ pub(super) fn build(bench: &mut Bench<'_>) -> Result<()> {
     Ok(())
 }
 
-fn peak_mib(pid: u32) -> Result<u64> {
+pub(crate) fn peak_mib(pid: u32) -> Result<u64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
     let kib = line.and_then(|line| line.split_whitespace().next());
