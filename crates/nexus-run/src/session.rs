@@ -294,19 +294,19 @@ impl Serving<'_> {
                 }
             });
             scope.spawn(move || {
-                whenever_readable(self.listener.as_fd(), ended, || self.answer(kernel))
+                whenever_readable(self.listener.as_fd(), ended, || self.answer(kernel));
             });
             if let Some(news) = self.news.as_ref().map(AsFd::as_fd) {
                 scope.spawn(move || {
                     whenever_readable(news, ended, || {
                         self.with_view(kernel, |view| view.read_news(news))
                             .is_some()
-                    })
+                    });
                 });
             }
             if let Some(terminal) = self.terminal {
                 scope.spawn(move || {
-                    whenever_readable(stdin().as_fd(), ended, || terminal.relay_input())
+                    whenever_readable(stdin().as_fd(), ended, || terminal.relay_input());
                 });
                 scope.spawn(|| terminal.relay_output());
             }

@@ -79,7 +79,7 @@ pub(super) fn take(run: &str, contents: &Contents, steps: &[Change]) -> Result<(
         match &step.to {
             None if !is_in_the_way(&step) => writer.remove(step)?,
             Some(to) if to.is_directory() => {
-                close(step, to).could_not("change a directory", &step.path)?
+                close(step, to).could_not("change a directory", &step.path)?;
             }
             _ => {}
         }

@@ -2,7 +2,6 @@
 //!
 //! What is not here answers `ENOSYS`, after which the kernel does without for good: it creates by
 //! `mknod`, keeps locks itself, and asks nothing when a file is closed.
-#![expect(clippy::too_many_arguments, reason = "fuser's trait has them")]
 
 use std::ffi::OsStr;
 use std::io;
