@@ -17,7 +17,16 @@ pub(crate) fn everything(cargo: Cargo) -> Result<()> {
             Cargo { locked: false }.run("deny check bans licenses sources")
         });
     }
-    steps.step("clippy", || deny_warnings(cargo));
+    // Much of setting up is waiting for downloads.
+    std::thread::scope(|scope| {
+        let setup = scope.spawn(setup::install);
+        steps.step("clippy", || deny_warnings(cargo));
+        steps.step("setup", || {
+            setup
+                .join()
+                .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        });
+    });
     test_steps(&mut steps, cargo);
     steps.finish()
 }
@@ -25,12 +34,12 @@ pub(crate) fn everything(cargo: Cargo) -> Result<()> {
 /// Every test of the workspace, and first what they need.
 pub(crate) fn test(cargo: Cargo) -> Result<()> {
     let mut steps = Steps::default();
+    steps.step("setup", setup::install);
     test_steps(&mut steps, cargo);
     steps.finish()
 }
 
 fn test_steps(steps: &mut Steps, cargo: Cargo) {
-    steps.step("setup", setup::install);
     // The binaries and the tests in one go: built apart, their dependencies would be resolved
     // with other features and compiled twice.
     steps.step("build", || cargo.run("build --workspace --bins --tests"));
