@@ -9,6 +9,7 @@
 mod bench;
 mod ci;
 mod conformance;
+mod dist;
 mod promises;
 mod relations;
 mod rivals;
@@ -48,6 +49,12 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
+    /// What is released, in target/dist: an archive, a Debian package and a container file.
+    Dist {
+        /// Pack the programs in this folder, instead of building them with every driver.
+        #[arg(long, value_name = "FOLDER")]
+        from: Option<PathBuf>,
+    },
     /// The conformance suite of MCP, on the door for agents' programs; needs npm.
     Conformance,
     /// The test suites of SpiceDB and OpenFGA, on the engine of permissions; needs PyYAML.
@@ -83,6 +90,7 @@ fn run(arguments: Arguments) -> anyhow::Result<()> {
         Command::Tidy => tidy::check(),
         Command::Promises { words } => promises::list(&words),
         Command::Bench { arguments } => bench::run(cargo, &arguments),
+        Command::Dist { from } => dist::make(cargo, from),
         Command::Conformance => conformance::run(cargo),
         Command::Relations { folder } => relations::run(cargo, &folder),
         Command::Differential(worlds) => rivals::compare(cargo, &worlds),

@@ -1,0 +1,197 @@
+//! What is released: an archive, a Debian package, and a folder to build a container from.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, bail};
+
+use crate::shell::{Cargo, output, root, run};
+
+mod manual;
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+const PROGRAMS: [&str; 2] = ["nexus", "nexus-node"];
+const UNITS: [&str; 2] = ["nexus-node.service", "nexus-mount@.service"];
+const DRIVERS: [&str; 6] = ["azure", "gcs", "oidc", "postgres", "redis", "s3"];
+
+/// The beginnings of the names of glibc's own libraries, and of the one that it depends on.
+const OF_GLIBC: [&str; 7] = [
+    "ld-linux",
+    "libc.",
+    "libdl.",
+    "libm.",
+    "libpthread.",
+    "librt.",
+    "libgcc_s.",
+];
+
+/// Packs the programs in `from`, or builds them with every driver.
+pub(crate) fn make(cargo: Cargo, from: Option<PathBuf>) -> Result<()> {
+    let from = match from {
+        Some(from) => from
+            .canonicalize()
+            .with_context(|| format!("there is no {}", from.display()))?,
+        None => {
+            let features = DRIVERS
+                .map(|driver| format!("nexus-node/driver-{driver}"))
+                .join(",");
+            cargo.run(&format!(
+                "build --release -p nexus-node -p nexus-cli --features {features}"
+            ))?;
+            root().join("target/release")
+        }
+    };
+    let out = root().join("target/dist");
+    if out.exists() {
+        fs::remove_dir_all(&out)?;
+    }
+    let (tree, package) = (out.join("usr"), out.join("package"));
+    lay_out(&from, &tree)?;
+    let glibc = glibc_needed(&tree.join("bin"))?;
+
+    let name = format!("nexus-{VERSION}-{}-linux", std::env::consts::ARCH);
+    let script = r#"cd "$0" && tar --owner=0 --group=0 --sort=name --transform "s/^usr/$1/" -czf "$1.tar.gz" usr"#;
+    run(
+        "sh",
+        [
+            "-c".as_ref(),
+            script.as_ref(),
+            out.as_os_str(),
+            name.as_ref(),
+        ],
+    )?;
+    fs::create_dir(&package)?;
+    fs::rename(&tree, package.join("usr"))?;
+    debian_package(&package, &glibc, &out)?;
+    fs::remove_dir_all(&package)?;
+    fs::copy(
+        root().join("deploy/Containerfile"),
+        out.join("Containerfile"),
+    )?;
+    run(
+        "sh",
+        [
+            "-c".as_ref(),
+            r#"cd "$0" && sha256sum nexus* | tee SHA256SUMS"#.as_ref(),
+            out.as_os_str(),
+        ],
+    )?;
+    println!("in {}, for glibc {glibc} or later", out.display());
+    Ok(())
+}
+
+fn write(file: &Path, bytes: impl AsRef<[u8]>) -> Result<()> {
+    fs::create_dir_all(file.parent().context("a file is in a folder")?)?;
+    fs::write(file, bytes).with_context(|| format!("could not write {}", file.display()))
+}
+
+/// All that is installed, as it lies below `/usr`.
+fn lay_out(from: &Path, usr: &Path) -> Result<()> {
+    fs::create_dir_all(usr.join("bin"))?;
+    for name in PROGRAMS {
+        let (program, page) = (
+            usr.join("bin").join(name),
+            usr.join(format!("share/man/man1/{name}.1")),
+        );
+        run(
+            "strip",
+            [
+                "--strip-debug".as_ref(),
+                "-o".as_ref(),
+                program.as_os_str(),
+                from.join(name).as_os_str(),
+            ],
+        )?;
+        write(&page, manual::page(&program, name, VERSION)?)?;
+    }
+    for (shell, file) in [
+        ("bash", "bash-completion/completions/nexus"),
+        ("fish", "fish/vendor_completions.d/nexus.fish"),
+        ("zsh", "zsh/vendor-completions/_nexus"),
+    ] {
+        write(
+            &usr.join("share").join(file),
+            output(usr.join("bin/nexus"), ["completions", shell])?,
+        )?;
+    }
+    let documents = usr.join("share/doc/nexus");
+    write(
+        &documents.join("copyright"),
+        fs::read(root().join("LICENSE"))?,
+    )?;
+    run(
+        "cp",
+        [
+            "-r".as_ref(),
+            "README.md".as_ref(),
+            "docs".as_ref(),
+            "deploy".as_ref(),
+            documents.as_os_str(),
+        ],
+    )
+}
+
+/// The oldest glibc that the programs run with; they may need no other library.
+fn glibc_needed(programs: &Path) -> Result<String> {
+    let mut versions = BTreeSet::new();
+    for name in PROGRAMS {
+        let headers = output("objdump", ["-p".as_ref(), programs.join(name).as_os_str()])?;
+        let mut libraries = headers
+            .lines()
+            .filter_map(|line| Some(line.trim().strip_prefix("NEEDED")?.trim()));
+        if let Some(library) =
+            libraries.find(|library| !OF_GLIBC.iter().any(|own| library.starts_with(own)))
+        {
+            bail!("{name} needs {library}, which not every machine has; link that statically");
+        }
+        let minors = headers
+            .split("GLIBC_2.")
+            .skip(1)
+            .filter_map(|rest| rest.split(['.', '\n']).next());
+        versions.extend(minors.filter_map(|minor| minor.parse::<u32>().ok()));
+    }
+    Ok(format!(
+        "2.{}",
+        versions
+            .last()
+            .context("the programs are not linked with glibc")?
+    ))
+}
+
+/// It starts nothing: a node shows its admin key at its first start, and somebody should be looking.
+fn debian_package(package: &Path, glibc: &str, out: &Path) -> Result<()> {
+    for unit in UNITS {
+        let text = fs::read_to_string(root().join("deploy").join(unit))?;
+        let settings = text
+            .split_at(text.find("[Unit]").context("it is a unit")?)
+            .1;
+        write(
+            &package.join("usr/lib/systemd/system").join(unit),
+            settings.replace("/usr/local/bin/", "/usr/bin/"),
+        )?;
+    }
+    let architecture = output("dpkg", ["--print-architecture"])?;
+    let control = format!(
+        "Package: nexus\nVersion: {VERSION}\nArchitecture: {}\nMaintainer: The Nexus developers\n\
+         Depends: libc6 (>= {glibc}), libgcc-s1\nRecommends: fuse3, ca-certificates\nSection: utils\nPriority: optional\n\
+         Description: filesystem for AI agents\n \
+         Every change is durable, attributed, permissioned, versioned and undoable.\n",
+        architecture.trim()
+    );
+    write(&package.join("DEBIAN/control"), control)?;
+    run(
+        "chmod",
+        ["-R".as_ref(), "u=rwX,go=rX".as_ref(), package.as_os_str()],
+    )?;
+    run(
+        "dpkg-deb",
+        [
+            "--root-owner-group".as_ref(),
+            "-Zgzip".as_ref(),
+            "--build".as_ref(),
+            package.as_os_str(),
+            out.as_os_str(),
+        ],
+    )
+}
