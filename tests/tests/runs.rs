@@ -15,6 +15,7 @@ mod on_node;
 mod points;
 mod rules;
 mod trouble;
+mod wholes;
 mod work;
 
 /// What every script can call.

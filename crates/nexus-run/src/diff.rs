@@ -12,18 +12,17 @@ use crate::files::contents::Contents;
 use crate::paths::readable;
 use crate::run::Run;
 use crate::stage::Change;
-use crate::summary::Mark;
 use crate::thing::{Body, Thing};
 
 /// How one path was changed.
 #[derive(Debug, Deserialize, Serialize)]
 pub struct FileDiff {
-    /// What became of it.
-    pub mark: Mark,
     /// From the project, or from `~`.
     pub path: String,
-    /// The permission bits before and now, if they differ.
-    pub modes: Option<(u32, u32)>,
+    /// As git has it: 0o100644, 0o100755, or 0o120000 for a link. None where there was neither.
+    pub old_mode: Option<u32>,
+    /// The same now.
+    pub new_mode: Option<u32>,
     /// The hunks of a unified diff; none unless both sides are texts that can be compared.
     pub hunks: Option<String>,
 }
@@ -44,25 +43,32 @@ impl Run {
             .filter(|change| selection.has(&change.path));
         let mut diffs = Vec::new();
         for change in self.that_matter(changes)? {
-            if change
-                .from
-                .iter()
-                .chain(&change.to)
-                .all(Thing::is_directory)
-                && change.modes().is_none()
-            {
+            let [old_mode, new_mode] =
+                [&change.from, &change.to].map(|thing| mode_for_git(thing.as_ref()?));
+            if old_mode.or(new_mode).is_none() {
                 continue;
             }
             let patch =
                 compare(&self.contents, &change).could_not("compare a file", &change.path)?;
             diffs.push(FileDiff {
-                mark: change.mark(),
                 path: self.shown(&change.path),
-                modes: change.modes(),
+                old_mode,
+                new_mode,
                 hunks: patch.map(|patch| patch.hunks),
             });
         }
         Ok(diffs)
+    }
+}
+
+fn mode_for_git(thing: &Thing) -> Option<u32> {
+    match thing.body {
+        Body::Link(_) => Some(0o120_000),
+        _ => thing.is_file().then_some(if thing.mode & 0o100 == 0 {
+            0o100_644
+        } else {
+            0o100_755
+        }),
     }
 }
 
@@ -76,7 +82,7 @@ pub(crate) fn compare(contents: &Contents, change: &Change) -> io::Result<Option
         Some(Thing {
             body: Body::Link(target),
             ..
-        }) => Ok(Some(format!("link to {}\n", readable(target)))),
+        }) => Ok(Some(readable(target))),
         Some(file) => contents.text_of(&change.path, file),
     };
     let (Some(old), Some(new)) = (text(&change.from)?, text(&change.to)?) else {

@@ -6,13 +6,17 @@ use std::path::Path;
 
 use nexus_text::TEXT_BYTES_MAX;
 
+use crate::git;
 use crate::stage::Change;
-use crate::thing::{Body, Stamp, Thing};
+use crate::thing::{Body, Content, Stamp, Thing};
 
 pub(crate) mod contents;
 pub(crate) mod real;
 
 use contents::Contents;
+
+/// A larger index of git is compared byte by byte.
+const INDEX_BYTES_MAX: u64 = 256 << 20;
 
 impl Contents {
     /// The bytes of a file that is or was at `path`; none if it was real, and is no longer.
@@ -64,6 +68,11 @@ impl Contents {
         {
             return Ok(true);
         }
+        if git::is_index(path)
+            && let (Some(a), Some(b)) = (self.staged_by(path, a)?, self.staged_by(path, b)?)
+        {
+            return Ok(a == b);
+        }
         if self.size_of(a)? != self.size_of(b)? {
             return Ok(false);
         }
@@ -71,6 +80,30 @@ impl Contents {
             (Some(a), Some(b)) => have_same_bytes(a, b),
             _ => Ok(false),
         }
+    }
+
+    fn staged_by(&self, path: &Path, index: &Thing) -> io::Result<Option<Vec<u8>>> {
+        let mut bytes = Vec::new();
+        self.bytes_of(path, index)?
+            .map(|file| file.take(INDEX_BYTES_MAX).read_to_end(&mut bytes))
+            .transpose()?;
+        Ok(git::staged(&bytes))
+    }
+
+    /// A copy of a real file, if a keep could tell by it what others have changed since.
+    pub(crate) fn save(&self, path: &Path, file: &Thing) -> io::Result<Option<Content>> {
+        // One that cannot be read is known by its stamp alone.
+        if git::is_index(path) {
+            return self
+                .bytes_of(path, file)
+                .unwrap_or(None)
+                .map(|index| self.copy(&index))
+                .transpose();
+        }
+        self.text_of(path, file)
+            .unwrap_or(None)
+            .map(|text| self.create_with(&text))
+            .transpose()
     }
 
     /// Whether a change leaves something other than it found. Sockets mean nothing without their

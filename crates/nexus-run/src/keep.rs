@@ -4,13 +4,14 @@
 //! the journal, and only then taken. Whoever keeps again after a crash finds some of them done.
 
 use std::collections::HashSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use nexus_kernel::{Error, Result};
 use serde::Serialize;
 
 use crate::failure::Context;
 use crate::files::real;
+use crate::git;
 use crate::journal::Record;
 use crate::paths::AnyPath;
 use crate::run::Run;
@@ -19,6 +20,7 @@ use crate::thing::{Body, is_directory};
 
 mod plan;
 mod steps;
+mod wholes;
 
 use plan::{Plan, Wish};
 
@@ -91,8 +93,8 @@ impl Run {
         let plan = self.plan(wishes, on_conflict)?;
         let outcome = self.outcome(&plan, on_conflict);
         if outcome.applied && !leaving.is_empty() {
-            let left: HashSet<_> = plan.conflicts.iter().map(|(path, _)| path).collect();
-            leaving.retain(|path| !left.contains(path));
+            let left: HashSet<_> = plan.left().collect();
+            leaving.retain(|path| !left.contains(wholes::whole_of(path)));
             self.mark("before keeping")?;
             self.take(plan.steps, |steps| Record::Keeping { steps })?;
             self.record_durably(Record::Kept {
@@ -125,7 +127,13 @@ impl Run {
         } else {
             OnConflict::Stop
         };
-        let plan = self.plan(keep.steps.values().map(opposite).collect(), on_conflict)?;
+        // Commits that were made since may stand on the objects, unless their repository goes too.
+        let is_new = |path: &Path| keep.steps.get(path).is_some_and(|step| step.from.is_none());
+        let stays = |path: &Path| {
+            git::is_object(path) && is_new(path) && !git::directory_of(path).is_some_and(is_new)
+        };
+        let steps = keep.steps.values().filter(|step| !stays(&step.path));
+        let plan = self.plan(steps.map(opposite).collect(), on_conflict)?;
         let outcome = self.outcome(&plan, on_conflict);
         if outcome.applied {
             self.mark("before undoing")?;
@@ -168,7 +176,12 @@ impl Run {
             }
         }
         steps::clear_drafts(&self.name, &self.state.unfinished);
-        Plan::new(&self.contents, wishes, on_conflict == OnConflict::Overwrite)
+        Plan::new(
+            &self.contents,
+            wishes,
+            self.state.looking_since,
+            on_conflict == OnConflict::Overwrite,
+        )
     }
 
     fn outcome(&self, plan: &Plan, on_conflict: OnConflict) -> Outcome {

@@ -16,6 +16,7 @@
 //! | `requests`, `control` | what is asked of a run, also while a command works in it |
 //! | `summary`, `diff`, `log` | what was changed, for people |
 //! | `keep` | changes go into the real files, and out again |
+//! | `git` | what has to be known of repositories |
 #![deny(missing_docs)]
 
 mod clock;
@@ -23,6 +24,7 @@ mod control;
 mod diff;
 mod failure;
 mod files;
+mod git;
 mod journal;
 mod keep;
 mod log;
@@ -49,7 +51,7 @@ pub use rules::{Access, Rule};
 pub use run::{Point, Run};
 pub use runs::{Listed, Runs, State};
 pub use sandbox::become_sandbox;
-pub use session::{Ended, Session};
+pub use session::{Ended, Session, pass_on_interrupt};
 pub use summary::{Line, Mark, Summary};
 
 /// The variable that names the run to the commands in it.

@@ -6,6 +6,7 @@ use std::ffi::OsString;
 use std::fmt::Write;
 use std::ops::Bound;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 
 use nexus_kernel::{Error, Result};
@@ -42,6 +43,19 @@ impl Places {
             runs: resolved(&below("XDG_DATA_HOME", ".local/share").join("nexus/runs")),
             home: resolved(&home),
         })
+    }
+
+    /// The project of a folder: the git repository that it is in, or else itself. One that holds the
+    /// whole home folder is no project.
+    #[must_use]
+    pub fn project_of<'a>(&self, folder: &'a Path) -> &'a Path {
+        let mut above = folder
+            .ancestors()
+            .take_while(|above| !self.home.starts_with(above));
+        let is_own = |git: std::fs::Metadata| git.uid() == rustix::process::geteuid().as_raw();
+        above
+            .find(|above| above.join(".git").symlink_metadata().is_ok_and(is_own))
+            .unwrap_or(folder)
     }
 
     /// A path as short as it can be named from `project`.

@@ -106,12 +106,18 @@ impl Runs {
         self.places.runs.join(".mounts").join(name)
     }
 
-    /// Begins a run on a folder, which is named without symbolic links.
+    /// Begins a run on the project of a folder, which is named without symbolic links; with a fork,
+    /// on that very folder.
     ///
     /// # Errors
     ///
     /// `AlreadyExists` for a name that is taken.
-    pub fn begin(&self, name: &str, project: &Path, fork: Option<Fork>) -> Result<Run> {
+    pub fn begin(&self, name: &str, here: &Path, fork: Option<Fork>) -> Result<Run> {
+        let project = if fork.is_some() {
+            here
+        } else {
+            self.places.project_of(here)
+        };
         self.check_free(name)?;
         let (runs, folder) = (&self.places.runs, self.places.runs.join(name));
         let verb = "make the run's folder (XDG_DATA_HOME names another place for it)";
@@ -265,20 +271,21 @@ impl Runs {
     ///
     /// # Errors
     ///
-    /// `NotFound`; `Conflict` while a command works in it, and where it has the only copies of
+    /// `NotFound`; `Conflict` while a command works in it, and unless by force where it has the only copies of
     /// files that a keep did not finish with.
-    pub fn drop(&self, name: &str) -> Result<()> {
+    pub fn drop(&self, name: &str, force: bool) -> Result<()> {
         let journal =
             Journal::take(self.journal(name)?).map_err(|error| error.with("run", name))?;
         // One that cannot be read is dropped all the same.
         let run = Run::replay(name, &self.places, journal).ok();
-        if run
-            .as_ref()
-            .is_some_and(|run| !run.state.unfinished.is_empty())
+        if !force
+            && run
+                .as_ref()
+                .is_some_and(|run| !run.state.unfinished.is_empty())
         {
             return Err(Error::conflict(format!(
-                "the run is half kept; finish that by `nexus run keep {name}`, or take it back by \
-                 `nexus run undo {name}`"
+                "the run is half kept; finish that by `nexus run keep {name}`, take it back by \
+                 `nexus run undo {name}`, or leave the files as they are by --force"
             )));
         }
         // Under a name that no run has, so that half a run is never listed.

@@ -61,14 +61,23 @@ pub struct Ended {
 
 type Shared = Arc<Mutex<Option<View>>>;
 
+/// A shell leaves a loop only if its command was ended by Ctrl-C's signal, not by that status. So if
+/// this is that status, the process ends by the signal.
+pub fn pass_on_interrupt(status: u8) {
+    if i32::from(status) == 128 + SIGINT {
+        let _ = signal_hook::low_level::emulate_default_handler(SIGINT);
+    }
+}
+
 impl Rule {
-    /// All that hold for a new run in a project with these flags, their paths as short as they can be.
+    /// All that hold for a new run in a folder with these flags, their paths as short as they can be.
     ///
     /// # Errors
     ///
     /// `InvalidArgument` for rules that cannot be read.
-    pub fn all(places: &Places, project: &Path, flags: &[Self]) -> Result<Vec<Self>> {
-        let rules = rules::load(places, project, &whole(places, project, flags))?.written();
+    pub fn all(places: &Places, here: &Path, flags: &[Self]) -> Result<Vec<Self>> {
+        let project = places.project_of(here);
+        let rules = rules::load(places, project, &whole(places, here, flags))?.written();
         Ok(rules
             .into_iter()
             .map(|rule| Self {
@@ -188,6 +197,11 @@ impl Session {
                 .any(|own| project.starts_with(own))
         {
             return unfit("a run cannot be on this folder; go to the project first");
+        }
+        if real::handle(&project).is_err_and(|error| error.kind() == io::ErrorKind::Unsupported) {
+            return Err(Error::unsupported(
+                "a run takes Linux 5.12 or later; this kernel has no openat2",
+            ));
         }
         if !real::metadata(&project)
             .could_not("look at the run's folder", &project)?

@@ -8,9 +8,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::diff::compare;
 use crate::failure::Context;
+use crate::paths::readable;
 use crate::run::Run;
 use crate::stage::Change;
-use crate::thing::{Thing, is_directory};
+use crate::thing::{Body, Thing, is_directory};
 
 /// A directory with more lines than these has one for each kind of change instead.
 const LINES_AT_THE_TOP: usize = 40;
@@ -63,14 +64,14 @@ pub struct Line {
     pub bytes: u64,
     /// Of a text: how many lines came, and how many went.
     pub lines: Option<(usize, usize)>,
-    /// The permission bits before and now, if they differ.
-    pub modes: Option<(u32, u32)>,
+    /// Another kind, mode or owner, or where a link leads.
+    pub remark: Option<String>,
     /// Whether it is outside of the project.
     pub outside: bool,
 }
 
 impl Change {
-    pub(crate) fn mark(&self) -> Mark {
+    fn mark(&self) -> Mark {
         match (&self.from, &self.to) {
             (None, _) => Mark::Added,
             (_, None) => Mark::Deleted,
@@ -78,8 +79,27 @@ impl Change {
         }
     }
 
-    pub(crate) fn modes(&self) -> Option<(u32, u32)> {
-        Some((self.from.as_ref()?.mode, self.to.as_ref()?.mode)).filter(|(from, to)| from != to)
+    /// What was changed beside the bytes, in words.
+    fn remark(&self) -> Option<String> {
+        match (self.from.as_ref(), self.to.as_ref()?) {
+            (Some(from), to) if from.kind() != to.kind() => {
+                Some(format!("was a {}, is a {}", from.kind(), to.kind()))
+            }
+            (
+                _,
+                Thing {
+                    body: Body::Link(target),
+                    ..
+                },
+            ) => Some(format!("link to {}", readable(target))),
+            (Some(from), to) if from.mode != to.mode => {
+                Some(format!("mode {:o} to {:o}", from.mode, to.mode))
+            }
+            (Some(from), to) if (from.uid, from.gid) != (to.uid, to.gid) => {
+                Some(format!("owner {}:{}", to.uid, to.gid))
+            }
+            _ => None,
+        }
     }
 
     fn is_of_directory(&self) -> bool {
@@ -205,9 +225,9 @@ impl Run {
             .iter()
             .filter(|change| !change.is_of_directory());
         let sizes = group.changes.iter().flat_map(|change| &change.to);
-        let (mut lines, mut modes) = (None, None);
+        let (mut lines, mut remark) = (None, None);
         if let [only] = group.changes[..] {
-            modes = only.modes();
+            remark = only.remark();
             if only.to.as_ref().is_some_and(Thing::is_file) {
                 lines = compare(&self.contents, only)?.map(|patch| (patch.added, patch.removed));
             }
@@ -220,7 +240,7 @@ impl Run {
                 .map(|thing| self.contents.size_of(thing))
                 .sum::<io::Result<_>>()?,
             lines,
-            modes,
+            remark,
             outside: !group.path.starts_with(&self.state.project),
         })
     }

@@ -121,7 +121,9 @@ impl Terminal {
         self.say(question);
         let deadline = Instant::now() + self.patience;
         loop {
-            show(b"  y: in this run   a: always for this folder   n: no   v: never   then Enter: ");
+            show(
+                b"  y: in this run   a: always for this project   n: no   v: never   then Enter: ",
+            );
             let Some(line) = read_line(deadline) else {
                 self.say("no answer, so no");
                 return None;
@@ -155,7 +157,7 @@ fn read_within(wait: Duration, into: &mut [u8]) -> Option<usize> {
     is_ready.then(|| rustix::io::read(&input, into).unwrap_or(0))
 }
 
-/// With an echo and a backspace, which a raw terminal does not have. Ctrl-C is no.
+/// With an echo and a backspace, which a raw terminal does not have. Ctrl-C is no answer.
 fn read_line(deadline: Instant) -> Option<String> {
     let (mut line, mut key) = (String::new(), [0]);
     loop {
@@ -163,10 +165,7 @@ fn read_line(deadline: Instant) -> Option<String> {
             .filter(|length| *length > 0)?;
         match key[0] {
             b'\r' | b'\n' => break,
-            3 => {
-                line = "no".to_owned();
-                break;
-            }
+            3 => return None,
             8 | 127 if line.pop().is_some() => show(b"\x08 \x08"),
             letter if letter.is_ascii_alphabetic() => {
                 line.push(letter.into());

@@ -75,6 +75,17 @@ impl Thing {
         matches!(self.body, Body::Staged(_) | Body::Real { .. })
     }
 
+    pub(crate) fn kind(&self) -> &'static str {
+        match self.body {
+            Body::Staged(_) | Body::Real { .. } => "file",
+            Body::Directory => "directory",
+            Body::Link(_) => "link",
+            Body::Pipe => "pipe",
+            Body::Socket => "socket",
+            Body::Device => "device",
+        }
+    }
+
     /// Where the run has its bytes, if it has.
     pub(crate) fn content(&self) -> Option<Content> {
         match self.body {

@@ -88,20 +88,22 @@ fn a_command_sees_no_other_process_and_leaves_none() {
 /// A user other than root, who has a `/dev/fuse` of their own here, and a program that would make them root.
 #[test]
 fn another_user_works_as_themselves_and_gains_nothing() {
-    Desk::with("echo a > a; mkdir shared; echo b > shared/b; echo secret > ~/roots; chmod 600 ~/roots").sh(
+    Desk::with("echo a > a; mkdir shared; echo b > shared/b; echo secret > ~/roots; chmod 600 ~/roots; echo x > theirs; mkdir -m 555 fixed").sh(
         r#"cp "$(command -v nexus)" $DESK/nexus; cp "$(command -v id)" ~/id
-        chown -R 4242:4242 . $DESK; chown 0:0 ~/roots ~/id; chown -R 0:4243 shared; chmod -R g+w shared; chmod 2775 shared; chmod 4755 ~/id
+        chown -R 4242:4242 . $DESK; chown 0:0 ~/roots ~/id theirs; chown -R 0:4243 shared; chmod -R g+w shared; chmod 2775 shared; chmod 4755 ~/id
         mkdir $DESK/dev
         cat > $DESK/script <<'END'
             nexus=$DESK/nexus
             $nexus run --name r -- sh -ec 'test $(id -u) = 4242; test $(~/id -u) = 4242; if cat ~/roots; then exit 1; fi
                 echo more >> a; echo more >> shared/b; echo c > shared/c; cp ~/id mine; chmod 4755 mine
-                mkdir -p /tmp/closed/in; chmod 0 /tmp/closed'
+                mkdir -p /tmp/closed/in; chmod 0 /tmp/closed; sed -i s/x/y/ theirs
+                chmod u+w fixed; echo n > fixed/n; chmod u-w fixed; mkdir q; echo q > q/q; chmod 0 q'
             test "$(cat a)" = a
             $nexus run keep r; $nexus run drop r
 END
         unshare --mount sh -ec 'mount -t tmpfs none $DESK/dev; mknod -m 666 $DESK/dev/fuse c 10 229; mount --bind $DESK/dev/fuse /dev/fuse
             PATH=/usr/bin:/bin setpriv --reuid 4242 --regid 4242 --groups 4243 sh -e $DESK/script'
+        same "$(cat theirs fixed/n q/q | xargs) $(stat -c %a fixed q | xargs)" "y n q 555 0"
         same "$(cat a shared/* | xargs) $(stat -c '%a %u %g' mine shared/c | xargs)" "a more b more c 755 4242 4242 644 4242 4243""#,
     );
 }

@@ -14,7 +14,7 @@ fn two_runs_that_change_one_file_are_merged_or_told() {
         has "$(nexus run keep second)" "merged    text"
         same "$(grep '[a-z]' text | xargs)" "two eighteen"
         before=$(tree .)
-        refused "text: the same lines" nexus run keep third
+        refused "text: the same or neighbouring lines" nexus run keep third
         same "$(tree .)" "$before"
         nexus run keep third --skip-conflicts
         same "$(cat new) $(sed -n 2p text)" "new two"
@@ -86,9 +86,9 @@ fn some_of_a_run_is_kept_and_the_rest_stays_in_it() {
 #[test]
 fn a_diff_is_a_patch() {
     Desk::with(PROJECT).sh(
-        r#"nexus run exec r -- sh -c 'sed -i s/^7$/seven/ text; rm dir/a; printf "no end" > new'
+        r#"nexus run exec r -- sh -c 'sed -i s/^7$/seven/ text; rm dir/a; printf "no end" > "a space"; chmod +x text; : > empty; ln -s text link'
         cp -r . ../copy; nexus run diff r | (cd ../copy; git apply -)
-        nexus run keep r; rmdir dir; diff -r . ../copy"#,
+        nexus run keep r; rmdir dir; same "$(tree ../copy)" "$(tree .)""#,
     );
 }
 
@@ -123,4 +123,14 @@ fn a_run_of_format_1_is_kept_and_undone() {
         nexus run undo sample; nexus run undo sample
         same "$(ls) $(cat README.md)" "README.md $(seq 21)""#
     ));
+}
+
+#[test]
+fn holes_and_extended_attributes_outlast_a_move_and_its_undo() {
+    Desk::with(r#"truncate -s 300M sparse; python3 -c 'import os; os.setxattr("sparse", "user.a", b"1")'"#).sh(
+        r#"nexus run exec r -- sh -c 'echo end >> sparse; mv sparse moved; mkdir d'
+        nexus run keep r; same "$(tail -c 4 moved)" end; test "$(du -sm . $DESK/data | cut -f1 | sort -n | tail -1)" -lt 5
+        python3 -c 'import os; os.getxattr("moved", "user.a")'
+        nexus run undo r; python3 -c 'import os; os.getxattr("sparse", "user.a")'"#,
+    );
 }

@@ -79,7 +79,7 @@ fn an_answer_becomes_a_rule_for_its_subtree() {
         echo 'ask = ["~/notes", "~/other"]' > $DESK/config.toml; mkdir -p $DESK/config/nexus; mv $DESK/config.toml $DESK/config/nexus/run.toml
         all='cat $(seq -f ~/notes/deep/%g 100)'
         said=$(person y nexus run --name r -- sh -c "test -t 0 && $all")
-        has "$said" "cat wants to read ~/notes/deep/1. Allow ~/notes/deep?"; has "$said" "questions: 1, status: 0"
+        has "$said" "cat wants to read ~/notes/deep/1. Allow reading and changing ~/notes/deep?"; has "$said" "questions: 1, status: 0"
         has "$(person '' nexus run exec r -- sh -c "$all")" "questions: 0, status: 0"
         has "$(person 'what n' nexus run -- sh -c "$all")" "questions: 2, status: 1"
         said=$(person '' nexus run --ask-timeout 1s -- sh -c "$all")

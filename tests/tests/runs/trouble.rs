@@ -19,6 +19,15 @@ fn what_keeps_a_run_from_starting_is_named() {
 }
 
 #[test]
+fn pipes_and_interrupts_are_as_without_a_run() {
+    Desk::with("mkdir d").sh(
+        r#"same "$(bash -c 'nexus run -q -- cat <(echo piped)')" piped
+        python3 -c 'import subprocess; assert subprocess.run(["nexus", "run", "--", "sh", "-c", "exit 130"]).returncode == -2'
+        has "$(nexus run -- sh -c 'rmdir d; ln -s elsewhere d' 2>&1)" "was a directory, is a link""#,
+    );
+}
+
+#[test]
 fn a_folder_that_vanishes_loses_nothing_of_the_run() {
     Desk::with("mkdir dir").sh(r#"nexus run exec r -- sh -c 'echo new > dir/new'
         cd ~; rm -r project

@@ -106,10 +106,13 @@ enum Action {
     List,
     /// Show what a run has changed, by directory
     #[command(alias = "status")]
-    Show { name: String },
+    Show {
+        /// This one inside a run, else the newest, if none is given
+        name: Option<String>,
+    },
     /// Show it line by line
     Diff {
-        name: String,
+        name: Option<String>,
         /// As the summary names them; all if none is given
         #[arg(value_name = "PATH")]
         changed: Vec<PathBuf>,
@@ -139,6 +142,9 @@ enum Action {
     Drop {
         #[arg(required = true, value_name = "NAME")]
         names: Vec<String>,
+        /// Also one that is half kept; the real files stay as they are
+        #[arg(long)]
+        force: bool,
     },
     /// Show every change in order, with the process that made it
     Log { name: String },
@@ -158,7 +164,7 @@ enum Action {
         command: Vec<OsString>,
     },
     /// List the points that a run can go back to: one after each command that changed something
-    Points { name: String },
+    Points { name: Option<String> },
     /// Go back to a point, or forward again; 0 is the beginning
     Back { name: String, point: usize },
     /// From inside a run: make a point, and show what was changed since the last one
@@ -193,6 +199,15 @@ fn here() -> Result<PathBuf> {
 
 impl RunCommand {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+        self.dispatch(app).await?;
+        if let Exit::Of(status) = app.exit {
+            app.out.flush()?;
+            nexus_run::pass_on_interrupt(status);
+        }
+        Ok(())
+    }
+
+    async fn dispatch(self, app: &mut App) -> Result<()> {
         let has_options =
             self.name.is_some() || self.on.is_some() || !self.flags.rules().is_empty();
         match (self.action, own_run()) {
@@ -219,21 +234,24 @@ impl RunCommand {
 
 impl Action {
     /// What is asked of a run in the same way from inside and outside, and its name.
-    fn request(&self) -> Option<(&str, Request)> {
+    fn request(&self) -> Option<(Option<&str>, Request)> {
         Some(match self {
-            Self::Show { name } => (name, Request::Summary),
+            Self::Show { name } => (name.as_deref(), Request::Summary),
             Self::Diff { name, changed } => (
-                name,
+                name.as_deref(),
                 Request::Diff(changed.iter().cloned().map(AnyPath).collect()),
             ),
-            Self::Points { name } => (name, Request::Points),
-            Self::Back { name, point } => (name, Request::Back(*point)),
+            Self::Points { name } => (name.as_deref(), Request::Points),
+            Self::Back { name, point } => (Some(name), Request::Back(*point)),
             _ => return None,
         })
     }
 
     fn inside(self, app: &mut App, own: &str) -> Result<()> {
-        if let Some((_, request)) = self.request().filter(|(name, _)| *name == own) {
+        if let Some((_, request)) = self
+            .request()
+            .filter(|(name, _)| name.is_none_or(|name| name == own))
+        {
             return show::reply(app, &request.ask_own_run()?);
         }
         match self {
@@ -254,6 +272,7 @@ impl Action {
         let places = Places::of_user()?;
         let runs = Runs::new(places.clone());
         if let Some((name, request)) = self.request() {
+            let name = &name.map_or_else(|| newest(&runs), |name| Ok(name.to_owned()))?;
             return match runs.fork(name)? {
                 Some(fork) => on_node::ask(app, &runs, name, &fork, request).await,
                 None => show::reply(app, &runs.ask(name, &request)?),
@@ -287,9 +306,9 @@ impl Action {
                 run.fork().inspect(|_| on_node::point_to_undo());
                 show::outcome(app, &name, &run.undo(skip_conflicts)?, show::Way::Undo)
             }
-            Self::Drop { names } => {
+            Self::Drop { names, force } => {
                 for name in names {
-                    drop_run(app, &runs, &name).await?;
+                    drop_run(app, &runs, &name, force).await?;
                     app.out
                         .show(|| serde_json::json!({"dropped": name}), |_| String::new())?;
                 }
@@ -317,6 +336,11 @@ impl Action {
     }
 }
 
+fn newest(runs: &Runs) -> Result<String> {
+    let none = || Error::not_found("there is no run; `nexus run -- COMMAND` begins one");
+    Ok(runs.list()?.pop().ok_or_else(none)?.name)
+}
+
 async fn keep(
     app: &mut App,
     runs: &Runs,
@@ -335,10 +359,10 @@ async fn keep(
     show::outcome(app, name, &run.keep(changed, on_conflict)?, show::Way::Keep)
 }
 
-async fn drop_run(app: &mut App, runs: &Runs, name: &str) -> Result<()> {
+async fn drop_run(app: &mut App, runs: &Runs, name: &str, force: bool) -> Result<()> {
     if let Ok(Some(fork)) = runs.fork(name) {
         let _unused = runs.take(name)?;
         on_node::remove(app, runs, name, &fork).await?;
     }
-    runs.drop(name)
+    runs.drop(name, force)
 }

@@ -2,10 +2,13 @@
 //! the disk, and a copy shares its blocks where the filesystem can.
 
 use std::fs::{self, File, Metadata};
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
+
+use rustix::fs::{SeekFrom, XattrFlags, fgetxattr, flistxattr, fsetxattr, seek};
+use rustix::io::Errno;
 
 use crate::thing::Content;
 
@@ -125,9 +128,45 @@ impl Contents {
     }
 }
 
-/// Copies the bytes and the time of a file that was just opened.
+/// Copies the bytes, the holes, the time and the user's extended attributes of a file that was just opened.
 pub(crate) fn copy(mut from: &File, to: &mut File) -> io::Result<()> {
-    // Between files this is `copy_file_range`.
-    io::copy(&mut from, to)?;
-    to.set_modified(from.metadata()?.modified()?)
+    let found = from.metadata()?;
+    if found.blocks() * 512 < found.len() {
+        copy_around_holes(from, to)?;
+        to.set_len(found.len())?;
+    } else {
+        // Between files this is `copy_file_range`.
+        io::copy(&mut from, to)?;
+    }
+    copy_extended_attributes(from, to, |name| name.starts_with(b"user."));
+    to.set_modified(found.modified()?)
+}
+
+fn copy_around_holes(from: &File, to: &mut File) -> io::Result<()> {
+    let mut end = 0;
+    loop {
+        let start = match seek(from, SeekFrom::Data(end)) {
+            Err(Errno::NXIO) => return Ok(()),
+            start => start?,
+        };
+        end = seek(from, SeekFrom::Hole(start))?;
+        seek(from, SeekFrom::Start(start))?;
+        seek(&*to, SeekFrom::Start(start))?;
+        io::copy(&mut from.take(end - start), to)?;
+    }
+}
+
+/// As far as the filesystem has them, and this user may set them.
+pub(crate) fn copy_extended_attributes(from: &File, to: &File, is_wanted: impl Fn(&[u8]) -> bool) {
+    let mut names = [0; 4096];
+    let length = flistxattr(from, &mut names).unwrap_or(0);
+    for name in names[..length]
+        .split(|byte| *byte == 0)
+        .filter(|name| !name.is_empty() && is_wanted(name))
+    {
+        let mut value = vec![0; 64 << 10];
+        if let Ok(length) = fgetxattr(from, name, &mut value) {
+            let _ = fsetxattr(to, name, &value[..length], XattrFlags::empty());
+        }
+    }
 }

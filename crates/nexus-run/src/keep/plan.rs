@@ -1,21 +1,24 @@
 //! Which steps make the real files what a run wishes, as they are now.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
 use nexus_kernel::Result;
 use nexus_text::{LINE_STEPS_MAX, Merged, merge_lines};
 
+use super::wholes::{is_of_database_in_use, whole_of};
 use crate::failure::Context;
 use crate::files::contents::Contents;
 use crate::files::real;
+use crate::git;
 use crate::paths::parent;
 use crate::stage::Change;
 use crate::thing::{Body, Thing, is_directory};
 
 const CHANGED: &str = "it was changed here too, and is no text that can be merged";
-const SAME_LINES: &str = "the same lines were changed here too";
+const SAME_LINES: &str = "the same or neighbouring lines were changed here too";
+const IN_USE: &str = "it is of a database that is open here, or was written here since";
 const STALE: &str = "it was changed here, and the run replaced it without having read that";
 const CAME: &str = "something else of this name was made here";
 const WENT: &str = "it was removed here";
@@ -46,7 +49,13 @@ enum Decision {
 type Steps = BTreeMap<PathBuf, Change>;
 
 impl Plan {
-    pub(super) fn new(contents: &Contents, wishes: Vec<Wish>, overwrite: bool) -> Result<Self> {
+    /// The wishes go by the real files as they were at `since`.
+    pub(super) fn new(
+        contents: &Contents,
+        wishes: Vec<Wish>,
+        since: i64,
+        overwrite: bool,
+    ) -> Result<Self> {
         let mut plan = Self {
             steps: Vec::new(),
             merged: Vec::new(),
@@ -54,9 +63,17 @@ impl Plan {
             conflicts: Vec::new(),
         };
         let mut steps = Steps::new();
+        let wished: HashSet<_> = wishes.iter().map(|wish| wish.change.path.clone()).collect();
         for wish in wishes {
             let path = &wish.change.path;
             let found = real::thing(path).could_not("look at a file", path)?;
+            // Not even by force: a log on another database than its own destroys that.
+            if is_of_database_in_use(path, since, |other| wished.contains(other))
+                .could_not("look at a file", path)?
+            {
+                plan.conflicts.push((wish.change.path, IN_USE));
+                continue;
+            }
             let to =
                 match decide(contents, &wish, found.as_ref()).could_not("compare a file", path)? {
                     Decision::Nothing => continue,
@@ -82,9 +99,20 @@ impl Plan {
         }
         plan.spare_full_directories(&mut steps)?;
         plan.provide_directories(&mut steps)?;
+        let left: HashSet<_> = plan.left().map(Path::to_owned).collect();
+        steps.retain(|path, _| !left.contains(whole_of(path)));
+        plan.merged.retain(|path| steps.contains_key(path));
+        plan.not_empty
+            .retain(|path| git::directory_of(path).is_none());
+        open_directories(&mut steps)?;
         plan.steps = steps.into_values().collect();
         plan.conflicts.sort();
         Ok(plan)
+    }
+
+    /// The wholes that stay as they are, for a conflict in them.
+    pub(super) fn left(&self) -> impl Iterator<Item = &Path> {
+        self.conflicts.iter().map(|(path, _)| whole_of(path))
     }
 
     /// A directory goes only when all in it does.
@@ -107,8 +135,8 @@ impl Plan {
                 continue;
             }
             match steps.remove(&directory).and_then(|step| step.to) {
-                None => self.not_empty.push(directory),
-                Some(_) => self.conflicts.push((directory, NOT_EMPTY)),
+                None if !directory.ends_with(".git") => self.not_empty.push(directory),
+                _ => self.conflicts.push((directory, NOT_EMPTY)),
             }
         }
         Ok(())
@@ -141,6 +169,25 @@ impl Plan {
     }
 }
 
+/// The run may have made a directory writable for a moment. A step that leaves it as it is does the same.
+fn open_directories(steps: &mut Steps) -> Result<()> {
+    let above: BTreeSet<_> = steps.keys().map(|path| parent(path).to_owned()).collect();
+    let me = rustix::process::geteuid().as_raw();
+    for path in above {
+        let found = real::thing(&path).could_not("look at a directory", &path)?;
+        if let Some(closed) =
+            found.filter(|found| found.is_directory() && found.uid == me && found.mode & 0o200 == 0)
+        {
+            steps.entry(path.clone()).or_insert(Change {
+                path,
+                from: Some(closed.clone()),
+                to: Some(closed),
+            });
+        }
+    }
+    Ok(())
+}
+
 /// The directory that will be at a path; none if something else is in the way.
 fn provide(steps: &mut Steps, path: &Path) -> io::Result<Option<Thing>> {
     if let Some(step) = steps.get(path) {
@@ -167,6 +214,13 @@ fn decide(contents: &Contents, wish: &Wish, found: Option<&Thing>) -> io::Result
     let Change { path, from, to } = &wish.change;
     if contents.are_same(path, found, to.as_ref())? {
         return Ok(Decision::Nothing);
+    }
+    if git::is_object(path) && to.is_some() {
+        return Ok(if found.is_some() {
+            Decision::Nothing
+        } else {
+            Decision::Take(to.clone())
+        });
     }
     if wish.stale {
         return Ok(Decision::Conflict(STALE));

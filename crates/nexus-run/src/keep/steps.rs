@@ -12,7 +12,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use nexus_kernel::{Error, Result};
-use rustix::fs::{self, AtFlags, FileType, Gid, Mode, OFlags, Uid, XattrFlags};
+use rustix::fs::{self, AtFlags, FileType, Gid, Mode, OFlags, Uid};
 use rustix::io::Errno;
 
 use crate::failure::Context;
@@ -51,7 +51,7 @@ pub(super) fn take(run: &str, contents: &Contents, steps: &[Change]) -> Result<(
         let draft = writer.draft(step, draft_name(run, number));
         drafts.push(draft.could_not("write a file", &step.path)?);
     }
-    writer.flush(drafts.iter().flatten().map(|draft| parent(draft)))?;
+    writer.flush(writer.to_flush(drafts.iter().flatten().map(|draft| parent(draft)))?)?;
 
     let changes_kind = |step: &&Change| {
         step.to.is_some() && is_directory(step.from.as_ref()) != is_directory(step.to.as_ref())
@@ -75,16 +75,21 @@ pub(super) fn take(run: &str, contents: &Contents, steps: &[Change]) -> Result<(
         let expected = step.from.as_ref().filter(|_| !is_in_the_way(&step));
         writer.put(step, expected, draft.as_deref())?;
     }
+    for step in steps
+        .iter()
+        .rev()
+        .filter(|step| step.to.is_none() && !is_in_the_way(step))
+    {
+        writer.remove(step)?;
+    }
+    // Opened while they can be, and flushed with their modes.
+    let changed = writer.to_flush(steps.iter().map(|step| parent(&step.path)))?;
     for step in steps.iter().rev() {
-        match &step.to {
-            None if !is_in_the_way(&step) => writer.remove(step)?,
-            Some(to) if to.is_directory() => {
-                close(step, to).could_not("change a directory", &step.path)?;
-            }
-            _ => {}
+        if let Some(to) = step.to.as_ref().filter(|to| to.is_directory()) {
+            close(step, to).could_not("change a directory", &step.path)?;
         }
     }
-    writer.flush(steps.iter().map(|step| parent(&step.path)))
+    writer.flush(changed)
 }
 
 struct Writer<'a> {
@@ -145,7 +150,11 @@ impl Writer<'_> {
                     fs::openat(here, &draft_name, flags, Mode::RUSR | Mode::WUSR)?.into();
                 contents::copy(&contents.open(content)?, &mut file)?;
                 if step.from.as_ref().is_some_and(Thing::is_file) {
-                    copy_extended_attributes(&step.path, &file);
+                    // Access lists and labels stay with a file that is replaced.
+                    let stays = |name: &[u8]| name != b"security.capability";
+                    real::open(&step.path)
+                        .iter()
+                        .for_each(|old| contents::copy_extended_attributes(old, &file, stays));
                 }
                 give(here, draft_name.as_ref(), thing)?;
                 fs::fchmod(&file, mode)?;
@@ -193,20 +202,38 @@ impl Writer<'_> {
         fs::unlinkat(here, name(path), flags).could_not("remove a file", path)
     }
 
-    /// Makes what was done in these directories durable.
-    fn flush<'a>(&self, directories: impl Iterator<Item = &'a Path>) -> Result<()> {
-        let mut disks = HashSet::new();
+    /// These directories, or one for each of their filesystems.
+    fn to_flush<'p>(
+        &self,
+        directories: impl Iterator<Item = &'p Path>,
+    ) -> Result<Vec<(&'p Path, File)>> {
+        let (mut opened, mut disks) = (Vec::new(), HashSet::new());
         for path in directories.collect::<BTreeSet<_>>() {
-            let mut flush = || match real::present(real::open(path))? {
-                Some(directory) if self.flushes_singly => directory.sync_all(),
-                Some(directory) if disks.insert(directory.metadata()?.dev()) => {
-                    Ok(fs::syncfs(directory)?)
-                }
-                _ => Ok(()),
-            };
-            flush().could_not("flush a directory", path)?;
+            if let Some(directory) =
+                real::present(real::open(path)).could_not("flush a directory", path)?
+                && (self.flushes_singly
+                    || disks.insert(
+                        directory
+                            .metadata()
+                            .could_not("flush a directory", path)?
+                            .dev(),
+                    ))
+            {
+                opened.push((path, directory));
+            }
         }
-        Ok(())
+        Ok(opened)
+    }
+
+    fn flush(&self, directories: Vec<(&Path, File)>) -> Result<()> {
+        let flush = if self.flushes_singly {
+            fs::fsync::<File>
+        } else {
+            fs::syncfs::<File>
+        };
+        directories
+            .into_iter()
+            .try_for_each(|(path, directory)| flush(directory).could_not("flush a directory", path))
     }
 }
 
@@ -261,18 +288,5 @@ fn give(directory: &File, name: &OsStr, thing: &Thing) -> io::Result<()> {
     match fs::chownat(directory, name, uid, gid, AtFlags::SYMLINK_NOFOLLOW) {
         Err(Errno::PERM | Errno::INVAL) => Ok(()),
         given => Ok(given?),
-    }
-}
-
-/// Access lists and labels stay with a file that is replaced, as far as this user may set them.
-fn copy_extended_attributes(old: &Path, new: &File) {
-    let mut names = [0; 1024];
-    let length = fs::llistxattr(old, &mut names).unwrap_or(0);
-    let names = names[..length].split(|byte| *byte == 0);
-    for name in names.filter(|name| !name.is_empty() && *name != b"security.capability") {
-        let mut value = vec![0; 64 << 10];
-        if let Ok(length) = fs::lgetxattr(old, name, &mut value) {
-            let _ = fs::fsetxattr(new, name, &value[..length], XattrFlags::empty());
-        }
     }
 }

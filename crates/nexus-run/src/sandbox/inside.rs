@@ -61,6 +61,7 @@ fn make(channel: &Channel, command: &[OsString]) -> Result<ExitCode> {
         return Ok(ExitCode::FAILURE);
     };
     let refused = |error| Error::unavailable(forbidden(&error));
+    withhold_descriptors().could_not("list the open files", "/proc/self/fd")?;
     leave_namespaces().map_err(refused)?;
     channel
         .send(&Message::Done, &[])
@@ -87,26 +88,32 @@ fn make(channel: &Channel, command: &[OsString]) -> Result<ExitCode> {
     wait_for(child).could_not("wait for the command", MAKER)
 }
 
-#[expect(
-    unsafe_code,
-    reason = "namespaces and close_range(2) have no safe calls"
-)]
+/// Of the descriptors that were inherited only pipes reach the command, as in `<(...)`: a file could be
+/// written through its descriptor, and a directory would be a way out.
+#[expect(unsafe_code, reason = "these descriptors have no owner here")]
+fn withhold_descriptors() -> io::Result<()> {
+    for entry in std::fs::read_dir("/proc/self/fd")? {
+        let entry = entry?;
+        let is_pipe = entry
+            .path()
+            .read_link()?
+            .as_os_str()
+            .as_encoded_bytes()
+            .starts_with(b"pipe:");
+        if let Ok(descriptor @ 3..) = entry.file_name().to_string_lossy().parse::<i32>()
+            // SAFETY: this only marks it, to end with the next program.
+            && !is_pipe && unsafe { libc::fcntl(descriptor, libc::F_SETFD, libc::FD_CLOEXEC) } != 0
+        {
+            return Err(io::Error::last_os_error());
+        }
+    }
+    Ok(())
+}
+
+#[expect(unsafe_code, reason = "namespaces have no safe call")]
 fn leave_namespaces() -> io::Result<()> {
     // Away from the user's terminal, and its signals.
     process::setsid()?;
-    // SAFETY: this only marks descriptors, so that those which were inherited end with the next
-    // program. An open directory would be a way out.
-    if unsafe {
-        libc::syscall(
-            libc::SYS_close_range,
-            3,
-            u32::MAX,
-            libc::CLOSE_RANGE_CLOEXEC,
-        )
-    } != 0
-    {
-        return Err(io::Error::other("it takes Linux 5.12"));
-    }
     let own =
         UnshareFlags::NEWUSER | UnshareFlags::NEWNS | UnshareFlags::NEWPID | UnshareFlags::NEWIPC;
     // SAFETY: the table of descriptors is not among what is unshared.

@@ -8,6 +8,7 @@ use fuser::{FileAttr, FileType, INodeNo};
 
 use super::{Shown, View};
 use crate::clock;
+use crate::rules::Access;
 use crate::thing::{Body, Thing};
 
 /// Numbers of what the run has made lie above those of real inodes.
@@ -33,7 +34,9 @@ impl View {
                 attributes.ctime = attributes.ctime.max(touched);
             }
         }
-        self.owners.present(&mut attributes);
+        self.owners.present(&mut attributes, || {
+            self.verdict(path).access == Access::Allow
+        });
         Ok(attributes)
     }
 
@@ -81,8 +84,8 @@ impl View {
 }
 
 /// A user other than root has one user and one group in the sandbox, and the kernel lets nobody
-/// change a file that belongs to another (`HAS_UNMAPPED_ID` in its `inode_permission`). So what the
-/// user may really change is presented as theirs.
+/// change or remove a file that belongs to another (`HAS_UNMAPPED_ID` in its `inode_permission`). So where
+/// that may be wanted, such a file is presented as the user's, with the rights that they really have.
 pub(super) struct Owners {
     uid: u32,
     gid: u32,
@@ -102,13 +105,13 @@ impl Owners {
         }
     }
 
-    fn present(&self, attributes: &mut FileAttr) {
+    fn present(&self, attributes: &mut FileAttr, is_allowed: impl Fn() -> bool) {
         if self.uid == 0 {
             return;
         }
         let is_member = attributes.gid == self.gid || self.groups.contains(&attributes.gid);
         let may = (attributes.perm >> if is_member { 3 } else { 0 }) & 0o7;
-        if attributes.uid != self.uid && may & 0o2 != 0 {
+        if attributes.uid != self.uid && (may & 0o2 != 0 || is_allowed()) {
             (attributes.uid, attributes.perm) = (self.uid, attributes.perm & !0o700 | may << 6);
         }
         if attributes.uid == self.uid || is_member {

@@ -62,11 +62,10 @@ impl View {
         let gets_successor = entry.now.is_none() && now.as_ref().is_some_and(Thing::is_file);
         if let Some(before) = entry.before.as_mut().filter(|_| gets_successor)
             && let Body::Real { stamp, copy: None } = before.body
-            && let Ok(Some(text)) = self.run.contents.text_of(path, before)
         {
             before.body = Body::Real {
                 stamp,
-                copy: Some(self.run.contents.create_with(&text)?),
+                copy: self.run.contents.save(path, before)?,
             };
         }
         entry.now = now;

@@ -83,7 +83,7 @@ impl Served {
                 view.run.shown(&subtree),
             );
             let question = format!(
-                "{} wants to {verb} {what}. Allow {all}?",
+                "{} wants to {verb} {what}. Allow reading and changing {all}?",
                 who.escape_debug()
             );
             // The answer to the question before may have settled this one.

@@ -33,7 +33,7 @@ pub(super) async fn begin(
     } = first(app, run, runs, flags, command).await?;
     drop(run);
     if summary.lines.is_empty() && !is_named {
-        drop_run(app, runs, &name).await?;
+        drop_run(app, runs, &name, false).await?;
     }
     tell(app, flags, &summary, Some(took), show::Advice::Given)
 }
@@ -84,7 +84,7 @@ async fn first(
     let name = run.name().to_owned();
     let ended = session(app, run, runs, flags, command).await;
     if ended.is_err() && runs.look(&name).is_ok_and(|run| !run.was_entered()) {
-        drop_run(app, runs, &name).await?;
+        drop_run(app, runs, &name, false).await?;
     }
     ended
 }

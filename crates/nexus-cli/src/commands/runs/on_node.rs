@@ -127,7 +127,7 @@ pub(super) async fn add_changes(
                 files: change.below.max(1),
                 bytes,
                 lines: None,
-                modes: None,
+                remark: None,
                 outside: false,
             });
         };

@@ -156,40 +156,36 @@ fn details(line: &Line) -> String {
         None if line.bytes > 0 => details.push(size(line.bytes)),
         None => {}
     }
-    details.extend(
-        line.modes
-            .map(|(from, to)| format!("mode {from:o} to {to:o}")),
-    );
+    details.extend(line.remark.clone());
     details.extend(line.outside.then(|| "outside the project".to_owned()));
     details.join(", ")
 }
 
-/// Into a file or a pipe it is exact, so that `git apply` and `patch -p1` take it.
+/// Into a file or a pipe it is exact, in the form of git, so that `git apply` takes it.
 fn diff(app: &mut App, file: &FileDiff) -> Result<()> {
     if app.out.is_json() {
         return app.out.line(&json::of(file).to_string());
     }
-    let side = |letter, is_there| {
-        if is_there {
-            format!("{letter}/{}", file.path.trim_start_matches('/'))
-        } else {
-            "/dev/null".to_owned()
-        }
+    let path = file.path.trim_start_matches('/');
+    // A tab ends a name that has spaces.
+    let end = if path.contains(' ') { "\t" } else { "" };
+    let side = |letter, mode: Option<u32>| {
+        mode.map_or_else(|| "/dev/null".to_owned(), |_| format!("{letter}/{path}"))
     };
-    let (old, new) = (
-        side('a', file.mark != Mark::Added),
-        side('b', file.mark != Mark::Deleted),
-    );
-    let mut text = file.modes.map_or_else(String::new, |(from, to)| {
-        format!("Mode of {}: {from:o} to {to:o}\n", file.path)
-    });
-    match file.hunks.as_deref() {
-        Some("") if file.modes.is_some() => {}
-        Some(hunks) if !hunks.is_empty() => {
-            text.push_str(&format!("--- {old}\n+++ {new}\n{hunks}"))
-        }
-        _ => text.push_str(&format!("Files {old} and {new} differ\n")),
-    }
+    let (old, new) = (side('a', file.old_mode), side('b', file.new_mode));
+    let modes = match (file.old_mode, file.new_mode) {
+        (None, Some(new)) => format!("new file mode {new:o}\n"),
+        (Some(old), None) => format!("deleted file mode {old:o}\n"),
+        (Some(old), Some(new)) if old != new => format!("old mode {old:o}\nnew mode {new:o}\n"),
+        _ => String::new(),
+    };
+    let body = match file.hunks.as_deref() {
+        Some("") if modes.is_empty() => return Ok(()),
+        Some("") => String::new(),
+        Some(hunks) => format!("--- {old}{end}\n+++ {new}{end}\n{hunks}"),
+        None => format!("Binary files {old} and {new} differ\n"),
+    };
+    let text = format!("diff --git a/{path} b/{path}\n{modes}{body}");
     match app.out.is_live() {
         true => app.out.line(&app.out.style().diff(&text)),
         false => app.out.bytes(text.as_bytes()),
@@ -263,7 +259,7 @@ pub(super) fn outcome(app: &mut App, name: &str, outcome: &Outcome, way: Way) ->
         text.push(match (way, outcome.applied) {
             (Way::Keep, true) if outcome.files == 0 => format!("no file was left to keep of {name}"),
             (Way::Keep, true) => format!("kept {files} of {name}   take it back: nexus run undo {name}   forget the run: nexus run drop {name}"),
-            (Way::Keep, false) => "nothing was kept: --skip-conflicts keeps the rest, --force takes the run's files".to_owned(),
+            (Way::Keep, false) => "nothing was kept: --skip-conflicts keeps the rest (a repository's .git is kept whole or not at all), --force takes the run's files".to_owned(),
             (Way::Undo, true) => format!("took back {files}; the changes are in {name} again"),
             (Way::Undo, false) => "nothing was taken back: --skip-conflicts undoes the rest".to_owned(),
         });

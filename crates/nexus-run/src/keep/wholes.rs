@@ -1,0 +1,59 @@
+//! Files that make sense only together: those of a git repository, and an SQLite database with its
+//! log. Half of the changes to one of these would break it.
+
+use std::ffi::OsStr;
+use std::io::{self, Read};
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+use crate::files::real;
+use crate::{git, thing};
+
+const LOGS: [&str; 2] = ["-wal", "-journal"];
+
+/// What a path is a part of; itself, mostly.
+pub(super) fn whole_of(path: &Path) -> &Path {
+    let mut endings = LOGS.into_iter().chain(["-shm"]);
+    let database =
+        endings.find_map(|ending| path.as_os_str().as_bytes().strip_suffix(ending.as_bytes()));
+    git::directory_of(path)
+        .or(database.map(|database| OsStr::from_bytes(database).as_ref()))
+        .unwrap_or(path)
+}
+
+/// Whether a path is of a database whose other files are not as the run saw them: it has a log
+/// that the run knows nothing of, or it was written after `since`.
+pub(super) fn is_of_database_in_use(
+    path: &Path,
+    since: i64,
+    is_known: impl Fn(&Path) -> bool,
+) -> io::Result<bool> {
+    let database = whole_of(path);
+    let log = |ending| {
+        PathBuf::from(OsStr::from_bytes(
+            &[database.as_os_str().as_bytes(), str::as_bytes(ending)].concat(),
+        ))
+    };
+    for other in LOGS
+        .map(log)
+        .iter()
+        .map(PathBuf::as_path)
+        .chain([database])
+        .filter(|other| !is_known(other))
+    {
+        let is_in_use = real::metadata(other)?
+            .is_some_and(|found| other != database || thing::modified(&found) > since);
+        if is_in_use && is_sqlite(database) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn is_sqlite(path: &Path) -> bool {
+    let mut head = [0; 16];
+    real::open(path)
+        .and_then(|mut file| file.read_exact(&mut head))
+        .is_ok()
+        && head == *b"SQLite format 3\0"
+}
