@@ -17,7 +17,16 @@ pub(crate) fn everything(cargo: Cargo) -> Result<()> {
             Cargo { locked: false }.run("deny check bans licenses sources")
         });
     }
-    steps.step("clippy", || deny_warnings(cargo));
+    // Much of setting up is waiting for downloads.
+    std::thread::scope(|scope| {
+        let setup = scope.spawn(setup::install);
+        steps.step("clippy", || deny_warnings(cargo));
+        steps.step("setup", || {
+            setup
+                .join()
+                .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        });
+    });
     test_steps(&mut steps, cargo);
     steps.finish()
 }
@@ -25,12 +34,12 @@ pub(crate) fn everything(cargo: Cargo) -> Result<()> {
 /// Every test of the workspace, and first what they need.
 pub(crate) fn test(cargo: Cargo) -> Result<()> {
     let mut steps = Steps::default();
+    steps.step("setup", setup::install);
     test_steps(&mut steps, cargo);
     steps.finish()
 }
 
 fn test_steps(steps: &mut Steps, cargo: Cargo) {
-    steps.step("setup", setup::install);
     // The binaries and the tests in one go: built apart, their dependencies would be resolved
     // with other features and compiled twice.
     steps.step("build", || cargo.run("build --workspace --bins --tests"));
@@ -59,7 +68,7 @@ struct NeedyTests {
     skip: &'static str,
 }
 
-const NEEDY: [NeedyTests; 2] = [
+const NEEDY: [NeedyTests; 3] = [
     NeedyTests {
         name: "mount",
         can_run: can_mount,
@@ -67,6 +76,14 @@ const NEEDY: [NeedyTests; 2] = [
         filter: "binary(mount)|package(nexus-node)&test(mount)|package(nexus-tests)&test(/^mount::/)",
         exclude: &["--exclude", "nexus-fuse"],
         skip: "mount",
+    },
+    NeedyTests {
+        name: "runs",
+        can_run: can_make_sandboxes,
+        why: "this machine does not let us make sandboxes: their tests take root, /dev/fuse and user namespaces",
+        filter: "package(nexus-tests)&test(/^runs::/)",
+        exclude: &[],
+        skip: "runs::",
     },
     NeedyTests {
         name: "writeback",
@@ -103,6 +120,14 @@ pub(crate) fn can_mount() -> bool {
         .write(true)
         .open("/dev/fuse");
     device.is_ok() && succeeds("unshare", ["--mount", "true"])
+}
+
+fn can_make_sandboxes() -> bool {
+    can_mount()
+        && succeeds(
+            "unshare",
+            ["--map-root-user", "--pid", "--fork", "--mount-proc", "true"],
+        )
 }
 
 /// Whether this machine lets us make a disk out of a file, and mount it.
