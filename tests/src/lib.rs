@@ -20,4 +20,4 @@ pub use node::{Home, Node};
 pub use process::{Process, WAIT_MAX};
 pub use random::Random;
 pub use shell::{WORK_MAX, run, sh};
-pub use tools::{binary, python_with_client, ripgrep, suite};
+pub use tools::{binary, installed_tools, python_with_client, ripgrep, suite};

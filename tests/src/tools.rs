@@ -59,7 +59,9 @@ pub fn suite(name: &str) -> PathBuf {
     program
 }
 
-fn installed_tools() -> PathBuf {
+/// Where `cargo xtask setup` installs.
+#[must_use]
+pub fn installed_tools() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name(".tools")
 }
 

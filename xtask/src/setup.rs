@@ -10,8 +10,15 @@ use crate::shell::{output, root, run, succeeds};
 /// The client that the JSON-RPC door has to satisfy as it is.
 const PYTHON_CLIENT: &str = "nexus-fs-python==0.1.4";
 
-const PYTHON_CLIENT_IS_THERE: &str = "import importlib.metadata as m, nexus_client, sys; \
-     sys.exit('nexus-fs-python==' + m.version('nexus-fs-python') != sys.argv[1])";
+const PYTHON_PACKAGE_IS_THERE: &str = "import importlib.metadata as m, sys; \
+     name, version = sys.argv[1].split('=='); sys.exit(m.version(name) != version)";
+
+/// What makes clients of `openapi.json`: for Python, and for TypeScript with what that runs on.
+const PYTHON_GENERATOR: &str = "openapi-python-client==0.29.1";
+const TYPESCRIPT_GENERATOR: [(&str, &str); 2] = [
+    ("openapi-typescript", "7.13.0"),
+    ("openapi-fetch", "0.17.0"),
+];
 
 /// The server of Azure Blob Storage that the tests of its driver start.
 const AZURITE: &str = "3.35.0";
@@ -29,7 +36,7 @@ const PROGRAMS: [&str; 4] = ["make", "npm", "rsync", "strace"];
 pub(crate) fn install() -> Result<()> {
     let tools = root().join(".tools");
     std::fs::create_dir_all(&tools).context("could not create .tools")?;
-    python_client(&tools.join("python"))
+    python_package(&tools.join("python"), PYTHON_CLIENT)
         .with_context(|| format!("{PYTHON_CLIENT} is missing: the JSON-RPC test drives it"))?;
     ripgrep(&tools).context("ripgrep is missing: the tests of grep compare with it")?;
     installed_program("curl").context("the tests of released routes call them with it")?;
@@ -41,19 +48,24 @@ pub(crate) fn install() -> Result<()> {
     npm_package(&tools, "oidc-provider", OIDC_PROVIDER).with_context(|| {
         format!("oidc-provider {OIDC_PROVIDER} is missing: signing in is tested on it")
     })?;
+    let generating = "the tests of generated clients need it";
+    python_package(&tools.join("openapi"), PYTHON_GENERATOR).context(generating)?;
+    for (name, version) in TYPESCRIPT_GENERATOR {
+        npm_package(&tools, name, version).context(generating)?;
+    }
     if can_mount() {
         mount_tools(&tools).context("the tests of the mount need it")?;
     }
     Ok(())
 }
 
-fn python_client(venv: &Path) -> Result<()> {
+fn python_package(venv: &Path, package: &str) -> Result<()> {
     let python = venv.join("bin/python");
-    if succeeds(&python, ["-c", PYTHON_CLIENT_IS_THERE, PYTHON_CLIENT]) {
-        println!("{PYTHON_CLIENT}: there");
+    if succeeds(&python, ["-c", PYTHON_PACKAGE_IS_THERE, package]) {
+        println!("{package}: there");
         return Ok(());
     }
-    println!("{PYTHON_CLIENT}: installing into .tools/python");
+    println!("{package}: installing into .tools");
     if !succeeds(&python, ["-m", "pip", "--version"]) {
         create_venv(venv)?;
     }
@@ -65,7 +77,7 @@ fn python_client(venv: &Path) -> Result<()> {
             "install",
             "--quiet",
             "--disable-pip-version-check",
-            PYTHON_CLIENT,
+            package,
         ],
     )
     .context("pip could not install it; is the package index reachable?")

@@ -62,6 +62,8 @@ pub struct Services {
     pub audit: Option<Arc<Audit>>,
     /// Of a root zone, the other zones on the same port.
     pub zones: Option<Arc<Zones>>,
+    /// The origins of pages that may call the node, like `https://app.example`.
+    pub origins: Vec<String>,
     /// The URL by which browsers reach the node, without a slash at its end.
     pub public_url: Option<String>,
 }

@@ -19,10 +19,10 @@ use nexus_services::identity::zone_of_key;
 use percent_encoding::percent_decode;
 
 use crate::app::Shared;
-use crate::audit;
 use crate::credential::{bearer, checked_session, needs_no_key};
 use crate::door::Door;
 use crate::observe::RequestId;
+use crate::{audit, tickets};
 
 /// Most bytes in the name of a session or a request.
 pub(crate) const NAME_BYTES_MAX: usize = 128;
@@ -119,7 +119,8 @@ fn stranger(shared: &Shared, headers: &HeaderMap) -> Result<Context> {
 }
 
 async fn principal(shared: &Shared, parts: &Parts) -> Result<Principal> {
-    let secret = match bearer(&parts.headers) {
+    let ticket = tickets::redeem(shared, parts)?;
+    let secret = match bearer(&parts.headers).or(ticket.as_deref()) {
         Some(secret) => secret,
         None => checked_session(parts)?.ok_or_else(|| {
             Error::unauthenticated(

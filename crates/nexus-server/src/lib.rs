@@ -13,6 +13,7 @@ mod authzen;
 mod base64;
 mod browsers;
 mod credential;
+mod cross_origin;
 mod door;
 pub mod error_table;
 mod front;
@@ -30,6 +31,7 @@ mod rest;
 mod router;
 mod rpc;
 mod serve;
+mod tickets;
 mod zones;
 
 use nexus_service_api::wrong_json;

@@ -21,6 +21,7 @@ mod content;
 mod description;
 mod events;
 mod extract;
+mod generators;
 mod headers;
 pub(crate) mod links;
 mod model;
@@ -61,6 +62,7 @@ pub(crate) fn router(table: &[Arc<Served>]) -> (Router<Shared>, Router<Shared>) 
     let mut api = serde_json::to_value(api).expect("the description is plain data");
     description::describe(&mut api, table);
     headers::describe(&mut api);
+    generators::describe(&mut api);
     let json = Bytes::from(api.to_string());
     let describe = get(|| async move { ([(CONTENT_TYPE, "application/json")], json) });
     (
@@ -81,6 +83,7 @@ fn routes() -> OpenApiRouter<Shared> {
         ))
         .routes(routes!(events::events))
         .routes(routes!(events::events_ws))
+        .routes(routes!(events::events_ticket))
         .routes(routes!(archive::archive))
         .merge(uploads())
 }

@@ -1,6 +1,6 @@
 //! All doors on one port.
 
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use axum::response::Response;
 use axum::{Router, middleware};
@@ -16,7 +16,7 @@ use crate::auth::require_key;
 use crate::observe::observe;
 use crate::operations::TABLE;
 use crate::rest::Problem;
-use crate::{authzen, browsers, grpc, health, mcp, rest, rpc};
+use crate::{authzen, browsers, cross_origin, grpc, health, mcp, rest, rpc};
 
 /// Everything the node serves.
 ///
@@ -41,7 +41,7 @@ pub(crate) fn routes(shared: Shared) -> Router {
         .merge(rest::links::router())
         .merge(grpc::router(&shared, &TABLE))
         .layer(middleware::from_fn_with_state(shared.clone(), require_key));
-    Router::new()
+    let all = Router::new()
         .merge(keyed)
         .merge(health::router())
         .merge(described)
@@ -49,8 +49,13 @@ pub(crate) fn routes(shared: Shared) -> Router {
         .fallback(unknown)
         .method_not_allowed_fallback(wrong_method)
         .layer(RequestBodyTimeoutLayer::new(shared.app.limits.silence_max))
-        .layer(middleware::from_fn_with_state(shared.clone(), observe))
-        .with_state(shared)
+        .layer(middleware::from_fn_with_state(shared.clone(), observe));
+    let origins: Arc<[String]> = shared.services.origins.as_slice().into();
+    match origins.is_empty() {
+        true => all,
+        false => all.layer(middleware::from_fn_with_state(origins, cross_origin::allow)),
+    }
+    .with_state(shared)
 }
 
 async fn unknown(uri: http::Uri) -> Problem {

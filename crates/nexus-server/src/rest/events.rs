@@ -17,9 +17,11 @@ use crate::paging::page_limit;
 
 mod event;
 mod stream;
+mod ticket;
 mod ws;
 
 use event::Page;
+pub(super) use ticket::{__path_events_ticket, events_ticket};
 pub(super) use ws::{__path_events_ws, events_ws};
 
 /// Longest time that a page is waited for.
@@ -52,6 +54,12 @@ pub(super) struct EventsParams {
     wait: Option<String>,
     /// Of a page: most events; 1,000 unless given.
     limit: Option<usize>,
+    /// In place of a key: from `POST /api/v2/events/ticket`.
+    #[expect(
+        dead_code,
+        reason = "it is read where credentials are, and described here"
+    )]
+    ticket: Option<String>,
 }
 
 /// What happens in the zone, one event for each change, in order and without a gap.

@@ -113,7 +113,7 @@ pub(super) async fn create(Files(files): Files, request: Request) -> Answer<Resp
 
 /// How much of an upload has come.
 #[utoipa::path(
-    head, path = "/api/v2/uploads/{id}", tag = "files",
+    head, path = "/api/v2/uploads/{id}", tag = "files", operation_id = "upload_offset",
     params(
         ("id" = u64, Path, description = "The upload"),
         ("tus-resumable" = String, Header, description = "`1.0.0`"),
