@@ -16,11 +16,14 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 
+use crate::tls;
+use crate::trust::Trust;
+
 /// Most bytes in one message from the node: a page of 10,000 detailed entries fits.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
 /// Names the zone that a call is for.
 const ZONE: &str = "x-nexus-zone-id";
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Bytes of one answer that may arrive before they are taken.
 const STREAM_WINDOW: u32 = 1 << 20;
 /// The same of all answers together: more than all streams can hold, so that an answer that
@@ -77,7 +80,8 @@ impl Client {
     /// # Errors
     ///
     /// `Unavailable` if nothing answers there, `InvalidArgument` for a URL or a key that
-    /// cannot be one, `Unsupported` for `https`.
+    /// cannot be one, `Unauthenticated` for an `https://` node that no authority of this system
+    /// vouches for.
     pub async fn connect(url: &str, api_key: &str) -> Result<Self> {
         let options = Options {
             api_key: Some(api_key.to_owned()),
@@ -92,6 +96,16 @@ impl Client {
     ///
     /// As [`connect`](Self::connect).
     pub async fn connect_with(url: &str, options: Options) -> Result<Self> {
+        Self::connect_trusting(url, options, Trust::System).await
+    }
+
+    /// Connects to a node that has to show a certificate as `trust` says, if its URL is `https://`.
+    ///
+    /// # Errors
+    ///
+    /// As [`connect`](Self::connect); `Unauthenticated`, with the fact `fingerprint`, for another
+    /// certificate; `InvalidArgument` for a fingerprint and an `http://` URL.
+    pub async fn connect_trusting(url: &str, options: Options, trust: Trust) -> Result<Self> {
         let mut credentials = Credentials::new(&options)?;
         let (url, zone) = url.split_at(
             url.rfind("/zone:")
@@ -102,10 +116,17 @@ impl Client {
             let zone = zone.parse().map_err(|_| not_ascii(ZONE))?;
             credentials.0.push((ZONE, zone));
         }
-        let channel = endpoint(url)?
-            .connect()
-            .await
-            .map_err(|error| unreachable(url, error))?;
+        let channel = match trust {
+            _ if url.starts_with(tls::SCHEME) => tls::channel(url, trust).await?,
+            Trust::System => {
+                let channel = endpoint(url)?.connect().await;
+                channel.map_err(|error| unreachable(url, error))?
+            }
+            Trust::Pinned(_) => {
+                let message = "a fingerprint is given, and the URL is one without TLS; write https://, or give none";
+                return Err(Error::invalid(message).with("url", url.escape_debug()));
+            }
+        };
         Ok(Self {
             channel,
             credentials,
@@ -227,21 +248,11 @@ impl Interceptor for Credentials {
     }
 }
 
-fn endpoint(url: &str) -> Result<Endpoint> {
-    if url.starts_with("https:") {
-        return Err(Error::unsupported(
-            "this client does not speak TLS yet; use http:// to a node on this machine or through a \
-             tunnel",
-        )
-        .with("url", url.escape_debug()));
-    }
+pub(crate) fn endpoint(url: &str) -> Result<Endpoint> {
     let endpoint = Endpoint::from_shared(url.to_owned())
         .ok()
         .filter(|_| url.starts_with("http://"));
-    let endpoint = endpoint.ok_or_else(|| {
-        Error::invalid("a node's address is a URL like http://127.0.0.1:2026")
-            .with("url", url.escape_debug())
-    })?;
+    let endpoint = endpoint.ok_or_else(|| no_url(url))?;
     Ok(endpoint
         .connect_timeout(CONNECT_TIMEOUT)
         .tcp_nodelay(true)
@@ -253,7 +264,15 @@ fn endpoint(url: &str) -> Result<Endpoint> {
         .expect("the name and a version make a header"))
 }
 
-fn unreachable(url: &str, error: tonic::transport::Error) -> Error {
+pub(crate) fn no_url(url: &str) -> Error {
+    Error::invalid("a node's address is a URL like http://127.0.0.1:2026")
+        .with("url", url.escape_debug())
+}
+
+pub(crate) fn unreachable(
+    url: &str,
+    error: impl std::error::Error + Send + Sync + 'static,
+) -> Error {
     let message = format!(
         "no node answers at {url}; start one with `nexus-node`, or name the one you mean with its URL"
     );

@@ -48,6 +48,8 @@ mod reads;
 mod retention;
 mod search;
 mod snapshots;
+mod tls;
+mod trust;
 mod undo;
 mod workspaces;
 
@@ -76,3 +78,4 @@ pub use options::{
     SnapshotUpdate, TreeDiffQuery, UndoOptions, UndoWhat, WatchQuery, WatchStart,
 };
 pub use reads::{Content, FileBytes, Page};
+pub use trust::{Fingerprint, Trust};

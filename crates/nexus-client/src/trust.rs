@@ -1,0 +1,193 @@
+//! Which certificate a node must show.
+
+use std::fmt;
+use std::str::FromStr;
+use std::sync::Arc;
+
+use nexus_kernel::{Error, Result};
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{ClientConfig, verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{CertificateError, DigitallySignedStruct, OtherError, RootCertStore, SignatureScheme};
+use sha2::{Digest, Sha256};
+
+/// The SHA-256 of a certificate, written `sha256:` and 64 hexadecimal digits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Fingerprint([u8; 32]);
+
+impl fmt::Display for Fingerprint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "sha256:{}", hex::encode(self.0))
+    }
+}
+
+impl FromStr for Fingerprint {
+    type Err = Error;
+
+    /// Also as OpenSSL prints it: without `sha256:`, in capitals, with colons.
+    fn from_str(text: &str) -> Result<Self> {
+        let digits = text.trim().trim_start_matches("sha256:").replace(':', "");
+        let mut hash = [0; 32];
+        hex::decode_to_slice(digits, &mut hash).map_err(|_| {
+            Error::invalid(
+                "a fingerprint is sha256: and 64 hexadecimal digits, as the node prints it when it starts",
+            )
+        })?;
+        Ok(Self(hash))
+    }
+}
+
+/// What makes a node at an `https://` URL the right one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Trust {
+    /// An authority of this system has signed its certificate, for the name in the URL.
+    /// `SSL_CERT_FILE` and `SSL_CERT_DIR` name other authorities.
+    #[default]
+    System,
+    /// It has this very certificate, whatever that says of names and dates.
+    Pinned(Fingerprint),
+}
+
+impl Trust {
+    /// For other clients of the same node, as of HTTP.
+    #[must_use]
+    pub fn tls_config(self) -> ClientConfig {
+        #[expect(
+            deprecated,
+            reason = "ring is the one provider here, and has no post-quantum algorithms"
+        )]
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let mut roots = RootCertStore::empty();
+        if self == Self::System {
+            // Who cannot be read vouches for nobody.
+            roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        }
+        let verifier = Verifier {
+            trust: self,
+            roots,
+            algorithms: provider.signature_verification_algorithms,
+        };
+        ClientConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .expect("ring has ciphers for the usual versions")
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(verifier))
+            .with_no_client_auth()
+    }
+}
+
+/// A certificate that was not taken.
+#[derive(Clone, Debug)]
+pub(crate) struct Refused {
+    shown: Fingerprint,
+    why: Why,
+}
+
+#[derive(Clone, Debug)]
+enum Why {
+    NotPinned(Fingerprint),
+    NoAuthority,
+    Invalid(rustls::Error),
+}
+
+impl Refused {
+    /// The one that ended a handshake.
+    pub(crate) fn behind(error: &rustls::Error) -> Option<&Self> {
+        match error {
+            rustls::Error::InvalidCertificate(CertificateError::Other(other)) => {
+                other.0.downcast_ref()
+            }
+            _ => None,
+        }
+    }
+
+    /// Its fingerprint, if no authority knows of it.
+    pub(crate) fn stranger(&self) -> Option<Fingerprint> {
+        matches!(self.why, Why::NoAuthority).then_some(self.shown)
+    }
+
+    pub(crate) fn error(&self) -> Error {
+        let error = Error::unauthenticated(self.to_string()).with("fingerprint", self.shown);
+        match &self.why {
+            Why::NotPinned(pinned) => error.with("expected", pinned),
+            Why::NoAuthority => error,
+            Why::Invalid(cause) => error.with("cause", cause),
+        }
+    }
+}
+
+impl fmt::Display for Refused {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self.why {
+            Why::NotPinned(_) => "the node shows another certificate than expected, so nothing was sent; either it has a new one or somebody is in between: ask who runs it for its fingerprint",
+            Why::NoAuthority => "no authority of this system has signed the node's certificate, so nothing was sent; ask who runs it for its fingerprint, and go by that",
+            Why::Invalid(_) => "the node's certificate is not valid, so nothing was sent; check the name in the URL and the clock, or have it renewed",
+        })
+    }
+}
+
+impl std::error::Error for Refused {}
+
+#[derive(Debug)]
+struct Verifier {
+    trust: Trust,
+    roots: RootCertStore,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+impl ServerCertVerifier for Verifier {
+    fn verify_server_cert(
+        &self,
+        own: &CertificateDer<'_>,
+        chain: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        _ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        let shown = Fingerprint(Sha256::digest(own).into());
+        let by_authority = || {
+            let (own, algorithms) = (ParsedCertificate::try_from(own)?, self.algorithms.all);
+            verify_server_cert_signed_by_trust_anchor(&own, &self.roots, chain, now, algorithms)?;
+            verify_server_name(&own, name)
+        };
+        let verdict = match self.trust {
+            Trust::Pinned(pinned) if pinned == shown => Ok(()),
+            Trust::Pinned(pinned) => Err(Why::NotPinned(pinned)),
+            Trust::System => by_authority().map_err(|error| match error {
+                // The second: it calls itself an authority, as those of `openssl req -x509` do.
+                rustls::Error::InvalidCertificate(
+                    CertificateError::UnknownIssuer | CertificateError::Other(_),
+                ) => Why::NoAuthority,
+                error => Why::Invalid(error),
+            }),
+        };
+        verdict
+            .map_err(|why| CertificateError::Other(OtherError(Arc::new(Refused { shown, why }))))?;
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        verify_tls12_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        verify_tls13_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
+    }
+}
