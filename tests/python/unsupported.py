@@ -3,7 +3,7 @@
 import inspect
 
 from support import client, get, raises, run_checks, same
-from nexus_client import AsyncRemoteNexusFS, NexusError, RemoteNexusFS
+from nexus_client import AsyncRemoteNexusFS, NexusError, RemoteNexusFS, ValidationError
 
 METHODS = get("/api/nfs/status", key=None).json()["methods"]
 blocking = client()
@@ -18,13 +18,18 @@ def a_method_that_is_missing_says_so():
     for call in [
         lambda: blocking.namespace_list(),
         lambda: blocking.list_mounts(),
-        lambda: blocking.sandbox_list(),
         lambda: blocking.skills_list(),
         lambda: blocking.mcp_list_mounts(),
         lambda: blocking.oauth_list_providers(),
         lambda: blocking.memory.list(),
     ]:
         with raises(NexusError, "-32601", "there is no method"):
+            call()
+
+
+def sandboxes_are_off_and_name_their_setting():
+    for call in [blocking.sandbox_list, lambda: blocking.sandbox_create("a", provider="local")]:
+        with raises(ValidationError, "sandboxes.for"):
             call()
 
 

@@ -31,7 +31,19 @@ pub(crate) struct Cli {
     #[arg(long, value_name = "ADDRESS", global = true)]
     listen: Option<String>,
 
-    /// Allow an address that other machines can reach.
+    /// Serve TLS with a certificate of the node's own, and print its fingerprint.
+    #[arg(long, global = true)]
+    tls: bool,
+
+    /// Serve TLS with the certificate and chain in this PEM file.
+    #[arg(long, value_name = "FILE", global = true)]
+    tls_certificate: Option<String>,
+
+    /// The PEM file with its private key.
+    #[arg(long, value_name = "FILE", global = true)]
+    tls_key: Option<String>,
+
+    /// Allow an address that other machines can reach, without TLS.
     #[arg(long, global = true)]
     allow_remote: bool,
 
@@ -136,6 +148,13 @@ impl Cli {
             ("data", "--data", self.data.clone()),
             ("listen", "--listen", self.listen.clone()),
             ("allow_remote", "--allow-remote", switch(self.allow_remote)),
+            ("tls.self_made", "--tls", switch(self.tls)),
+            (
+                "tls.certificate",
+                "--tls-certificate",
+                self.tls_certificate.clone(),
+            ),
+            ("tls.key", "--tls-key", self.tls_key.clone()),
             ("mount.directory", "--mount", self.mount.clone()),
             ("log.level", "--log", self.log.clone()),
         ];

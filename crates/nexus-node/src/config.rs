@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use nexus_fs::HashAlgorithm;
 use nexus_kernel::{Error, Result};
-use nexus_service_api::Rate;
+use nexus_service_api::{Rate, Rights};
 use tracing_subscriber::filter::Targets;
 
 pub use key_source::KeySource;
@@ -37,6 +37,10 @@ pub struct Config {
     pub data: PathBuf,
     /// Where to listen.
     pub listen: SocketAddr,
+    /// With which certificate; in the clear if there is none.
+    pub tls: Option<TlsConfig>,
+    /// Who may run code on this machine, if anybody may.
+    pub sandboxes: Option<SandboxConfig>,
     /// What the zone is kept in.
     pub stores: StoreConfig,
     /// Where contents come from, if they are to move.
@@ -79,6 +83,31 @@ pub struct Config {
     pub log: LogConfig,
     /// How long a shutdown waits for requests under way.
     pub shutdown_deadline: Duration,
+}
+
+/// Where the node's certificate comes from.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum TlsConfig {
+    /// The node makes one, and keeps it.
+    SelfMade,
+    /// From PEM files.
+    Files {
+        /// With its chain.
+        certificate: PathBuf,
+        /// Without a passphrase.
+        key: PathBuf,
+    },
+}
+
+/// Who may have sandboxes, and what those do not see.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct SandboxConfig {
+    /// Who has less may not.
+    pub least: Rights,
+    /// Beside what the other settings name.
+    pub hidden: Vec<PathBuf>,
 }
 
 /// A provider of OpenID Connect.
@@ -207,10 +236,13 @@ impl Config {
     pub fn new(raw: &RawConfig) -> Result<Self> {
         let listen = raw.read(&set::LISTEN, values::address)?;
         let allow_remote = raw.read(&set::ALLOW_REMOTE, values::boolean)?;
-        check_listen(listen, allow_remote)?;
+        let tls = tls(raw)?;
+        check_listen(listen, allow_remote || tls.is_some())?;
         Ok(Self {
             data: raw.read(&set::DATA, values::path)?,
             listen,
+            tls,
+            sandboxes: sandboxes(raw)?,
             stores: StoreConfig {
                 metastore: raw.read(&set::METASTORE, str::parse)?,
                 objects: raw.read(&set::OBJECT_STORE, str::parse)?,
@@ -273,6 +305,26 @@ impl Config {
     }
 }
 
+fn tls(raw: &RawConfig) -> Result<Option<TlsConfig>> {
+    let self_made = raw.read(&set::TLS_SELF_MADE, values::boolean)?;
+    let certificate = raw.read(&set::TLS_CERTIFICATE, values::maybe_path)?;
+    match (certificate, raw.read(&set::TLS_KEY, values::maybe_path)?) {
+        (Some(certificate), Some(key)) => Ok(Some(TlsConfig::Files { certificate, key })),
+        (None, None) => Ok(self_made.then_some(TlsConfig::SelfMade)),
+        _ => Err(Error::invalid(
+            "TLS from files takes two settings; give tls.certificate and tls.key",
+        )),
+    }
+}
+
+fn sandboxes(raw: &RawConfig) -> Result<Option<SandboxConfig>> {
+    let named = raw.read(&set::SANDBOXES_HIDDEN, values::words)?;
+    let hidden = named.into_iter().map(PathBuf::from);
+    let hidden = hidden.chain(raw.file.clone()).collect();
+    let least = raw.read(&set::SANDBOXES_FOR, values::least_rights)?;
+    Ok(least.map(|least| SandboxConfig { least, hidden }))
+}
+
 fn cache(raw: &RawConfig) -> Result<CacheConfig> {
     let (folder, bytes_max) = raw.read(&set::OBJECT_CACHE, values::cache)?;
     Ok(CacheConfig {
@@ -324,8 +376,8 @@ fn check_listen(listen: SocketAddr, allow_remote: bool) -> Result<()> {
     let local = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), listen.port());
     Err(Error::invalid(format!(
         "this address can be reached from other machines, and keys and files would cross the \
-         network unencrypted; listen on {local}, or say --allow-remote if the network is trusted \
-         or a TLS proxy stands in front"
+         network unencrypted; listen on {local}, say --tls, or say --allow-remote if the network is \
+         trusted or a TLS proxy stands in front"
     ))
     .with("listen", listen))
 }

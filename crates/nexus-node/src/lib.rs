@@ -13,6 +13,7 @@
 //! ```
 #![deny(missing_docs)]
 
+mod certificate;
 mod config;
 mod data_folder;
 mod doors;
@@ -21,11 +22,13 @@ mod import;
 mod node;
 mod open_zone;
 mod probe;
+mod sandboxes;
 mod zones;
 
 pub use config::{
     Config, ContentConfig, HandleConfig, KeySource, LogConfig, LogFormat, MemoryConfig,
-    MountConfig, ProviderConfig, RawConfig, Sources, StoreConfig, StoreUri,
+    MountConfig, ProviderConfig, RawConfig, SandboxConfig, Sources, StoreConfig, StoreUri,
+    TlsConfig,
 };
 pub use data_folder::DataFolder;
 pub use import::ImportConfig;

@@ -19,9 +19,9 @@ use tokio_util::sync::CancellationToken;
 use crate::config::{Config, MountConfig};
 use crate::data_folder::DataFolder;
 use crate::doors::{self, Mount};
-use crate::drivers;
 use crate::open_zone::{Environment, OpenZone};
 use crate::zones::ZoneStores;
+use crate::{certificate, drivers, sandboxes};
 
 #[cfg(test)]
 mod tests;
@@ -34,6 +34,7 @@ pub struct Node;
 /// nothing acknowledged is lost.
 pub struct RunningNode {
     address: SocketAddr,
+    fingerprint: Option<String>,
     admin_key: Option<CreatedKey>,
     parts: Parts,
     stop: CancellationToken,
@@ -69,20 +70,27 @@ impl Node {
         // Before the data is touched: a first admin key must not be made and then lost
         // because nothing can be served.
         let (listener, address) = listen(config.listen).await?;
+        certificate::check(&config)?;
         let mut parts = Parts::open(&config).await?;
+        let data = parts.folder.as_ref().map(DataFolder::path);
+        let tls = certificate::open(&config, data)?;
+        let fingerprint = tls.as_ref().map(|tls| tls.fingerprint().to_owned());
+        let sandboxes = sandboxes::open(&config, data, address, tls.as_ref()).await?;
         let mount = match &config.mount {
             Some(mount) => Some(parts.mount(&config, mount).await?),
             None => None,
         };
-        let (app, services) = parts.start_services().await?;
+        let (app, mut services) = parts.start_services().await?;
+        (services.tls, services.sandboxes) = (tls, sandboxes);
         let admin_key = parts.root.keys.bootstrap().await?;
         let stop = CancellationToken::new();
         let stopping = stop.clone().cancelled_owned();
         let serving = tokio::spawn(nexus_server::serve_with(listener, app, services, stopping));
-        tracing::info!(%address, "listening");
+        tracing::info!(%address, fingerprint, "listening");
         let deadline = config.shutdown_deadline;
         Ok(RunningNode {
             address,
+            fingerprint,
             admin_key,
             parts,
             stop,
@@ -110,6 +118,7 @@ impl Node {
     /// `Unsupported` for a driver that is not in this build.
     pub fn check(config: &Config) -> Result<()> {
         drivers::check(config)?;
+        certificate::check(config)?;
         Environment::new(config).map(drop)
     }
 
@@ -168,6 +177,25 @@ impl RunningNode {
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// Its URL; with the name of this machine, if it serves TLS on all addresses.
+    #[must_use]
+    pub fn url(&self) -> String {
+        let address = self.address;
+        match self.fingerprint {
+            None => format!("http://{address}"),
+            Some(_) if address.ip().is_unspecified() => {
+                format!("https://{}:{}", certificate::host_name(), address.port())
+            }
+            Some(_) => format!("https://{address}"),
+        }
+    }
+
+    /// What clients know its certificate by, if it serves TLS.
+    #[must_use]
+    pub fn fingerprint(&self) -> Option<&str> {
+        self.fingerprint.as_deref()
     }
 
     /// The admin key that was made at this start, if it was the first on its data. Its

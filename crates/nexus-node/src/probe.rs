@@ -41,6 +41,7 @@ impl Node {
     /// As [`check`](Self::check); what is wrong with the data folder.
     pub async fn probe(config: &Config) -> Result<Vec<Probe>> {
         drivers::check(config)?;
+        crate::certificate::check(config)?;
         let folder = own_folder(config)?;
         let clock: Arc<dyn Clock> = Arc::new(SystemClock);
         let trial = Trial {

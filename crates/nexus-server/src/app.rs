@@ -21,6 +21,8 @@ use tokio_util::sync::CancellationToken;
 use crate::audit::Reason;
 use crate::handles::Handles;
 use crate::metrics::{Gauges, Metrics};
+use crate::sandboxes::Sandboxes;
+use crate::tls::Tls;
 use crate::zones::Zones;
 
 /// What the doors open onto, supplied by the node.
@@ -64,6 +66,10 @@ pub struct Services {
     pub zones: Option<Arc<Zones>>,
     /// The URL by which browsers reach the node, without a slash at its end.
     pub public_url: Option<String>,
+    /// Of a root zone, the certificate of the port. With it nothing is served in the clear.
+    pub tls: Option<Tls>,
+    /// Of a root zone, the sandboxes of all zones.
+    pub sandboxes: Option<Arc<Sandboxes>>,
 }
 
 impl Services {

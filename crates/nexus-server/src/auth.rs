@@ -68,7 +68,7 @@ async fn context(shared: &Shared, parts: &Parts) -> Result<Context> {
     in_turn(headers, || shared.app.keys.admit(&principal)).await?;
     check_zone(shared, &principal, headers)?;
     // Who is to stop a key that runs wild must get in.
-    if !principal.id.ends_with(VISITOR) {
+    if !is_visitor(&principal) {
         in_turn(headers, || shared.admit()).await?;
     }
     let agent = their_agent(shared, &principal, headers)?;
@@ -145,6 +145,11 @@ fn visiting(mut who: Principal, shared: &Shared) -> Principal {
         who.zone.clone_from(&shared.app.zone_id);
     }
     who
+}
+
+/// Whether it is an administrator of the root zone in another.
+pub(crate) fn is_visitor(who: &Principal) -> bool {
+    who.id.ends_with(VISITOR)
 }
 
 /// These doors open for credentials of their own zone, and a header can only say the same.

@@ -121,12 +121,9 @@ fn set_cookie(shared: &Shared, name: &str, value: &str) -> (HeaderName, String) 
     if value.is_empty() {
         line += "; Max-Age=0";
     }
-    if shared
-        .services
-        .public_url
-        .as_ref()
-        .is_some_and(|url| url.starts_with("https:"))
-    {
+    let root = shared.root().unwrap_or_else(|| shared.clone());
+    let url = shared.services.public_url.as_ref();
+    if root.services.tls.is_some() || url.is_some_and(|url| url.starts_with("https:")) {
         line += "; Secure";
     }
     (SET_COOKIE, line)

@@ -29,7 +29,9 @@ mod refusal;
 mod rest;
 mod router;
 mod rpc;
+mod sandboxes;
 mod serve;
+mod tls;
 mod zones;
 
 use nexus_service_api::wrong_json;
@@ -37,5 +39,7 @@ use nexus_service_api::wrong_json;
 pub use app::{App, Limits, Services};
 pub use metrics::{Figure, Gauges, Sample};
 pub use router::router;
+pub use sandboxes::{Runner, Sandboxes};
 pub use serve::{serve, serve_with};
+pub use tls::Tls;
 pub use zones::{ZoneHost, Zones};

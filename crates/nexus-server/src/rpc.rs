@@ -22,6 +22,7 @@ mod error;
 mod history;
 mod keys;
 mod relations;
+mod sandboxes;
 mod shares;
 mod table;
 mod tree;

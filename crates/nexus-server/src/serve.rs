@@ -5,9 +5,12 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::body::Body;
+use axum::{BoxError, Router};
+use futures::future::{Either, ok};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
-use hyper_util::server::graceful::GracefulShutdown;
+use hyper_util::server::graceful::{GracefulShutdown, Watcher};
 use hyper_util::service::TowerToHyperService;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpListener, TcpStream};
@@ -15,10 +18,12 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use crate::app::{App, Services, Shared};
+use crate::door::Door;
 use crate::front::dispatch;
 use crate::handles::SWEEP_EVERY;
 use crate::prompt::Prompt;
 use crate::router::routes;
+use crate::tls::{self, Opened};
 use crate::zones::Zones;
 
 /// A connection on which nothing passes is asked this often whether its peer still lives.
@@ -52,18 +57,14 @@ pub async fn serve_with(
     let silence_max = app.limits.silence_max;
     let permits = Arc::new(Semaphore::new(app.limits.connections_max));
     let shared = Shared::new(app, services);
-    let (root, router) = (shared.clone(), routes(shared.clone()));
-    let service = TowerToHyperService::new(tower::service_fn(move |request: http::Request<_>| {
-        dispatch(
-            root.clone(),
-            router.clone(),
-            request.map(axum::body::Body::new),
-        )
-    }));
+    let port = Arc::new(Port {
+        router: routes(shared.clone()),
+        root: shared.clone(),
+        builder: builder(silence_max),
+    });
     if let Some(zones) = &shared.services.zones {
         tokio::spawn(Arc::clone(zones).open_all(shared.clone()));
     }
-    let builder = builder(silence_max);
     let connections = GracefulShutdown::new();
     let cut_off = CancellationToken::new();
     let _when_dropped = cut_off.clone().drop_guard();
@@ -81,9 +82,7 @@ pub async fn serve_with(
             accepted = accepted => accepted,
             () = &mut shutdown => break,
         };
-        let stream = TokioIo::new(Prompt::new(stream, silence_max));
-        let connection = builder.serve_connection_with_upgrades(stream, service.clone());
-        let connection = connections.watch(connection.into_owned());
+        let connection = Box::pin(Arc::clone(&port).serve(stream, connections.watcher()));
         let cut_off = cut_off.clone();
         tokio::spawn(async move {
             tokio::select! {
@@ -100,9 +99,44 @@ pub async fn serve_with(
     drop(listener);
     closing.cancel();
     connections.shutdown().await;
+    if let Some(sandboxes) = &shared.services.sandboxes {
+        sandboxes.close().await;
+    }
     shared.handles.close_all().await;
     if let Some(zones) = &shared.services.zones {
         zones.close().await;
+    }
+}
+
+/// What all connections are served with.
+struct Port {
+    root: Shared,
+    router: Router,
+    builder: Builder<TokioExecutor>,
+}
+
+impl Port {
+    async fn serve(self: Arc<Self>, stream: TcpStream, watcher: Watcher) -> Result<(), BoxError> {
+        let (app, tls) = (&self.root.app, self.root.services.tls.as_ref());
+        let opening = tokio::time::timeout(app.limits.silence_max, tls::open(tls, stream));
+        let Opened { stream, is_refused } = tokio::select! {
+            biased;
+            opened = opening => opened??,
+            () = app.closing.cancelled() => return Ok(()),
+        };
+        let (root, router) = (self.root.clone(), self.router.clone());
+        let service = tower::service_fn(move |request: http::Request<_>| match is_refused {
+            true => Either::Left(ok(Door::of(request.uri().path()).refuse(tls::required()))),
+            false => Either::Right(dispatch(
+                root.clone(),
+                router.clone(),
+                request.map(Body::new),
+            )),
+        });
+        let stream = TokioIo::new(Prompt::new(stream, app.limits.silence_max));
+        let service = TowerToHyperService::new(service);
+        let connection = self.builder.serve_connection_with_upgrades(stream, service);
+        watcher.watch(connection.into_owned()).await
     }
 }
 

@@ -23,6 +23,8 @@ pub struct Sources {
 #[derive(Clone, Debug, Default)]
 pub struct RawConfig {
     given: BTreeMap<&'static str, Given>,
+    /// The file that was read.
+    pub(super) file: Option<PathBuf>,
 }
 
 #[derive(Clone, Debug)]
@@ -32,12 +34,16 @@ struct Given {
 }
 
 /// Variables that clients of a node read. A node started in the same shell meets them.
-const CLIENT_VARIABLES: [&str; 5] = [
+const CLIENT_VARIABLES: [&str; 9] = [
     "NEXUS_ZONE",
     "NEXUS_URL",
     "NEXUS_API_KEY",
     "NEXUS_KEY_FILE",
     "NEXUS_SESSION",
+    "NEXUS_FINGERPRINT",
+    "NEXUS_FENCE",
+    "NEXUS_RUN",
+    "NEXUS_REVISION",
 ];
 /// Names the configuration file; read by the command line.
 const FILE_VARIABLE: &str = "NEXUS_CONFIG";
@@ -53,6 +59,7 @@ impl RawConfig {
         let mut raw = Self::default();
         if let Some(file) = &sources.file {
             raw.add_file(file)?;
+            raw.file = Some(file.clone());
         }
         for (name, value) in &sources.environment {
             raw.add_variable(name, value)?;
@@ -83,7 +90,11 @@ impl RawConfig {
 
     fn add_file(&mut self, path: &Path) -> Result<()> {
         let shown = path.display().to_string();
-        let text = std::fs::read_to_string(path).map_err(|error| unreadable(path, error))?;
+        let bytes = std::fs::read(path).map_err(|error| unreadable(path, error))?;
+        let text = nexus_text::decode(&bytes).ok_or_else(|| {
+            Error::invalid("the configuration file is in a code page like Windows-1252, or no text; save it as UTF-8")
+                .with("file", &shown)
+        })?;
         let table: toml::Table = text.parse().map_err(|error: toml::de::Error| {
             let line = error
                 .span()

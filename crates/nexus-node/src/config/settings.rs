@@ -38,8 +38,15 @@ settings! {
     DATA: "data" = "./nexus-data";
     /// Address and port to listen on, for HTTP and gRPC alike. Port 0 takes a free one.
     LISTEN: "listen" = "127.0.0.1:2026";
-    /// Whether `listen` may be an address that other machines can reach.
+    /// Whether `listen` may be an address that other machines can reach, although there is no TLS.
     ALLOW_REMOTE: "allow_remote" = "false";
+    /// Whether to serve TLS with a certificate that the node makes at its first start and keeps in
+    /// the data folder. Clients know it by its fingerprint.
+    TLS_SELF_MADE: "tls.self_made" = "false";
+    /// A PEM file with a certificate to serve TLS with instead, and the chain after it. None if empty.
+    TLS_CERTIFICATE: "tls.certificate" = "";
+    /// A PEM file with its private key.
+    TLS_KEY: "tls.key" = "";
     /// Where names, attributes, history and small contents are kept: redb:FILE (without a
     /// file, in the data folder) or memory: (gone when the node stops).
     METASTORE: "metastore" = "redb:";
@@ -126,6 +133,12 @@ settings! {
     /// For whom the mount's changes are made, user:ID or agent:ID, in the operation log. Nobody
     /// else if empty.
     MOUNT_AS: "mount.as" = "";
+    /// Who may run code in sandboxes, which is on this machine, as this user and with its network:
+    /// nobody, admins (of the root zone) or writers (every key that may change files).
+    SANDBOXES_FOR: "sandboxes.for" = "nobody";
+    /// What sandboxes do not see of this machine, beside the node's own data, configuration, secrets and
+    /// home: paths, separated by commas.
+    SANDBOXES_HIDDEN: "sandboxes.hidden" = "";
     /// Least severity that is logged: off, error, warn, info, debug or trace; also by part,
     /// as in info,nexus_fs=debug.
     LOG_LEVEL: "log.level" = "info";

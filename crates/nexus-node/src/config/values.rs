@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_fs::HashAlgorithm;
-use nexus_service_api::parse_actor;
+use nexus_service_api::{Rights, parse_actor};
 use tracing_subscriber::filter::{LevelFilter, Targets};
 
 use super::{LogFormat, StoreUri};
@@ -93,6 +93,16 @@ pub(super) fn boolean(text: &str) -> Parsed<bool> {
         "true" | "1" | "yes" => Ok(true),
         "false" | "0" | "no" => Ok(false),
         _ => Err("write true or false"),
+    }
+}
+
+/// The least that somebody must have; none if nobody may.
+pub(super) fn least_rights(text: &str) -> Parsed<Option<Rights>> {
+    match text {
+        "nobody" => Ok(None),
+        "admins" => Ok(Some(Rights::Admin)),
+        "writers" => Ok(Some(Rights::ReadWrite)),
+        _ => Err("write nobody, admins or writers"),
     }
 }
 

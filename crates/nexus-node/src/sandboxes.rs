@@ -1,0 +1,94 @@
+//! What sandboxes need of this machine, and what they must not see of it.
+
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use nexus_kernel::{Error, Result};
+use nexus_server::{Runner, Sandboxes, Tls};
+
+use crate::config::{Config, KeySource, TlsConfig};
+
+const PROGRAM: &str = "nexus";
+/// Where systemd and container runtimes hand secrets to a service.
+const HANDED_SECRETS: [&str; 2] = ["/run/credentials", "/run/secrets"];
+
+/// Those of a node that listens at `address`, if the configuration lets anybody have some.
+pub(crate) async fn open(
+    config: &Config,
+    data: Option<&Path>,
+    mut address: SocketAddr,
+    tls: Option<&Tls>,
+) -> Result<Option<Arc<Sandboxes>>> {
+    let Some(wanted) = &config.sandboxes else {
+        return Ok(None);
+    };
+    let data = data.and_then(whole).ok_or_else(|| {
+        Error::invalid(
+            "sandboxes need a data folder, and a node in memory has none; take `sandboxes.for` out",
+        )
+    })?;
+    if address.ip().is_unspecified() {
+        address.set_ip(match address {
+            SocketAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
+            SocketAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
+        });
+    }
+    let url = format!("{}://{address}", tls.map_or("http", |_| "https"));
+    let mut runner = Runner::new(program()?, data.join("sandboxes"), url).await;
+    runner.fingerprint = tls.map(|tls| tls.fingerprint().to_owned());
+    let hidden = own_places(config).into_iter().chain(wanted.hidden.clone());
+    let hidden = hidden.filter_map(|path| whole(&path));
+    // A user without a home has the root for one.
+    runner.hidden = hidden.filter(|path| path.parent().is_some()).collect();
+    Ok(Some(Arc::new(Sandboxes::new(runner, wanted.least))))
+}
+
+/// Wherever the node has files of the zones, or secrets.
+fn own_places(config: &Config) -> Vec<PathBuf> {
+    let mut places = vec![config.data.clone()];
+    places.extend(HANDED_SECRETS.map(PathBuf::from));
+    places.extend(std::env::home_dir());
+    places.extend(config.object_cache.folder.clone());
+    places.extend(config.mount.iter().map(|mount| mount.directory.clone()));
+    let stores = [&config.stores.metastore, &config.stores.objects];
+    let further = config.objects_from.iter().chain(&config.record_store);
+    for store in stores.into_iter().chain(further) {
+        let path = store.path_or(&config.data);
+        match store.scheme() {
+            "redb" | "local" => places.push(path),
+            "sqlite" => places.extend(["", "-wal", "-shm", "-journal"].map(|ending| {
+                let mut file = path.clone();
+                file.as_mut_os_string().push(ending);
+                file
+            })),
+            _ => {}
+        }
+    }
+    let of_provider = config.provider.iter().flat_map(|it| &it.client_secret);
+    for secret in config.master_key.iter().chain(of_provider) {
+        if let KeySource::File(file) = secret {
+            places.push(file.clone());
+        }
+    }
+    if let Some(TlsConfig::Files { key, .. }) = &config.tls {
+        places.push(key.clone());
+    }
+    places
+}
+
+fn whole(path: &Path) -> Option<PathBuf> {
+    std::path::absolute(path).ok()
+}
+
+/// Beside this program, or on the PATH.
+fn program() -> Result<PathBuf> {
+    let own = std::env::current_exe().ok();
+    let beside = own.map(|own| own.with_file_name(PROGRAM));
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let on_path = std::env::split_paths(&path).map(|folder| folder.join(PROGRAM));
+    let found = beside.into_iter().chain(on_path).find(|it| it.is_file());
+    found.as_deref().and_then(whole).ok_or_else(|| {
+        Error::invalid("sandboxes are run by `nexus`, which is neither beside this program nor on the PATH; install it, or take `sandboxes.for` out")
+    })
+}
