@@ -134,9 +134,17 @@ impl Node<'_> {
     /// `127.0.0.1:PORT`.
     #[must_use]
     pub fn address(&self) -> &str {
-        self.url
-            .strip_prefix("http://")
-            .expect("the node said so when it started")
+        let parts = self.url.split_once("://");
+        parts.expect("the node said so when it started").1
+    }
+
+    /// What it has printed of its certificate.
+    #[must_use]
+    #[track_caller]
+    pub fn fingerprint(&self) -> String {
+        let said = |line: &str| line.strip_prefix("fingerprint: ").map(str::to_owned);
+        self.process
+            .wait_for_line("its fingerprint", WAIT_MAX, said)
     }
 
     /// The admin key of the first start.

@@ -3,18 +3,21 @@
 use std::path::Path;
 
 use http::HeaderMap;
-use nexus_client::{Client, Error, Fence, Options, Result, Timestamp};
+use nexus_client::{Client, Error, Fence, Options, Result, Timestamp, Trust};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
-use crate::connection::Connection;
+use crate::connection::{Connection, Extras};
 use crate::exit::Exit;
 use crate::io::io_error;
 use crate::output::Output;
-use crate::points;
+use crate::profile::Profile;
+use crate::report::{self, Voice};
+use crate::{known_nodes, points};
 
 /// What a command works with.
 pub struct App {
     connection: Connection,
+    extras: Extras,
     client: Option<Client>,
     /// Where results go.
     pub(crate) out: Output,
@@ -30,11 +33,18 @@ impl App {
     pub fn new(connection: Connection, out: Output, now: Timestamp) -> Self {
         Self {
             connection,
+            extras: Extras::default(),
             client: None,
             out,
             now,
             exit: Exit::Ok,
         }
+    }
+
+    /// The same, with what else was typed.
+    #[must_use]
+    pub fn with(self, extras: Extras) -> Self {
+        Self { extras, ..self }
     }
 
     /// The connection to the node, made at its first use.
@@ -68,7 +78,24 @@ impl App {
             on_behalf_of: self.connection.on_behalf_of.clone(),
             fences: self.connection.fences.clone(),
         };
-        Client::connect_with(&self.connection.url, options).await
+        let url = self.url();
+        if report::voice() == Voice::Verbose {
+            report::note(&format!("node {url}, key from {}", self.key_source()));
+        }
+        let trust = self.trust().await?;
+        let client = Client::connect_trusting(url, options, trust).await?;
+        if self.extras.fingerprint.is_some() {
+            known_nodes::remember(url, trust);
+        }
+        Ok(client)
+    }
+
+    /// Which certificate the node must show, if it has TLS.
+    pub(crate) async fn trust(&self) -> Result<Trust> {
+        match self.extras.fingerprint {
+            Some(given) => Ok(Trust::Pinned(given)),
+            None => known_nodes::trust(self.url()).await,
+        }
     }
 
     /// For a command whose `--as` means something else.
@@ -127,12 +154,29 @@ impl App {
         Ok(headers)
     }
 
-    /// The key that was given, or that the file given holds.
+    /// The key that was given, that the file given holds, or that the profile has for this node.
     pub(crate) fn api_key(&self) -> Result<Option<String>> {
+        if self.extras.url_of_profile {
+            // A key is not to go to the usual node because the profile could not be read.
+            Profile::load()?;
+        }
         match (&self.connection.key, &self.connection.key_file) {
             (Some(key), _) => Ok(Some(key.clone())),
             (None, Some(file)) => read_key(file).map(Some),
+            (None, None) if self.extras.key_of_profile => {
+                Ok(Profile::load()?.and_then(|profile| profile.key_for(self.url())))
+            }
             (None, None) => Ok(None),
+        }
+    }
+
+    /// Where that is from, in words.
+    pub(crate) fn key_source(&self) -> &'static str {
+        match (&self.connection.key, &self.connection.key_file) {
+            (Some(_), _) => "--key or NEXUS_API_KEY",
+            (None, Some(_)) => "--key-file or NEXUS_KEY_FILE",
+            (None, None) if matches!(self.api_key(), Ok(Some(_))) => "the profile",
+            (None, None) => "nowhere",
         }
     }
 }

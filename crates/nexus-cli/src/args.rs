@@ -6,9 +6,9 @@ use nexus_client::Result;
 use crate::app::App;
 use crate::commands::{
     agents, archive, care, completions, copy, credentials, cursors, delegate, diff, edit, grep,
-    history, keys, lineage, links, list, lock, log, mcp, metadata, mount, mount_store, names, read,
-    records, refusals, relations, retention, runs, search, sharing, snapshot, sql, undo, users,
-    watch, workspace, write, zone,
+    history, keys, lineage, links, list, lock, log, mcp, metadata, mount, mount_store, names,
+    profile, read, records, refusals, relations, retention, runs, search, sharing, snapshot, sql,
+    undo, users, watch, workspace, write, zone,
 };
 use crate::connection::Connection;
 use crate::exit::Exit;
@@ -109,7 +109,7 @@ commands! {
     Glob(search::Glob),
     /// Find lines by regular expression
     Grep(grep::Grep),
-    /// Find paths by tag or metadata
+    /// Find paths by name, tag or metadata
     Find(search::Find),
     /// Find files with the same content
     FindDuplicates(search::FindDuplicates),
@@ -197,6 +197,10 @@ commands! {
     Credentials(credentials::Credentials),
     /// Manage API keys
     Keys(keys::Keys),
+    /// Keep a node's URL and a key, so that no command needs them again: save, remove
+    Profile(profile::ProfileCommand),
+    /// Show which node is used, how, and as whom
+    Status(profile::Status),
     /// Show who the key says you are
     Whoami(care::Whoami),
     /// Ask whether the node answers

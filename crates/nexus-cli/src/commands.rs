@@ -23,6 +23,7 @@ pub(crate) mod metadata;
 pub(crate) mod mount;
 pub(crate) mod mount_store;
 pub(crate) mod names;
+pub(crate) mod profile;
 pub(crate) mod read;
 pub(crate) mod records;
 pub(crate) mod refusals;

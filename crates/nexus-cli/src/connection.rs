@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use nexus_client::Fence;
+use nexus_client::{Fence, Fingerprint};
 
 /// Which node to talk to, and as whom.
 #[derive(Args, Clone)]
@@ -50,6 +50,15 @@ pub struct Connection {
         value_delimiter = '\n'
     )]
     pub fences: Vec<Fence>,
+}
+
+/// What was typed beside a [`Connection`], for [`App::with`](crate::App::with).
+#[derive(Debug, Default)]
+pub struct Extras {
+    pub(crate) fingerprint: Option<Fingerprint>,
+    /// Whether the user's profile stands in for a key that is not given, and for the URL.
+    pub(crate) key_of_profile: bool,
+    pub(crate) url_of_profile: bool,
 }
 
 impl fmt::Debug for Connection {

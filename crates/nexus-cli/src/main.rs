@@ -10,7 +10,7 @@ fn main() -> ExitCode {
     if let Some(exit) = nexus_run::become_sandbox() {
         return exit;
     }
-    let cli = Cli::parse_with_zone(std::env::args_os().collect());
+    let (cli, extras) = Cli::parse_whole(std::env::args_os().collect());
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build();
@@ -21,7 +21,7 @@ fn main() -> ExitCode {
         has_colors(&stdout()),
         stdout().is_terminal(),
     );
-    let app = App::new(cli.connection, output, now());
+    let app = App::new(cli.connection, output, now()).with(extras);
     let exit = runtime.block_on(run(cli.command, app));
     // Reading standard input cannot be cancelled; it must not keep the command from ending.
     runtime.shutdown_background();

@@ -1,13 +1,33 @@
 //! Errors, warnings and successes as people and programs read them.
 
 use std::io::{IsTerminal, Write, stderr};
+use std::sync::OnceLock;
 
 use nexus_client::{Changed, Error, Kind, Outcome, Result};
 use serde_json::{Map, Value};
 
 use crate::app::App;
 use crate::exit::Exit;
-use crate::{format, json};
+use crate::{format, json, known_nodes};
+
+/// How much is said beside results, warnings and errors.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Voice {
+    Quiet,
+    Usual,
+    Verbose,
+}
+
+/// One for the process, as standard error is.
+static VOICE: OnceLock<Voice> = OnceLock::new();
+
+pub(crate) fn speak(voice: Voice) {
+    VOICE.get_or_init(|| voice);
+}
+
+pub(crate) fn voice() -> Voice {
+    VOICE.get().copied().unwrap_or(Voice::Usual)
+}
 
 /// Writes the error to standard error, and gives the status to end with.
 pub(crate) fn report(error: &Error, as_json: bool) -> Exit {
@@ -28,7 +48,9 @@ pub(crate) fn warn(text: &str) {
 
 /// Writes to standard error what is good to know.
 pub(crate) fn note(text: &str) {
-    aside(&format!("note: {text}"));
+    if voice() != Voice::Quiet {
+        aside(&format!("note: {text}"));
+    }
 }
 
 /// Writes a line of a text to standard error.
@@ -38,11 +60,14 @@ pub(crate) fn aside(line: &str) {
 
 /// Whether people watch standard error.
 pub(crate) fn is_watched() -> bool {
-    stderr().is_terminal()
+    voice() != Voice::Quiet && stderr().is_terminal()
 }
 
 fn text(error: &Error) -> String {
-    let hint = hint(error.kind());
+    let hint = match error.fact("fingerprint") {
+        Some(_) => Some(known_nodes::advice()),
+        None => hint(error.kind()).map(str::to_owned),
+    };
     let error = format::printable(&error.to_string());
     match hint {
         Some(hint) => format!("error: {error}\nhint: {hint}"),
@@ -81,6 +106,7 @@ pub(crate) fn wrote(app: &mut App, path: &str, changed: &Changed) -> Result<()> 
     app.out.show(
         || json::of(changed),
         |_| match &changed.stat {
+            _ if voice() == Voice::Quiet => String::new(),
             Some(stat) if !stat.is_dir() => {
                 let size = format::size(stat.size);
                 format!(
@@ -93,7 +119,13 @@ pub(crate) fn wrote(app: &mut App, path: &str, changed: &Changed) -> Result<()> 
     )
 }
 
-/// Shows a change that leaves nothing to tell: silent for people.
-pub(crate) fn done(app: &mut App, changed: &Changed) -> Result<()> {
-    app.out.show(|| json::of(changed), |_| String::new())
+/// Shows a change that leaves nothing to tell: silent for people, unless they ask.
+pub(crate) fn done(app: &mut App, path: &str, changed: &Changed) -> Result<()> {
+    app.out.show(
+        || json::of(changed),
+        |_| match voice() {
+            Voice::Verbose => format::printable(&format!("{path}: revision {}", changed.revision)),
+            _ => String::new(),
+        },
+    )
 }

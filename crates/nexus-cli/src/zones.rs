@@ -4,58 +4,57 @@ use std::ffi::OsString;
 
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
-use clap::{Arg, ArgMatches, CommandFactory, FromArgMatches};
+use clap::{Arg, ArgMatches, Command};
 use nexus_api::split_zone;
 
-use crate::args::Cli;
 use crate::io::STANDARD;
 use crate::location::{Location, MARK, PastPath, RemotePath};
 
-impl Cli {
-    /// Reads what was typed, or ends the process with why it cannot.
-    #[must_use]
-    pub fn parse_with_zone(mut words: Vec<OsString>) -> Self {
-        let flag = Arg::new("zone")
-            .long("zone")
-            .value_name("NAME")
-            .env("NEXUS_ZONE")
-            .global(true);
-        let help = "The zone that an administrator of the root zone enters; a path like /zone:NAME/a names it too";
-        let mut command = Self::command().arg(flag.help(help).help_heading("Global options"));
-        let mut read = |words: &[OsString]| {
-            command
-                .try_get_matches_from_mut(words)
-                .unwrap_or_else(|error| error.exit())
-        };
-        let mut matches = read(&words);
-        let mut zone = matches
-            .get_one::<String>("zone")
-            .filter(|zone| !zone.is_empty())
-            .cloned();
-        let paths = paths("", &matches);
-        if let Some((named, _)) = paths.iter().find_map(|path| in_zone(path)) {
-            let mut replaced = 0;
-            for path in &paths {
-                let Some((_, rest)) = in_zone(path).filter(|(zone, _)| *zone == named) else {
-                    let why = "a command works in one zone; begin each of its paths with the same /zone:NAME\n";
-                    clap::Error::raw(ErrorKind::ArgumentConflict, why).exit();
-                };
-                for word in &mut words {
-                    replaced += usize::from(replace(word, path, &rest));
-                }
-            }
-            if replaced != paths.len() {
-                let why = "it is not clear which of these words are paths; name the zone by --zone instead\n";
+pub(crate) fn flag() -> Arg {
+    let help = "The zone that an administrator of the root zone enters; a path like /zone:NAME/a names it too";
+    Arg::new("zone")
+        .long("zone")
+        .value_name("NAME")
+        .env("NEXUS_ZONE")
+        .help(help)
+}
+
+/// What was typed, with its paths as they are in their zone, and that zone; or ends the process
+/// with why it cannot be read.
+pub(crate) fn read(
+    command: &mut Command,
+    mut words: Vec<OsString>,
+) -> (ArgMatches, Option<String>) {
+    let mut read = |words: &[OsString]| {
+        command
+            .try_get_matches_from_mut(words)
+            .unwrap_or_else(|error| error.exit())
+    };
+    let mut matches = read(&words);
+    let mut zone = matches
+        .get_one::<String>("zone")
+        .filter(|zone| !zone.is_empty())
+        .cloned();
+    let paths = paths("", &matches);
+    if let Some((named, _)) = paths.iter().find_map(|path| in_zone(path)) {
+        let mut replaced = 0;
+        for path in &paths {
+            let Some((_, rest)) = in_zone(path).filter(|(zone, _)| *zone == named) else {
+                let why = "a command works in one zone; begin each of its paths with the same /zone:NAME\n";
                 clap::Error::raw(ErrorKind::ArgumentConflict, why).exit();
+            };
+            for word in &mut words {
+                replaced += usize::from(replace(word, path, &rest));
             }
-            (zone, matches) = (Some(named.to_owned()), read(&words));
         }
-        let mut cli = Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-        if let Some(zone) = zone {
-            cli.connection.url = format!("{}/zone:{zone}", of_node(&cli.connection.url));
+        if replaced != paths.len() {
+            let why =
+                "it is not clear which of these words are paths; name the zone by --zone instead\n";
+            clap::Error::raw(ErrorKind::ArgumentConflict, why).exit();
         }
-        cli
+        (zone, matches) = (Some(named.to_owned()), read(&words));
     }
+    (matches, zone)
 }
 
 /// A URL without its zone.

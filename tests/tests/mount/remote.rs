@@ -113,3 +113,14 @@ fn two_mounts_of_a_node_see_what_the_other_does() {
     one.unmount();
     other.unmount();
 }
+
+/// The mount speaks TLS.
+#[test]
+fn a_node_is_mounted_over_tls() {
+    let home = Home::new();
+    let node = home.start_with(&[("NEXUS_TLS_SELF_MADE", "true")]);
+    let mount = Remote::mount_with(node.cli(), &["--fingerprint", &node.fingerprint()]);
+    fs::write(mount.path("a"), "made").expect("it is mounted");
+    mount.unmount();
+    assert_eq!(node.cli().ok(["cat", "/a"]), "made");
+}

@@ -12,17 +12,22 @@ use crate::app::App;
 use crate::commands::names::{destination, is_directory};
 use crate::io::{io_error, standard_input};
 use crate::location::{Location, PastPath, RemotePath, join};
-use crate::report::{is_watched, wrote};
+use crate::report::{Voice, is_watched, voice, wrote};
 use crate::shared_args::AtArgument;
 use crate::transfer::{Download, Summary, download, upload};
 
+mod several;
+
 #[derive(Args, Debug)]
-#[command(after_help = "\
+#[command(
+    override_usage = "nexus cp [OPTIONS] <FROM> <TO>\n       nexus cp [OPTIONS] <FROM>... <DIRECTORY>",
+    after_help = "\
 A path on the node begins with nx: (nx:/docs/a.txt); - is standard input or output, and any other
 path is on this computer.
 
 Examples:
   nexus cp ./a.txt nx:/docs/             To the node, into a directory
+  nexus cp -r a.txt src nx:/docs/        Several, each under its own name
   pg_dump db | nexus cp - nx:/db.sql     What a program writes
   nexus cp -r ./project nx:/project      A whole folder; run it again to resume or refresh
   nexus cp -r nx:/project ./back --at 42 From the node, as of revision 42
@@ -32,12 +37,16 @@ With -r what is in the source comes to be in the destination, whether that exist
 nothing is removed there. Permission bits, times, symbolic links and hard links are kept, but
 set-user-ID, set-group-ID and sticky bits do not come to this computer. Below the destination a
 symbolic link that is in the way is replaced, never followed. Files with the same content are not
-sent again.")]
+sent again."
+)]
 pub struct Cp {
     /// What to copy
     from: Location,
     /// Where to; an existing directory, or a path that ends in /, takes a file under its own name
     to: Location,
+    /// With these, the last of all is where to
+    #[arg(hide = true)]
+    more: Vec<Location>,
     /// Directories with all below them
     #[arg(short, long)]
     recursive: bool,
@@ -51,8 +60,28 @@ pub struct Cp {
 impl Cp {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?.patient();
+        let Some((directory, more)) = self.more.split_last() else {
+            return self
+                .copy(client, self.from.clone(), self.to.clone(), app)
+                .await;
+        };
+        let sources: Vec<_> = [&self.from, &self.to].into_iter().chain(more).collect();
+        let places = several::places(&client, &sources, directory).await?;
+        for (from, to) in sources.into_iter().zip(places) {
+            self.copy(client.clone(), from.clone(), to, app).await?;
+        }
+        Ok(())
+    }
+
+    async fn copy(
+        &self,
+        client: Client,
+        from: Location,
+        to: Location,
+        app: &mut App,
+    ) -> Result<()> {
         let watch = is_watched() && !app.out.is_json();
-        match (self.from.clone(), self.to.clone()) {
+        match (from, to) {
             (
                 Location::Local(from),
                 Location::Remote {
@@ -251,5 +280,11 @@ pub(crate) fn finish(app: &mut App, summary: &Summary) -> Result<()> {
     if summary.left_out > 0 {
         app.exit = crate::exit::Exit::Failure;
     }
-    app.out.show(|| summary.json(), |_| summary.text())
+    app.out.show(
+        || summary.json(),
+        |_| match voice() {
+            Voice::Quiet => String::new(),
+            _ => summary.text(),
+        },
+    )
 }

@@ -17,7 +17,9 @@ mod lines;
 use lines::Lines;
 
 #[derive(Args, Debug)]
-#[command(after_help = "\
+#[command(
+    args_override_self = true,
+    after_help = "\
 Examples:
   nexus grep 'fn main' /project --include '*.rs'
   nexus grep -iF 'to do' -C 2                     Plain text, two lines around each match
@@ -25,7 +27,8 @@ Examples:
 
 A text is UTF-8, or what its byte order mark says, and its lines end with \\n or \\r\\n. Of a file with a
 zero byte the lines before it are shown, and then whether there are more; -a shows them. Ends with 1 if
-nothing matched, and with another status if a file could not be searched; the others are.")]
+nothing matched, and with another status if a file could not be searched; the others are."
+)]
 pub struct Grep {
     /// A regular expression
     pattern: String,
@@ -68,6 +71,13 @@ pub struct Grep {
     /// Leave out hidden names and what .gitignore files say
     #[arg(long)]
     ignore: bool,
+    /// Print nothing; the status says whether there is a match
+    #[arg(short, long)]
+    quiet: bool,
+    /// Changes nothing, nor do -R, -n, -H and -E: all below is searched, with names and numbers of
+    /// lines, by extended expressions
+    #[arg(short = 'r', short_aliases = ['R', 'n', 'H', 'E'])]
+    _habit: bool,
     #[command(flatten)]
     at: AtArgument,
 }
@@ -75,7 +85,7 @@ pub struct Grep {
 impl Grep {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
-        let names_only = self.files_with_matches;
+        let (names_only, quiet) = (self.files_with_matches, self.quiet);
         let mut lines = Lines::new(app.out.style(), app.out.is_live(), self.has_context());
         let (text, query) = (self.text, self.query(app).await?);
         let mut matches = match text {
@@ -85,7 +95,9 @@ impl Grep {
         app.exit = Exit::Failure;
         while let Some(found) = matches.try_next().await? {
             app.exit = Exit::Ok;
-            if names_only {
+            if quiet {
+                return Ok(());
+            } else if names_only {
                 show_name(&found, app)?;
             } else if app.out.is_json() {
                 app.out.show(|| json::of(&found), |_| String::new())?;

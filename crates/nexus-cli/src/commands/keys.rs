@@ -6,7 +6,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use futures::TryStreamExt;
 use nexus_client::{
-    At, Client, Key, KeyUpdate, Kind, NewKeyOptions, PrincipalKind, Rate, Result, Rights,
+    At, Client, Error, Key, KeyUpdate, Kind, NewKeyOptions, PrincipalKind, Rate, Result, Rights,
 };
 
 use crate::app::App;
@@ -25,7 +25,7 @@ Examples:
   nexus keys update KEY_ID --rights read-only
   nexus keys limit KEY_ID --per-second 20 --burst 200
   nexus keys list
-  nexus keys revoke KEY_ID")]
+  nexus keys revoke ci")]
 pub struct Keys {
     #[command(subcommand)]
     action: Action,
@@ -44,7 +44,7 @@ enum Action {
     Limit(Limit),
     /// End keys at once
     Revoke {
-        /// As `nexus keys list` shows them, or the keys themselves
+        /// Their ids as `nexus keys list` shows them, their names, or the keys themselves
         #[arg(required = true, value_parser = key_id)]
         key_ids: Vec<String>,
     },
@@ -123,7 +123,7 @@ impl Keys {
             }
             Action::Revoke { key_ids } => {
                 for key_id in key_ids {
-                    let key = client.revoke_key(&key_id).await?;
+                    let key = revoke(&client, &key_id).await?;
                     app.out.show(|| json::of(&key), |style| line(&key, style))?;
                 }
                 Ok(())
@@ -191,6 +191,28 @@ impl Limit {
         });
         let key = app.client().await?.limit_key(&self.key_id, rate).await?;
         app.out.show(|| json::of(&key), |style| line(&key, style))
+    }
+}
+
+/// The key of this id or, if there is none, the one of this name that is not revoked yet.
+async fn revoke(client: &Client, id_or_name: &str) -> Result<Key> {
+    let unknown = match client.revoke_key(id_or_name).await {
+        Err(error) if matches!(error.kind(), Kind::NotFound | Kind::InvalidArgument) => error,
+        revoked => return revoked,
+    };
+    let Ok(mut keys) = client.keys().try_collect::<Vec<_>>().await else {
+        return Err(unknown);
+    };
+    keys.retain(|key| key.name == id_or_name && key.revoked.is_none());
+    let ids: Vec<_> = keys.iter().map(|key| &*key.key_id).collect();
+    match ids[..] {
+        [] => Err(unknown),
+        [id] => client.revoke_key(id).await,
+        _ => Err(
+            Error::invalid("several keys have this name; say which by its id")
+                .with("name", id_or_name)
+                .with("ids", ids.join(", ")),
+        ),
     }
 }
 

@@ -15,12 +15,15 @@ use crate::style::{Paint, Style};
 const PAGE: u32 = 1000;
 
 #[derive(Args, Debug)]
-#[command(after_help = "\
+#[command(
+    args_override_self = true,
+    after_help = "\
 Examples:
   nexus ls                      The top directory
   nexus ls -l /docs             With attributes
   nexus ls -R / --at 42         All there was at revision 42
-  nexus --json ls -lR / | jq -r 'select(.kind == \"file\") | .stat.etag'")]
+  nexus --json ls -lR / | jq -r 'select(.kind == \"file\") | .stat.etag'"
+)]
 pub struct Ls {
     /// A directory or file
     #[arg(default_value = "/")]
@@ -31,6 +34,9 @@ pub struct Ls {
     /// All below too
     #[arg(short = 'R', long)]
     recursive: bool,
+    /// Changes nothing, nor does -h beside -l: all names are shown, one a line, with sizes for people
+    #[arg(short = 'a', short_aliases = ['A', '1'], long = "all")]
+    _habit: bool,
     #[command(flatten)]
     at: AtArgument,
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
-use nexus_client::Result;
+use nexus_client::{Kind, Result, Trust};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::sync::Mutex;
@@ -64,7 +64,15 @@ impl Mcp {
             app.url().trim_end_matches('/'),
             profile.get_name()
         );
-        let relay = Relay::new(app.headers(&run)?, url, Arc::clone(&out))?;
+        let trust = app.trust().await?;
+        // A wrong certificate is said at once, with what to do; a node that is away may come back.
+        if (url.starts_with("https://") || trust != Trust::System)
+            && let Err(error) = app.client().await
+            && error.kind() != Kind::Unavailable
+        {
+            return Err(error);
+        }
+        let relay = Relay::new(app.headers(&run)?, url, trust, Arc::clone(&out))?;
         let (relay, mut calls) = (Arc::new(relay), Calls::default());
         let mut input = BufReader::new(tokio::io::stdin());
         loop {

@@ -73,7 +73,7 @@ impl Meta {
                 let changed = client
                     .set_metadata(path.as_str(), set, Vec::new(), durability.into())
                     .await?;
-                done(app, &changed)
+                done(app, path.as_str(), &changed)
             }
             MetaAction::Rm {
                 path,
@@ -83,7 +83,7 @@ impl Meta {
                 let changed = client
                     .set_metadata(path.as_str(), Vec::new(), keys, durability.into())
                     .await?;
-                done(app, &changed)
+                done(app, path.as_str(), &changed)
             }
         }
     }
@@ -205,7 +205,7 @@ impl Tag {
         let changed = client
             .set_tags(path.as_str(), add, remove, durability.into())
             .await?;
-        done(app, &changed)
+        done(app, path.as_str(), &changed)
     }
 }
 

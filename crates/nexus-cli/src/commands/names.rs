@@ -8,6 +8,7 @@ use nexus_client::{
 use super::sharing::{audience, warn_of_new_readers};
 use crate::app::App;
 use crate::location::{RemotePath, join};
+use crate::modes::Mode;
 use crate::report::done;
 use crate::shared_args::{self, DurabilityArgument};
 
@@ -61,7 +62,7 @@ impl Mv {
         if let Some((before, after)) = before.zip(audience(&client, &to).await) {
             warn_of_new_readers(&before, &after);
         }
-        done(app, &changed)
+        done(app, to.as_str(), &changed)
     }
 }
 
@@ -127,7 +128,7 @@ impl Rm {
         };
         for path in &self.paths {
             match client.remove(path.as_str(), options.clone()).await {
-                Ok(changed) => done(app, &changed)?,
+                Ok(changed) => done(app, path.as_str(), &changed)?,
                 Err(error) if self.force && error.kind() == Kind::NotFound => {}
                 Err(error) => return Err(error),
             }
@@ -165,7 +166,7 @@ impl Mkdir {
         };
         for path in &self.paths {
             let changed = client.mkdir(path.as_str(), options).await?;
-            done(app, &changed)?;
+            done(app, path.as_str(), &changed)?;
         }
         Ok(())
     }
@@ -200,18 +201,19 @@ impl Ln {
                     .await?
             }
         };
-        done(app, &changed)
+        done(app, path, &changed)
     }
 }
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Example:
-  nexus chmod 755 /bin/run.sh")]
+Examples:
+  nexus chmod 755 /bin/run.sh
+  nexus chmod +x /bin/run.sh")]
 pub struct Chmod {
-    /// Permission bits, octal
-    #[arg(value_parser = shared_args::mode)]
-    mode: u32,
+    /// Permission bits: octal, or changes like +x and u=rw,go-w
+    #[arg(allow_hyphen_values = true)]
+    mode: Mode,
     /// Files or directories
     #[arg(required = true)]
     paths: Vec<RemotePath>,
@@ -222,14 +224,23 @@ pub struct Chmod {
 impl Chmod {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
-        let set = SetAttributes {
-            mode: Some(self.mode),
-            durability: self.durability.into(),
-            ..SetAttributes::default()
-        };
         for path in &self.paths {
+            let mode = match &self.mode {
+                Mode::Exactly(bits) => *bits,
+                Mode::Changed(clauses) => {
+                    let now = client.stat(path.as_str(), At::latest()).await?.mode;
+                    clauses
+                        .iter()
+                        .fold(now, |bits, clause| clause.applied_to(bits))
+                }
+            };
+            let set = SetAttributes {
+                mode: Some(mode),
+                durability: self.durability.into(),
+                ..SetAttributes::default()
+            };
             let changed = client.set_attributes(path.as_str(), set).await?;
-            done(app, &changed)?;
+            done(app, path.as_str(), &changed)?;
         }
         Ok(())
     }

@@ -1,15 +1,17 @@
 //! `glob`, `find`, `find-duplicates`.
 
+use std::future::ready;
+
 use clap::Args;
 use futures::TryStreamExt;
 use futures::stream::BoxStream;
-use nexus_client::{DirEntry, GlobQuery, Result};
+use nexus_client::{At, DirEntry, FileKind, GlobQuery, Result};
 
 use crate::app::App;
 use crate::commands::metadata::key_and_value;
 use crate::format;
 use crate::json;
-use crate::location::{PastPath, RemotePath};
+use crate::location::{PastPath, RemotePath, below};
 use crate::patterns::{cannot_match, pattern};
 use crate::report::note;
 use crate::shared_args::AtArgument;
@@ -68,15 +70,25 @@ async fn show_paths(mut found: BoxStream<'static, Result<DirEntry>>, app: &mut A
 }
 
 #[derive(Args, Debug)]
-#[group(required = true, multiple = false)]
+#[group(required = true, multiple = true)]
 #[command(after_help = "\
 Examples:
+  nexus find /project -name '*.rs'
+  nexus find /project -type d
   nexus find --tag draft
   nexus find --meta project=apollo
   nexus find --meta project           Any value")]
 pub struct Find {
+    /// Only below this directory
+    path: Option<RemotePath>,
+    /// What has such a name; also written -name
+    #[arg(long, value_name = "GLOB", conflicts_with_all = ["tag", "meta"])]
+    name: Option<String>,
+    /// Only files, directories or symbolic links; also written -type
+    #[arg(long = "type", value_name = "TYPE", value_parser = ["f", "d", "l"])]
+    kind: Option<String>,
     /// What has this tag
-    #[arg(long)]
+    #[arg(long, conflicts_with = "meta")]
     tag: Option<String>,
     /// What has this metadata key, and this value if one is given
     #[arg(long, value_name = "KEY[=VALUE]")]
@@ -86,16 +98,35 @@ pub struct Find {
 impl Find {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
-        let mut count = 0;
-        if let Some(tag) = &self.tag {
-            count += show_paths(client.find_by_tag(tag), app).await?;
-        }
-        if let Some(meta) = &self.meta {
-            let (key, value) = key_and_value(meta);
-            let value = value.map(|value| value.to_owned().into());
-            count += show_paths(client.find_by_metadata(key, value), app).await?;
-        }
-        if count == 0 {
+        let top = self.path.map(|path| path.to_string());
+        // `.` is the top, as the node has no working directory.
+        let top = top.filter(|top| top != "/.").unwrap_or_else(|| "/".into());
+        let found = match (&self.tag, &self.meta) {
+            (Some(tag), _) => client.find_by_tag(tag),
+            (_, Some(meta)) => {
+                let (key, value) = key_and_value(meta);
+                client.find_by_metadata(key, value.map(|value| value.to_owned().into()))
+            }
+            _ => {
+                let query = GlobQuery {
+                    at: At::latest(),
+                    pattern: format!("**/{}", self.name.as_deref().unwrap_or("*")),
+                    path: top.clone(),
+                    ignore: false,
+                };
+                client.glob(query).await?
+            }
+        };
+        let found = found.try_filter(move |entry| {
+            let letter = match entry.kind {
+                FileKind::File => "f",
+                FileKind::Directory => "d",
+                FileKind::Symlink => "l",
+            };
+            let is_of_kind = self.kind.as_ref().is_none_or(|kind| kind == letter);
+            ready(is_of_kind && below(&entry.path, &top).is_ok())
+        });
+        if show_paths(Box::pin(found), app).await? == 0 {
             note("nothing has that");
         }
         Ok(())

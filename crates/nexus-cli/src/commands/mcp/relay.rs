@@ -8,10 +8,11 @@ use bytes::Bytes;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode};
 use http_body_util::Full;
+use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
-use nexus_client::{Error, Result};
+use nexus_client::{Error, Result, Trust};
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -32,7 +33,7 @@ pub(super) struct Relay {
     url: String,
     /// Who calls.
     headers: HeaderMap,
-    client: Client<HttpConnector, Full<Bytes>>,
+    client: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
     session: Mutex<Session>,
     /// Held while a session is begun again, which one does for all.
     beginning: tokio::sync::Mutex<()>,
@@ -52,14 +53,23 @@ struct Session {
 }
 
 impl Relay {
-    pub(super) fn new(headers: HeaderMap, url: String, out: Arc<Out>) -> Result<Self> {
-        if !url.starts_with("http://") {
-            return Err(Error::unsupported("a node is reached by http://").with("url", url));
+    pub(super) fn new(
+        headers: HeaderMap,
+        url: String,
+        trust: Trust,
+        out: Arc<Out>,
+    ) -> Result<Self> {
+        if !url.starts_with("http://") && !url.starts_with("https://") {
+            return Err(
+                Error::unsupported("a node is reached by http:// or https://").with("url", url),
+            );
         }
+        let connector = HttpsConnectorBuilder::new().with_tls_config(trust.tls_config());
+        let connector = connector.https_or_http().enable_http1().build();
         Ok(Self {
             url,
             headers,
-            client: Client::builder(TokioExecutor::new()).build_http(),
+            client: Client::builder(TokioExecutor::new()).build(connector),
             session: Mutex::default(),
             beginning: tokio::sync::Mutex::default(),
             out,
@@ -225,9 +235,13 @@ impl Relay {
         request.headers_mut().extend(headers);
         let answer = self.client.request(request).await;
         answer.map(Answer::new).map_err(|error| {
+            let causes = std::iter::successors(std::error::Error::source(&error), |it| it.source());
+            let problem = causes
+                .last()
+                .map_or_else(|| error.to_string(), ToString::to_string);
             Error::unavailable("the node does not answer; is it running?")
                 .with("url", &self.url)
-                .with("problem", error)
+                .with("problem", problem)
         })
     }
 }

@@ -1,0 +1,54 @@
+//! Where each of several sources lands.
+
+use std::collections::HashSet;
+
+use nexus_client::{Client, Error, Result};
+
+use super::refuse_at;
+use crate::commands::names::is_directory;
+use crate::location::{Location, join};
+
+/// Each under its own name in a directory that is there.
+pub(super) async fn places(
+    client: &Client,
+    sources: &[&Location],
+    directory: &Location,
+) -> Result<Vec<Location>> {
+    let is_there = match directory {
+        Location::Remote { path, .. } => {
+            path.point
+                .as_deref()
+                .map_or(Ok(()), |point| refuse_at(&point.into()))?;
+            is_directory(client, path.as_str()).await?
+        }
+        Location::Local(folder) => folder.is_dir(),
+        Location::Standard => false,
+    };
+    if !is_there {
+        return Err(Error::wrong_type(
+            "several are copied into a directory, and the last path is none; make it first",
+        ));
+    }
+    let mut names = HashSet::new();
+    let place = |source: &&Location| {
+        let name = match source {
+            Location::Remote { path, .. } => path.path.name(),
+            Location::Local(path) => path.file_name().and_then(|name| name.to_str()),
+            Location::Standard => None,
+        };
+        let name = name.filter(|name| names.insert((*name).to_owned()));
+        let name = name.ok_or_else(|| {
+            Error::invalid("each of several sources needs a name in UTF-8 that no other has; copy them one by one")
+        })?;
+        Ok(match directory {
+            Location::Remote { path, .. } => {
+                let Ok(path) = join(path.as_str(), name).parse();
+                let directory = false;
+                Location::Remote { path, directory }
+            }
+            Location::Local(folder) => Location::Local(folder.join(name)),
+            Location::Standard => Location::Standard,
+        })
+    };
+    sources.iter().map(place).collect()
+}

@@ -1,0 +1,96 @@
+//! What each node with TLS is known by, since it was first met: a line `HOST:PORT FINGERPRINT`, or
+//! `HOST:PORT system` for one that an authority vouched for, and has to ever after.
+
+use std::path::Path;
+
+use nexus_client::{Error, Result, Trust};
+
+use crate::report::warn;
+use crate::user_files;
+
+const FILE: &str = "known_nodes";
+const SYSTEM: &str = "system";
+
+/// The node of an `https://` URL, as the file names it.
+pub(crate) fn name(url: &str) -> Option<String> {
+    let uri: http::Uri = url.parse().ok().filter(|_| url.starts_with("https://"))?;
+    let port = uri.port_u16().unwrap_or(443);
+    Some(format!("{}:{port}", uri.host()?.to_ascii_lowercase()))
+}
+
+/// What the node at `url` must show. One that is met for the first time is asked, and remembered.
+pub(crate) async fn trust(url: &str) -> Result<Trust> {
+    let Some(node) = name(url) else {
+        return Ok(Trust::System);
+    };
+    if let Some(known) = known(&node)? {
+        return Ok(known);
+    }
+    let met = Trust::at_first_use(url).await?;
+    let stored = store(&node, met);
+    if let Trust::Pinned(fingerprint) = met {
+        // Unremembered, every use would be a first one.
+        stored.map_err(|error| error.with("hint", "or give --fingerprint each time"))?;
+        warn(&format!(
+            "{node} is new, and known from now on by the fingerprint {fingerprint}; compare it with the one that the node printed"
+        ));
+    }
+    Ok(met)
+}
+
+/// Keeps what was given and has proved right. Where that cannot be, it is given again.
+pub(crate) fn remember(url: &str, trust: Trust) {
+    if let Some(node) = name(url)
+        && known(&node).is_ok_and(|known| known != Some(trust))
+    {
+        let _ = store(&node, trust);
+    }
+}
+
+/// What to do about a certificate that was refused.
+pub(crate) fn advice() -> String {
+    let file = user_files::path(FILE).unwrap_or_else(|| FILE.into());
+    format!(
+        "once you know the node's fingerprint, give it by --fingerprint or NEXUS_FINGERPRINT, and it is remembered; to meet a node anew, delete its line in {}",
+        file.display()
+    )
+}
+
+pub(crate) fn shown(trust: Trust) -> String {
+    match trust {
+        Trust::Pinned(fingerprint) => fingerprint.to_string(),
+        _ => SYSTEM.to_owned(),
+    }
+}
+
+fn known(node: &str) -> Result<Option<Trust>> {
+    let Some(file) = user_files::path(FILE) else {
+        return Ok(None);
+    };
+    match text(&file)?.lines().find_map(|line| said_of(node, line)) {
+        None => Ok(None),
+        Some(SYSTEM) => Ok(Some(Trust::System)),
+        Some(said) => {
+            let wrong = |error: Error| error.with("file", file.display()).with("node", node);
+            Ok(Some(Trust::Pinned(said.parse().map_err(wrong)?)))
+        }
+    }
+}
+
+fn store(node: &str, trust: Trust) -> Result<()> {
+    let changed = user_files::change(FILE, |file| {
+        let (old, own) = (text(file)?, format!("{node} {}\n", shown(trust)));
+        let others = old.lines().filter(|line| said_of(node, line).is_none());
+        Ok(others.chain([&*own]).collect::<Vec<_>>().join("\n"))
+    });
+    changed.map(drop)
+}
+
+fn text(file: &Path) -> Result<String> {
+    Ok(user_files::read(file)?.unwrap_or_default().0)
+}
+
+fn said_of<'a>(node: &str, line: &'a str) -> Option<&'a str> {
+    let mut words = line.split_whitespace();
+    (words.next()? == node).then(|| words.next().unwrap_or_default())
+}
