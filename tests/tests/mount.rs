@@ -7,6 +7,7 @@ mod flushes;
 mod kills;
 mod large_directory;
 mod remote;
+mod sandboxes;
 mod suites;
 mod together;
 mod trouble;

@@ -1,0 +1,51 @@
+//! Sandboxes, through the real node and the unchanged Python client.
+
+use std::path::Path;
+use std::process::Command;
+
+use nexus_tests::{Home, python_with_client, run};
+
+/// Over TLS, so that the node's own mounts of itself go by its certificate.
+#[test]
+fn code_runs_in_a_fork_with_the_callers_rights_and_nothing_of_the_nodes() {
+    let home = Home::new();
+    let node = home.start_with(&[
+        ("NEXUS_SANDBOXES_FOR", "writers"),
+        ("NEXUS_TLS_SELF_MADE", "true"),
+        ("OF_THE_NODE", "its own"),
+    ]);
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("python/sandboxes.py");
+    let mut python = Command::new(python_with_client());
+    python
+        .env("NEXUS_URL", node.url())
+        .env("NEXUS_API_KEY", node.key())
+        .env("NODE_DATA", home.data())
+        .env("SSL_CERT_FILE", home.data().join("tls/certificate.pem"));
+    let said = run(python.arg("-B").arg(script));
+    assert!(said.contains("all checks passed"), "{said}");
+
+    // The script has left one, which ends with the node.
+    let left = || {
+        home.data()
+            .join("sandboxes")
+            .read_dir()
+            .map(Iterator::count)
+    };
+    assert_eq!(left().ok(), Some(1));
+    assert!(node.stop().success());
+    assert_eq!(left().ok(), Some(0));
+
+    let node = home.start_with(&[("NEXUS_SANDBOXES_FOR", "admins")]);
+    assert!(!node.cli().ok(["ls", "-R", "/"]).contains(".run-"));
+    let key = node
+        .cli()
+        .ok(["keys", "create", "ann", "--rights", "read-write"]);
+    let asks = "import sys, nexus_client as n\n\
+        try: n.RemoteNexusFS(sys.argv[1], api_key=sys.argv[2]).sandbox_list()\n\
+        except n.NexusPermissionError as refusal: print('refused:', refusal)";
+    let said = run(Command::new(python_with_client()).args(["-c", asks, node.url(), key.trim()]));
+    assert!(
+        said.contains("refused:") && said.contains("sandboxes.for"),
+        "{said}"
+    );
+}
