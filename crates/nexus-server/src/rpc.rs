@@ -24,6 +24,7 @@ mod history;
 mod keys;
 mod namespaces;
 mod relations;
+mod sandboxes;
 mod shares;
 mod table;
 mod tree;
