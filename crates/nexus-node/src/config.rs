@@ -59,6 +59,8 @@ pub struct Config {
     pub master_key: Option<KeySource>,
     /// By which browsers reach the node.
     pub public_url: Option<String>,
+    /// The origins of pages that may call the node.
+    pub origins: Vec<String>,
     /// Where users sign in, if not only by passwords.
     pub provider: Option<ProviderConfig>,
     /// Room on the disk that only what makes room may take, in bytes.
@@ -255,6 +257,7 @@ impl Config {
             mountable: raw.read(&set::MOUNTABLE, values::words)?,
             master_key: KeySource::of(raw, &set::MASTER_KEY)?,
             public_url: raw.read(&set::PUBLIC_URL, values::maybe_url)?,
+            origins: raw.read(&set::CORS_ORIGINS, values::origins)?,
             provider: provider(raw)?,
             disk_reserve_bytes: raw.read(&set::DISK_RESERVE, values::bytes)?,
             memory: MemoryConfig {

@@ -31,6 +31,7 @@ pub(crate) struct Environment {
     masters: MasterKeys,
     provider: Option<Arc<dyn IdentityProvider>>,
     public_url: Option<String>,
+    origins: Vec<String>,
 }
 
 impl Environment {
@@ -51,6 +52,7 @@ impl Environment {
             masters: masters.transpose()?.unwrap_or_default(),
             provider: provider.transpose()?,
             public_url: config.public_url.clone(),
+            origins: config.origins.clone(),
             clock,
         })
     }
@@ -147,6 +149,7 @@ impl OpenZone {
             .clone()
             .map(|folder| Arc::new(Audit::new(folder, by_key.clone())));
         services.public_url.clone_from(&environment.public_url);
+        services.origins.clone_from(&environment.origins);
         if let Some(store) = self.drivers.records.take() {
             let source = self.zone.record_source(&[sharing::TABLE]);
             let records = Arc::new(Records::start(source, store, by_key));

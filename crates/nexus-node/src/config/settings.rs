@@ -85,6 +85,9 @@ settings! {
     MASTER_KEY: "master_key" = "";
     /// The URL by which browsers reach this node, like https://nexus.example.org.
     PUBLIC_URL: "public_url" = "";
+    /// The origins of pages in browsers that may call the node, like https://app.example, separated
+    /// by commas.
+    CORS_ORIGINS: "cors.origins" = "";
     /// The provider of OpenID Connect at which users sign in (in builds that have it). None if empty.
     OIDC_ISSUER: "oidc.issuer" = "";
     /// What this node is called there. It is registered with the redirect `public_url`/auth/callback.

@@ -88,6 +88,17 @@ pub(super) fn maybe_url(text: &str) -> Parsed<Option<String>> {
     }
 }
 
+/// As browsers write them: in lower case, and without a path.
+pub(super) fn origins(text: &str) -> Parsed<Vec<String>> {
+    let origin = |word: String| match word.trim_end_matches('/').split_once("://") {
+        Some((scheme, host)) if !host.is_empty() && !host.contains(['/', '*']) => {
+            Ok(format!("{scheme}://{host}").to_ascii_lowercase())
+        }
+        _ => Err("write each origin like https://app.example or http://localhost:5173"),
+    };
+    words(text)?.into_iter().map(origin).collect()
+}
+
 pub(super) fn boolean(text: &str) -> Parsed<bool> {
     match text {
         "true" | "1" | "yes" => Ok(true),
