@@ -90,3 +90,6 @@ pub fn as_text(bytes: &[u8]) -> Option<String> {
     let text = std::str::from_utf8(bytes).ok()?;
     (!text.contains('\0')).then(|| text.to_owned())
 }
+
+#[cfg(test)]
+mod tests;

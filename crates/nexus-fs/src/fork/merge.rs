@@ -217,6 +217,3 @@ async fn sides_and_plan<'t>(
     let plan = plan::Plan::make(session, tx, &sides, options, texts).await?;
     Ok((sides, plan))
 }
-
-#[cfg(test)]
-mod tests;

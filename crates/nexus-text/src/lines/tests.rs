@@ -1,4 +1,4 @@
-use super::text::{Merged, as_text, merge_lines};
+use super::{Merged, as_text, merge_lines};
 
 /// Each case: the text before, ours, theirs, and what comes of it.
 #[test]
