@@ -1,5 +1,4 @@
 //! What people type, export and save by habit.
-#![expect(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;

@@ -77,7 +77,8 @@ pub(super) async fn get_or_create(call: &Call, ask: Create) -> Outcome {
 
 async fn made(call: &Call, sandboxes: &Arc<Sandboxes>, new: NewSandbox) -> Outcome {
     let made = sandboxes.create(&call.shared, &call.context, bearer(call)?, new);
-    Reply::of(&described(call, &*made.await?))
+    let sandbox = made.await?;
+    Reply::of(&described(call, &sandbox))
 }
 
 #[derive(Deserialize)]
@@ -139,7 +140,8 @@ pub(super) struct Named {
 }
 
 pub(super) async fn status(call: &Call, ask: Named) -> Outcome {
-    Reply::of(&described(call, &*found(call, &ask.sandbox_id)?))
+    let sandbox = found(call, &ask.sandbox_id)?;
+    Reply::of(&described(call, &sandbox))
 }
 
 pub(super) async fn pause(call: &Call, ask: Named) -> Outcome {
