@@ -18,7 +18,7 @@ fn errors(output: &Output) -> String {
 }
 
 /// Every door is behind the certificate, and none answers in the clear.
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn all_doors_speak_tls_and_nothing_else() {
     let home = Home::new();
     let node = home.start_with(&SELF_MADE);
@@ -48,7 +48,11 @@ async fn all_doors_speak_tls_and_nothing_else() {
     let _silent = std::net::TcpStream::connect(node.address()).unwrap();
     cli.ok(["health"]);
     let fingerprint = node.fingerprint();
-    assert!(node.stop().success());
+    node.process().ask_to_end();
+    let is_last = |said: &[String]| said.concat().find("stopped");
+    node.process().wait_for_log("its end", WAIT_MAX, is_last);
+    assert!(!node.process().log().contains("cut off"));
+    assert!(node.wait_for_end().success());
     assert_eq!(home.start_with(&SELF_MADE).fingerprint(), fingerprint);
 }
 
