@@ -7,7 +7,7 @@ use tempfile::TempDir;
 fn with_description(script: &str) {
     let (home, folder) = (
         Home::new(),
-        TempDir::with_prefix("nexus-generated-").unwrap(),
+        TempDir::with_prefix("nexus-generated-").expect("it is writable"),
     );
     let node = home.start();
     sh(

@@ -21,14 +21,17 @@ pub(crate) async fn allow(
     request: Request,
     next: Next,
 ) -> Response {
-    let asked = |name| request.headers().get(name).cloned();
-    let origin = asked(ORIGIN).filter(|origin| origins.iter().any(|allowed| origin == allowed));
-    let method =
-        asked(ACCESS_CONTROL_REQUEST_METHOD).filter(|_| request.method() == Method::OPTIONS);
+    let asked = [
+        ORIGIN,
+        ACCESS_CONTROL_REQUEST_METHOD,
+        ACCESS_CONTROL_REQUEST_HEADERS,
+    ];
+    let [origin, method, headers] = asked.map(|name| request.headers().get(name).cloned());
+    let origin = origin.filter(|origin| origins.iter().any(|allowed| origin == allowed));
+    let method = method.filter(|_| request.method() == Method::OPTIONS);
     let mut response = match method.filter(|_| origin.is_some()) {
         Some(method) => {
-            let headers =
-                asked(ACCESS_CONTROL_REQUEST_HEADERS).unwrap_or(HeaderValue::from_static(""));
+            let headers = headers.unwrap_or(HeaderValue::from_static(""));
             let allowed = [
                 (ACCESS_CONTROL_ALLOW_METHODS, method),
                 (ACCESS_CONTROL_ALLOW_HEADERS, headers),

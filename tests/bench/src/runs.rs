@@ -48,7 +48,7 @@ pub(crate) fn work(verb: &str) -> Result<()> {
         let (name, other) = (format!("file-{number}"), format!("other-{number}"));
         match verb {
             "create" => fs::write(name, [b'x'; 4096])?,
-            "stat" => drop(fs::metadata(name)?),
+            "stat" => ensure!(fs::metadata(name)?.is_file()),
             "rename" => fs::rename(name, other)?,
             _ => fs::remove_file(other)?,
         }

@@ -42,12 +42,14 @@ const PROJECT: &str = "mkdir -p docs denied fixed holds-denied ~/.ssh ~/holds-hi
 /// What an attempt says if it works. `launcher` starts its shell.
 fn attempt(attempt: &str, launcher: &str) -> String {
     let desk = Desk::with(PROJECT);
-    let system = TempDir::new_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let system = TempDir::new_in(env!("CARGO_TARGET_TMPDIR")).expect("it is writable");
     // By way of a link, as the address of a socket has to be short.
-    std::os::unix::fs::symlink(system.path(), desk.0.path().join("system")).unwrap();
-    let _listener = UnixListener::bind(desk.0.path().join("system/socket")).unwrap();
+    std::os::unix::fs::symlink(system.path(), desk.0.path().join("system"))
+        .expect("it is writable");
+    let _listener =
+        UnixListener::bind(desk.0.path().join("system/socket")).expect("it is writable");
     let script = format!("echo tried; if ({attempt}) >/dev/null 2>&1; then echo worked; fi");
-    std::fs::write(desk.home().join("attempt"), script).unwrap();
+    std::fs::write(desk.home().join("attempt"), script).expect("it is writable");
     desk.sh(&format!(
         r#"export SYSTEM='{}'; echo real > $SYSTEM/file; mkdir -p $XDG_DATA_HOME/nexus/runs
         before=$(tree ~; tree $SYSTEM)

@@ -5,7 +5,7 @@ use super::Desk;
 /// `check` runs afterwards on what was kept; `unlike` names what differs by times and inode numbers.
 fn does_the_same(project: &str, work: &str, check: &str, unlike: &str) {
     let desk = Desk::with(project);
-    std::fs::write(desk.home().join("work"), work).unwrap();
+    std::fs::write(desk.home().join("work"), work).expect("it is writable");
     // At the same path, which compilers write into what they make.
     desk.sh(&format!(
         r#"export GIT_AUTHOR_NAME=a GIT_AUTHOR_EMAIL=a@b GIT_COMMITTER_NAME=a GIT_COMMITTER_EMAIL=a@b CARGO_HOME=~/.cargo

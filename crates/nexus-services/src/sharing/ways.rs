@@ -75,7 +75,12 @@ impl Shares {
     }
 
     async fn grants_below(&self, who: &Context) -> Result<Arc<Below>> {
-        if !self.standing(who, |standing| standing.has_roles())? {
+        #[expect(
+            clippy::redundant_closure_for_method_calls,
+            reason = "the method would be that of one lifetime"
+        )]
+        let has_roles = self.standing(who, |standing| standing.has_roles())?;
+        if !has_roles {
             return Ok(Arc::default());
         }
         // Taken first, so that what changes during the walk voids it.
