@@ -59,7 +59,7 @@ fn a_write_from_a_stale_read_is_a_conflict() {
 #[test]
 fn a_command_sees_what_others_do_to_the_real_files() {
     Desk::with(PROJECT).sh(r#"enter
-        same "$(inside 'ls dir; cat dir/a; ls later 2>/dev/null' | xargs)" "a a"
+        same "$(inside 'ls dir; cat dir/a; ls later 2>/dev/null; cat text >/dev/null' | xargs)" "a a"
         echo later > later; mv dir gone; mkdir dir; echo b > dir/b; echo other > swap; mv swap text
         inside 'until grep -q other text; do :; done'
         same "$(inside 'ls dir; cat later gone/a' | xargs)" "b later a"
@@ -95,7 +95,7 @@ fn a_diff_is_a_patch() {
 #[test]
 fn names_and_kinds_of_every_sort_are_kept_as_they_are() {
     let work = r#"echo a > "$(printf 'caf\351')"; echo b >> "$(printf 'old\377%%')"; echo c > "$(printf 'two\nlines\033[2J')"
-        mkfifo pipe; ln -s "$(printf '\376')" link; ln text again; mkdir closed; echo d > closed/file; chmod 555 closed
+        echo long > "$(printf %0255d 0)"; mkfifo pipe; ln -s "$(printf '\376')" link; ln text again; mkdir closed; echo d > closed/file; chmod 555 closed
         touch -d 2001-02-03 text; rm binary; mkdir binary; rm -r dir; echo file > dir"#;
     let project = format!(r#"{PROJECT}; echo old > "$(printf 'old\377%%')""#);
     let (desk, twin) = (Desk::with(&project), Desk::with(&project));

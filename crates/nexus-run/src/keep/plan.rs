@@ -68,9 +68,7 @@ impl Plan {
             let path = &wish.change.path;
             let found = real::thing(path).could_not("look at a file", path)?;
             // Not even by force: a log on another database than its own destroys that.
-            if is_of_database_in_use(path, since, |other| wished.contains(other))
-                .could_not("look at a file", path)?
-            {
+            if is_of_database_in_use(path, since, |other| wished.contains(other)) {
                 plan.conflicts.push((wish.change.path, IN_USE));
                 continue;
             }

@@ -2,9 +2,9 @@
 //! log. Half of the changes to one of these would break it.
 
 use std::ffi::OsStr;
-use std::io::{self, Read};
+use std::io::Read;
 use std::os::unix::ffi::OsStrExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use crate::files::real;
 use crate::{git, thing};
@@ -27,27 +27,17 @@ pub(super) fn is_of_database_in_use(
     path: &Path,
     since: i64,
     is_known: impl Fn(&Path) -> bool,
-) -> io::Result<bool> {
+) -> bool {
     let database = whole_of(path);
-    let log = |ending| {
-        PathBuf::from(OsStr::from_bytes(
-            &[database.as_os_str().as_bytes(), str::as_bytes(ending)].concat(),
-        ))
-    };
-    for other in LOGS
-        .map(log)
-        .iter()
-        .map(PathBuf::as_path)
-        .chain([database])
-        .filter(|other| !is_known(other))
-    {
-        let is_in_use = real::metadata(other)?
-            .is_some_and(|found| other != database || thing::modified(&found) > since);
-        if is_in_use && is_sqlite(database) {
-            return Ok(true);
-        }
-    }
-    Ok(false)
+    // The name of a log may be too long for there to be one.
+    let unknown = |path: &Path| real::metadata(Some(path).filter(|path| !is_known(path))?).ok()?;
+    let has_log = LOGS.iter().any(|ending| {
+        let mut log = database.to_owned();
+        log.as_mut_os_string().push(ending);
+        unknown(&log).is_some()
+    });
+    (has_log || unknown(database).is_some_and(|found| thing::modified(&found) > since))
+        && is_sqlite(database)
 }
 
 fn is_sqlite(path: &Path) -> bool {
