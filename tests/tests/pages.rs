@@ -35,7 +35,8 @@ fn only_the_origins_of_the_setting_are_let_read() {
             value
         );
     }
-    assert_eq!(before("https://app.example.org").status, 401);
+    let stranger = format!("{:?}", before("https://app.example.org"));
+    assert!(!stranger.contains("access-control"), "{stranger}");
     // A refusal can be read too.
     let refused = node
         .http()
