@@ -33,8 +33,9 @@ impl ThinDisk {
             .expect("these tests run as root");
         let file = File::create_new(&image).expect("it is empty");
         file.set_len(PROMISED_BYTES).expect("it takes no room yet");
-        // What ext4 keeps for itself lies together, and nothing gives room back behind our back.
-        let layout = "packed_meta_blocks=1,nodiscard";
+        // What ext4 keeps for itself lies together, and nothing gives room back behind our back:
+        // tables of inodes that are zeroed only after mounting would become holes in the image.
+        let layout = "packed_meta_blocks=1,nodiscard,lazy_itable_init=0";
         run(Command::new("mkfs.ext4")
             .args(["-q", "-b", "4096", "-J", "size=8", "-E", layout])
             .arg(&image));
@@ -62,16 +63,6 @@ impl ThinDisk {
         for piece in [1 << 16, BLOCK_BYTES] {
             while ballast.write_all(&vec![1; piece]).is_ok() {}
         }
-        // Now and then a tmpfs finds some megabytes again that it had counted as taken.
-        let takes_more = |number| {
-            let file = File::create(self.files().join(format!("more.{number}")));
-            let written = file.and_then(|mut file| {
-                file.write_all(&vec![1; 1 << 19])?;
-                file.sync_all()
-            });
-            written.is_ok()
-        };
-        (0..).find(|number| !takes_more(*number));
     }
 
     /// There is room again.
