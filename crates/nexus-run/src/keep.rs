@@ -67,13 +67,14 @@ impl Run {
     /// `NotFound` for a path that was not changed, or a project that is gone. After any other,
     /// each file is old or new, and keeping again goes on.
     pub fn keep(&mut self, paths: &[PathBuf], on_conflict: OnConflict) -> Result<Outcome> {
-        let selection = self.selection(paths)?;
+        let selection = self.selection(paths)?.widened(wholes::whole_of);
         let mut wishes = Vec::new();
         let mut leaving = Vec::new();
-        for (change, (_, entry)) in self.state.stage.changes().zip(self.state.stage.entries()) {
+        for (path, entry) in self.state.stage.entries() {
+            let change = entry.change_at(path);
             let makes_directory =
                 is_directory(change.to.as_ref()) && !is_directory(change.from.as_ref());
-            if selection.has(&change.path)
+            if selection.has(wholes::whole_of(path))
                 || makes_directory && selection.leads_through(&change.path)
             {
                 leaving.push(change.path.clone());

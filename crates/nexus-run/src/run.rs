@@ -340,6 +340,10 @@ impl Selection {
         self.0.is_empty() || self.0.iter().any(|top| path.starts_with(top))
     }
 
+    pub(crate) fn widened(self, wider: fn(&Path) -> &Path) -> Self {
+        Self(self.0.iter().map(|top| wider(top).to_owned()).collect())
+    }
+
     pub(crate) fn leads_through(&self, directory: &Path) -> bool {
         self.0.iter().any(|top| top.starts_with(directory))
     }

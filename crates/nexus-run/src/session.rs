@@ -192,7 +192,7 @@ impl Session {
             )));
         }
         if project.parent().is_none()
-            || ["/proc", "/sys", "/dev"]
+            || crate::view::NEVER_SHOWN
                 .iter()
                 .any(|own| project.starts_with(own))
         {

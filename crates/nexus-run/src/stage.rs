@@ -21,6 +21,16 @@ pub(crate) struct Entry {
     pub(crate) stale: bool,
 }
 
+impl Entry {
+    pub(crate) fn change_at(&self, path: &Path) -> Change {
+        Change {
+            path: path.to_owned(),
+            from: self.before.clone(),
+            to: self.now.clone(),
+        }
+    }
+}
+
 /// An entry is set, or taken away.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(crate) struct Set(
@@ -128,11 +138,7 @@ impl Stage {
     /// What differs from the real files as the run found them, in the order of the paths. Some
     /// changes may leave all as it was.
     pub(crate) fn changes(&self) -> impl Iterator<Item = Change> {
-        self.entries().map(|(path, entry)| Change {
-            path: path.clone(),
-            from: entry.before.clone(),
-            to: entry.now.clone(),
-        })
+        self.entries().map(|(path, entry)| entry.change_at(path))
     }
 
     /// The same since the last point.

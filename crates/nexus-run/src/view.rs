@@ -47,7 +47,7 @@ const REFUSALS_MAX: usize = 1000;
 const NAME_BYTES_MAX: usize = 255;
 
 /// What the sandbox has its own of. The real ones would show the process that serves the view.
-const NEVER_SHOWN: [&str; 3] = ["/proc", "/sys", "/dev"];
+pub(crate) const NEVER_SHOWN: [&str; 3] = ["/proc", "/sys", "/dev"];
 
 pub(crate) struct View {
     pub(crate) run: Run,

@@ -30,6 +30,14 @@ fn a_repository_is_left_whole_where_part_of_it_conflicts() {
 }
 
 #[test]
+fn a_path_inside_a_repository_keeps_all_of_it() {
+    Desk::with(REPOSITORY).sh(
+        r#"nexus run exec r -- sh -c 'echo more >> b; git commit -qam agent'; nexus run keep r .git/refs
+        git fsck --strict; same "$(git log --format=%s | xargs) $(cat b)" "agent one b""#,
+    );
+}
+
+#[test]
 fn the_project_is_the_repository_that_the_folder_is_in() {
     Desk::with(REPOSITORY).sh(
         r#"echo KEY=1 > .env; git add .env; git commit -qm two; cd web
