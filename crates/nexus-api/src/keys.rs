@@ -128,8 +128,11 @@ pub struct Identity {
     pub zone: String,
     /// What it may do there.
     pub rights: Rights,
-    /// Nothing outside of this path may be touched.
+    /// Nothing outside of this path may be touched, but for `other_prefixes`.
     pub prefix: Option<String>,
+    /// Further paths that it reaches.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_prefixes: Vec<String>,
     /// What the node's clock says; an older node does not tell.
     #[serde_as(as = "Option<Rfc3339>")]
     pub now: Option<Timestamp>,
@@ -152,8 +155,11 @@ pub struct Key {
     pub zone: String,
     /// What it may do there.
     pub rights: Rights,
-    /// Nothing outside of this path may be touched.
+    /// Nothing outside of this path may be touched, but for `other_prefixes`.
     pub prefix: Option<String>,
+    /// Further paths that it reaches.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_prefixes: Vec<String>,
     /// When it was made.
     #[serde_as(as = "Rfc3339")]
     pub created: Timestamp,
@@ -220,8 +226,11 @@ pub struct CreateKey {
     pub zone: Option<String>,
     /// `read-only`, `read-write` or `admin`.
     pub rights: Rights,
-    /// An absolute path: nothing outside of it may be touched.
+    /// An absolute path: nothing outside of it may be touched, but for `other_prefixes`.
     pub prefix: Option<String>,
+    /// Further paths that it reaches; up to 31.
+    #[serde(default)]
+    pub other_prefixes: Vec<String>,
     /// When it ends.
     #[serde_as(as = "Option<Rfc3339>")]
     #[serde(default)]

@@ -2,9 +2,9 @@
 
 use nexus_fs::Session;
 
-/// The directory that the caller's key is for.
+/// The directory that the caller's key is for; the first, if there are several.
 pub(crate) fn home(files: &Session) -> &str {
-    files.context().principal.prefix.as_deref().unwrap_or("/")
+    files.context().principal.prefixes().next().unwrap_or("/")
 }
 
 /// `path` seen from the directory `base`, with each `..` taken back as text.

@@ -80,7 +80,7 @@ pub struct Principal {
     pub zone: String,
     /// What it may do there.
     pub rights: Rights,
-    /// If given, an absolute path: nothing outside of it may be touched.
+    /// If given, an absolute path: nothing outside of it may be touched. Or several: see [`prefixes`](Self::prefixes).
     pub prefix: Option<String>,
     /// When the credential ends by itself.
     pub expires: Option<Timestamp>,
@@ -128,6 +128,11 @@ impl Principal {
             expires: None,
             revocation: Revocation::default(),
         }
+    }
+
+    /// The paths that it is confined to; none if it reaches the whole zone.
+    pub fn prefixes(&self) -> impl Iterator<Item = &str> {
+        crate::split_prefixes(self.prefix.as_deref())
     }
 
     /// Its name as records keep it: `kind:id`.

@@ -150,7 +150,8 @@ pub struct NewKey {
     pub zone: String,
     /// What it grants.
     pub rights: Rights,
-    /// If given, an absolute path: nothing outside of it may be touched.
+    /// If given, an absolute path: nothing outside of it may be touched. Or several, by
+    /// [`join_prefixes`](crate::join_prefixes).
     pub prefix: Option<String>,
     /// If given, it is refused from then on.
     pub expires: Option<Timestamp>,

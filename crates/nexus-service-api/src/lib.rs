@@ -18,6 +18,7 @@ mod env;
 mod fence;
 mod keys;
 mod places;
+mod prefixes;
 mod provider;
 mod rows;
 mod settings;
@@ -32,6 +33,7 @@ pub use keys::{
     CreatedKey, Delegation, KeyInfo, KeyPage, KeyService, KeyUpdate, NewKey, RETRY_AFTER_MS, Rate,
 };
 pub use places::{Place, Places};
+pub use prefixes::{join_prefixes, split_prefixes};
 pub use provider::{IdentityProvider, SignInAttempt, Vouched};
 pub use rows::{ROW_CHANGES_MAX, ROW_NAME_BYTES_MAX, RowChange, Service, ServiceRows};
 pub use settings::{Expect, Setting, Settings};

@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use nexus_kernel::{Error, Result};
 use nexus_service_api::{Action, Authorizer, Context, Principal, PrincipalKind, Rights, Target};
 
-use crate::prefix::{Place, place};
+use crate::prefix::{self, Place, place_for};
 
 #[cfg(test)]
 mod tests;
@@ -20,7 +20,7 @@ mod tests;
 /// * Administration takes admin rights without a prefix, since it reaches the whole zone.
 ///
 /// The prefix is a path: what is moved out of it is out of reach, what is moved into it
-/// comes within reach.
+/// comes within reach. Of several, the nearest counts.
 #[derive(Clone, Debug)]
 pub struct KeyAuthorizer {
     zone: String,
@@ -40,8 +40,7 @@ impl KeyAuthorizer {
     }
 
     pub(crate) fn reaches_all_below(&self, who: &Context, path: &str) -> bool {
-        let prefix = who.principal.prefix.as_ref();
-        prefix.is_none_or(|prefix| place(path, prefix) == Place::Within)
+        place_for(&who.principal, path) == Place::Within
             && self.decide(&who.principal, Action::Stat, path).is_ok()
     }
 
@@ -55,10 +54,10 @@ impl KeyAuthorizer {
         if who.rights < needed(action) {
             return Err(Refusal::Rights);
         }
-        let Some(prefix) = &who.prefix else {
+        if who.prefix.is_none() {
             return Ok(());
-        };
-        match (action, place(path, prefix)) {
+        }
+        match (action, place_for(who, path)) {
             (Action::Administer, _) => Err(Refusal::Confined),
             (_, Place::Within) | (Action::Stat, Place::Above) => Ok(()),
             (_, Place::Above | Place::Outside) => Err(Refusal::Prefix),
@@ -85,8 +84,8 @@ impl KeyAuthorizer {
         let error = error
             .with("action", action.as_str())
             .with("path", path.escape_debug());
-        match &who.prefix {
-            Some(prefix) => error.with("prefix", prefix.escape_debug()),
+        match prefix::shown(who) {
+            Some(prefix) => error.with("prefix", prefix),
             None => error,
         }
     }

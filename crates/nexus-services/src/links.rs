@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::identity::{People, Voucher, random_text};
-use crate::prefix::{Place, place};
+use crate::prefix::{Place, place, place_for};
 use crate::register::{Register, Registered};
 use crate::sharing::Shares;
 
@@ -242,7 +242,7 @@ fn is_within(path: &str, prefix: Option<&str>) -> bool {
 
 fn is_theirs(who: &Principal, link: &Link) -> bool {
     who.rights == Rights::Admin
-        || who.actor() == link.maker && is_within(&link.path, who.prefix.as_deref())
+        || who.actor() == link.maker && place_for(who, &link.path) == Place::Within
 }
 
 fn told(id: &str, link: &Link) -> PublicLink {

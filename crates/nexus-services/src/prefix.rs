@@ -1,6 +1,7 @@
 //! Path prefixes: the part of the tree a key reaches.
 
 use nexus_kernel::{Error, Result};
+use nexus_service_api::{Principal, join_prefixes, split_prefixes};
 
 #[cfg(test)]
 mod tests;
@@ -9,9 +10,11 @@ mod tests;
 const BYTES_MAX: usize = 4096;
 /// Most bytes in one name of it.
 const NAME_BYTES_MAX: usize = 255;
+/// Most prefixes of one key: each request goes through them.
+const PREFIXES_MAX: usize = 32;
 
-/// Where a path lies, seen from a prefix.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Where a path lies, seen from a prefix; the nearest first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Place {
     /// The prefix itself, or below it.
     Within,
@@ -31,6 +34,21 @@ pub(crate) fn place(path: &str, prefix: &str) -> Place {
     } else {
         Place::Outside
     }
+}
+
+/// Where `path` lies, seen from the nearest of somebody's prefixes.
+pub(crate) fn place_for(who: &Principal, path: &str) -> Place {
+    let places = who.prefixes().map(|prefix| place(path, prefix));
+    places.min().unwrap_or(Place::Within)
+}
+
+/// Somebody's prefixes, for a message.
+pub(crate) fn shown(who: &Principal) -> Option<String> {
+    let each: Vec<_> = who
+        .prefixes()
+        .map(|prefix| prefix.escape_debug().to_string())
+        .collect();
+    (!each.is_empty()).then(|| each.join(", "))
 }
 
 fn is_within(path: &str, directory: &str) -> bool {
@@ -64,4 +82,17 @@ pub(crate) fn parse(text: &str) -> Result<Option<String>> {
         "prefix",
         text.chars().take(200).collect::<String>().escape_debug(),
     ))
+}
+
+/// As [`parse`], of one or several in a text. The root among them is no restriction.
+pub(crate) fn parse_all(joined: Option<&str>) -> Result<Option<String>> {
+    let prefixes: Vec<_> = split_prefixes(joined).map(parse).collect::<Result<_>>()?;
+    if prefixes.len() > PREFIXES_MAX {
+        return Err(Error::invalid(
+            "a key has 32 prefixes at most; name a directory above them, or share them with its bearer",
+        )
+        .with("prefixes", prefixes.len()));
+    }
+    let prefixes: Option<Vec<_>> = prefixes.into_iter().collect();
+    Ok(join_prefixes(prefixes.iter().flatten()))
 }

@@ -279,3 +279,49 @@ fn a_key_is_made_taken_from_the_output_and_revoked_by_itself() {
     let said = ada.fails(["cat", "/teams/ada/a"]);
     assert!(said.contains("ask an administrator"), "{said}");
 }
+
+#[test]
+fn a_key_with_several_prefixes_reaches_each_and_nothing_between() {
+    use crate::sharing::{ok, refused};
+
+    let home = Home::new();
+    let node = home.start();
+    let admin = node.cli();
+    ok(&admin, "mkdir -p /a/one /a/two /b /c");
+    let key = ok(
+        &admin,
+        "keys create k --rights read-write --prefix /a/one --prefix /b/",
+    );
+    assert!(ok(&admin, "keys list").contains("/a/one, /b"));
+    refused(
+        &admin,
+        "keys create all --rights admin --prefix /a --prefix /b",
+        "whole zone",
+    );
+    let all = ok(
+        &admin,
+        "keys create all --rights read-only --prefix /a --prefix /",
+    );
+    assert_eq!(ok(&node.cli_with(&all), "ls /").lines().count(), 3);
+    node.kill();
+
+    let node = home.start();
+    let bearer = node.cli_with(&key);
+    ok(&bearer, "write /a/one/f text");
+    ok(&bearer, "mv /a/one/f /b/f");
+    assert_eq!(ok(&bearer, "grep -l text /"), "/b/f");
+    assert_eq!(ok(&bearer, "ls /").lines().count(), 2);
+    assert_eq!(ok(&bearer, "ls /a").lines().count(), 1);
+    for outside in ["/f", "/a/f", "/a/two/f", "/c/f", "/b2"] {
+        refused(&bearer, &format!("write {outside} text"), "/a/one, /b");
+    }
+    assert!(ok(&bearer, "whoami").contains("/a/one, /b"));
+    refused(
+        &bearer,
+        "delegate agent:x write /a --for 1h",
+        "no more than",
+    );
+    let agent = ok(&bearer, "delegate agent:x write /b --for 1h");
+    assert_eq!(ok(&node.cli_with(&agent), "cat /b/f"), "text");
+    refused(&node.cli_with(&agent), "write /a/one/f text", "prefix");
+}

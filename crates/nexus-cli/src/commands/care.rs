@@ -26,7 +26,9 @@ impl Whoami {
                 let (kind, id) = (identity.kind.as_str(), &identity.id);
                 let mut text = format!("{kind}:{id} in zone {}", identity.zone);
                 text += &format!("\n  rights  {}", identity.rights.as_str());
-                text += &format!("\n  below   {}", identity.prefix.as_deref().unwrap_or("/"));
+                let below =
+                    super::keys::reach(identity.prefix.as_deref(), &identity.other_prefixes);
+                text += &format!("\n  below   {below}");
                 if let Some(key_id) = &identity.key_id {
                     text += &format!("\n  key     {key_id}");
                 }

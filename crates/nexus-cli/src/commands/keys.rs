@@ -5,9 +5,8 @@ use std::convert::Infallible;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use futures::TryStreamExt;
-use nexus_client::{
-    At, Client, Error, Key, KeyUpdate, Kind, NewKeyOptions, PrincipalKind, Rate, Result, Rights,
-};
+use nexus_api::{CreateKey, ask};
+use nexus_client::{At, Client, Error, Key, KeyUpdate, Kind, PrincipalKind, Rate, Result, Rights};
 
 use crate::app::App;
 use crate::format;
@@ -19,7 +18,7 @@ use crate::style::{Paint, Style};
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
-  nexus keys create ci --rights read-write --prefix /builds --expires 30d
+  nexus keys create ci --rights read-write --prefix /builds --prefix /cache --expires 30d
   key=$(nexus keys create coder --agent --rights read-write --prefix /project)
   NEXUS_API_KEY=$key nexus ls /project
   nexus keys update KEY_ID --rights read-only
@@ -63,9 +62,9 @@ struct Create {
     /// An agent bears it, not a person
     #[arg(long)]
     agent: bool,
-    /// It reaches nothing outside of this path
+    /// It reaches nothing outside of this path; may be given several times
     #[arg(long, value_name = "PATH")]
-    prefix: Option<RemotePath>,
+    prefix: Vec<RemotePath>,
     /// When it ends: a time, or a while from now like 12h or 30d
     #[arg(long, value_name = "WHEN")]
     expires: Option<String>,
@@ -138,8 +137,8 @@ impl Create {
             Some(when) => Some(app.moment(when).await?),
             None => None,
         };
-        let prefix = self.prefix.map(|path| path.to_string());
-        let options = NewKeyOptions {
+        let prefixes: Vec<_> = self.prefix.iter().map(ToString::to_string).collect();
+        let create = ask!(CreateKey {
             id: self.id.unwrap_or_else(|| self.name.clone()),
             name: self.name,
             kind: if self.agent {
@@ -147,21 +146,24 @@ impl Create {
             } else {
                 PrincipalKind::User
             },
-            zone: None,
             rights: self.rights,
-            prefix: prefix.clone(),
+            prefix: prefixes.first().cloned(),
+            other_prefixes: prefixes.iter().skip(1).cloned().collect(),
             expires,
-        };
+        });
         let client = app.client().await?;
-        let made = client.create_key(options).await?;
+        let made = client.call(create).await?;
         show_secret(app, &made)?;
-        if let Some(prefix) = prefix.filter(|_| !app.out.is_json())
-            && !exists(&client, &prefix).await?
-        {
-            note(&format!(
-                "there is no {prefix} yet, and the key cannot make what leads there; \
-                 `nexus mkdir -p {prefix}` does"
-            ));
+        if made.key.prefix.is_some() && made.key.other_prefixes.len() + 1 < prefixes.len() {
+            note("this node is too old for several prefixes: the key reaches only the first");
+        }
+        for prefix in prefixes {
+            if !app.out.is_json() && !exists(&client, &prefix).await? {
+                note(&format!(
+                    "there is no {prefix} yet, and the key cannot make what leads there; \
+                     `nexus mkdir -p {prefix}` does"
+                ));
+            }
         }
         Ok(())
     }
@@ -269,6 +271,13 @@ fn rights() -> impl TypedValueParser<Value = Rights> {
     })
 }
 
+/// The paths that a key reaches.
+pub(super) fn reach(prefix: Option<&str>, others: &[String]) -> String {
+    let mut all = vec![prefix.unwrap_or("/")];
+    all.extend(others.iter().map(String::as_str));
+    format::printable(&all.join(", "))
+}
+
 pub(super) fn line(key: &Key, style: Style) -> String {
     let principal = format!("{}:{}", key.kind.as_str(), key.id);
     let mut line = format!(
@@ -276,7 +285,7 @@ pub(super) fn line(key: &Key, style: Style) -> String {
         key.key_id,
         format::printable(&key.name),
         key.rights.as_str(),
-        format::printable(key.prefix.as_deref().unwrap_or("/")),
+        reach(key.prefix.as_deref(), &key.other_prefixes),
     );
     if let Some(by) = &key.delegated_by {
         line += &format!("  from {by}");

@@ -68,7 +68,7 @@ impl Status {
             || json!({"url": url, "tls": tls, "revision": revision.0, "identity": json::of(&who), "key_from": key_from}),
             |_| {
                 let (kind, rights) = (who.kind.as_str(), who.rights.as_str());
-                let below = who.prefix.as_deref().unwrap_or("/");
+                let below = super::keys::reach(who.prefix.as_deref(), &who.other_prefixes);
                 [
                     format!("node  {url}"),
                     format!("tls   {}", tls.as_deref().unwrap_or("none")),

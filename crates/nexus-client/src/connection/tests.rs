@@ -13,6 +13,7 @@ fn secrets_are_not_shown_when_debugging() {
         zone: "root".into(),
         rights: Rights::ReadOnly,
         prefix: None,
+        other_prefixes: Vec::new(),
         created: Timestamp(0),
         expires: None,
         revoked: None,

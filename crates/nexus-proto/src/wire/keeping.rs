@@ -43,10 +43,12 @@ messages! {
     }
     Cursor = Cursor { name, owner, position, created = created_ns, moved = moved_ns, }
     CursorPage = CursorPage { cursors, next, }
-    Identity = WhoamiResponse { kind, id, key_id, zone, rights, prefix, now = now_ns, }
+    Identity = WhoamiResponse {
+        kind, id, key_id, zone, rights, prefix, other_prefixes, now = now_ns,
+    }
     Key = Key {
         key_id, name, kind, id, zone, rights, prefix, created = created_ns, expires = expires_ns,
-        revoked = revoked_ns, rate, delegated_by,
+        revoked = revoked_ns, rate, delegated_by, other_prefixes,
     }
     Rate = Rate { per_second, burst, }
     KeyPage = ListKeysResponse { keys, next, }
@@ -82,7 +84,9 @@ requests! {
     DeleteCursor = DeleteCursorRequest { name, }
     AcknowledgeCursor = AcknowledgeRequest { name, position, durability, }
     Whoami = WhoamiRequest { }
-    CreateKey = CreateKeyRequest { name, kind, id, zone, rights, prefix, expires = expires_ns, }
+    CreateKey = CreateKeyRequest {
+        name, kind, id, zone, rights, prefix, other_prefixes, expires = expires_ns,
+    }
     ListKeys = ListKeysRequest { limit, cursor, }
     GetKey = GetKeyRequest { key_id, }
     LimitKey = LimitKeyRequest { key_id, rate, }

@@ -5,7 +5,7 @@ use nexus_api::{
     PrincipalKind, RevokeKey, UpdateKey, Whoami,
 };
 use nexus_kernel::Error;
-use nexus_service_api::{CreatedKey, KeyUpdate};
+use nexus_service_api::{CreatedKey, KeyUpdate, join_prefixes};
 
 use super::Table;
 use crate::paging::page_limit;
@@ -13,13 +13,15 @@ use crate::paging::page_limit;
 pub(super) fn serve(table: &mut Table) {
     table.serve(|call, _: Whoami| async move {
         let principal = &call.context.principal;
+        let mut prefixes = principal.prefixes().map(str::to_owned);
         Ok(Identity {
             kind: principal.kind,
             id: principal.id.clone(),
             key_id: principal.key_id.clone(),
             zone: principal.zone.clone(),
             rights: principal.rights,
-            prefix: principal.prefix.clone(),
+            prefix: prefixes.next(),
+            other_prefixes: prefixes.collect(),
             now: Some(call.shared.app.clock.now()),
         })
     });
@@ -34,7 +36,7 @@ pub(super) fn serve(table: &mut Table) {
             id: ask.id,
             zone: zone.unwrap_or_else(|| call.context.principal.zone.clone()),
             rights: ask.rights,
-            prefix: ask.prefix,
+            prefix: join_prefixes(ask.prefix.iter().chain(&ask.other_prefixes)),
             expires: ask.expires,
         };
         let created = call.shared.app.keys.create(&call.context, new).await?;

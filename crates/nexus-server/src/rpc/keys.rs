@@ -98,6 +98,7 @@ fn described(key: &KeyInfo) -> Value {
         "is_admin": key.rights == Rights::Admin,
         "rights": key.rights.as_str(),
         "prefix": key.prefix,
+        "other_prefixes": key.other_prefixes,
         "created_at": TypedTime(key.created),
         "expires_at": key.expires.map(TypedTime),
         "revoked": key.revoked.is_some(),

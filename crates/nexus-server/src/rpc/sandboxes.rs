@@ -42,7 +42,7 @@ impl Create {
         }
         let ttl = time(self.ttl_minutes.unwrap_or(10.0) * 60.0, TTL_MAX)
             .ok_or_else(|| Error::invalid("ttl_minutes is above 0, and 1440 at most"))?;
-        let reach = call.context.principal.prefix.clone();
+        let reach = call.context.principal.prefixes().next().map(str::to_owned);
         let typed = self.template_id.or(reach).unwrap_or_else(|| "/".into());
         let names: Vec<_> = typed.split('/').filter(|name| !name.is_empty()).collect();
         let is_plain = |name: &&str| ![".", ".."].contains(name);

@@ -8,7 +8,7 @@ use nexus_kernel::{Error, Result, Timestamp};
 use nexus_service_api::{Delegation, KeyInfo, NewKey, Principal, PrincipalKind, Rights};
 
 use super::store::{Stored, Table};
-use crate::prefix::{self, Place, place};
+use crate::prefix::{self, Place, place_for};
 
 /// How often a right is passed on at most.
 const DEPTH_MAX: usize = 8;
@@ -97,13 +97,12 @@ pub(super) fn narrower(
         Error::denied("only the bearer of a key of this zone can delegate; sign in, or make one")
     })?;
     let path = prefix::parse(&ask.path)?;
-    let is_within = |own: &str| place(path.as_deref().unwrap_or("/"), own) == Place::Within;
     if ask.rights > who.rights.min(Rights::ReadWrite)
-        || !who.prefix.as_deref().is_none_or(is_within)
+        || place_for(who, path.as_deref().unwrap_or("/")) != Place::Within
     {
         return Err(Error::denied("a delegation gives no more than your own key has, and never administration; ask for less")
             .with("rights", who.rights.as_str())
-            .with("prefix", who.prefix.as_deref().unwrap_or("/").escape_debug()));
+            .with("prefix", prefix::shown(who).as_deref().unwrap_or("/")));
     }
     let first = |key| {
         chain(table, key)

@@ -2,7 +2,9 @@
 
 use bytes::Bytes;
 use nexus_kernel::{Error, Result, Timestamp};
-use nexus_service_api::{KeyInfo, Principal, PrincipalKind, Rate, Revocation, Rights};
+use nexus_service_api::{
+    KeyInfo, Principal, PrincipalKind, Rate, Revocation, Rights, join_prefixes,
+};
 use prost::Message as _;
 
 /// A key and the hash of its secret.
@@ -43,6 +45,8 @@ struct Message {
     rate: Option<RateMessage>,
     #[prost(string, optional, tag = "13")]
     delegated_by: Option<String>,
+    #[prost(string, repeated, tag = "14")]
+    other_prefixes: Vec<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]
@@ -75,7 +79,7 @@ impl Record {
             key_id: Some(info.key_id.clone()),
             zone: info.zone.clone(),
             rights: info.rights,
-            prefix: info.prefix.clone(),
+            prefix: join_prefixes(info.prefix.iter().chain(&info.other_prefixes)),
             expires: info.expires,
             revocation,
         }
@@ -92,6 +96,7 @@ impl Record {
             zone: info.zone.clone(),
             rights: info.rights.as_str().to_owned(),
             prefix: info.prefix.clone(),
+            other_prefixes: info.other_prefixes.clone(),
             created: info.created.0,
             expires: info.expires.map(|at| at.0),
             revoked: info.revoked.map(|at| at.0),
@@ -131,6 +136,7 @@ impl Record {
             id: message.id,
             zone: message.zone,
             prefix: message.prefix,
+            other_prefixes: message.other_prefixes,
             created: Timestamp(message.created),
             expires: message.expires.map(Timestamp),
             revoked: message.revoked.map(Timestamp),

@@ -27,7 +27,7 @@ pub(super) fn check_new(mut new: NewKey, zone: &str, now: Timestamp) -> Result<N
                 .with("this zone", zone),
         );
     }
-    new.prefix = new.prefix.as_deref().map_or(Ok(None), prefix::parse)?;
+    new.prefix = prefix::parse_all(new.prefix.as_deref())?;
     check_rights(new.rights, new.prefix.as_deref())?;
     check_expiry(new.expires, now)?;
     Ok(new)

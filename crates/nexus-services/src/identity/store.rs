@@ -233,6 +233,8 @@ impl KeyStore {
         let new = rules::check_new(new, &self.parts.zone, now)?;
         self.make_room(changing).await?;
         let secret = self.draw()?;
+        let mut prefixes =
+            nexus_service_api::split_prefixes(new.prefix.as_deref()).map(str::to_owned);
         let info = KeyInfo {
             key_id: secret.key_id().to_owned(),
             name: new.name,
@@ -244,7 +246,8 @@ impl KeyStore {
             },
             zone: new.zone,
             rights: new.rights,
-            prefix: new.prefix,
+            prefix: prefixes.next(),
+            other_prefixes: prefixes.collect(),
             created: now,
             expires: new.expires,
             revoked: None,
