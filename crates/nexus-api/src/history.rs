@@ -298,6 +298,9 @@ pub struct ReadLog {
     /// Backwards.
     #[serde(default)]
     pub newest_first: bool,
+    /// A commit that is too large for a page goes on in the next, as another record with the same revision.
+    #[serde(default)]
+    pub in_parts: bool,
     /// Most commits; 1,000 unless given.
     pub limit: Option<usize>,
     /// `next` of the page before.

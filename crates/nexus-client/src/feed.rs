@@ -43,6 +43,7 @@ impl Client {
             session: query.session,
             zone: None,
             durable: query.durable,
+            in_parts: false,
         };
         let answer = self.files().watch(request).await.map_err(from_status)?;
         Ok(items(answer.into_inner(), convert::record))

@@ -140,6 +140,7 @@ pub use locks::{
 };
 pub use log::{
     Change, ChangeKind, EndedLease, LOG_LIMIT_MAX, LogPage, LogQuery, Record, ServiceRow,
+    record_in_parts,
 };
 pub use mounted::NewStoreMount;
 pub use nexus_tree::quota::Meter;

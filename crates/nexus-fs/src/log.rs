@@ -12,10 +12,13 @@ use crate::path;
 use crate::session::Session;
 use crate::types::At;
 
+mod parts;
+
+use parts::PAGE_BYTES_MAX;
+pub use parts::record_in_parts;
+
 /// Rows read at a time.
 const PAGE: usize = 32;
-/// Most bytes of records, as stored, that a page of the log gathers.
-const PAGE_BYTES_MAX: usize = 4 << 20;
 /// Largest page of the log.
 pub const LOG_LIMIT_MAX: usize = 10_000;
 /// Most records a page may look through for its filters; past that it returns what it has
@@ -87,6 +90,22 @@ impl Session {
         Ok(rest.page(found))
     }
 
+    /// As [`log`](Self::log); a commit that is too large for a page by itself goes on in the next, as another
+    /// record with the same revision.
+    ///
+    /// # Errors
+    ///
+    /// As [`log`](Self::log).
+    pub async fn log_in_parts(&self, query: LogQuery) -> Result<LogPage> {
+        let mut page = self.log(query).await?;
+        if let [record] = &mut page.records[..]
+            && let Some(next) = parts::split_off(record).first()
+        {
+            page.next = Some(format!("n{}.{}", record.revision, next.sequence));
+        }
+        Ok(page)
+    }
+
     /// Every record that matches, from the cursor on, as they are read.
     #[must_use]
     pub fn log_stream(&self, mut query: LogQuery) -> BoxStream<'static, Result<Record>> {
@@ -122,6 +141,7 @@ impl Session {
             backward: query.newest_first,
             turned: false,
             goes_on: false,
+            within: None,
         };
         if let Some(cursor) = &query.cursor {
             rest.go_to(parse_cursor(cursor)?);
@@ -137,13 +157,18 @@ impl Session {
             let mut rows = rows.into_iter();
             while let Some(row) = rows.next() {
                 let revision = row.record.revision;
+                if let Some(record) = self.matching(filter, row).await? {
+                    let record = rest.unread(record);
+                    bytes += parts::bytes(&record);
+                    if bytes > PAGE_BYTES_MAX && !found.records.is_empty() {
+                        found.more = true;
+                        return Ok(found);
+                    }
+                    found.records.push(record);
+                }
                 rest.goes_on_after(revision);
                 looked += 1;
                 found.reach(revision);
-                if let Some(whole) = self.matching(filter, row).await? {
-                    found.records.push(whole.record);
-                    bytes += whole.bytes;
-                }
                 let full = found.records.len() >= limit || bytes >= PAGE_BYTES_MAX;
                 if full || looked >= LOOK_MAX {
                     found.more = more || rows.len() > 0;
@@ -179,20 +204,19 @@ impl Session {
     }
 
     /// A record as the caller may see it, if it matches.
-    async fn matching(&self, filter: &Filter<'_>, head: Head) -> Result<Option<Whole>> {
+    async fn matching(&self, filter: &Filter<'_>, head: Head) -> Result<Option<Record>> {
         if !filter.may_match(&head.record) {
             return Ok(None);
         }
-        let Some(Whole { record, bytes }) = head.whole(&*self.zone.metastore).await? else {
+        let Some(Whole { record, .. }) = head.whole(&*self.zone.metastore).await? else {
             return Ok(None);
         };
         if !record.service_rows.is_empty() {
             let is_told = filter.asks_for_service() && self.caller.administer().await.is_ok();
-            return Ok(is_told.then_some(Whole { record, bytes }));
+            return Ok(is_told.then_some(record));
         }
         let seen = self.visible_part(record).await?;
-        let fitting = seen.filter(|record| record.changes.iter().any(|one| filter.fits(one)));
-        Ok(fitting.map(|record| Whole { record, bytes }))
+        Ok(seen.filter(|record| record.changes.iter().any(|one| filter.fits(one))))
     }
 }
 
@@ -217,6 +241,8 @@ impl Found {
 struct Cursor {
     at: Revision,
     back: bool,
+    /// The commit itself is still to be read, from this change on.
+    sequence: Option<u32>,
 }
 
 fn parse_cursor(cursor: &str) -> Result<Cursor> {
@@ -225,8 +251,16 @@ fn parse_cursor(cursor: &str) -> Result<Cursor> {
         Some(("p", digits)) => (true, digits),
         _ => (false, ""),
     };
-    let at = digits.parse().map(Revision);
-    at.map(|at| Cursor { at, back }).map_err(|_| {
+    let place = match digits.split_once('.').filter(|_| !back) {
+        Some((at, sequence)) => at.parse().and_then(|at| Ok((at, Some(sequence.parse()?)))),
+        None => digits.parse().map(|at| (at, None)),
+    };
+    let parsed = |(at, sequence)| Cursor {
+        at: Revision(at),
+        back,
+        sequence,
+    };
+    place.map(parsed).map_err(|_| {
         Error::invalid("unknown cursor; use one that a page of the log gave")
             .with("cursor", path::shown(cursor))
     })
@@ -243,6 +277,8 @@ struct Rest {
     turned: bool,
     /// There is a page on the side that this one comes from.
     goes_on: bool,
+    /// A commit whose changes before this one were read.
+    within: Option<(Revision, u32)>,
 }
 
 impl Rest {
@@ -250,7 +286,19 @@ impl Rest {
         self.turned = cursor.back;
         self.backward ^= cursor.back;
         self.goes_on = true;
-        self.goes_on_after(cursor.at);
+        self.within = cursor.sequence.map(|sequence| (cursor.at, sequence));
+        self.goes_on_after(match (self.within, self.backward) {
+            (None, _) => cursor.at,
+            (Some(_), false) => Revision(cursor.at.0.saturating_sub(1)),
+            (Some(_), true) => Revision(cursor.at.0.saturating_add(1)),
+        });
+    }
+
+    fn unread(&self, mut record: Record) -> Record {
+        if let Some((_, first)) = self.within.filter(|(at, _)| *at == record.revision) {
+            record.changes.retain(|change| change.sequence >= first);
+        }
+        record
     }
 
     fn goes_on_after(&mut self, revision: Revision) {

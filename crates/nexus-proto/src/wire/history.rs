@@ -48,7 +48,7 @@ requests! {
     Rollback = RollbackRequest { path, version, durability, }
     ReadLog = LogRequest {
         path_prefix, actor, kinds, on_behalf_of, key_id, program, session, request_id, operation,
-        since, until, newest_first, limit, cursor,
+        since, until, newest_first, in_parts, limit, cursor,
     }
     GetRevision = RevisionRequest { }
     Sync = SyncRequest { }

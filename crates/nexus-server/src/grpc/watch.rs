@@ -11,7 +11,7 @@ use axum::response::Response;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{Stream, StreamExt, TryStreamExt, stream};
-use nexus_fs::{Feed, FeedBatch, FeedPosition, FeedQuery, FeedStart};
+use nexus_fs::{Feed, FeedBatch, FeedPosition, FeedQuery, FeedStart, record_in_parts};
 use nexus_kernel::{Error, Result, Revision};
 use nexus_proto::Encoded;
 use nexus_proto::v1::WatchRequest;
@@ -24,6 +24,9 @@ use crate::app::Shared;
 
 /// Where it is served.
 pub(super) const PATH: &str = "/nexus.v1.Files/Watch";
+
+/// What a client of gRPC takes unless it is told otherwise.
+const MESSAGE_BYTES_MAX: usize = 4 << 20;
 
 pub(super) async fn serve(State(shared): State<Shared>, request: http::Request<Body>) -> Response {
     let bytes_max = FEW_NAMES_BYTES_MAX.min(shared.app.limits.message_bytes_max);
@@ -47,8 +50,9 @@ impl ServerStreamingService<Bytes> for Watch {
                 let ask = WatchRequest::decode(ask).map_err(|why| {
                     Error::invalid("this is no message of the interface").because(why)
                 })?;
+                let in_parts = ask.in_parts;
                 let feed = files.feed(query(ask)?).await?;
-                let told = messages(feed).take_until(closing);
+                let told = messages(feed, in_parts).take_until(closing);
                 Ok(told.map_err(status).boxed())
             };
             answer(&shared, request, watch).await
@@ -57,10 +61,12 @@ impl ServerStreamingService<Bytes> for Watch {
 }
 
 /// The commits that a feed tells, each as a message.
-fn messages(feed: Feed) -> impl Stream<Item = Result<Bytes>> + Send + 'static {
-    let batches = stream::try_unfold(feed, |mut feed| async move {
+fn messages(feed: Feed, in_parts: bool) -> impl Stream<Item = Result<Bytes>> + Send + 'static {
+    let batches = stream::try_unfold(feed, move |mut feed| async move {
         let batch = feed.next().await?;
-        Ok(Some((encoded(&batch), feed)))
+        let whole = encoded(&batch);
+        let is_split = in_parts && whole.0.iter().any(|one| one.len() > MESSAGE_BYTES_MAX);
+        Ok(Some((if is_split { split(&batch) } else { whole }, feed)))
     });
     let each = |batch: Arc<Messages>| {
         let count = batch.0.len();
@@ -72,12 +78,17 @@ fn messages(feed: Feed) -> impl Stream<Item = Result<Bytes>> + Send + 'static {
 /// The commits of a batch, each as a message.
 struct Messages(Vec<Bytes>);
 
+fn message(record: nexus_fs::Record) -> Bytes {
+    convert::record(record).encode_to_vec().into()
+}
+
 fn encoded(batch: &FeedBatch) -> Arc<Messages> {
-    let message = |record: &nexus_fs::Record| convert::record(record.clone()).encode_to_vec();
-    batch.derived(|records| {
-        let messages = records.iter().map(|record| message(record).into());
-        Messages(messages.collect())
-    })
+    batch.derived(|records| Messages(records.iter().cloned().map(message).collect()))
+}
+
+fn split(batch: &FeedBatch) -> Arc<Messages> {
+    let parts = batch.records().iter().cloned().flat_map(record_in_parts);
+    Arc::new(Messages(parts.map(message).collect()))
 }
 
 /// What a watch asks for.

@@ -23,7 +23,11 @@ pub(super) fn serve(table: &mut Table) {
         changed.await.map(Into::into)
     });
     table.serve(|call, ask: ReadLog| async move {
-        call.files.log(log_query(ask)?).await.map(Into::into)
+        let page = match ask.in_parts {
+            true => call.files.log_in_parts(log_query(ask)?).await,
+            false => call.files.log(log_query(ask)?).await,
+        };
+        page.map(Into::into)
     });
     table.stream(|call, ask: ReadLog| async move {
         let records = call.files.log_stream(log_query(ask)?);

@@ -17,6 +17,7 @@ mod mcp;
 mod messages;
 mod observing;
 mod on_behalf_of;
+mod parts;
 mod points;
 mod rates;
 mod rest;

@@ -1,0 +1,63 @@
+//! How large records are in a message, and those that are too large for one.
+
+use super::{Change, Record};
+
+/// Most bytes of a page of the log, and of a part of a record. A client of gRPC takes 4 MiB unless it is told otherwise.
+pub(super) const PAGE_BYTES_MAX: usize = 3 << 20;
+
+/// No less than the numbers, the etag and the framing of a change take, or those of a record.
+const FIXED_BYTES: usize = 192;
+
+fn text_bytes<'a>(texts: impl IntoIterator<Item = &'a Option<String>>) -> usize {
+    texts.into_iter().flatten().map(String::len).sum()
+}
+
+fn change_bytes(change: &Change) -> usize {
+    let holder = change.lease.as_ref().map_or(0, |lease| lease.holder.len());
+    FIXED_BYTES + change.path.len() + holder + text_bytes([&change.old_path, &change.subject])
+}
+
+fn head_bytes(record: &Record) -> usize {
+    let texts = text_bytes([
+        &record.on_behalf_of,
+        &record.key_id,
+        &record.session,
+        &record.program,
+        &record.request_id,
+        &record.operation,
+    ]);
+    let rows = record.service_rows.iter().map(|row| row.name.len() + 16);
+    FIXED_BYTES + record.actor.len() + texts + 10 * record.about.len() + rows.sum::<usize>()
+}
+
+/// No less than a record takes in a message of Protocol Buffers.
+pub(super) fn bytes(record: &Record) -> usize {
+    head_bytes(record) + record.changes.iter().map(change_bytes).sum::<usize>()
+}
+
+/// Takes the changes out of a record that do not fit a page. One always stays.
+pub(super) fn split_off(record: &mut Record) -> Vec<Change> {
+    let mut bytes = head_bytes(record);
+    let fitting = record.changes.iter().take_while(|change| {
+        bytes += change_bytes(change);
+        bytes <= PAGE_BYTES_MAX
+    });
+    let staying = fitting.count().max(1).min(record.changes.len());
+    record.changes.split_off(staying)
+}
+
+/// A commit as one record or several, each of which fits a message of 4 MiB. They differ in their changes alone.
+pub fn record_in_parts(record: Record) -> impl Iterator<Item = Record> {
+    let mut rest = Some(record);
+    std::iter::from_fn(move || {
+        let mut part = rest.take()?;
+        let changes = split_off(&mut part);
+        if !changes.is_empty() {
+            rest = Some(Record {
+                changes,
+                ..part.clone()
+            });
+        }
+        Some(part)
+    })
+}
