@@ -178,6 +178,9 @@ fn mount_tools(tools: &Path) -> Result<()> {
             format!("apt-get could not install it; put `{program}` on the PATH and run `cargo xtask setup` again")
         })?;
     }
+    if !succeeds("ip", ["-V"]) {
+        apt_install("iproute2").context("two namespaces of the network are wired with `ip`")?;
+    }
     Ok(())
 }
 

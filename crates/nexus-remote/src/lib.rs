@@ -10,6 +10,7 @@
 //! | --- | --- |
 //! | `volume` | names, attributes, metadata |
 //! | `shared` | what all who use a volume share |
+//! | `filling` | what is known of directories that the mount is filling |
 //! | `file` | an open file |
 //! | `remote_file` | the same, as the kernel has it |
 //! | `past` | past states of the zone |
@@ -24,6 +25,7 @@
 mod convert;
 mod feed;
 mod file;
+mod filling;
 mod journal;
 mod locks;
 mod open_files;

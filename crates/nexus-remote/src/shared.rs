@@ -8,6 +8,7 @@ use nexus_fs::Record;
 use nexus_kernel::{Durability, Result};
 use nexus_service_api::Clock;
 
+use crate::filling::Filling;
 use crate::locks::Locks;
 use crate::open_files::OpenFiles;
 use crate::patience::patiently;
@@ -17,6 +18,7 @@ pub(crate) struct Shared {
     pub(crate) patience: Duration,
     pub(crate) durability: Durability,
     pub(crate) open: Arc<OpenFiles>,
+    pub(crate) filling: Filling,
     /// None where the kernel keeps them.
     pub(crate) locks: Option<Arc<Locks>>,
     pub(crate) clock: Arc<dyn Clock>,

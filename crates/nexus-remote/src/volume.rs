@@ -14,12 +14,13 @@ use nexus_fs::{
     Stat, Version,
 };
 use nexus_fuse::{Caller, Name, PastVolume, Volume, VolumeFile};
-use nexus_kernel::{Durability, Kind, Result, Revision, Timestamp};
+use nexus_kernel::{Durability, Error, Kind, Result, Revision, Timestamp};
 use nexus_service_api::Clock;
 
 use crate::convert;
 use crate::feed;
 use crate::file::{HEAD_BYTES, OpenFile};
+use crate::filling::Filling;
 use crate::locks::Locks;
 use crate::open_files::OpenFiles;
 use crate::past::RemotePast;
@@ -76,6 +77,7 @@ impl RemoteVolume {
             patience: options.patience,
             durability: options.durability,
             open,
+            filling: Filling::default(),
             locks,
             client: client.clone(),
             clock: options.clock,
@@ -181,7 +183,9 @@ impl RemoteVolume {
                 removed => removed,
             }
         };
-        patiently(self.shared.patience, remove).await
+        let removed = patiently(self.shared.patience, remove).await;
+        self.shared.filling.changed();
+        removed
     }
 
     /// A file that takes the place of another comes with what has been written to it, and gets a later
@@ -248,16 +252,23 @@ impl Volume for RemoteVolume {
     }
 
     async fn lookup(&self, (parent, name): Name<'_>) -> Result<Stat> {
+        if self.shared.filling.lacks((parent, name)) {
+            return Err(Error::not_found("there is no such name").with("name", name.escape_debug()));
+        }
         let at = latest();
         let found = self.ask(|| self.inodes.lookup(parent.0, name, &at)).await?;
         self.settled(found).await
     }
 
     async fn getattr(&self, ino: Ino) -> Result<Stat> {
+        if let Some(stat) = self.shared.filling.attributes(ino) {
+            return Ok(stat);
+        }
         self.shared.open.settle(ino.0).await?;
-        let at = latest();
-        let stat = self.ask(|| self.inodes.attributes(ino.0, &at)).await?;
-        convert::stat(stat)
+        let (at, since) = (latest(), self.shared.filling.now());
+        let stat = convert::stat(self.ask(|| self.inodes.attributes(ino.0, &at)).await?)?;
+        self.shared.filling.told(&stat, since);
+        Ok(stat)
     }
 
     async fn setattr(&self, ino: Ino, mut set: SetAttributes) -> Result<Stat> {
@@ -268,15 +279,20 @@ impl Volume for RemoteVolume {
         }
         self.shared.open.settle(ino.0).await?;
         let set = convert::attributes(set);
-        let stat = self.ask(|| self.inodes.set_attributes(ino.0, set)).await?;
+        let stat = self.ask(|| self.inodes.set_attributes(ino.0, set)).await;
+        self.shared.filling.changed();
         self.shared.open.count_write();
-        convert::stat(stat)
+        convert::stat(stat?)
     }
 
     async fn make(&self, at: Name<'_>, new: NewInode) -> Result<Stat> {
         let make = |again| self.try_make(at, &new, again);
-        let opened = patiently(self.shared.patience, make).await?;
+        let (filling, since) = (&self.shared.filling, self.shared.filling.now());
+        filling.expect(at);
+        let opened = patiently(self.shared.patience, make).await;
+        let opened = opened.inspect_err(|_| filling.changed())?;
         let stat = convert::stat(opened.stat.clone())?;
+        filling.made(at.0, &stat, since);
         self.shared.open.keep_made(opened);
         Ok(stat)
     }
@@ -291,7 +307,8 @@ impl Volume for RemoteVolume {
 
     async fn rename(&self, from: Name<'_>, to: Name<'_>, replace: Replace) -> Result<()> {
         let rename = |again| self.try_rename(from, to, replace, again);
-        match replace {
+        self.shared.filling.expect(to);
+        let renamed = match replace {
             // Twice would be as good as never.
             Replace::Exchange => {
                 let patience = Patience::new(self.shared.patience);
@@ -301,7 +318,9 @@ impl Volume for RemoteVolume {
                 self.flush_to_move(from).await?;
                 patiently(self.shared.patience, rename).await
             }
-        }
+        };
+        self.shared.filling.changed();
+        renamed
     }
 
     async fn link(&self, ino: Ino, (parent, name): Name<'_>) -> Result<Stat> {
@@ -319,8 +338,10 @@ impl Volume for RemoteVolume {
                 linked => linked,
             }
         };
-        let linked = patiently(self.shared.patience, link).await?;
-        self.settled(linked).await
+        self.shared.filling.expect((parent, name));
+        let linked = patiently(self.shared.patience, link).await;
+        self.shared.filling.changed();
+        self.settled(linked?).await
     }
 
     async fn readdir(
@@ -380,7 +401,9 @@ impl Volume for RemoteVolume {
             self.inodes
                 .set_metadata_value(ino.0, key, value.clone(), must)
         };
-        patiently(self.shared.patience, set).await
+        let set = patiently(self.shared.patience, set).await;
+        self.shared.filling.changed();
+        set
     }
 
     async fn versions(&self, ino: Ino, limit: usize) -> Result<Vec<Version>> {
@@ -418,7 +441,14 @@ impl Volume for RemoteVolume {
         // it would read that again, and keep it.
         let hear = move |record: &Result<Record>| match record {
             Ok(record) if shared.is_own(record) => {}
-            _ => shared.open.count_write(),
+            Ok(record) => {
+                shared.open.count_write();
+                shared.filling.heard(record);
+            }
+            Err(_) => {
+                shared.open.count_write();
+                shared.filling.forget();
+            }
         };
         feed::changes(self.client.clone(), after)
             .inspect(hear)
@@ -439,6 +469,7 @@ impl Volume for RemoteVolume {
         until: Revision,
     ) -> BoxStream<'static, Result<Record>> {
         self.shared.open.count_write();
+        self.shared.filling.forget();
         feed::changes_until(self.client.clone(), after, until)
     }
 }

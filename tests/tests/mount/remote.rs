@@ -10,8 +10,10 @@ use rustix::mount::{UnmountFlags, unmount};
 use tempfile::TempDir;
 
 mod command;
+mod filling;
 mod keys;
 mod loss;
+mod network;
 mod quota;
 mod work;
 
