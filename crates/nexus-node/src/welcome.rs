@@ -19,7 +19,7 @@ pub(crate) fn text(node: &RunningNode) -> String {
     let Some(key) = node.admin_key() else {
         return listening;
     };
-    let mut point = String::new();
+    let mut point = way_to_the_command().unwrap_or_default();
     if url != USUAL_URL {
         point += &format!("  export NEXUS_URL={url}\n");
     }
@@ -32,6 +32,24 @@ pub(crate) fn text(node: &RunningNode) -> String {
         admin_key(key),
         key.secret,
     )
+}
+
+/// What it takes to have `nexus` where the node was built and not installed: `cargo run -p nexus-node` builds the node alone.
+fn way_to_the_command() -> Option<String> {
+    let node = std::env::current_exe().ok()?;
+    let folder = node.parent()?;
+    if !folder.join(".cargo-lock").exists() {
+        return None;
+    }
+    let build = match folder.join("nexus").exists() {
+        true => "",
+        false if folder.ends_with("release") => "  cargo build --release -p nexus-cli\n",
+        false => "  cargo build -p nexus-cli\n",
+    };
+    Some(format!(
+        "{build}  export PATH=\"{}:$PATH\"\n",
+        folder.display()
+    ))
 }
 
 /// The one time a secret is shown.
