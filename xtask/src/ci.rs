@@ -1,11 +1,20 @@
 //! What a change has to pass.
 
-use anyhow::Result;
+use std::collections::BTreeSet;
 
-use crate::shell::{Cargo, Steps, succeeds};
+use anyhow::{Result, ensure};
+
+use crate::shell::{Cargo, Steps, output, succeeds};
 use crate::{setup, tidy};
 
-/// Formatting, lints, tidy, bans and tests, the cheap ones first.
+/// The binaries and the tests in one go: built apart, their dependencies would be resolved with other features and
+/// compiled twice.
+const BUILD: &str = "build --workspace --all-targets";
+
+/// Clippy is a compiler with more lints. `cargo clippy` would go through all code and its dependencies once more.
+const BY_CLIPPY: &str = "--config build.rustc-workspace-wrapper='clippy-driver'";
+
+/// Formatting, tidy, bans, lints and tests, the cheap ones first.
 pub(crate) fn everything(cargo: Cargo) -> Result<()> {
     let mut steps = Steps::default();
     // `cargo fmt` resolves nothing, so it knows no `--locked`.
@@ -17,16 +26,8 @@ pub(crate) fn everything(cargo: Cargo) -> Result<()> {
             Cargo { locked: false }.run("deny check bans licenses sources")
         });
     }
-    // Much of setting up is waiting for downloads.
-    std::thread::scope(|scope| {
-        let setup = scope.spawn(setup::install);
-        steps.step("clippy", || deny_warnings(cargo));
-        steps.step("setup", || {
-            setup
-                .join()
-                .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-        });
-    });
+    set_up_and_build(&mut steps, cargo);
+    steps.step("clippy", || deny_warnings(cargo));
     test_steps(&mut steps, cargo);
     steps.finish()
 }
@@ -34,22 +35,34 @@ pub(crate) fn everything(cargo: Cargo) -> Result<()> {
 /// Every test of the workspace, and first what they need.
 pub(crate) fn test(cargo: Cargo) -> Result<()> {
     let mut steps = Steps::default();
-    steps.step("setup", setup::install);
+    set_up_and_build(&mut steps, cargo);
     test_steps(&mut steps, cargo);
     steps.finish()
 }
 
+/// At the same time, since much of setting up is waiting for downloads.
+fn set_up_and_build(steps: &mut Steps, cargo: Cargo) {
+    std::thread::scope(|scope| {
+        let setup = scope.spawn(setup::install);
+        steps.step("build", || cargo.run(&format!("{BUILD} {BY_CLIPPY}")));
+        steps.step("setup", || {
+            setup
+                .join()
+                .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        });
+    });
+}
+
 fn test_steps(steps: &mut Steps, cargo: Cargo) {
-    // The binaries and the tests in one go: built apart, their dependencies would be resolved
-    // with other features and compiled twice.
-    steps.step("build", || cargo.run("build --workspace --bins --tests"));
     let left_out: Vec<_> = NEEDY.iter().filter(|tests| !(tests.can_run)()).collect();
     for tests in &left_out {
         steps.left_out(tests.name, tests.why);
     }
     if succeeds("cargo", ["nextest", "--version"]) {
         steps.step("tests", || tests_with_nextest(cargo, &left_out));
-        steps.step("doctests", || cargo.run("test --workspace --doc --quiet"));
+        steps.step("doctests", || {
+            cargo.run(&format!("test --workspace --doc --quiet {BY_CLIPPY}"))
+        });
     } else {
         steps.step("tests", || plain_tests(cargo, &left_out));
     }
@@ -101,7 +114,7 @@ fn tests_with_nextest(cargo: Cargo, left_out: &[&NeedyTests]) -> Result<()> {
         true => String::new(),
         false => format!("-E not({})", filters.join("|")),
     };
-    cargo.run(&format!("nextest run --workspace {which}"))
+    cargo.run(&format!("nextest run --workspace {BY_CLIPPY} {which}"))
 }
 
 fn plain_tests(cargo: Cargo, left_out: &[&NeedyTests]) -> Result<()> {
@@ -110,6 +123,7 @@ fn plain_tests(cargo: Cargo, left_out: &[&NeedyTests]) -> Result<()> {
     let excluded = left_out.iter().flat_map(|tests| tests.exclude);
     let skipped = left_out.iter().flat_map(|tests| ["--skip", tests.skip]);
     let arguments = arguments.iter().chain(locked).chain(excluded).copied();
+    let arguments = arguments.chain(BY_CLIPPY.split(' '));
     crate::shell::run("cargo", arguments.chain(["--"]).chain(skipped))
 }
 
@@ -138,9 +152,15 @@ fn can_make_disks() -> bool {
     succeeds("unshare", ["--mount", "sh", "-c", script])
 }
 
+/// Cargo repeats the warnings of what is built already. Denied while compiling, one would keep the tests from running.
 fn deny_warnings(cargo: Cargo) -> Result<()> {
-    let locked = if cargo.locked { &["--locked"][..] } else { &[] };
-    let arguments = ["clippy", "--workspace", "--all-targets", "--quiet"];
-    let lints = ["--", "-D", "warnings"];
-    crate::shell::run("cargo", arguments.iter().chain(locked).chain(&lints))
+    let locked = cargo.locked.then_some("--locked");
+    let arguments = format!("{BUILD} {BY_CLIPPY} --quiet --message-format=json");
+    let mut warnings = BTreeSet::new();
+    for line in output("cargo", arguments.split(' ').chain(locked))?.lines() {
+        let said: serde_json::Value = serde_json::from_str(line)?;
+        warnings.extend(said["message"]["rendered"].as_str().map(str::to_owned));
+    }
+    ensure!(warnings.is_empty(), "{}", String::from_iter(warnings));
+    Ok(())
 }
