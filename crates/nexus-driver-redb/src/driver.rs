@@ -50,8 +50,19 @@ impl RedbMetastore {
     /// `Unavailable` when another node has it open or it cannot be read, `Unsupported` when
     /// a newer version wrote it, `Corrupt` when it is damaged.
     pub fn open(config: &RedbConfig) -> Result<Arc<Self>> {
-        let path = Some(config.path.clone());
-        Self::start(config, open::file(config)?, path)
+        let (opened, path) = (open::file(config)?, Some(config.path.clone()));
+        Self::start(config, open::progress(&opened)?, opened, path)
+    }
+
+    /// As [`open`](Self::open), for who keeps a log and commits again, in their order, all that a crash has taken
+    /// back. No revision is left out then, so each of them gets the one it had.
+    ///
+    /// # Errors
+    ///
+    /// As [`open`](Self::open).
+    pub fn open_to_replay(config: &RedbConfig) -> Result<Arc<Self>> {
+        let (opened, path) = (open::file(config)?, Some(config.path.clone()));
+        Self::start(config, open::progress_to_replay(&opened)?, opened, path)
     }
 
     /// Opens a database on `backend`, or creates it there; `config.path` is not used.
@@ -60,7 +71,8 @@ impl RedbMetastore {
     ///
     /// As [`open`](Self::open).
     pub fn with_backend(config: &RedbConfig, backend: impl StorageBackend) -> Result<Arc<Self>> {
-        Self::start(config, open::backend(config, backend)?, None)
+        let opened = open::backend(config, backend)?;
+        Self::start(config, open::progress(&opened)?, opened, None)
     }
 
     /// Numbers for metrics.
@@ -87,8 +99,12 @@ impl RedbMetastore {
         self.queue.check_closed_gracefully()
     }
 
-    fn start(config: &RedbConfig, opened: Opened, path: Option<PathBuf>) -> Result<Arc<Self>> {
-        let progress = open::progress(&opened)?;
+    fn start(
+        config: &RedbConfig,
+        progress: open::Progress,
+        opened: Opened,
+        path: Option<PathBuf>,
+    ) -> Result<Arc<Self>> {
         let view = View::new(opened, progress.revision, progress.restoring.clone());
         let view = view.map_err(error::storage)?;
         let view = Arc::new(RwLock::new(Some(view)));

@@ -140,6 +140,19 @@ pub(crate) fn progress(opened: &Opened) -> Result<Progress> {
     Ok(progress)
 }
 
+/// The same, with the revision of the last commit that the file has, whichever may have been seen after it.
+pub(crate) fn progress_to_replay(opened: &Opened) -> Result<Progress> {
+    let progress = progress(opened)?;
+    let stored = damage::caught(|| {
+        let facts = opened.db().begin_read()?.open_table(FACTS)?;
+        Ok::<_, redb::Error>(facts.get(REVISION_FACT)?.map_or(0, |fact| fact.value()))
+    });
+    Ok(Progress {
+        revision: Revision(stored.map_err(error::storage)?),
+        ..progress
+    })
+}
+
 /// The file, whose name is durable: whoever made it may have been stopped before that.
 fn existing(config: &RedbConfig) -> io::Result<File> {
     File::open(config.folder())?.sync_all()?;

@@ -72,6 +72,8 @@ pub struct Services {
     pub tls: Option<Tls>,
     /// Of a root zone, the sandboxes of all zones.
     pub sandboxes: Option<Arc<Sandboxes>>,
+    /// Of a root zone, what each request has to pass first.
+    pub gate: Option<Arc<dyn crate::Gate>>,
 }
 
 impl Services {

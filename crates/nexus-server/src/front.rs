@@ -25,6 +25,11 @@ pub(crate) async fn dispatch(
     router: Router,
     mut request: Request,
 ) -> Result<Response, Infallible> {
+    if let Some(gate) = &root.services.gate
+        && let Err(error) = gate.pass().await
+    {
+        return Ok(Door::of(request.uri().path()).refuse(error));
+    }
     let Some(zones) = &root.services.zones else {
         return router.oneshot(request).await;
     };

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::{BoxError, Router};
+use futures::StreamExt;
 use futures::future::{Either, ok};
+use futures::stream::{self, BoxStream};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::server::graceful::{GracefulShutdown, Watcher};
@@ -53,6 +55,39 @@ pub async fn serve_with(
     services: Services,
     shutdown: impl Future<Output = ()>,
 ) {
+    let accepted = stream::unfold(listener, async |listener| {
+        Some((Arriving::Accepted(accept(&listener).await), listener))
+    });
+    serve_all(accepted.boxed(), app, services, shutdown).await;
+}
+
+/// As [`serve_with`], of connections that a [`relay`](crate::relay) has accepted.
+pub async fn serve_relayed(
+    connections: BoxStream<'static, Box<dyn tls::Stream>>,
+    app: App,
+    services: Services,
+    shutdown: impl Future<Output = ()>,
+) {
+    serve_all(
+        connections.map(Arriving::Relayed).boxed(),
+        app,
+        services,
+        shutdown,
+    )
+    .await;
+}
+
+enum Arriving {
+    Accepted(TcpStream),
+    Relayed(Box<dyn tls::Stream>),
+}
+
+async fn serve_all(
+    mut arriving: BoxStream<'static, Arriving>,
+    app: App,
+    services: Services,
+    shutdown: impl Future<Output = ()>,
+) {
     let closing = app.closing.clone();
     let silence_max = app.limits.silence_max;
     let permits = Arc::new(Semaphore::new(app.limits.connections_max));
@@ -75,13 +110,14 @@ pub async fn serve_with(
             let permit = Arc::clone(&permits).acquire_owned().await;
             (
                 permit.expect("the semaphore is never closed"),
-                accept(&listener).await,
+                arriving.next().await,
             )
         };
         let (permit, stream) = tokio::select! {
             accepted = accepted => accepted,
             () = &mut shutdown => break,
         };
+        let Some(stream) = stream else { break };
         let connection = Box::pin(Arc::clone(&port).serve(stream, connections.watcher()));
         let cut_off = cut_off.clone();
         tokio::spawn(async move {
@@ -96,7 +132,7 @@ pub async fn serve_with(
             drop(permit);
         });
     }
-    drop(listener);
+    drop(arriving);
     closing.cancel();
     connections.shutdown().await;
     if let Some(sandboxes) = &shared.services.sandboxes {
@@ -116,13 +152,18 @@ struct Port {
 }
 
 impl Port {
-    async fn serve(self: Arc<Self>, stream: TcpStream, watcher: Watcher) -> Result<(), BoxError> {
+    async fn serve(self: Arc<Self>, stream: Arriving, watcher: Watcher) -> Result<(), BoxError> {
         let (app, tls) = (&self.root.app, self.root.services.tls.as_ref());
-        let opening = tokio::time::timeout(app.limits.silence_max, tls::open(tls, stream));
-        let Opened { stream, is_refused } = tokio::select! {
-            biased;
-            opened = opening => opened??,
-            () = app.closing.cancelled() => return Ok(()),
+        let Opened { stream, is_refused } = match stream {
+            Arriving::Accepted(stream) => tokio::select! {
+                biased;
+                opened = tokio::time::timeout(app.limits.silence_max, tls::open(tls, stream)) => opened??,
+                () = app.closing.cancelled() => return Ok(()),
+            },
+            Arriving::Relayed(stream) => Opened {
+                stream,
+                is_refused: false,
+            },
         };
         let (root, router) = (self.root.clone(), self.router.clone());
         let service = tower::service_fn(move |request: http::Request<_>| match is_refused {
@@ -155,7 +196,7 @@ async fn sweep(shared: Shared, cut_off: CancellationToken) {
     }
 }
 
-fn builder(silence_max: Duration) -> Builder<TokioExecutor> {
+pub(crate) fn builder(silence_max: Duration) -> Builder<TokioExecutor> {
     let mut builder = Builder::new(TokioExecutor::new());
     builder
         .http1()
@@ -171,7 +212,7 @@ fn builder(silence_max: Duration) -> Builder<TokioExecutor> {
     builder
 }
 
-async fn accept(listener: &TcpListener) -> TcpStream {
+pub(crate) async fn accept(listener: &TcpListener) -> TcpStream {
     loop {
         match listener.accept().await {
             Ok((stream, _)) => {

@@ -20,10 +20,29 @@ pub use watched::{Call, WatchedMetastore, Watcher};
 ///
 /// The expression makes a fresh, empty `Arc<impl Metastore>`; it is evaluated once for
 /// each test. Drivers invoke the macro in their `tests.rs`, wrappers over a store that
-/// passes it. The invoking crate needs `nexus-kernel` and `tokio`.
+/// passes it. The invoking crate needs `nexus-kernel` and `tokio`. `without restoring` after the expression is for a
+/// store that refuses every restore.
 #[macro_export]
 macro_rules! metastore_contract {
     ($make:expr) => {
+        $crate::metastore_contract!($make, without restoring);
+        $crate::metastore_clauses! { $make;
+            restoring:
+                a_restored_store_answers_as_the_original,
+                a_restored_store_goes_on_after_its_revision,
+                a_restore_serves_nothing_else_until_it_ends,
+                a_restore_tells_how_far_it_has_come,
+                a_used_store_is_not_restored_into,
+                only_one_restore_begins,
+                steps_without_a_beginning_are_refused,
+                rows_out_of_order_are_invalid_and_change_nothing,
+                rows_of_revisions_beyond_the_end_are_invalid,
+                an_abandoned_restore_leaves_an_empty_store,
+                a_restore_ends_after_its_beginning,
+                a_note_has_a_limit;
+        }
+    };
+    ($make:expr, without restoring) => {
         $crate::metastore_clauses! { $make;
             guards:
                 absent_holds_only_without_a_value,
@@ -115,19 +134,6 @@ macro_rules! metastore_contract {
                 a_scan_of_a_snapshot_has_the_limits_of_a_scan,
                 a_snapshot_during_writes_is_one_state,
                 only_so_many_snapshots_are_held_and_dropped_ones_make_room;
-            restoring:
-                a_restored_store_answers_as_the_original,
-                a_restored_store_goes_on_after_its_revision,
-                a_restore_serves_nothing_else_until_it_ends,
-                a_restore_tells_how_far_it_has_come,
-                a_used_store_is_not_restored_into,
-                only_one_restore_begins,
-                steps_without_a_beginning_are_refused,
-                rows_out_of_order_are_invalid_and_change_nothing,
-                rows_of_revisions_beyond_the_end_are_invalid,
-                an_abandoned_restore_leaves_an_empty_store,
-                a_restore_ends_after_its_beginning,
-                a_note_has_a_limit;
         }
     };
 }
