@@ -31,7 +31,7 @@ const FILES: &[&str] = &[
 ];
 
 fn main() -> Result<(), Box<dyn Error>> {
-    println!("cargo::rerun-if-changed={ROOT}");
+    println!("cargo::rerun-if-changed={ROOT}/nexus/v1");
     let descriptors = protox::compile(FILES, [ROOT])?;
     let out = std::env::var_os("OUT_DIR").ok_or("cargo sets OUT_DIR")?;
     std::fs::write(

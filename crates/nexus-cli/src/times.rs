@@ -3,13 +3,13 @@
 
 use jiff::civil::{Date, Time};
 use jiff::tz::{Offset, TimeZone};
-use jiff::{Span, ToSpan, Zoned};
+use jiff::{Span, ToSpan, ZonedDateTime};
 use nexus_client::Timestamp;
 
 /// A time that somebody has written.
 #[derive(Clone, Debug)]
 pub(crate) struct Written {
-    pub(crate) time: Zoned,
+    pub(crate) time: ZonedDateTime,
     /// Whether it was written to the second at most: then all of that second is meant. So are times
     /// shown, and what happened in that second is to be found by them.
     whole_second: bool,
@@ -45,7 +45,7 @@ impl Written {
             Some(day) => date(day, now.date(), hour.is_some())?,
             None => now.date(),
         };
-        let mut time = date.to_datetime(time).to_zoned(zone).ok()?;
+        let mut time = date.to_datetime(time).to_zoned_datetime(zone).ok()?;
         if day.is_none() {
             time = nearest(time, &now, of)?;
         }
@@ -91,9 +91,9 @@ pub(crate) fn exact(time: Timestamp, zone: TimeZone) -> String {
     )
 }
 
-fn zoned(time: Timestamp, zone: TimeZone) -> Option<Zoned> {
+fn zoned(time: Timestamp, zone: TimeZone) -> Option<ZonedDateTime> {
     let time = jiff::Timestamp::from_nanosecond(i128::from(time.0)).ok()?;
-    Some(time.to_zoned(zone))
+    Some(time.to_zoned_datetime(zone))
 }
 
 /// When `today`, `tomorrow` or the next `friday` ends; that may be today.
@@ -105,7 +105,12 @@ pub(crate) fn end_of_day(name: &str, now: Timestamp, zone: TimeZone) -> Option<T
         "tomorrow" => week.nth(1)?,
         name => week.find(|day| day.strftime("%A").to_string().eq_ignore_ascii_case(name))?,
     };
-    let end = day.tomorrow().ok()?.to_zoned(zone).ok()?.timestamp();
+    let end = day
+        .tomorrow()
+        .ok()?
+        .to_zoned_datetime(zone)
+        .ok()?
+        .timestamp();
     end.as_nanosecond().try_into().ok().map(Timestamp)
 }
 
@@ -122,7 +127,7 @@ fn date(text: &str, today: Date, has_hour: bool) -> Option<Date> {
 }
 
 /// The same hour on the day that is next to now on its side.
-fn nearest(time: Zoned, now: &Zoned, of: Nearest) -> Option<Zoned> {
+fn nearest(time: ZonedDateTime, now: &ZonedDateTime, of: Nearest) -> Option<ZonedDateTime> {
     let days: Span = match of {
         Nearest::Past if time > *now => -1.days(),
         Nearest::Future if time < *now => 1.days(),

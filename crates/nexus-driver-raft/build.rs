@@ -1,0 +1,11 @@
+//! Generates what nodes say to each other, and what they store.
+
+const ROOT: &str = "../../proto";
+
+fn main() -> Result<(), Box<dyn std::error::Error>> {
+    println!("cargo::rerun-if-changed={ROOT}/nexus/cluster");
+    let descriptors = protox::compile(["nexus/cluster/v1/transport.proto"], [ROOT])?;
+    Ok(tonic_prost_build::configure()
+        .bytes(".")
+        .compile_fds(descriptors)?)
+}

@@ -1,0 +1,220 @@
+//! What lets a node into its cluster: the cluster's own authority, whose key every member has.
+
+use std::sync::Arc;
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use bytes::Bytes;
+use nexus_kernel::{Error, Result, Timestamp};
+use nexus_service_api::Entropy;
+use prost::Message;
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
+use rustls::server::WebPkiClientVerifier;
+use rustls::{ClientConfig, RootCertStore, ServerConfig};
+
+use crate::wire::{self, Invitation, Ticket, shown};
+
+/// What a connection between nodes is for, with the version of what is said on it.
+pub(crate) const PEERS: &[u8] = b"nexus-peers/1";
+pub(crate) const TUNNEL: &[u8] = b"nexus-tunnel/1";
+
+const TOKEN_MARK: &str = "nx1-";
+
+/// A member's id and address, and the key of its cluster. Whoever has it can read and change everything.
+#[derive(Clone)]
+pub struct Credentials(pub(crate) wire::Credentials);
+
+/// The name in a member's certificate; with none, a name that all of them have.
+pub(crate) fn name_of(id: Option<u64>) -> String {
+    format!(
+        "{}.cluster.invalid",
+        id.map_or("member".into(), |id| format!("node-{}", shown(id)))
+    )
+}
+
+fn authority() -> CertificateParams {
+    let mut params = CertificateParams::default();
+    params
+        .distinguished_name
+        .push(DnType::CommonName, "Nexus cluster");
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params
+}
+
+fn unusable(why: impl std::error::Error + Send + Sync + 'static) -> Error {
+    wire::unreadable("the credentials").because(why)
+}
+
+#[expect(
+    deprecated,
+    reason = "ring is the one provider here, and has no post-quantum algorithms"
+)]
+fn provider() -> Arc<rustls::crypto::CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
+
+fn roots(authority: &[u8]) -> Result<RootCertStore, rustls::Error> {
+    let mut roots = RootCertStore::empty();
+    roots.add(CertificateDer::from(authority.to_vec()))?;
+    Ok(roots)
+}
+
+fn trusting(
+    authority: &[u8],
+) -> Result<rustls::ConfigBuilder<ClientConfig, rustls::client::WantsClientCert>, rustls::Error> {
+    let builder = ClientConfig::builder_with_provider(provider())
+        .with_protocol_versions(&[&rustls::version::TLS13])?;
+    Ok(builder.with_root_certificates(roots(authority)?))
+}
+
+impl Credentials {
+    /// Of the first member of a new cluster.
+    pub(crate) fn first(id: u64, address: &str) -> Result<Self> {
+        let key = KeyPair::generate().map_err(unusable)?;
+        Ok(Self(wire::Credentials {
+            id,
+            address: address.to_owned(),
+            authority: authority()
+                .self_signed(&key)
+                .map_err(unusable)?
+                .der()
+                .to_vec()
+                .into(),
+            authority_key: key.serialize_der().into(),
+        }))
+    }
+
+    /// Whether this machine can be a member at that address.
+    ///
+    /// # Errors
+    ///
+    /// `InvalidArgument` for what is no `HOST:PORT`, `Unavailable` if it cannot be listened on.
+    pub async fn check_address(address: &str) -> Result<()> {
+        crate::peers::listen(address).await.map(drop)
+    }
+
+    /// # Errors
+    ///
+    /// `Corrupt` for what [`to_bytes`](Self::to_bytes) has not made.
+    pub fn from_bytes(bytes: &[u8]) -> Result<Self> {
+        wire::decode("the credentials", bytes).map(Self)
+    }
+
+    /// To be kept where only the node's user reads it.
+    #[must_use]
+    pub fn to_bytes(&self) -> Vec<u8> {
+        self.0.encode_to_vec()
+    }
+
+    /// The node's id, as it is shown.
+    #[must_use]
+    pub fn id(&self) -> String {
+        shown(self.0.id)
+    }
+
+    /// A new one of this node, which does not expire.
+    fn certificate(
+        &self,
+    ) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), rcgen::Error> {
+        let issuer = Issuer::new(authority(), KeyPair::try_from(&self.0.authority_key[..])?);
+        let (params, key) = (
+            CertificateParams::new([name_of(Some(self.0.id)), name_of(None)])?,
+            KeyPair::generate()?,
+        );
+        let certificate = params.signed_by(&key, &issuer)?.der().clone();
+        Ok((
+            vec![certificate],
+            PrivatePkcs8KeyDer::from(key.serialize_der()).into(),
+        ))
+    }
+
+    /// Those without a certificate get as far as asking to join.
+    pub(crate) fn server(&self) -> Result<ServerConfig> {
+        let (chain, key) = self.certificate().map_err(unusable)?;
+        let members = WebPkiClientVerifier::builder_with_provider(
+            roots(&self.0.authority).map_err(unusable)?.into(),
+            provider(),
+        );
+        let verifier = members.allow_unauthenticated().build().map_err(unusable)?;
+        let builder = ServerConfig::builder_with_provider(provider())
+            .with_protocol_versions(&[&rustls::version::TLS13]);
+        let config = builder.and_then(|builder| {
+            builder
+                .with_client_cert_verifier(verifier)
+                .with_single_cert(chain, key)
+        });
+        let mut config = config.map_err(unusable)?;
+        config.alpn_protocols = vec![PEERS.to_vec(), TUNNEL.to_vec()];
+        Ok(config)
+    }
+
+    pub(crate) fn client(&self) -> Result<ClientConfig> {
+        let (chain, key) = self.certificate().map_err(unusable)?;
+        trusting(&self.0.authority)
+            .and_then(|builder| builder.with_client_auth_cert(chain, key))
+            .map_err(unusable)
+    }
+
+    fn seal(&self, nonce: &[u8], expires_ns: i64) -> blake3::Hash {
+        let key = blake3::derive_key("nexus cluster invitation, version 1", &self.0.authority_key);
+        blake3::keyed_hash(&key, &[&expires_ns.to_be_bytes(), nonce].concat())
+    }
+
+    /// Nothing of it is stored until it is used.
+    pub(crate) fn invite(
+        &self,
+        addresses: Vec<String>,
+        expires: Timestamp,
+        entropy: &dyn Entropy,
+    ) -> String {
+        let nonce = Bytes::copy_from_slice(&entropy.id().to_be_bytes());
+        let seal = Bytes::copy_from_slice(self.seal(&nonce, expires.0).as_bytes());
+        let ticket = Some(Ticket {
+            nonce,
+            expires_ns: expires.0,
+            seal,
+        });
+        let invitation = Invitation {
+            authority: self.0.authority.clone(),
+            addresses,
+            ticket,
+        };
+        format!(
+            "{TOKEN_MARK}{}",
+            URL_SAFE_NO_PAD.encode(invitation.encode_to_vec())
+        )
+    }
+
+    pub(crate) fn check(&self, ticket: &Ticket, now: Timestamp) -> Result<()> {
+        // Comparing with a hash of BLAKE3 takes the same time wherever they differ.
+        if self.seal(&ticket.nonce, ticket.expires_ns) != ticket.seal[..] {
+            return Err(Error::denied(
+                "this cluster has not made that invitation; ask a member for one: nexus-node cluster invite",
+            ));
+        }
+        if ticket.expires_ns <= now.0 {
+            return Err(Error::denied(
+                "this invitation has expired; ask a member for another: nexus-node cluster invite",
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// An invitation, and how to reach those who made it: its ticket is shown to nobody else.
+pub(crate) fn read_token(token: &str) -> Result<(Invitation, ClientConfig)> {
+    let read = || {
+        // Mail and terminals break long lines.
+        let token: String = token.split_whitespace().collect();
+        let bytes = URL_SAFE_NO_PAD
+            .decode(token.strip_prefix(TOKEN_MARK)?)
+            .ok()?;
+        let invitation = Invitation::decode(&bytes[..])
+            .ok()
+            .filter(|read| read.ticket.is_some())?;
+        let config = trusting(&invitation.authority).ok()?.with_no_client_auth();
+        Some((invitation, config))
+    };
+    read().ok_or_else(|| Error::invalid("this is no invitation, or not all of one; `nexus-node cluster invite` prints one, which begins with nx1-"))
+}

@@ -1,0 +1,260 @@
+//! Raft for one node. Nothing here waits: what takes time is handed to the log's task or to the state's, which say when
+//! it is done. So a slow disk delays no heartbeat.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use nexus_kernel::{Error, Metastore, Result};
+use raft::eraftpb::{Entry, Message, MessageType};
+use raft::{Config, RawNode, StateRole};
+use tokio::sync::{mpsc, oneshot, watch};
+
+use crate::log::Write;
+use crate::network::{Network, SnapshotParts};
+use crate::wire::{Head, Member, Membership, shown};
+
+mod catching_up;
+mod entries;
+mod leading;
+mod logger;
+mod members;
+mod ready;
+
+use catching_up::CatchingUp;
+use entries::Entries;
+use leading::Leading;
+pub(crate) use leading::{Proposal, Term, not_leading};
+
+pub(crate) const TICK: Duration = Duration::from_millis(50);
+/// A node that has not heard of a leader for once to twice so many ticks stands for election.
+const ELECTION_TICKS: usize = 10;
+const HEARTBEAT_TICKS: usize = 2;
+/// A node whose log in memory has more takes no further entries until its state has caught up.
+const LOG_BYTES_MAX: usize = 512 << 20;
+
+/// Who leads, as far as a node knows.
+#[derive(Clone, Default)]
+pub(crate) enum Role {
+    #[default]
+    Nobody,
+    /// This node, whose state has all that was committed before its term.
+    Leads(Term),
+    Follows(Member),
+}
+
+/// What the state's task is to do, in this order.
+pub(crate) enum Task {
+    /// Entries by their index; without a command, they are Raft's own.
+    Apply(Vec<(u64, Option<Bytes>, Option<Proposal>)>),
+    Sync,
+    Snapshot {
+        term: u64,
+        membership: Membership,
+        reply: oneshot::Sender<Result<SnapshotParts>>,
+    },
+    Fetch(Member),
+    DiscardFetched,
+    Switch(u64),
+}
+
+/// What a group works with.
+pub(crate) struct Outlets {
+    pub(crate) network: Arc<dyn Network>,
+    pub(crate) log: mpsc::UnboundedSender<Write>,
+    pub(crate) state: mpsc::UnboundedSender<Task>,
+    pub(crate) role: watch::Sender<Role>,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Tuning {
+    /// So much of the log stays after it was applied, for nodes that were away.
+    pub(crate) kept_bytes: usize,
+    /// Of the times until elections.
+    pub(crate) seed: u64,
+}
+
+pub(crate) struct Group {
+    raw: RawNode<Entries>,
+    out: Outlets,
+    tuning: Tuning,
+    ticks: u64,
+    /// The tick at which each node last said something.
+    heard: BTreeMap<u64, u64>,
+    /// Members that it has heard from before the log told it of them.
+    unlisted: BTreeMap<u64, Member>,
+    /// How many writes the log was given, and how many of them are durable.
+    writes: u64,
+    written: u64,
+    unwritten: VecDeque<ready::Unwritten>,
+    /// The state has this entry, in these rows.
+    applied: u64,
+    rows: Arc<dyn Metastore>,
+    is_syncing: bool,
+    leading: Option<Leading>,
+    catching_up: Option<CatchingUp>,
+}
+
+impl Group {
+    /// `applied` is how far `rows` have come.
+    pub(crate) fn new(
+        (mut head, entries): (Head, Vec<Entry>),
+        (applied, rows): (u64, Arc<dyn Metastore>),
+        out: Outlets,
+        tuning: Tuning,
+    ) -> Result<Self> {
+        if applied > head.compacted_index + entries.len() as u64 {
+            return Err(crate::wire::unreadable("the end of the log"));
+        }
+        // The commit index is stored only along with other things. Raft panics if it is behind what was applied.
+        head.commit = head.commit.max(applied);
+        let config = Config {
+            id: head.id,
+            applied,
+            election_tick: ELECTION_TICKS,
+            heartbeat_tick: HEARTBEAT_TICKS,
+            check_quorum: true,
+            pre_vote: true,
+            // Followers serve nothing, so the next heartbeat is soon enough.
+            skip_bcast_commit: true,
+            max_size_per_msg: 1 << 20,
+            max_inflight_msgs: 64,
+            ..Config::default()
+        };
+        let raw = RawNode::new(&config, Entries::new(head, entries), &logger::logger());
+        let mut group = Self {
+            raw: raw.map_err(|why| crate::wire::unreadable("the log").because(why))?,
+            out,
+            tuning,
+            ticks: 0,
+            heard: BTreeMap::new(),
+            unlisted: BTreeMap::new(),
+            writes: 0,
+            written: 0,
+            unwritten: VecDeque::new(),
+            applied,
+            rows,
+            is_syncing: false,
+            leading: None,
+            catching_up: None,
+        };
+        if group.members().voters().eq([config.id]) {
+            logger::ignored(group.raw.campaign());
+        }
+        Ok(group)
+    }
+
+    fn id(&self) -> u64 {
+        self.raw.raft.id
+    }
+
+    pub(crate) fn members(&self) -> &Membership {
+        self.raw.store().head.members()
+    }
+
+    fn member(&self, id: u64) -> Option<&Member> {
+        self.members().get(id).or_else(|| self.unlisted.get(&id))
+    }
+
+    /// The last entry that the state's task was given.
+    fn handed(&self) -> u64 {
+        self.raw.raft.raft_log.applied
+    }
+
+    fn tell_state(&self, task: Task) {
+        // An error says that the task has failed, and with it the replica.
+        let _ = self.out.state.send(task);
+    }
+
+    pub(crate) fn tick(&mut self) {
+        self.ticks += 1;
+        if self.is_switching() {
+            return;
+        }
+        // Raft would draw it from the system, and no run could be replayed.
+        let draw = blake3::hash(
+            &[self.tuning.seed, self.id(), self.raw.raft.term]
+                .map(u64::to_le_bytes)
+                .concat(),
+        );
+        let timeout = ELECTION_TICKS + usize::from(draw.as_bytes()[0]) % ELECTION_TICKS;
+        self.raw.raft.set_randomized_election_timeout(timeout);
+        self.raw.tick();
+        if self.raw.raft.state == StateRole::Leader {
+            self.promote();
+            self.offer_snapshots_again();
+        }
+        self.ask_for_compaction();
+    }
+
+    /// # Errors
+    ///
+    /// `PermissionDenied` for a sender that was removed, who is to be told.
+    pub(crate) fn receive(&mut self, message: Message, address: String) -> Result<()> {
+        if self.members().removed.contains(&message.from) {
+            return Err(Error::denied(
+                "this node was removed from its cluster; empty its data folder before it joins again",
+            )
+            .with("node", shown(message.from)));
+        }
+        if message.to != self.id() {
+            return Ok(());
+        }
+        let id = message.from;
+        self.heard.insert(id, self.ticks);
+        if self.member(id).is_none() {
+            self.unlisted.insert(
+                id,
+                Member {
+                    id,
+                    address,
+                    votes: true,
+                },
+            );
+        }
+        match message.get_msg_type() {
+            MessageType::MsgSnapshot => self.take_offer(message),
+            MessageType::MsgAppend if self.raw.store().bytes() > LOG_BYTES_MAX => {}
+            MessageType::MsgTimeoutNow if self.is_switching() => {}
+            _ => logger::ignored(self.raw.step(message)),
+        }
+        Ok(())
+    }
+
+    /// The state has come so far.
+    pub(crate) fn applied(&mut self, index: u64, rows: Arc<dyn Metastore>) {
+        (self.applied, self.rows) = (index, rows);
+    }
+
+    fn ask_for_compaction(&mut self) {
+        let (log, kept) = (self.raw.store(), self.tuning.kept_bytes);
+        let is_long = log.bytes() > kept + kept / 4 && self.applied > log.head.compacted_index;
+        // Else one that fetches a snapshot for long would need the next when it is done.
+        let is_awaited = log.bytes() < 4 * kept && self.has_laggard();
+        if is_long && !is_awaited && !self.is_syncing {
+            self.is_syncing = true;
+            self.tell_state(Task::Sync);
+        }
+    }
+
+    /// The state is durable up to this entry.
+    pub(crate) fn synced(&mut self, index: u64) {
+        self.is_syncing = false;
+        let kept = self.tuning.kept_bytes;
+        self.raw.mut_store().compact(index, kept);
+        self.write(false, Vec::new());
+    }
+
+    /// Has the log store the head as it is now, with these entries.
+    fn write(&mut self, clears: bool, entries: Vec<Entry>) {
+        self.writes += 1;
+        let head = self.raw.store().head.clone();
+        // An error says that the task has failed, and with it the replica.
+        let _ = self.out.log.send(Write {
+            head,
+            clears,
+            entries,
+        });
+    }
+}

@@ -1,0 +1,133 @@
+//! The log in memory, which is where Raft reads it.
+
+use std::collections::VecDeque;
+
+use raft::eraftpb::{Entry, HardState, Snapshot};
+use raft::{GetEntriesContext, RaftState, Storage, StorageError};
+
+use crate::wire::Head;
+
+/// What an entry takes beside its data.
+const ENTRY_BYTES: usize = 128;
+
+pub(super) struct Entries {
+    pub(super) head: Head,
+    /// From the one after the compacted index on.
+    entries: VecDeque<Entry>,
+    bytes: usize,
+}
+
+fn weight(entry: &Entry) -> usize {
+    ENTRY_BYTES + entry.data.len() + entry.context.len()
+}
+
+impl Entries {
+    pub(super) fn new(head: Head, entries: Vec<Entry>) -> Self {
+        let bytes = entries.iter().map(weight).sum();
+        Self {
+            head,
+            entries: entries.into(),
+            bytes,
+        }
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    fn first(&self) -> u64 {
+        self.head.compacted_index + 1
+    }
+
+    fn place(&self, index: u64) -> raft::Result<usize> {
+        Ok(index
+            .checked_sub(self.first())
+            .ok_or(StorageError::Compacted)? as usize)
+    }
+
+    /// In place of those from the first one's index on.
+    pub(super) fn append(&mut self, entries: &[Entry]) {
+        if let Some(entry) = entries.first() {
+            let replaced = self.entries.drain((entry.index - self.first()) as usize..);
+            self.bytes -= replaced.map(|entry| weight(&entry)).sum::<usize>();
+        }
+        self.bytes += entries.iter().map(weight).sum::<usize>();
+        self.entries.extend(entries.iter().cloned());
+    }
+
+    /// Lets the oldest go, until `bytes` are left and no further than `index`.
+    pub(super) fn compact(&mut self, index: u64, bytes: usize) {
+        while self.bytes > bytes
+            && let Some(entry) = self.entries.pop_front_if(|entry| entry.index <= index)
+        {
+            self.bytes -= weight(&entry);
+            (self.head.compacted_index, self.head.compacted_term) = (entry.index, entry.term);
+        }
+    }
+
+    /// A snapshot takes the place of all.
+    pub(super) fn clear(&mut self, index: u64, term: u64) {
+        (self.entries, self.bytes) = Default::default();
+        (self.head.compacted_index, self.head.compacted_term) = (index, term);
+    }
+}
+
+impl Storage for Entries {
+    fn initial_state(&self) -> raft::Result<RaftState> {
+        let Head {
+            term, vote, commit, ..
+        } = self.head;
+        let hard_state = HardState {
+            term,
+            vote,
+            commit,
+            ..HardState::default()
+        };
+        Ok(RaftState::new(hard_state, self.head.members().conf_state()))
+    }
+
+    fn entries(
+        &self,
+        low: u64,
+        high: u64,
+        max_size: impl Into<Option<u64>>,
+        _: GetEntriesContext,
+    ) -> raft::Result<Vec<Entry>> {
+        let (bytes_max, mut bytes) = (max_size.into().unwrap_or(u64::MAX), 0);
+        let wanted = self.entries.range(self.place(low)?..self.place(high)?);
+        let fitting = wanted.take_while(|entry| {
+            // Counted as Raft does, which takes fewer than fit for all there are.
+            bytes += u64::from(protobuf::Message::compute_size(*entry));
+            bytes <= bytes_max || entry.index == low
+        });
+        Ok(fitting.cloned().collect())
+    }
+
+    fn term(&self, index: u64) -> raft::Result<u64> {
+        if index == self.head.compacted_index {
+            return Ok(self.head.compacted_term);
+        }
+        Ok(self
+            .entries
+            .get(self.place(index)?)
+            .ok_or(StorageError::Unavailable)?
+            .term)
+    }
+
+    fn first_index(&self) -> raft::Result<u64> {
+        Ok(self.first())
+    }
+
+    fn last_index(&self) -> raft::Result<u64> {
+        Ok(self.head.compacted_index + self.entries.len() as u64)
+    }
+
+    /// It only says how far the log is gone. Who gets it fetches the state by itself.
+    fn snapshot(&self, _: u64, _: u64) -> raft::Result<Snapshot> {
+        let mut snapshot = Snapshot::default();
+        let about = snapshot.mut_metadata();
+        (about.index, about.term) = (self.head.compacted_index, self.head.compacted_term);
+        about.set_conf_state(self.head.members().conf_state());
+        Ok(snapshot)
+    }
+}

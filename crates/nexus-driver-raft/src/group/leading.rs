@@ -1,0 +1,208 @@
+//! What only a leader does: proposing, and making sure that it still leads.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use nexus_kernel::{Error, Metastore, Result};
+use raft::eraftpb::{Entry, Message, MessageType};
+use raft::{ReadState, StateRole};
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use super::{Group, Role};
+use crate::state::Outcome;
+use crate::wire::shown;
+
+/// A time in which this node leads.
+#[derive(Clone)]
+pub(crate) struct Term {
+    pub(crate) number: u64,
+    pub(crate) rows: Arc<dyn Metastore>,
+    /// Before `rows` change by anything that was not proposed in it.
+    pub(crate) ended: CancellationToken,
+}
+
+/// Somebody who waits for an entry. Dropped, they are told that its outcome is unknown.
+pub(crate) struct Proposal {
+    pub(crate) reply: oneshot::Sender<Result<Outcome>>,
+    /// Its share of the memory for entries that are not applied yet.
+    pub(crate) _room: OwnedSemaphorePermit,
+}
+
+pub(super) struct Leading {
+    term: u64,
+    /// The state has to reach this entry before anybody is served.
+    first: u64,
+    /// None until it has.
+    served: Option<DropGuard>,
+    gathered: Vec<(Bytes, Proposal)>,
+    proposed: BTreeMap<u64, Proposal>,
+    /// Who waits for the round of heartbeats that is under way, and who came too late for it.
+    confirming: Vec<oneshot::Sender<()>>,
+    unconfirmed: Vec<oneshot::Sender<()>>,
+    rounds: u64,
+}
+
+pub(crate) fn not_leading() -> Error {
+    Error::unavailable("this node does not lead its cluster, or no longer; ask again")
+}
+
+impl Leading {
+    /// Of the round under way. None comes twice, so that a late answer confirms no later round.
+    fn context(&self) -> Vec<u8> {
+        [self.term, self.rounds].map(u64::to_be_bytes).concat()
+    }
+}
+
+impl Drop for Leading {
+    fn drop(&mut self) {
+        for (_, proposal) in self.gathered.drain(..) {
+            // An error says that nobody waits any more.
+            let _ = proposal.reply.send(Err(not_leading()));
+        }
+    }
+}
+
+impl Group {
+    pub(super) fn note_role(&mut self) {
+        let raft = &self.raw.raft;
+        let term = (raft.state == StateRole::Leader).then_some(raft.term);
+        if self.leading.as_ref().map(|leading| leading.term) != term {
+            self.leading = term.map(|term| Leading {
+                term,
+                first: raft.raft_log.last_index(),
+                served: None,
+                gathered: Vec::new(),
+                proposed: BTreeMap::new(),
+                confirming: Vec::new(),
+                unconfirmed: Vec::new(),
+                rounds: 0,
+            });
+        }
+        let other = self
+            .member(raft.leader_id)
+            .filter(|_| term.is_none())
+            .cloned();
+        let role = match (&mut self.leading, &*self.out.role.borrow(), other) {
+            (
+                Some(Leading {
+                    served: Some(_), ..
+                }),
+                _,
+                _,
+            ) => return,
+            (Some(leading), _, _) if self.applied >= leading.first => {
+                tracing::info!(term = leading.term, "this node leads");
+                let ended = CancellationToken::new();
+                leading.served = Some(ended.clone().drop_guard());
+                Role::Leads(Term {
+                    number: leading.term,
+                    rows: Arc::clone(&self.rows),
+                    ended,
+                })
+            }
+            (_, Role::Nobody, None) => return,
+            (_, Role::Follows(known), Some(leader)) if known.id == leader.id => return,
+            (_, _, Some(leader)) => {
+                tracing::info!(
+                    leader = shown(leader.id),
+                    address = leader.address,
+                    term = raft.term,
+                    "this node follows"
+                );
+                Role::Follows(leader)
+            }
+            (_, _, None) => {
+                tracing::info!(term = raft.term, "this node knows of no leader");
+                Role::Nobody
+            }
+        };
+        self.out.role.send_replace(role);
+    }
+
+    fn leading_in(&mut self, term: u64) -> Option<&mut Leading> {
+        self.leading.as_mut().filter(|leading| leading.term == term)
+    }
+
+    /// Whether it leads, and has committed in its term: only then does it know all members.
+    pub(super) fn serves(&self) -> bool {
+        let leading = self.leading.as_ref();
+        let raft = &self.raw.raft;
+        raft.state == StateRole::Leader
+            && leading.is_some_and(|leading| leading.served.is_some() && leading.term == raft.term)
+    }
+
+    pub(crate) fn propose(&mut self, term: u64, command: Bytes, proposal: Proposal) {
+        match self.leading_in(term) {
+            Some(leading) => leading.gathered.push((command, proposal)),
+            None => drop(proposal.reply.send(Err(not_leading()))),
+        }
+    }
+
+    /// All in one message to each follower, and one flush.
+    pub(super) fn propose_gathered(&mut self) {
+        let raft = &mut self.raw.raft;
+        // While it hands over, they wait: for the end of the term, or for that to be given up.
+        let leading = self
+            .leading
+            .as_mut()
+            .filter(|_| raft.lead_transferee.is_none());
+        let Some(leading) = leading.filter(|leading| !leading.gathered.is_empty()) else {
+            return;
+        };
+        let entry = |(data, _): &(Bytes, Proposal)| Entry {
+            data: data.clone(),
+            ..Entry::default()
+        };
+        let message = Message {
+            msg_type: MessageType::MsgPropose,
+            from: raft.id,
+            entries: leading.gathered.iter().map(entry).collect(),
+            ..Message::default()
+        };
+        let first = raft.raft_log.last_index() + 1;
+        if raft.step(message).is_ok() {
+            let proposals = leading.gathered.drain(..).map(|(_, proposal)| proposal);
+            leading.proposed.extend((first..).zip(proposals));
+        }
+    }
+
+    pub(super) fn proposal_of(&mut self, index: u64) -> Option<Proposal> {
+        self.leading.as_mut()?.proposed.remove(&index)
+    }
+
+    /// Answers once a quorum has said, after this call, that it follows in that term. Else `reply` is dropped.
+    pub(crate) fn confirm(&mut self, term: u64, reply: oneshot::Sender<()>) {
+        if let Some(leading) = self.leading_in(term) {
+            leading.unconfirmed.push(reply);
+        }
+    }
+
+    /// Raft repeats the question with each heartbeat until it is answered.
+    pub(super) fn confirm_gathered(&mut self) {
+        let idle = self
+            .leading
+            .as_mut()
+            .filter(|leading| leading.confirming.is_empty());
+        if let Some(leading) = idle.filter(|leading| !leading.unconfirmed.is_empty()) {
+            leading.rounds += 1;
+            leading.confirming = std::mem::take(&mut leading.unconfirmed);
+            self.raw.read_index(leading.context());
+        }
+    }
+
+    /// Nobody waits for the index that Raft answers: whatever was acknowledged is in the leader's state.
+    pub(super) fn confirmed(&mut self, reads: &[ReadState]) {
+        if let Some(leading) = &mut self.leading
+            && reads
+                .iter()
+                .any(|read| read.request_ctx == leading.context())
+        {
+            for reply in leading.confirming.drain(..) {
+                // An error says that nobody waits any more.
+                let _ = reply.send(());
+            }
+        }
+    }
+}

@@ -1,0 +1,197 @@
+//! Who belongs to the cluster. It changes by one node at a time, which is safe without a joint configuration.
+//!
+//! Each change answers whether it is so already. If not, it is on its way or has to wait for another: ask again.
+
+use bytes::Bytes;
+use nexus_kernel::{Error, Result};
+use prost::Message as _;
+use protobuf::Message as _;
+use raft::eraftpb::{ConfChange, ConfChangeType, Entry};
+
+use super::{ELECTION_TICKS, Group, logger, not_leading};
+use crate::wire::{self, Member, MemberStatus, Membership, Status, shown, unreadable};
+
+const MEMBERS_MAX: usize = 9;
+
+impl Group {
+    /// Whether a node has said something lately.
+    pub(super) fn answers(&self, id: u64) -> bool {
+        let heard = self.heard.get(&id);
+        id == self.id() || heard.is_some_and(|heard| self.ticks - heard <= ELECTION_TICKS as u64)
+    }
+
+    fn matched(&self, id: u64) -> u64 {
+        self.raw
+            .raft
+            .prs()
+            .get(id)
+            .map_or(0, |progress| progress.matched)
+    }
+
+    pub(crate) fn status(&self) -> Status {
+        let raft = &self.raw.raft;
+        let status = |member: &Member| MemberStatus {
+            member: Some(member.clone()),
+            matched: self.matched(member.id),
+            answers: self.answers(member.id),
+        };
+        Status {
+            id: self.id(),
+            leader: raft.leader_id,
+            term: raft.term,
+            commit: raft.raft_log.committed,
+            members: self.members().members.iter().map(status).collect(),
+        }
+    }
+
+    /// Lets a node in that does not vote yet, and uses its invitation up.
+    pub(crate) fn admit(&mut self, id: u64, address: String, invitation: Bytes) -> Result<bool> {
+        let mut next = self.members_to_change()?;
+        if next.get(id).is_some() {
+            return Ok(true);
+        }
+        if next.invitations.contains(&invitation) || next.removed.contains(&id) {
+            return Err(Error::denied(
+                "this invitation was used already; make one for each node, with `nexus-node cluster invite`",
+            ));
+        }
+        if let Some(other) = next.members.iter().find(|member| member.address == address) {
+            let message = "a member has this address; if the new node takes its place, remove it first: nexus-node cluster remove ID";
+            return Err(Error::conflict(message)
+                .with("address", address)
+                .with("member", shown(other.id)));
+        }
+        if next.members.len() >= MEMBERS_MAX {
+            return Err(Error::conflict(
+                "a cluster has nine members at most; remove one first",
+            ));
+        }
+        next.members.push(Member {
+            id,
+            address,
+            votes: false,
+        });
+        next.invitations.push(invitation);
+        self.propose_members(ConfChangeType::AddLearnerNode, id, &next);
+        Ok(false)
+    }
+
+    /// Gives a vote to a node that has caught up.
+    pub(super) fn promote(&mut self) {
+        let committed = self.raw.raft.raft_log.committed;
+        let compacted = self.raw.store().head.compacted_index;
+        // Under load it is always a few entries behind.
+        let is_near = |id: u64| {
+            self.matched(id)
+                >= committed
+                    .saturating_sub(100)
+                    .max(compacted)
+                    .max(self.members().index)
+        };
+        let Some(id) = self
+            .members()
+            .learners()
+            .find(|id| self.answers(*id) && is_near(*id))
+        else {
+            return;
+        };
+        if let Ok(mut next) = self.members_to_change() {
+            next.members
+                .iter_mut()
+                .for_each(|member| member.votes |= member.id == id);
+            self.propose_members(ConfChangeType::AddNode, id, &next);
+        }
+    }
+
+    pub(crate) fn remove(&mut self, id: u64) -> Result<bool> {
+        let mut next = self.members_to_change()?;
+        if next.removed.contains(&id) {
+            return Ok(true);
+        }
+        next.get(id).ok_or_else(|| no_member(id))?;
+        next.members.retain(|member| member.id != id);
+        next.removed.push(id);
+        let (voters, answering) = (
+            next.voters().count(),
+            next.voters().filter(|id| self.answers(*id)).count(),
+        );
+        if answering <= voters / 2 {
+            let message = "without this node too few would answer to go on; bring others back or add one first";
+            return Err(Error::conflict(message)
+                .with("voters left", voters)
+                .with("answering", answering));
+        }
+        if id == self.id() {
+            // Its successor removes it.
+            return self.hand_over(None);
+        }
+        self.propose_members(ConfChangeType::RemoveNode, id, &next);
+        Ok(false)
+    }
+
+    /// Has that node lead, or the one that has most of the log.
+    pub(crate) fn hand_over(&mut self, to: Option<u64>) -> Result<bool> {
+        let members = self.members_to_change()?;
+        if to == Some(self.id()) {
+            return Ok(true);
+        }
+        to.map(|id| members.get(id).ok_or_else(|| no_member(id)))
+            .transpose()?;
+        let able = members
+            .voters()
+            .filter(|id| *id != self.id() && self.answers(*id));
+        let successor = able
+            .filter(|id| to.is_none_or(|to| to == *id))
+            .max_by_key(|id| self.matched(*id));
+        let successor = successor.ok_or_else(|| {
+            Error::conflict("only a node that votes and answers can take over; `nexus-node cluster status` tells which do")
+        })?;
+        if self.raw.raft.lead_transferee.is_none() {
+            self.raw.transfer_leader(successor);
+        }
+        Ok(false)
+    }
+
+    fn members_to_change(&self) -> Result<Membership> {
+        self.serves()
+            .then(|| self.members().clone())
+            .ok_or_else(not_leading)
+    }
+
+    fn propose_members(&mut self, change_type: ConfChangeType, node_id: u64, next: &Membership) {
+        if !self.raw.raft.has_pending_conf() {
+            let change = ConfChange {
+                change_type,
+                node_id,
+                ..ConfChange::default()
+            };
+            logger::ignored(self.raw.propose_conf_change(next.encode_to_vec(), change));
+        }
+    }
+
+    /// By a committed entry, unless the head has it from before a restart.
+    pub(super) fn change_members(&mut self, entry: &Entry) -> Result<()> {
+        if entry.index <= self.members().index {
+            return Ok(());
+        }
+        let failed = || unreadable("a change of the members");
+        let change =
+            ConfChange::parse_from_bytes(&entry.data).map_err(|why| failed().because(why))?;
+        let membership = Membership {
+            index: entry.index,
+            ..wire::decode("the members", entry.context.clone())?
+        };
+        self.raw
+            .apply_conf_change(&change)
+            .map_err(|why| failed().because(why))?;
+        tracing::info!(node = shown(change.node_id), change = ?change.change_type, "the members have changed");
+        self.raw.mut_store().head.membership = Some(membership);
+        self.write(false, Vec::new());
+        Ok(())
+    }
+}
+
+fn no_member(id: u64) -> Error {
+    Error::not_found("the cluster has no such node; `nexus-node cluster status` lists its members")
+        .with("node", shown(id))
+}

@@ -1,0 +1,151 @@
+//! Transactions through the log, reads from this node's rows.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use nexus_kernel::{
+    Commit, Error, FlushBarrier, Freshness, Limits, Metastore, MetastoreSnapshot, Op, Page,
+    RestoreStep, Restoring, Result, Revision, Scan, Txn, Value,
+};
+use parking_lot::RwLock;
+
+use super::Leadership;
+use crate::command;
+use crate::group::not_leading;
+use crate::state::{LIMITS, Outcome, POSITION, revision_of};
+use crate::wire::command::What;
+
+pub(super) struct Replicated {
+    leader: Leadership,
+    confirms: bool,
+    barrier: RwLock<Option<Arc<dyn FlushBarrier>>>,
+}
+
+impl Replicated {
+    pub(super) fn new(leader: Leadership, confirms: bool) -> Self {
+        Self {
+            leader,
+            confirms,
+            barrier: RwLock::default(),
+        }
+    }
+
+    fn rows(&self) -> &dyn Metastore {
+        &*self.leader.term.rows
+    }
+
+    /// Waits until this node's rows are so fresh.
+    async fn reach(&self, freshness: Freshness) -> Result<()> {
+        match freshness {
+            Freshness::Linearizable if self.confirms => self.leader.confirm().await,
+            Freshness::AtLeast(Revision(least @ 1..)) => {
+                self.changed(Revision(least - 1)).await.map(drop)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn pass_barrier(&self) -> Result<()> {
+        let barrier = self.barrier.read().clone();
+        let Some(barrier) = barrier.filter(|barrier| !barrier.is_clean()) else {
+            return Ok(());
+        };
+        barrier.flush().await.map_err(|cause| {
+            Error::unavailable("what the change refers to cannot be made durable; try again later")
+                .because(cause)
+        })
+    }
+}
+
+#[async_trait]
+impl Metastore for Replicated {
+    fn limits(&self) -> Limits {
+        LIMITS
+    }
+
+    async fn get(&self, key: &[u8], freshness: Freshness) -> Result<Option<Value>> {
+        self.reach(freshness).await?;
+        self.leader
+            .lasting(self.rows().get(key, Freshness::Local).await)
+    }
+
+    async fn get_many(&self, keys: &[Bytes], freshness: Freshness) -> Result<Vec<Option<Value>>> {
+        LIMITS.check_keys(keys)?;
+        self.reach(freshness).await?;
+        self.leader
+            .lasting(self.rows().get_many(keys, Freshness::Local).await)
+    }
+
+    async fn scan(&self, scan: Scan, freshness: Freshness) -> Result<Page> {
+        self.reach(freshness).await?;
+        self.leader
+            .lasting(self.rows().scan(scan, Freshness::Local).await)
+    }
+
+    async fn commit(&self, txn: Txn) -> Result<Commit> {
+        LIMITS.check_txn(&txn)?;
+        let mut deletes = false;
+        for op in &txn.ops {
+            match op {
+                Op::Put(key, _) | Op::Delete(key) | Op::Add(key, _) | Op::Max(key, _)
+                    if key[..] == POSITION =>
+                {
+                    return Err(Error::invalid(
+                        "the greatest key is the cluster's own; use another",
+                    ));
+                }
+                Op::Delete(_) | Op::DeleteRange(_) => deletes = true,
+                _ => {}
+            }
+        }
+        if !deletes {
+            self.leader.check_room()?;
+        }
+        self.pass_barrier().await?;
+        match self
+            .leader
+            .propose(What::Transaction(command::to_wire(txn)))
+            .await?
+        {
+            Outcome::Commit(commit) => Ok(commit),
+            other => unreachable!("a transaction came to {other:?}"),
+        }
+    }
+
+    async fn changed(&self, after: Revision) -> Result<Revision> {
+        let changed = self
+            .leader
+            .term
+            .ended
+            .run_until_cancelled(self.rows().changed(after))
+            .await;
+        self.leader
+            .lasting(changed.unwrap_or_else(|| Err(not_leading())))
+    }
+
+    /// All that is visible is durable.
+    async fn sync(&self) -> Result<Revision> {
+        self.pass_barrier().await?;
+        self.leader.lasting(revision_of(self.rows()).await)
+    }
+
+    fn set_barrier(&self, barrier: Arc<dyn FlushBarrier>) {
+        *self.barrier.write() = Some(barrier);
+    }
+
+    async fn snapshot(&self) -> Result<Arc<dyn MetastoreSnapshot>> {
+        self.reach(Freshness::Linearizable).await?;
+        self.leader.lasting(self.rows().snapshot().await)
+    }
+
+    async fn restore(&self, _: RestoreStep) -> Result<()> {
+        Err(Error::unsupported(
+            "a running cluster is not restored into; import into a new data folder, and begin a cluster with that",
+        ))
+    }
+
+    async fn restoring(&self) -> Result<Option<Restoring>> {
+        Ok(None)
+    }
+}

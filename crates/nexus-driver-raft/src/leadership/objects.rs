@@ -1,0 +1,178 @@
+//! Puts and deletes through the log, reads from this node's blobs.
+
+use std::fs::File;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use async_trait::async_trait;
+use bytes::BytesMut;
+use futures::{StreamExt, TryStreamExt, stream};
+use nexus_kernel::{
+    Blob, ByteStream, Capabilities, Error, ObjectKey, ObjectMeta, ObjectPage, ObjectStore, PutMode,
+    PutOptions, PutOutcome, Result, Timestamp,
+};
+
+use super::Leadership;
+use crate::state::Outcome;
+use crate::wire::PutBlob;
+use crate::wire::command::What;
+
+/// A blob is one entry. The filesystem's have 4 MiB.
+const BLOB_BYTES_MAX: usize = 32 << 20;
+
+pub(super) struct Replicated {
+    leader: Leadership,
+    own: Arc<dyn ObjectStore>,
+    /// Deletes that were proposed and not applied.
+    deleting: Arc<AtomicUsize>,
+}
+
+impl Replicated {
+    pub(super) fn new(leader: Leadership) -> Self {
+        Self {
+            own: leader.replica.disk.objects(),
+            leader,
+            deleting: Arc::default(),
+        }
+    }
+}
+
+#[async_trait]
+impl ObjectStore for Replicated {
+    fn capabilities(&self) -> Capabilities {
+        Capabilities {
+            server_side_copy: false,
+            blob_bytes_max: BLOB_BYTES_MAX as u64,
+            ..self.own.capabilities()
+        }
+    }
+
+    async fn put(
+        &self,
+        key: &ObjectKey,
+        mut body: ByteStream,
+        options: PutOptions,
+    ) -> Result<PutOutcome> {
+        let mut data = BytesMut::new();
+        while let Some(piece) = body.try_next().await? {
+            if data.len() + piece.len() > BLOB_BYTES_MAX {
+                return Err(
+                    Error::limit("a blob of a cluster has 32 MiB at most; split it")
+                        .with("key", key),
+                );
+            }
+            data.extend_from_slice(&piece);
+        }
+        let if_absent = options.mode == PutMode::IfAbsent;
+        // What this node has, a quorum has.
+        if if_absent
+            && self.deleting.load(Ordering::Acquire) == 0
+            && self.own.head(key).await.is_ok()
+        {
+            return self.leader.lasting(Ok(PutOutcome::AlreadyExists));
+        }
+        self.leader.check_room()?;
+        let put = PutBlob {
+            key: key.to_string(),
+            data: data.freeze(),
+            if_absent,
+        };
+        match self.leader.propose(What::PutBlob(put)).await? {
+            Outcome::Put(outcome) => Ok(outcome),
+            other => unreachable!("a put came to {other:?}"),
+        }
+    }
+
+    async fn get(&self, key: &ObjectKey, range: Option<Range<u64>>) -> Result<Blob> {
+        self.leader.lasting(self.own.get(key, range).await)
+    }
+
+    /// The copy of another node, by which a damaged one is mended.
+    async fn get_uncached(&self, key: &ObjectKey) -> Result<Option<Blob>> {
+        let status = self.leader.replica.ask(|group| Ok(group.status())).await?;
+        let answering = status
+            .members
+            .into_iter()
+            .filter(|one| one.answers)
+            .filter_map(|one| one.member);
+        for other in answering.filter(|member| member.id != status.id) {
+            match self.leader.replica.network.blob(&other, key.as_str()).await {
+                Ok(Some(data)) => {
+                    let size = data.len() as u64;
+                    let meta = ObjectMeta {
+                        key: key.clone(),
+                        size,
+                        modified: Timestamp::EPOCH,
+                    };
+                    return Ok(Some(Blob {
+                        meta,
+                        range: 0..size,
+                        body: stream::iter([Ok(data)]).boxed(),
+                    }));
+                }
+                Ok(None) => {}
+                Err(error) => {
+                    tracing::warn!(?error, %key, node = other.address, "a node does not give its copy of a blob");
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta> {
+        self.leader.lasting(self.own.head(key).await)
+    }
+
+    async fn local_file(&self, key: &ObjectKey) -> Result<Option<File>> {
+        self.leader.lasting(self.own.local_file(key).await)
+    }
+
+    async fn delete(&self, key: &ObjectKey) -> Result<bool> {
+        let (leader, deleting) = (self.leader.clone(), Arc::clone(&self.deleting));
+        let delete = What::DeleteBlob(key.to_string());
+        deleting.fetch_add(1, Ordering::AcqRel);
+        let (reply, answer) = tokio::sync::oneshot::channel();
+        let mut deleted = Box::pin(async move {
+            let deleted = leader.propose(delete).await;
+            deleting.fetch_sub(1, Ordering::AcqRel);
+            drop(reply.send(deleted));
+        });
+        // It takes its place among the proposals now, and is counted down whatever becomes of the caller.
+        if futures::poll!(tokio::task::unconstrained(&mut deleted)).is_pending() {
+            tokio::spawn(deleted);
+        }
+        match answer
+            .await
+            .map_err(|_| crate::replica::stopped().outcome_unknown())??
+        {
+            Outcome::Deleted(was_there) => Ok(was_there),
+            other => unreachable!("a delete came to {other:?}"),
+        }
+    }
+
+    async fn list(
+        &self,
+        prefix: &str,
+        after: Option<&ObjectKey>,
+        limit: usize,
+    ) -> Result<ObjectPage> {
+        self.leader
+            .lasting(self.own.list(prefix, after, limit).await)
+    }
+
+    async fn copy(
+        &self,
+        from: &ObjectKey,
+        to: &ObjectKey,
+        options: PutOptions,
+    ) -> Result<PutOutcome> {
+        self.put(to, self.get(from, None).await?.body, options)
+            .await
+    }
+
+    /// All that was answered is durable.
+    async fn sync(&self) -> Result<()> {
+        Ok(())
+    }
+}

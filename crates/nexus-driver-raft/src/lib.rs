@@ -1,0 +1,47 @@
+//! A [`Metastore`](nexus_kernel::Metastore) and an [`ObjectStore`](nexus_kernel::ObjectStore) that several nodes keep
+//! together, by Raft.
+//!
+//! Transactions and blobs are entries of one log, and each node does them to stores of its own. So a blob is on a
+//! quorum of disks before the commit that names it, by the same proof. The node that leads is given a [`Leadership`]:
+//! the two stores, for one term. The others pass their clients' connections on to it.
+//!
+//! | file | holds |
+//! | --- | --- |
+//! | `cluster` | a running member: a replica with its port |
+//! | `leadership` | the stores of one term |
+//! | `replica` | the three tasks of a node, over any network and disk; the clock is the runtime's |
+//! | `group` | the first: Raft itself, which never waits |
+//! | `log` | the second: entries on their way to the disk |
+//! | `state` | the third: committed entries on their way into the stores; snapshots |
+//! | `command` | transactions as entries |
+//! | `disk`, `network` | what a replica stands on |
+//! | `peers` | the network that there is: gRPC over mutual TLS, and tunnels for clients |
+//! | `credentials` | the cluster's authority, and invitations |
+//! | `founding` | how a disk comes to be a member's |
+//! | `operator` | asking and changing a running cluster |
+#![deny(missing_docs)]
+
+mod cluster;
+mod command;
+mod credentials;
+mod disk;
+mod founding;
+mod group;
+mod leadership;
+mod log;
+mod network;
+mod operator;
+mod peers;
+mod replica;
+mod state;
+#[cfg(test)]
+mod tests;
+mod wire;
+
+pub use cluster::Cluster;
+pub use credentials::Credentials;
+pub use disk::Disk;
+pub use founding::{Recovery, found, join};
+pub use leadership::Leadership;
+pub use operator::{ClusterStatus, MemberStatus, Operator};
+pub use peers::Connection;

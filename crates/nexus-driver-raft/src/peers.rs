@@ -1,0 +1,140 @@
+//! The network between nodes: one port of each, with mutual TLS, for gRPC and for tunnels.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::Uri;
+use hyper_util::rt::TokioIo;
+use nexus_kernel::{Error, Kind, Result};
+use rustls::ClientConfig;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpListener, TcpStream};
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+use tonic::transport::{Channel, Endpoint};
+use tonic::{Code, Status};
+
+use crate::credentials::{PEERS, name_of};
+use crate::wire::zone_transport_service_client::ZoneTransportServiceClient;
+
+pub(crate) mod doors;
+pub(crate) mod links;
+pub(crate) mod port;
+
+/// An entry of the largest transaction, with room to spare.
+const MESSAGE_BYTES_MAX: usize = 96 << 20;
+const WINDOW_BYTES: u32 = 8 << 20;
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// A connection is asked this often whether it lives, and has so long to answer.
+const PING_EVERY: Duration = Duration::from_secs(1);
+const PING_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A client's connection, decrypted.
+pub trait Connection: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> Connection for S {}
+
+#[derive(Clone)]
+pub(crate) struct Dialer(Arc<ClientConfig>);
+
+pub(crate) type Peer = ZoneTransportServiceClient<Channel>;
+
+impl Dialer {
+    pub(crate) fn new(config: ClientConfig) -> Self {
+        Self(Arc::new(config))
+    }
+
+    /// To that very node; without an id, to any member.
+    async fn dial(
+        &self,
+        address: &str,
+        id: Option<u64>,
+        protocol: &[u8],
+    ) -> io::Result<TlsStream<TcpStream>> {
+        let mut config = ClientConfig::clone(&self.0);
+        config.alpn_protocols = vec![protocol.to_vec()];
+        let name = name_of(id).try_into().map_err(io::Error::other)?;
+        let dialing = Box::pin(async {
+            let stream = TcpStream::connect(address).await?;
+            stream.set_nodelay(true)?;
+            TlsConnector::from(Arc::new(config))
+                .connect(name, stream)
+                .await
+        });
+        tokio::time::timeout(CONNECT_TIMEOUT, dialing).await?
+    }
+
+    /// It connects when it is used, and again when the connection is lost.
+    pub(crate) fn channel(&self, address: &str, id: Option<u64>) -> Channel {
+        let (dialer, address) = (self.clone(), Arc::<str>::from(address));
+        let connector = tower::service_fn(move |_: Uri| {
+            let (dialer, address) = (dialer.clone(), Arc::clone(&address));
+            async move { dialer.dial(&address, id, PEERS).await.map(TokioIo::new) }
+        });
+        Endpoint::from_static("http://member.cluster.invalid")
+            .initial_stream_window_size(WINDOW_BYTES)
+            .initial_connection_window_size(4 * WINDOW_BYTES)
+            .http2_keep_alive_interval(PING_EVERY)
+            .keep_alive_timeout(PING_TIMEOUT)
+            .connect_with_connector_lazy(connector)
+    }
+
+    pub(crate) fn peer(&self, address: &str, id: Option<u64>) -> Peer {
+        Peer::new(self.channel(address, id)).max_decoding_message_size(MESSAGE_BYTES_MAX)
+    }
+}
+
+/// Listens where a node is reached: on the address itself, or for a name on all of this machine's.
+pub(crate) async fn listen(address: &str) -> Result<TcpListener> {
+    let parts = address
+        .rsplit_once(':')
+        .and_then(|(host, port)| Some((host.trim_matches(['[', ']']), port.parse().ok()?)));
+    let ip = |host: &str| host.parse::<std::net::IpAddr>().ok();
+    let is_reachable = |(host, port): &(&str, u16)| {
+        let is_name = host
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
+        *port != 0 && ip(host).map_or(is_name && !host.is_empty(), |ip| !ip.is_unspecified())
+    };
+    let Some((host, port)) = parts.filter(is_reachable) else {
+        let message =
+            "a node's address is where the others reach it, as HOST:PORT; like 10.0.0.1:2027";
+        return Err(Error::invalid(message).with("address", address.escape_debug()));
+    };
+    let host = if ip(host).is_some() || host == "localhost" {
+        host
+    } else {
+        "0.0.0.0"
+    };
+    TcpListener::bind((host, port)).await.map_err(|error| {
+        Error::unavailable("the node's address in its cluster cannot be listened on; check that it is this machine's, and free")
+            .with("address", address)
+            .with("cause", error)
+    })
+}
+
+const CODES: [(Kind, Code); 4] = [
+    (Kind::PermissionDenied, Code::PermissionDenied),
+    (Kind::InvalidArgument, Code::InvalidArgument),
+    (Kind::Conflict, Code::FailedPrecondition),
+    (Kind::NotFound, Code::NotFound),
+];
+
+/// All other kinds may pass with another node, or another try.
+fn to_status(error: Error) -> Status {
+    let code = CODES.into_iter().find(|(kind, _)| *kind == error.kind());
+    Status::new(
+        code.map_or(Code::Unavailable, |(_, code)| code),
+        error.to_string(),
+    )
+}
+
+pub(crate) fn from_status(status: Status) -> Error {
+    let kind = CODES.into_iter().find(|(_, code)| *code == status.code());
+    let causes = std::iter::successors(std::error::Error::source(&status), |cause| cause.source());
+    let message = causes
+        .last()
+        .map_or(status.message().to_owned(), ToString::to_string);
+    Error::new(kind.map_or(Kind::Unavailable, |(kind, _)| kind), message)
+}

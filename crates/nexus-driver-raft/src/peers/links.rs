@@ -1,0 +1,162 @@
+//! What a node sends to the others.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+use futures::{StreamExt, TryStreamExt};
+use nexus_kernel::{Error, Kind, Result};
+use parking_lot::Mutex;
+use protobuf::Message as _;
+use raft::eraftpb::{Message, MessageType};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+
+use super::{Dialer, Peer, from_status};
+use crate::network::{Network, SnapshotParts};
+use crate::wire::{BlobName, Delivery, Member, Nothing};
+
+/// Most messages that wait for one node. Raft sends again what is dropped.
+const WAITING_MAX: usize = 256;
+const RETRY_AFTER: Duration = Duration::from_millis(50);
+
+pub(crate) struct Links {
+    dialer: Dialer,
+    own_address: String,
+    links: Mutex<HashMap<u64, Link>>,
+    /// Told when the others say that this node was removed.
+    removed: mpsc::Sender<Error>,
+}
+
+struct Link {
+    peer: Peer,
+    /// Entries have a stream of their own, so that no heartbeat waits behind megabytes of them.
+    entries: mpsc::Sender<Delivery>,
+    others: mpsc::Sender<Delivery>,
+    _tasks: JoinSet<()>,
+}
+
+impl Links {
+    pub(crate) fn new(dialer: Dialer, own_address: String, removed: mpsc::Sender<Error>) -> Self {
+        Self {
+            dialer,
+            own_address,
+            links: Mutex::default(),
+            removed,
+        }
+    }
+
+    fn with<T>(&self, member: &Member, work: impl FnOnce(&Link) -> T) -> T {
+        work(self.links.lock().entry(member.id).or_insert_with(|| {
+            let (peer, mut tasks) = (
+                self.dialer.peer(&member.address, Some(member.id)),
+                JoinSet::new(),
+            );
+            let [entries, others] = [None, Some(member.address.clone())].map(|told| {
+                let (sender, waiting) = mpsc::channel(WAITING_MAX);
+                tasks.spawn(deliver(peer.clone(), waiting, told, self.removed.clone()));
+                sender
+            });
+            Link {
+                peer,
+                entries,
+                others,
+                _tasks: tasks,
+            }
+        }))
+    }
+}
+
+/// With an address, the log says when that node cannot be reached.
+async fn deliver(
+    mut peer: Peer,
+    waiting: mpsc::Receiver<Delivery>,
+    address: Option<String>,
+    removed: mpsc::Sender<Error>,
+) {
+    let (waiting, mut said) = (Arc::new(tokio::sync::Mutex::new(waiting)), String::new());
+    loop {
+        let Some(first) = waiting.lock().await.recv().await else {
+            return;
+        };
+        // The connection may hold on to the stream for a while after the call has ended.
+        let (ended, rest) = (CancellationToken::new(), Arc::clone(&waiting));
+        let is_open = ended.clone();
+        let messages: BoxStream<'static, Delivery> = Box::pin(async_stream::stream! {
+            yield first;
+            while let Some(Some(next)) = is_open.run_until_cancelled(async { rest.lock().await.recv().await }).await {
+                yield next;
+            }
+        });
+        let delivered = call(&mut peer, messages).await.map_err(from_status);
+        ended.cancel();
+        match (delivered, &address) {
+            (Err(error), _) if error.kind() == Kind::PermissionDenied => {
+                drop(removed.try_send(error));
+            }
+            (Err(error), Some(address)) if error.message() != said => {
+                tracing::warn!(address, cause = %error, "a member cannot be reached");
+                error.message().clone_into(&mut said);
+            }
+            _ => {}
+        }
+        tokio::time::sleep(RETRY_AFTER).await;
+        let mut stale = waiting.lock().await;
+        while stale.len() > 1 {
+            drop(stale.try_recv());
+        }
+    }
+}
+
+/// Boxed here, where the compiler can tell that it is `Send` (rust-lang/rust#102211).
+fn call<'a>(
+    peer: &'a mut Peer,
+    messages: BoxStream<'static, Delivery>,
+) -> BoxFuture<'a, Result<tonic::Response<Nothing>, tonic::Status>> {
+    Box::pin(peer.deliver(messages))
+}
+
+#[async_trait]
+impl Network for Links {
+    fn send(&self, to: &Member, message: Message) {
+        let has_entries = message.get_msg_type() == MessageType::MsgAppend;
+        let message = message
+            .write_to_bytes()
+            .expect("it has no required fields")
+            .into();
+        let delivery = Delivery {
+            message,
+            address: self.own_address.clone(),
+        };
+        drop(self.with(to, |link| {
+            (if has_entries {
+                &link.entries
+            } else {
+                &link.others
+            })
+            .try_send(delivery)
+        }));
+    }
+
+    async fn snapshot(&self, from: &Member) -> Result<SnapshotParts> {
+        let mut peer = self.with(from, |link| link.peer.clone());
+        let parts = peer.snapshot(Nothing {}).await.map_err(from_status)?;
+        Ok(parts.into_inner().map_err(from_status).boxed())
+    }
+
+    async fn blob(&self, from: &Member, key: &str) -> Result<Option<Bytes>> {
+        let mut peer = self.with(from, |link| link.peer.clone());
+        let blob = peer
+            .get_blob(BlobName {
+                key: key.to_owned(),
+                size: 0,
+            })
+            .await;
+        Ok(blob.map_err(from_status)?.into_inner().data)
+    }
+}

@@ -1,0 +1,232 @@
+//! What a node answers the others.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::stream::BoxStream;
+use futures::{StreamExt, TryStreamExt};
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::server::conn::auto::Builder;
+use hyper_util::service::TowerToHyperService;
+use nexus_kernel::{Error, Result};
+use nexus_service_api::Clock;
+use protobuf::Message as _;
+use raft::eraftpb::Message;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
+use tonic::service::Routes;
+use tonic::{Request, Response, Streaming};
+
+use super::doors::Doors;
+use super::{
+    CONNECT_TIMEOUT, MESSAGE_BYTES_MAX, PING_EVERY, PING_TIMEOUT, WINDOW_BYTES, to_status,
+};
+use crate::credentials::{Credentials, TUNNEL};
+use crate::founding::id_of;
+use crate::replica::Replica;
+use crate::state::read_blob;
+use crate::wire::joining_service_server::{JoiningService, JoiningServiceServer};
+use crate::wire::zone_transport_service_server::{
+    ZoneTransportService, ZoneTransportServiceServer,
+};
+use crate::wire::{
+    BlobData, BlobName, Delivery, JoinRequest, NodeId, Nothing, SnapshotPart, Status, Welcome,
+    shown,
+};
+
+/// Most connections at a time of those who have shown no certificate, and how long each may last.
+const STRANGERS_MAX: usize = 256;
+const STRANGER_FOR: Duration = Duration::from_secs(10);
+const JOIN_BYTES_MAX: usize = 1024;
+
+type Reply<T> = Result<Response<T>, tonic::Status>;
+
+#[derive(Clone)]
+pub(crate) struct Port {
+    pub(crate) replica: Replica,
+    pub(crate) credentials: Credentials,
+    pub(crate) doors: Arc<Doors>,
+    pub(crate) clock: Arc<dyn Clock>,
+}
+
+impl Port {
+    /// Its connections end with it.
+    pub(crate) async fn serve(self, listener: TcpListener) -> Result<()> {
+        let acceptor = TlsAcceptor::from(Arc::new(self.credentials.server()?));
+        let (strangers, mut connections) =
+            (Arc::new(Semaphore::new(STRANGERS_MAX)), JoinSet::new());
+        loop {
+            let stranger = Arc::clone(&strangers)
+                .acquire_owned()
+                .await
+                .expect("it is never closed");
+            match listener.accept().await {
+                Ok((stream, from)) => {
+                    let answering =
+                        Box::pin(self.clone().answer(acceptor.clone(), stream, stranger));
+                    connections.spawn(async move {
+                        match answering.await {
+                            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                                tracing::warn!(%from, %error, "refused who is of another cluster or version");
+                            }
+                            ended => tracing::debug!(%from, ?ended, "a connection between nodes has ended"),
+                        }
+                    });
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "could not accept a connection");
+                    tokio::time::sleep(Duration::from_millis(100)).await;
+                }
+            }
+            while connections.try_join_next().is_some() {}
+        }
+    }
+
+    async fn answer(
+        self,
+        acceptor: TlsAcceptor,
+        stream: TcpStream,
+        stranger: OwnedSemaphorePermit,
+    ) -> io::Result<()> {
+        stream.set_nodelay(true)?;
+        let stream = timeout(CONNECT_TIMEOUT, acceptor.accept(stream)).await??;
+        let session = stream.get_ref().1;
+        let (is_member, is_tunnel) = (
+            session.peer_certificates().is_some(),
+            session.alpn_protocol() == Some(TUNNEL),
+        );
+        let mut builder = Builder::new(TokioExecutor::new()).http2_only();
+        builder
+            .http2()
+            .timer(TokioTimer::new())
+            .keep_alive_interval(PING_EVERY)
+            .keep_alive_timeout(PING_TIMEOUT);
+        if !is_member {
+            builder.http2().max_concurrent_streams(1);
+            let routes = Routes::new(
+                JoiningServiceServer::new(self).max_decoding_message_size(JOIN_BYTES_MAX),
+            );
+            let serving =
+                builder.serve_connection(TokioIo::new(stream), TowerToHyperService::new(routes));
+            return timeout(STRANGER_FOR, serving)
+                .await?
+                .map_err(io::Error::other);
+        }
+        drop(stranger);
+        if is_tunnel {
+            return self.doors.take_tunnel(stream).await;
+        }
+        builder
+            .http2()
+            .initial_stream_window_size(WINDOW_BYTES)
+            .initial_connection_window_size(4 * WINDOW_BYTES);
+        let routes = Routes::new(
+            ZoneTransportServiceServer::new(self).max_decoding_message_size(MESSAGE_BYTES_MAX),
+        );
+        let serving =
+            builder.serve_connection(TokioIo::new(stream), TowerToHyperService::new(routes));
+        serving.await.map_err(io::Error::other)
+    }
+
+    async fn admit(&self, ask: JoinRequest) -> Result<Welcome> {
+        let ticket = ask.ticket.unwrap_or_default();
+        self.credentials.check(&ticket, self.clock.now())?;
+        let id = id_of(&ask.secret);
+        self.replica
+            .until(move |group| group.admit(id, ask.address.clone(), ticket.nonce.clone()))
+            .await?;
+        let membership = self
+            .replica
+            .ask(|group| Ok(group.members().clone()))
+            .await?;
+        Ok(Welcome {
+            authority_key: self.credentials.0.authority_key.clone(),
+            membership: Some(membership),
+        })
+    }
+}
+
+fn reply<T>(answer: Result<T>) -> Reply<T> {
+    answer.map(Response::new).map_err(to_status)
+}
+
+#[tonic::async_trait]
+impl JoiningService for Port {
+    async fn join(&self, request: Request<JoinRequest>) -> Reply<Welcome> {
+        let ask = request.into_inner();
+        let (node, address) = (
+            shown(id_of(&ask.secret)),
+            ask.address.escape_debug().to_string(),
+        );
+        let welcome = self.admit(ask).await;
+        if let Some(error) = welcome
+            .as_ref()
+            .err()
+            .filter(|error| error.kind() != nexus_kernel::Kind::Unavailable)
+        {
+            tracing::warn!(node, address, %error, "refused a node that asked to join");
+        }
+        reply(welcome)
+    }
+}
+
+#[tonic::async_trait]
+impl ZoneTransportService for Port {
+    type SnapshotStream = BoxStream<'static, Result<SnapshotPart, tonic::Status>>;
+
+    async fn deliver(&self, request: Request<Streaming<Delivery>>) -> Reply<Nothing> {
+        let mut deliveries = request.into_inner();
+        while let Some(delivery) = deliveries.message().await? {
+            let message = Message::parse_from_carllerche_bytes(&delivery.message);
+            let message =
+                message.map_err(|why| Error::invalid("this is no message of Raft").because(why));
+            self.replica
+                .receive(message.map_err(to_status)?, delivery.address)
+                .await
+                .map_err(to_status)?;
+        }
+        reply(Ok(Nothing {}))
+    }
+
+    async fn snapshot(&self, _: Request<Nothing>) -> Reply<Self::SnapshotStream> {
+        reply(
+            self.replica
+                .snapshot()
+                .await
+                .map(|parts| parts.map_err(to_status).boxed()),
+        )
+    }
+
+    async fn get_blob(&self, request: Request<BlobName>) -> Reply<BlobData> {
+        let data = read_blob(&*self.replica.disk.objects(), &request.get_ref().key).await;
+        reply(data.map(|data| BlobData { data }))
+    }
+
+    async fn get_status(&self, _: Request<Nothing>) -> Reply<Status> {
+        reply(self.replica.ask(|group| Ok(group.status())).await)
+    }
+
+    async fn remove(&self, request: Request<NodeId>) -> Reply<Nothing> {
+        let id = request.get_ref().id;
+        reply(
+            self.replica
+                .until(move |group| group.remove(id))
+                .await
+                .map(|()| Nothing {}),
+        )
+    }
+
+    async fn transfer(&self, request: Request<NodeId>) -> Reply<Nothing> {
+        let id = request.get_ref().id;
+        reply(
+            self.replica
+                .until(move |group| group.hand_over(Some(id)))
+                .await
+                .map(|()| Nothing {}),
+        )
+    }
+}

@@ -1,0 +1,194 @@
+//! One node of a cluster, over any network and disk: the group, the log and the state, each in a task.
+
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+
+use futures::FutureExt;
+use nexus_kernel::{Error, Result};
+use raft::eraftpb::Message;
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::task::JoinSet;
+use tokio::time::MissedTickBehavior;
+
+use crate::disk::Disk;
+use crate::group::{Group, Outlets, Role, TICK, Task, Tuning};
+use crate::log::{Log, Write};
+use crate::network::{Network, SnapshotParts};
+use crate::state::State;
+
+/// Most bytes of entries that are proposed and not applied. A larger one goes alone.
+pub(crate) const UNAPPLIED_BYTES_MAX: u32 = 32 << 20;
+/// Most calls between two rounds of Raft, and most writes in one flush.
+const AT_ONCE: usize = 1024;
+/// How long a change of the members, or of the leader, is waited for.
+const CHANGE_TICKS_MAX: u32 = 100;
+
+type Call = Box<dyn FnOnce(&mut Group) + Send>;
+
+/// The way to a running replica. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Replica {
+    calls: mpsc::UnboundedSender<Call>,
+    pub(crate) role: watch::Receiver<Role>,
+    pub(crate) room: Arc<Semaphore>,
+    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) network: Arc<dyn Network>,
+}
+
+/// What keeps a replica running. Dropped, it stops as in a crash.
+pub(crate) type Tasks = JoinSet<Result<()>>;
+
+impl Replica {
+    /// A task that ends has failed, and the others are to be stopped.
+    pub(crate) async fn start(
+        disk: Arc<dyn Disk>,
+        network: Arc<dyn Network>,
+        tuning: Tuning,
+    ) -> Result<(Self, Tasks)> {
+        let (log, head, entries) = Log::open(disk.log()).await?;
+        let state = State::open(Arc::clone(&disk), &head).await?;
+        let ((calls, called), (role, roles)) =
+            (mpsc::unbounded_channel(), watch::channel(Role::Nobody));
+        let ((to_log, writes), (to_state, work)) =
+            (mpsc::unbounded_channel(), mpsc::unbounded_channel());
+        let out = Outlets {
+            network: Arc::clone(&network),
+            log: to_log,
+            state: to_state,
+            role,
+        };
+        let group = Group::new((head, entries), (state.index(), state.rows()), out, tuning)?;
+        let room = Arc::new(Semaphore::new(UNAPPLIED_BYTES_MAX as usize));
+        let replica = Self {
+            calls,
+            role: roles,
+            room,
+            disk,
+            network,
+        };
+        let mut tasks = Tasks::new();
+        tasks.spawn(loudly(decide(group, called)));
+        tasks.spawn(loudly(replica.clone().write(log, writes)));
+        tasks.spawn(loudly(replica.clone().apply(state, work)));
+        Ok((replica, tasks))
+    }
+
+    /// If the replica has stopped, `call` is dropped.
+    pub(crate) fn tell(&self, call: impl FnOnce(&mut Group) + Send + 'static) {
+        let _ = self.calls.send(Box::new(call));
+    }
+
+    pub(crate) async fn ask<T: Send + 'static>(
+        &self,
+        call: impl FnOnce(&mut Group) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let (reply, answer) = oneshot::channel();
+        self.tell(|group| drop(reply.send(call(group))));
+        answer.await.unwrap_or_else(|_| Err(stopped()))
+    }
+
+    /// Asks for a change until it is so.
+    pub(crate) async fn until(
+        &self,
+        change: impl Fn(&mut Group) -> Result<bool> + Clone + Send + 'static,
+    ) -> Result<()> {
+        for _ in 0..CHANGE_TICKS_MAX {
+            if self.ask(change.clone()).await? {
+                return Ok(());
+            }
+            tokio::time::sleep(TICK).await;
+        }
+        Err(Error::unavailable("the cluster has not agreed in time; ask again").outcome_unknown())
+    }
+
+    pub(crate) async fn receive(&self, message: Message, address: String) -> Result<()> {
+        self.ask(|group| group.receive(message, address)).await
+    }
+
+    pub(crate) async fn snapshot(&self) -> Result<SnapshotParts> {
+        let (reply, answer) = oneshot::channel();
+        self.tell(|group| group.snapshot(reply));
+        answer.await.unwrap_or_else(|_| Err(stopped()))
+    }
+
+    async fn write(self, mut log: Log, mut writes: mpsc::UnboundedReceiver<Write>) -> Result<()> {
+        loop {
+            let mut batch = Vec::new();
+            let count = writes.recv_many(&mut batch, AT_ONCE).await as u64;
+            if count == 0 {
+                // The group has failed, and says why.
+                return std::future::pending().await;
+            }
+            log.write(batch).await?;
+            self.tell(move |group| group.written(count));
+        }
+    }
+
+    async fn apply(self, mut state: State, mut work: mpsc::UnboundedReceiver<Task>) -> Result<()> {
+        while let Some(task) = work.recv().await {
+            match task {
+                Task::Apply(entries) => {
+                    for (index, command, proposal) in entries {
+                        if let (Some(outcome), Some(proposal)) =
+                            (state.apply(index, command).await?, proposal)
+                        {
+                            // An error says that nobody waits any more.
+                            let _ = proposal.reply.send(Ok(outcome));
+                        }
+                        // A store may take an entry without ever waiting, and the group needs its turn.
+                        tokio::task::consume_budget().await;
+                    }
+                }
+                Task::Sync => {
+                    state.sync().await?;
+                    let index = state.index();
+                    self.tell(move |group| group.synced(index));
+                }
+                Task::Snapshot {
+                    term,
+                    membership,
+                    reply,
+                } => drop(reply.send(state.snapshot(term, membership).await)),
+                Task::Fetch(from) => {
+                    let head = state.fetch(&*self.network, &from).await;
+                    self.tell(|group| group.fetched(head));
+                }
+                Task::DiscardFetched => state.discard_fetched().await?,
+                Task::Switch(index) => state.switch(index).await?,
+            }
+            let (index, rows) = (state.index(), state.rows());
+            self.tell(move |group| group.applied(index, rows));
+        }
+        // The group has failed, and says why.
+        std::future::pending().await
+    }
+}
+
+async fn decide(mut group: Group, mut calls: mpsc::UnboundedReceiver<Call>) -> Result<()> {
+    let mut ticks = tokio::time::interval(TICK);
+    // A node that stood still has missed its leader's heartbeats, not the other way round.
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut batch = Vec::new();
+    loop {
+        group.advance()?;
+        tokio::select! {
+            biased;
+            _ = ticks.tick() => group.tick(),
+            _ = calls.recv_many(&mut batch, AT_ONCE) => batch.drain(..).for_each(|call| call(&mut group)),
+        }
+    }
+}
+
+/// Raft panics where it finds one of its invariants broken. Nothing goes on then.
+async fn loudly(task: impl Future<Output = Result<()>>) -> Result<()> {
+    let ended = AssertUnwindSafe(task).catch_unwind().await;
+    ended.unwrap_or_else(|_| {
+        Err(Error::corrupt(
+            "this node has lost track of its cluster's log; the lines before say how",
+        ))
+    })
+}
+
+pub(crate) fn stopped() -> Error {
+    Error::unavailable("this node has stopped; ask another")
+}

@@ -1,0 +1,263 @@
+//! What the committed entries come to: the rows and blobs of one node.
+//!
+//! Nothing here waits for the disk. After a crash the rows say how far they have come, and the entries since are done
+//! again. Those for blobs may have been done already; done again in their order, they end the same.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use async_trait::async_trait;
+use bytes::{Bytes, BytesMut};
+use futures::{StreamExt, TryStreamExt, stream};
+use nexus_kernel::{
+    Commit, Durability, Error, FlushBarrier, Freshness, KeyRange, Kind, Limits, Metastore,
+    ObjectKey, ObjectStore, Op, PutMode, PutOptions, PutOutcome, Result, Revision, Scan,
+};
+use prost::Message;
+
+use crate::command;
+use crate::disk::Disk;
+use crate::wire::command::What;
+use crate::wire::{self, Command, Head, Position, Transaction, unreadable};
+
+mod snapshot;
+
+/// The key of the [`Position`]: the greatest there is. A range ends before a key, so none has this one in it.
+pub(crate) static POSITION: [u8; Limits::STANDARD.key_bytes_max] = [0xFF; _];
+
+/// As many ids of transactions as the contract of `Txn::id` names.
+const RECENT_MAX: usize = 4096;
+const ID_BYTES: usize = 16;
+const RECENT_BYTES: usize = ID_BYTES + 8;
+
+/// What is left of a store's limits beside the position.
+pub(crate) const LIMITS: Limits = Limits {
+    txn_items_max: Limits::STANDARD.txn_items_max - 1,
+    txn_bytes_max: Limits::STANDARD.txn_bytes_max - RECENT_MAX * RECENT_BYTES - 2048,
+    ..Limits::STANDARD
+};
+
+/// What came of an entry.
+#[derive(Debug)]
+pub(crate) enum Outcome {
+    Commit(Commit),
+    Put(PutOutcome),
+    Deleted(bool),
+    /// By every node alike.
+    Refused(Error),
+}
+
+pub(crate) struct State {
+    disk: Arc<dyn Disk>,
+    generation: u64,
+    rows: Arc<dyn Metastore>,
+    blobs: Arc<Blobs>,
+    position: Position,
+}
+
+/// Rows say that the blobs before them are there, so those become durable first.
+struct Blobs {
+    store: Arc<dyn ObjectStore>,
+    changes: AtomicU64,
+    durable: AtomicU64,
+}
+
+impl State {
+    pub(crate) async fn open(disk: Arc<dyn Disk>, head: &Head) -> Result<Self> {
+        let blobs = Arc::new(Blobs {
+            store: disk.objects(),
+            // What an earlier process left may not be durable yet.
+            changes: AtomicU64::new(1),
+            durable: AtomicU64::new(0),
+        });
+        let generation = head.generation;
+        for other in generation
+            .checked_sub(1)
+            .into_iter()
+            .chain([generation + 1])
+        {
+            disk.discard_state(other).await?;
+        }
+        let (rows, mut position) = open_rows(&*disk, generation, &blobs).await?;
+        position.index = position.index.max(head.compacted_index);
+        Ok(Self {
+            disk,
+            generation,
+            rows,
+            blobs,
+            position,
+        })
+    }
+
+    /// The last entry that it has.
+    pub(crate) fn index(&self) -> u64 {
+        self.position.index
+    }
+
+    pub(crate) fn rows(&self) -> Arc<dyn Metastore> {
+        Arc::clone(&self.rows)
+    }
+
+    /// None for an entry that is Raft's own.
+    pub(crate) async fn apply(
+        &mut self,
+        index: u64,
+        command: Option<Bytes>,
+    ) -> Result<Option<Outcome>> {
+        self.position.index = index;
+        let Some(command) = command else {
+            return Ok(None);
+        };
+        let what = wire::decode::<Command>("an entry", command)?.what;
+        Ok(Some(match what.ok_or_else(|| unreadable("an entry"))? {
+            What::Transaction(txn) => self.commit(txn).await?,
+            What::PutBlob(put) => {
+                let mode = if put.if_absent {
+                    PutMode::IfAbsent
+                } else {
+                    PutMode::Overwrite
+                };
+                Outcome::Put(self.blobs.put(&put.key, put.data, mode).await?)
+            }
+            What::DeleteBlob(key) => Outcome::Deleted(self.blobs.delete(&key).await?),
+        }))
+    }
+
+    async fn commit(&mut self, txn: Transaction) -> Result<Outcome> {
+        let mut next = self.position.clone();
+        next.revision += 1;
+        if !txn.id.is_empty() {
+            let mut recent = next.recent.chunks_exact(RECENT_BYTES);
+            if let Some(first) = recent.find_map(|one| one.strip_prefix(&txn.id[..])?.first_chunk())
+            {
+                return Ok(Outcome::Commit(Commit::Applied(Revision(
+                    u64::from_be_bytes(*first),
+                ))));
+            }
+            let oldest = next
+                .recent
+                .len()
+                .saturating_sub((RECENT_MAX - 1) * RECENT_BYTES);
+            next.recent = [
+                &next.recent[oldest..],
+                &txn.id,
+                &next.revision.to_be_bytes(),
+            ]
+            .concat()
+            .into();
+        }
+        let mut txn = command::to_apply(txn)?;
+        txn.ops.push(Op::Put(
+            Bytes::from_static(&POSITION),
+            next.encode_to_vec().into(),
+        ));
+        match self.rows.commit(txn).await {
+            Ok(Commit::Applied(revision)) if revision.0 != next.revision => {
+                Err(diverged(revision, &next))
+            }
+            Ok(commit) => {
+                if let Commit::Applied(_) = commit {
+                    self.position = next;
+                }
+                Ok(Outcome::Commit(commit))
+            }
+            Err(error) if is_of_the_transaction(&error) => Ok(Outcome::Refused(error)),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Makes all that was applied durable.
+    pub(crate) async fn sync(&self) -> Result<()> {
+        self.blobs.flush().await?;
+        self.rows.sync().await.map(drop)
+    }
+}
+
+/// Whether every store refuses it so: a counter that is none, or would overflow. A full disk is one node's.
+fn is_of_the_transaction(error: &Error) -> bool {
+    error.kind() == Kind::InvalidArgument
+        || error.kind() == Kind::LimitExceeded && error.fact("amount").is_some()
+}
+
+fn diverged(revision: Revision, position: &Position) -> Error {
+    Error::corrupt(
+        "the metastore was changed past the cluster's log; remove this node, and have it join anew",
+    )
+    .with("revision", revision)
+    .with("expected", position.revision)
+}
+
+async fn open_rows(
+    disk: &dyn Disk,
+    generation: u64,
+    blobs: &Arc<Blobs>,
+) -> Result<(Arc<dyn Metastore>, Position)> {
+    let rows = disk.open_state(generation).await?;
+    rows.set_barrier(blobs.clone());
+    let position = rows.get(&POSITION, Freshness::Local).await?;
+    let position: Position = wire::decode(
+        "the position",
+        position.map(|row| row.bytes).unwrap_or_default(),
+    )?;
+    match revision_of(&*rows).await? {
+        revision if revision.0 == position.revision => Ok((rows, position)),
+        revision => Err(diverged(revision, &position)),
+    }
+}
+
+pub(crate) async fn revision_of(rows: &dyn Metastore) -> Result<Revision> {
+    let nothing = KeyRange {
+        start: Bytes::new(),
+        end: Bytes::new(),
+    };
+    Ok(rows
+        .scan(Scan::forward(nothing, 1), Freshness::Local)
+        .await?
+        .revision)
+}
+
+/// None if there is no such blob.
+pub(crate) async fn read_blob(store: &dyn ObjectStore, key: &str) -> Result<Option<Bytes>> {
+    let body = match store.get(&ObjectKey::new(key)?, None).await {
+        Err(error) if error.kind() == Kind::NotFound => return Ok(None),
+        opened => opened?.body,
+    };
+    let add = async |mut all: BytesMut, piece: Bytes| {
+        all.extend_from_slice(&piece);
+        Ok(all)
+    };
+    Ok(Some(body.try_fold(BytesMut::new(), add).await?.freeze()))
+}
+
+impl Blobs {
+    async fn put(&self, key: &str, data: Bytes, mode: PutMode) -> Result<PutOutcome> {
+        let (key, durability) = (ObjectKey::new(key)?, Durability::Relaxed);
+        let body = stream::iter([Ok(data)]).boxed();
+        let outcome = self
+            .store
+            .put(&key, body, PutOptions { mode, durability })
+            .await?;
+        self.changes.fetch_add(1, Ordering::AcqRel);
+        Ok(outcome)
+    }
+
+    async fn delete(&self, key: &str) -> Result<bool> {
+        let was_there = self.store.delete(&ObjectKey::new(key)?).await?;
+        self.changes.fetch_add(1, Ordering::AcqRel);
+        Ok(was_there)
+    }
+}
+
+#[async_trait]
+impl FlushBarrier for Blobs {
+    fn is_clean(&self) -> bool {
+        self.durable.load(Ordering::Acquire) >= self.changes.load(Ordering::Acquire)
+    }
+
+    async fn flush(&self) -> Result<()> {
+        let changes = self.changes.load(Ordering::Acquire);
+        self.store.sync().await?;
+        self.durable.fetch_max(changes, Ordering::AcqRel);
+        Ok(())
+    }
+}

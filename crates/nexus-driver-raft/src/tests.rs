@@ -1,0 +1,7 @@
+//! Whole replicas in one process, on a network and disks that fail as they are told.
+
+mod contracts;
+mod disk;
+mod log;
+mod simulation;
+mod world;

@@ -1,0 +1,39 @@
+//! The kernel's contracts, of the leader of one node and of three.
+
+use super::world::{Chance, World};
+use crate::Leadership;
+
+/// The nodes share one thread until the test's runtime ends. So when that is held up, none of them runs ahead and calls an
+/// election.
+async fn leader_of(voters: u64) -> Leadership {
+    let (found, leader) = tokio::sync::oneshot::channel();
+    let (running, ended) = tokio::sync::oneshot::channel::<()>();
+    std::thread::spawn(move || {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_time()
+            .build();
+        runtime.unwrap().block_on(async {
+            let world = World::new(Chance::without_delays(), 1 << 20, false).await;
+            world.grow(voters).await;
+            drop(found.send(world.leader().await));
+            drop(ended.await);
+        });
+    });
+    tokio::spawn(async move {
+        let _until_dropped = running;
+        std::future::pending::<()>().await;
+    });
+    leader.await.unwrap()
+}
+
+mod metastore_of_one {
+    nexus_testkit::metastore_contract!(super::leader_of(1).await.metastore(), without restoring);
+}
+
+mod metastore_of_three {
+    nexus_testkit::metastore_contract!(super::leader_of(3).await.metastore(), without restoring);
+}
+
+mod objects_of_three {
+    nexus_testkit::object_store_contract!((super::leader_of(3).await.objects(), ()));
+}

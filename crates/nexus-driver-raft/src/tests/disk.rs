@@ -1,0 +1,283 @@
+//! Stores in memory that remember what was done to them, and how much of it was flushed.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt, stream};
+use nexus_driver_memory::{MemoryMetastore, MemoryObjectStore};
+use nexus_kernel::{
+    ByteStream, Commit, Durability, Error, FlushBarrier, Freshness, Limits, Metastore,
+    MetastoreSnapshot, ObjectKey, ObjectStore, Page, PutOptions, PutOutcome, RestoreStep,
+    Restoring, Result, Revision, Scan, Txn, Value,
+};
+use nexus_service_api::SystemClock;
+use nexus_testkit::object_store::{Layer, Layered};
+use parking_lot::Mutex;
+
+use super::world::Chance;
+use crate::Disk;
+
+/// What all stores of a disk have in common.
+#[derive(Clone)]
+pub(super) struct Drive {
+    pub(super) chance: Chance,
+    /// Its next flush fails.
+    pub(super) fails: Arc<AtomicBool>,
+    /// It says that it has flushed, and has not.
+    pub(super) lies: bool,
+}
+
+struct History<T>(Mutex<(Vec<T>, usize)>);
+
+impl<T: Clone> History<T> {
+    fn new() -> Self {
+        Self(Mutex::new((Vec::new(), 0)))
+    }
+
+    fn note(&self, step: T) -> usize {
+        let mut history = self.0.lock();
+        history.0.push(step);
+        history.0.len()
+    }
+
+    fn len(&self) -> usize {
+        self.0.lock().0.len()
+    }
+
+    async fn flush(&self, steps: usize, drive: &Drive) -> Result<()> {
+        drive.chance.delay().await;
+        if drive.fails.swap(false, Ordering::Relaxed) {
+            return Err(Error::unavailable("the flush fails on purpose"));
+        }
+        let mut history = self.0.lock();
+        history.1 = history.1.max(if drive.lies { steps.min(1) } else { steps });
+        Ok(())
+    }
+
+    /// What was flushed, and if it may, some of what came after.
+    fn after_crash(&self, drive: &Drive, may_keep_more: bool) -> Vec<T> {
+        let (steps, durable) = &*self.0.lock();
+        let more = if may_keep_more {
+            drive.chance.below(steps.len() - durable + 1)
+        } else {
+            0
+        };
+        steps[..durable + more].to_vec()
+    }
+}
+
+#[derive(Clone)]
+enum Step {
+    Commit(Txn),
+    Restore(RestoreStep),
+}
+
+pub(super) struct Rows {
+    store: MemoryMetastore,
+    history: History<Step>,
+    barrier: Mutex<Option<Arc<dyn FlushBarrier>>>,
+    drive: Drive,
+}
+
+impl Rows {
+    pub(super) fn new(drive: &Drive) -> Self {
+        Self {
+            store: MemoryMetastore::new(),
+            history: History::new(),
+            barrier: Mutex::default(),
+            drive: drive.clone(),
+        }
+    }
+
+    async fn flush(&self) -> Result<()> {
+        let (steps, barrier) = (self.history.len(), self.barrier.lock().clone());
+        if let Some(barrier) = barrier.filter(|barrier| !barrier.is_clean()) {
+            barrier.flush().await?;
+        }
+        self.history.flush(steps, &self.drive).await
+    }
+
+    pub(super) async fn after_crash(&self) -> Self {
+        let (rows, has_barrier) = (Self::new(&self.drive), self.barrier.lock().is_some());
+        for step in self.history.after_crash(&self.drive, !has_barrier) {
+            let kept = rows.history.note(step.clone());
+            rows.history.0.lock().1 = kept;
+            match step {
+                Step::Commit(txn) => drop(rows.store.commit(txn).await.unwrap()),
+                Step::Restore(step) => rows.store.restore(step).await.unwrap(),
+            }
+        }
+        rows
+    }
+}
+
+#[async_trait]
+impl Metastore for Rows {
+    fn limits(&self) -> Limits {
+        self.store.limits()
+    }
+
+    async fn get(&self, key: &[u8], freshness: Freshness) -> Result<Option<Value>> {
+        self.store.get(key, freshness).await
+    }
+
+    async fn get_many(&self, keys: &[Bytes], freshness: Freshness) -> Result<Vec<Option<Value>>> {
+        self.store.get_many(keys, freshness).await
+    }
+
+    async fn scan(&self, scan: Scan, freshness: Freshness) -> Result<Page> {
+        self.store.scan(scan, freshness).await
+    }
+
+    async fn commit(&self, txn: Txn) -> Result<Commit> {
+        let commit = self.store.commit(txn.clone()).await?;
+        let flushes = txn.durability == Durability::Sync || self.drive.chance.one_in(20);
+        self.history.note(Step::Commit(txn));
+        if flushes {
+            self.flush().await?;
+        }
+        Ok(commit)
+    }
+
+    async fn changed(&self, after: Revision) -> Result<Revision> {
+        self.store.changed(after).await
+    }
+
+    async fn sync(&self) -> Result<Revision> {
+        self.flush().await?;
+        self.store.sync().await
+    }
+
+    fn set_barrier(&self, barrier: Arc<dyn FlushBarrier>) {
+        *self.barrier.lock() = Some(barrier);
+    }
+
+    async fn snapshot(&self) -> Result<Arc<dyn MetastoreSnapshot>> {
+        self.store.snapshot().await
+    }
+
+    async fn restore(&self, step: RestoreStep) -> Result<()> {
+        self.store.restore(step.clone()).await?;
+        self.history.note(Step::Restore(step));
+        self.flush().await
+    }
+
+    async fn restoring(&self) -> Result<Option<Restoring>> {
+        self.store.restoring().await
+    }
+}
+
+struct Blobs {
+    store: Arc<dyn ObjectStore>,
+    /// Puts, and without a content deletes.
+    history: History<(ObjectKey, Option<(Bytes, PutOptions)>)>,
+    drive: Drive,
+}
+
+pub(super) fn body(data: Bytes) -> ByteStream {
+    stream::iter([Ok(data)]).boxed()
+}
+
+#[async_trait]
+impl Layer for Blobs {
+    fn below(&self) -> &Arc<dyn ObjectStore> {
+        &self.store
+    }
+
+    async fn put(&self, key: &ObjectKey, data: ByteStream, how: PutOptions) -> Result<PutOutcome> {
+        let data = Bytes::from(data.try_collect::<Vec<_>>().await?.concat());
+        self.history.note((key.clone(), Some((data.clone(), how))));
+        self.store.put(key, body(data), how).await
+    }
+
+    async fn delete(&self, key: &ObjectKey) -> Result<bool> {
+        self.history.note((key.clone(), None));
+        self.store.delete(key).await
+    }
+
+    async fn sync(&self) -> Result<()> {
+        self.history.flush(self.history.len(), &self.drive).await
+    }
+}
+
+pub(super) struct TestDisk {
+    pub(super) drive: Drive,
+    log: Arc<Rows>,
+    states: Mutex<BTreeMap<u64, Arc<Rows>>>,
+    blobs: Arc<Layered<Blobs>>,
+}
+
+impl TestDisk {
+    pub(super) fn new(drive: Drive) -> Self {
+        let store = Arc::new(MemoryObjectStore::new(Arc::new(SystemClock)));
+        let blobs = Arc::new(Layered(Blobs {
+            store,
+            history: History::new(),
+            drive: drive.clone(),
+        }));
+        Self {
+            log: Arc::new(Rows::new(&drive)),
+            states: Mutex::default(),
+            blobs,
+            drive,
+        }
+    }
+
+    pub(super) async fn after_crash(&self) -> Self {
+        let mut disk = Self::new(self.drive.clone());
+        disk.log = Arc::new(self.log.after_crash().await);
+        let states = self.states.lock().clone();
+        for (generation, rows) in states {
+            disk.states
+                .get_mut()
+                .insert(generation, Arc::new(rows.after_crash().await));
+        }
+        let blobs = &disk.blobs.0;
+        for (key, put) in self.blobs.0.history.after_crash(&self.drive, true) {
+            match put {
+                Some((data, how)) => drop(blobs.put(&key, body(data), how).await.unwrap()),
+                None => drop(blobs.delete(&key).await.unwrap()),
+            }
+        }
+        let kept = blobs.history.len();
+        blobs.history.0.lock().1 = kept;
+        disk
+    }
+
+    /// The rows that are in use, of a node that has caught up; and how many snapshots it has installed.
+    pub(super) fn state(&self) -> (u64, Arc<Rows>) {
+        self.states.lock().clone().pop_first().unwrap()
+    }
+}
+
+#[async_trait]
+impl Disk for TestDisk {
+    fn log(&self) -> Arc<dyn Metastore> {
+        self.log.clone()
+    }
+
+    fn objects(&self) -> Arc<dyn ObjectStore> {
+        self.blobs.clone()
+    }
+
+    async fn open_state(&self, generation: u64) -> Result<Arc<dyn Metastore>> {
+        Ok(self
+            .states
+            .lock()
+            .entry(generation)
+            .or_insert_with(|| Arc::new(Rows::new(&self.drive)))
+            .clone())
+    }
+
+    async fn discard_state(&self, generation: u64) -> Result<()> {
+        self.states.lock().remove(&generation);
+        Ok(())
+    }
+
+    fn has_room(&self) -> bool {
+        true
+    }
+}

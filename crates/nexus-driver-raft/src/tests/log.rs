@@ -1,0 +1,71 @@
+//! Entries that are larger than a transaction of the log's store.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use raft::eraftpb::Entry;
+
+use super::disk::{Drive, Rows};
+use super::world::Chance;
+use crate::log::{FORMAT, Log, Write};
+use crate::wire::{Head, Membership};
+
+fn write(commit: u64, entries: &[Entry]) -> Vec<Write> {
+    let head = Head {
+        format: FORMAT,
+        commit,
+        membership: Some(Membership::default()),
+        ..Head::default()
+    };
+    vec![Write {
+        head,
+        clears: false,
+        entries: entries.to_vec(),
+    }]
+}
+
+fn entry(index: u64, bytes: usize) -> Entry {
+    Entry {
+        index,
+        term: 1,
+        data: vec![index as u8; bytes].into(),
+        ..Entry::default()
+    }
+}
+
+#[tokio::test]
+async fn an_entry_is_whole_or_not_there_after_a_crash() {
+    let drive = Drive {
+        chance: Chance::without_delays(),
+        fails: Arc::default(),
+        lies: false,
+    };
+    let (rows, entries) = (
+        Arc::new(Rows::new(&drive)),
+        [entry(1, 10), entry(2, 17 << 20)],
+    );
+    Log::create(rows.clone(), write(0, &[]).remove(0).head)
+        .await
+        .unwrap();
+    drive.fails.store(true, Ordering::Relaxed);
+    Log::open(rows.clone())
+        .await
+        .unwrap()
+        .0
+        .write(write(2, &entries))
+        .await
+        .unwrap_err();
+    let mut counts = std::collections::BTreeSet::new();
+    while counts.len() < 3 {
+        let rows = Arc::new(rows.after_crash().await);
+        let (mut log, head, kept) = Log::open(rows.clone()).await.unwrap();
+        assert!(entries.starts_with(&kept) && head.commit <= kept.len() as u64);
+        counts.insert(kept.len());
+        // Nothing of a half entry gets into the one that takes its place.
+        let next = entry(kept.len() as u64 + 1, 5);
+        log.write(write(0, std::slice::from_ref(&next)))
+            .await
+            .unwrap();
+        assert!(Log::open(rows).await.unwrap().2 == [kept, vec![next]].concat());
+    }
+}

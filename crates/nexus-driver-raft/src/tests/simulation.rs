@@ -1,0 +1,392 @@
+//! Clients at work while everything fails, in one thread and simulated time. `NEXUS_SIM_SEEDS=FIRST..END` chooses the runs.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use nexus_kernel::{
+    Commit, Entry, Freshness, Guard, KeyRange, Metastore, ObjectKey, ObjectStore, Op, Outcome,
+    Result, Revision, Scan, Txn, TxnId,
+};
+use nexus_testkit::object_store::IF_ABSENT;
+use parking_lot::Mutex;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use super::disk::body;
+use super::world::{Chance, Weather, World};
+use crate::state::read_blob;
+use crate::{Disk, Leadership};
+
+const CLIENTS: usize = 3;
+const FAULTS: usize = 14;
+/// Some twenty entries, so that nodes often need a snapshot.
+const KEPT_BYTES: usize = 4096;
+
+/// What the clients were told.
+#[derive(Debug, Default, PartialEq)]
+struct History {
+    leaders: BTreeMap<u64, u64>,
+    acknowledged: BTreeMap<Bytes, Revision>,
+    refused: BTreeSet<Bytes>,
+    /// The newest revision that anybody has seen.
+    seen: Revision,
+    snapshots: u64,
+}
+
+type Shared = Arc<Mutex<History>>;
+
+/// Each client has a blob, which its row names while it is there.
+async fn client(world: Arc<World>, history: Shared, number: usize) {
+    let mut unknown = None;
+    for step in 0.. {
+        sleep(Duration::from_millis(world.chance.below(120) as u64)).await;
+        let mut leaders = world.leaders();
+        for (id, leader) in &leaders {
+            let first = *history
+                .lock()
+                .leaders
+                .entry(leader.term.number)
+                .or_insert(*id);
+            assert_eq!(first, *id, "two leaders in a term");
+        }
+        if leaders.is_empty() {
+            continue;
+        }
+        // Also one that is cut off, and does not know.
+        let (_, leader) = leaders.swap_remove(world.chance.below(leaders.len()));
+        let id = (number as u128) << 64 | step;
+        let done = match (unknown.take(), world.chance.below(3)) {
+            (Some(txn), _) => commit(&leader, &history, txn, true)
+                .await
+                .map_err(|txn| unknown = txn)
+                .is_ok(),
+            (None, 0) => replace_blob(&leader, number, step).await.is_ok(),
+            (None, _) => match increment(&leader, &history, id).await {
+                Ok(txn) => commit(&leader, &history, txn, false)
+                    .await
+                    .map_err(|txn| unknown = txn)
+                    .is_ok(),
+                Err(_) => false,
+            },
+        };
+        if !done {
+            sleep(Duration::from_millis(100)).await;
+        }
+    }
+}
+
+/// A read, which must not be behind anything that was seen before it began; and what follows from it.
+async fn increment(leader: &Leadership, history: &Shared, id: u128) -> Result<Txn> {
+    let seen = history.lock().seen;
+    let page = leader
+        .metastore()
+        .scan(
+            Scan::forward(KeyRange::prefix("count"), 1),
+            Freshness::Linearizable,
+        )
+        .await?;
+    assert!(page.revision >= seen, "a stale read");
+    let newest = page.revision.max(history.lock().seen);
+    history.lock().seen = newest;
+    let (guard, count) = match page.entries.first() {
+        Some(row) => (
+            Guard::RevisionIs("count".into(), row.value.revision),
+            count_of(row),
+        ),
+        None => (Guard::Absent("count".into()), 0),
+    };
+    let count = Op::Put("count".into(), (count + 1).to_string().into());
+    let ops = vec![Op::Put(format!("done/{id}").into(), Bytes::new()), count];
+    Ok(Txn {
+        id: Some(TxnId(id)),
+        guards: vec![guard],
+        ops,
+        ..Txn::default()
+    })
+}
+
+fn count_of(row: &Entry) -> usize {
+    str::from_utf8(&row.value.bytes).unwrap().parse().unwrap()
+}
+
+/// Gives the transaction back if it is to be tried again, by its id.
+async fn commit(
+    leader: &Leadership,
+    history: &Shared,
+    txn: Txn,
+    again: bool,
+) -> Result<(), Option<Txn>> {
+    let Op::Put(key, _) = txn.ops[0].clone() else {
+        unreachable!()
+    };
+    let seen = history.lock().seen;
+    let answer = leader.metastore().commit(txn.clone()).await;
+    let mut history = history.lock();
+    match answer {
+        Ok(Commit::Applied(revision)) => {
+            assert!(again || revision > seen, "a revision came twice");
+            history.seen = history.seen.max(revision);
+            history.acknowledged.insert(key, revision);
+        }
+        Err(error) if again || error.outcome() == Outcome::Unknown => return Err(Some(txn)),
+        Ok(Commit::Conflict { .. }) | Err(_) => drop(history.refused.insert(key)),
+    }
+    Ok(())
+}
+
+/// As the filesystem does: put, name it, delete the one that was named before. The same few names come again.
+async fn replace_blob(leader: &Leadership, client: usize, step: u128) -> Result<()> {
+    let (rows, objects) = (leader.metastore(), leader.objects());
+    let (row, name) = (
+        Bytes::from(format!("names/{client}")),
+        format!("{client}/{}", step % 3),
+    );
+    let before = rows
+        .get(&row, Freshness::Linearizable)
+        .await?
+        .map(|value| value.bytes);
+    if let Some(before) = &before {
+        assert_eq!(
+            read_blob(&*objects, str::from_utf8(before).unwrap())
+                .await?
+                .as_ref(),
+            Some(before)
+        );
+    }
+    objects
+        .put(
+            &ObjectKey::new(&*name)?,
+            body(name.clone().into()),
+            IF_ABSENT,
+        )
+        .await?;
+    let ops = vec![Op::Put(row, name.clone().into())];
+    rows.commit(Txn {
+        ops,
+        ..Txn::default()
+    })
+    .await
+    .map(drop)?;
+    if let Some(before) = before.filter(|before| *before != name) {
+        objects
+            .delete(&ObjectKey::new(str::from_utf8(&before).unwrap())?)
+            .await?;
+    }
+    Ok(())
+}
+
+async fn fault(world: &Arc<World>, number: usize) {
+    let (ids, chance, leader) = (world.ids(), &world.chance, world.leaders().pop());
+    let any = ids[chance.below(ids.len())];
+    let id = leader
+        .as_ref()
+        .filter(|_| chance.one_in(2))
+        .map_or(any, |(id, _)| *id);
+    let others = ids.iter().copied().filter(|other| *other != id);
+    match (chance.below(12), leader) {
+        (0, _) => world.crash(id).await,
+        (1, _) => world.restart(id).await,
+        (2, _) => restart_all(world).await,
+        (3, _) => world
+            .weather
+            .lock()
+            .cut
+            .extend(others.flat_map(|other| [(id, other), (other, id)])),
+        (4, _) => world
+            .weather
+            .lock()
+            .cut
+            .extend(others.map(|other| (other, id))),
+        (5, _) => world.weather.lock().cut.extend([(id, any)]),
+        (6, _) => world.weather.lock().losses = Some(3 + chance.below(10)),
+        (7, _) => world.nodes.lock()[&id]
+            .disk
+            .drive
+            .fails
+            .store(true, Ordering::Relaxed),
+        // Each may be refused, or its answer lost.
+        (8, Some((_, leader))) => drop(world.join(&leader, 10 + number as u64).await),
+        (9, Some((_, leader))) => drop(leader.replica.ask(move |group| group.remove(any)).await),
+        (10, Some((_, leader))) => drop(
+            leader
+                .replica
+                .ask(move |group| group.hand_over(Some(any)))
+                .await,
+        ),
+        _ => {}
+    }
+    sleep(Duration::from_millis(chance.below(1500) as u64)).await;
+    if chance.one_in(2) {
+        *world.weather.lock() = Weather::default();
+        for id in ids.into_iter().filter(|id| world.replica(*id).is_none()) {
+            world.restart(id).await;
+        }
+    }
+}
+
+async fn restart_all(world: &Arc<World>) {
+    for id in world.ids() {
+        world.crash(id).await;
+    }
+    for id in world.ids() {
+        world.restart(id).await;
+    }
+}
+
+async fn contents(rows: &dyn Metastore, objects: &dyn ObjectStore) -> (Vec<Entry>, Vec<ObjectKey>) {
+    let all = KeyRange {
+        start: "a".into(),
+        end: "z".into(),
+    };
+    let rows = rows
+        .scan(Scan::forward(all, 10_000), Freshness::Local)
+        .await
+        .unwrap()
+        .entries;
+    let blobs = objects.list("", None, 1000).await.unwrap().objects;
+    (rows, blobs.into_iter().map(|blob| blob.key).collect())
+}
+
+/// With all faults gone the cluster has to serve, all members come to have the same, and that is what clients were told.
+async fn check(world: &Arc<World>, history: &Shared) {
+    let (members, (rows, blobs)) = 'agreed: {
+        for _ in 0..60 {
+            sleep(Duration::from_secs(1)).await;
+            let leader = world.leader().await;
+            let members = leader
+                .replica
+                .ask(|group| Ok(group.members().clone()))
+                .await
+                .unwrap();
+            let leaders = contents(&*leader.term.rows, &*leader.replica.disk.objects()).await;
+            let mut is_same = leader.confirm().await.is_ok();
+            let ids: Vec<_> = world
+                .ids()
+                .into_iter()
+                .filter(|id| members.get(*id).is_some())
+                .collect();
+            for id in &ids {
+                let disk = world.nodes.lock()[id].disk.clone();
+                let (_, rows) = disk.state();
+                is_same &= rows.restoring().await.unwrap().is_none()
+                    && contents(&*rows, &*disk.objects()).await == leaders;
+            }
+            if is_same {
+                break 'agreed (ids, leaders);
+            }
+        }
+        panic!("the members do not come to have the same");
+    };
+    let mut history = history.lock();
+    history.snapshots = members
+        .iter()
+        .map(|id| world.nodes.lock()[id].disk.state().0)
+        .sum();
+    let done: BTreeMap<_, _> = rows
+        .iter()
+        .filter(|row| row.key.starts_with(b"done/"))
+        .map(|row| (&row.key, row.value.revision))
+        .collect();
+    for (key, revision) in &history.acknowledged {
+        assert_eq!(done.get(key), Some(revision), "{key:?} was acknowledged");
+    }
+    assert!(
+        history.refused.iter().all(|key| !done.contains_key(key)),
+        "what was refused is there"
+    );
+    assert_eq!(
+        rows.iter()
+            .find(|row| row.key == "count")
+            .map_or(0, count_of),
+        done.len(),
+        "an update was lost"
+    );
+    for row in rows.iter().filter(|row| row.key.starts_with(b"names/")) {
+        assert!(
+            blobs.iter().any(|blob| row.value.bytes == blob.as_str()),
+            "{row:?} names no blob"
+        );
+    }
+}
+
+fn simulate(seed: u64, disks_lie: bool) -> History {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build();
+    runtime.unwrap().block_on(async {
+        let (world, history) = (
+            World::new(Chance::new(seed), KEPT_BYTES, disks_lie).await,
+            Shared::default(),
+        );
+        let mut clients: JoinSet<_> = (0..CLIENTS)
+            .map(|number| client(world.clone(), history.clone(), number))
+            .collect();
+        world.grow([3, 3, 5, 1, 2][seed as usize % 5]).await;
+        for number in 0..FAULTS {
+            fault(&world, number).await;
+        }
+        *world.weather.lock() = Weather::default();
+        for node in world.nodes.lock().values() {
+            node.disk.drive.fails.store(false, Ordering::Relaxed);
+        }
+        restart_all(&world).await;
+        let before = history.lock().acknowledged.len();
+        for waited in 0.. {
+            assert!(clients.try_join_next().is_none(), "a client has failed");
+            if history.lock().acknowledged.len() > before + CLIENTS {
+                break;
+            }
+            assert!(waited < 60, "the cluster does not serve again");
+            sleep(Duration::from_millis(500)).await;
+        }
+        clients.shutdown().await;
+        check(&world, &history).await;
+        for id in world.ids() {
+            world.crash(id).await;
+        }
+        std::mem::take(&mut *history.lock())
+    })
+}
+
+#[test]
+#[expect(
+    clippy::disallowed_methods,
+    clippy::print_stdout,
+    reason = "a wide run is asked for by hand, and read"
+)]
+fn nothing_acknowledged_is_lost_whatever_fails() {
+    let seeds = std::env::var("NEXUS_SIM_SEEDS").unwrap_or("0..100".into());
+    let (first, end) = seeds.split_once("..").unwrap();
+    let (mut commits, mut terms, mut snapshots) = (0, 0, 0);
+    for seed in first.parse().unwrap()..end.parse().unwrap() {
+        let history = std::panic::catch_unwind(|| simulate(seed, false));
+        let history =
+            history.unwrap_or_else(|_| panic!("again by: cargo xtask sim {seed}..{}", seed + 1));
+        commits += history.acknowledged.len();
+        terms += history.leaders.len();
+        snapshots += history.snapshots;
+    }
+    println!(
+        "seeds {seeds}: {commits} commits acknowledged, {terms} terms served, {snapshots} snapshots installed"
+    );
+}
+
+#[test]
+fn a_seed_is_one_run() {
+    let history = simulate(2, false);
+    assert!(
+        history.leaders.len() > 1 && history.snapshots > 0,
+        "{history:?}"
+    );
+    assert_eq!(history, simulate(2, false));
+}
+
+/// The control: the checks see what they look for.
+#[test]
+fn disks_that_lie_are_found_out() {
+    assert!((0..3).all(|seed| std::panic::catch_unwind(|| simulate(seed, true)).is_err()));
+}

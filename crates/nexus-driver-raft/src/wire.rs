@@ -1,0 +1,68 @@
+//! The messages of `proto/nexus/cluster`.
+
+use nexus_kernel::{Error, Result};
+use raft::eraftpb::ConfState;
+
+pub(crate) use generated::*;
+
+#[expect(
+    unreachable_pub,
+    clippy::all,
+    clippy::too_many_lines,
+    clippy::allow_attributes_without_reason,
+    reason = "generated"
+)]
+mod generated {
+    tonic::include_proto!("nexus.cluster.v1");
+}
+
+pub(crate) fn decode<M: prost::Message + Default>(
+    what: &'static str,
+    bytes: impl bytes::Buf,
+) -> Result<M> {
+    M::decode(bytes).map_err(|why| unreadable(what).because(why))
+}
+
+pub(crate) fn unreadable(what: &'static str) -> Error {
+    Error::corrupt(
+        "what this node keeps of its cluster cannot be read; if no newer version wrote it, remove the node and have it join anew",
+    )
+    .with("part", what)
+}
+
+/// A node's id as people are shown it.
+pub(crate) fn shown(id: u64) -> String {
+    format!("{id:016x}")
+}
+
+impl Membership {
+    pub(crate) fn get(&self, id: u64) -> Option<&Member> {
+        self.members.iter().find(|member| member.id == id)
+    }
+
+    pub(crate) fn voters(&self) -> impl Iterator<Item = u64> + Clone {
+        self.ids(true)
+    }
+
+    pub(crate) fn learners(&self) -> impl Iterator<Item = u64> {
+        self.ids(false)
+    }
+
+    fn ids(&self, votes: bool) -> impl Iterator<Item = u64> + Clone {
+        let members = self.members.iter();
+        members
+            .filter(move |member| member.votes == votes)
+            .map(|member| member.id)
+    }
+
+    pub(crate) fn conf_state(&self) -> ConfState {
+        ConfState::from((self.voters(), self.learners()))
+    }
+}
+
+impl Head {
+    pub(crate) fn members(&self) -> &Membership {
+        let membership = self.membership.as_ref();
+        membership.expect("a head without one is not loaded")
+    }
+}
