@@ -17,8 +17,10 @@ use nexus_kernel::{Error, Result};
 #[cfg(test)]
 mod tests;
 
-/// The layout this build reads and writes.
+/// The layout of a node by itself.
 const FORMAT: u32 = 1;
+/// That of a cluster's member, whose stores nothing but the cluster's log may change.
+const MEMBER_FORMAT: u32 = 2;
 const FORMAT_FILE: &str = "FORMAT";
 const FORMAT_DRAFT: &str = "FORMAT.new";
 const FORMAT_LEAD: &str = "nexus data folder, format ";
@@ -45,13 +47,41 @@ impl DataFolder {
     /// others can write to it,
     /// `Corrupt` when its format cannot be read.
     pub fn open(path: &Path) -> Result<Self> {
+        Self::open_as(path, FORMAT)
+    }
+
+    /// As [`open`](Self::open), of a folder that [is a member's](Self::is_of_member).
+    ///
+    /// # Errors
+    ///
+    /// The same.
+    pub fn open_of_member(path: &Path) -> Result<Self> {
+        Self::open_as(path, MEMBER_FORMAT)
+    }
+
+    /// Whether the folder is that of a cluster's member.
+    #[must_use]
+    pub fn is_of_member(path: &Path) -> bool {
+        matches!(read_format(path), Ok(Some(MEMBER_FORMAT)))
+    }
+
+    /// Marks it as that of a cluster's member, for good.
+    ///
+    /// # Errors
+    ///
+    /// `Unavailable` if it cannot be written to.
+    pub fn become_member(&self) -> Result<()> {
+        write_format(&self.path, MEMBER_FORMAT).map_err(|error| unusable(&self.path, error))
+    }
+
+    fn open_as(path: &Path, wanted: u32) -> Result<Self> {
         make(path).map_err(|error| unusable(path, error))?;
         check_private(path)?;
         check_stranger(path)?;
         let lock = lock(path)?;
         match read_format(path)? {
-            Some(format) => check_format(path, format)?,
-            None => write_format(path).map_err(|error| unusable(path, error))?,
+            Some(format) => check_format(path, format, wanted)?,
+            None => write_format(path, FORMAT).map_err(|error| unusable(path, error))?,
         }
         Ok(Self {
             path: path.to_owned(),
@@ -163,23 +193,29 @@ fn read_format(path: &Path) -> Result<Option<u32>> {
     })
 }
 
-fn check_format(path: &Path, format: u32) -> Result<()> {
-    if format == FORMAT {
+fn check_format(path: &Path, format: u32, wanted: u32) -> Result<()> {
+    if format == wanted {
         return Ok(());
+    }
+    if format == MEMBER_FORMAT {
+        return Err(Error::unsupported(
+            "this data folder is that of a cluster's member, which changes only with the others; start the node and use `nexus`, or name another --data",
+        )
+        .with("folder", path.display()));
     }
     Err(Error::unsupported(
         "this build does not read the format of the data folder; run the version that wrote it, or start with another --data",
     )
     .with("folder", path.display())
     .with("format", format)
-    .with("supported", FORMAT))
+    .with("supported", wanted))
 }
 
 /// Whole or not at all, also across a crash.
-fn write_format(path: &Path) -> io::Result<()> {
+fn write_format(path: &Path, format: u32) -> io::Result<()> {
     let draft = path.join(FORMAT_DRAFT);
     let mut file = File::create(&draft)?;
-    writeln!(file, "{FORMAT_LEAD}{FORMAT}")?;
+    writeln!(file, "{FORMAT_LEAD}{format}")?;
     file.sync_all()?;
     fs::rename(&draft, path.join(FORMAT_FILE))?;
     File::open(path)?.sync_all()

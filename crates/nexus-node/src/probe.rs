@@ -98,6 +98,9 @@ fn own_folder(config: &Config) -> Result<Result<DataFolder, &'static str>> {
     if owner.is_ok_and(|owner| owner != rustix::process::geteuid().as_raw()) {
         return Ok(Err("the data folder is another user's"));
     }
+    if DataFolder::is_of_member(&config.data) {
+        return Ok(Err("kept by the cluster's log"));
+    }
     match DataFolder::open(&config.data) {
         Err(error) if error.fact("process id").is_some() => Ok(Err("in use by a running node")),
         opened => opened.map(Ok),
