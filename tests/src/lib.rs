@@ -5,6 +5,7 @@
 //! no longer, and a wait that fails shows all that the process said.
 
 mod cli;
+mod cluster;
 pub mod http;
 mod mounted;
 mod node;
@@ -14,6 +15,7 @@ mod shell;
 mod tools;
 
 pub use cli::Cli;
+pub use cluster::Cluster;
 pub use http::Http;
 pub use mounted::Mounted;
 pub use node::{Home, Node};

@@ -4,6 +4,7 @@ mod archive;
 mod based_on;
 mod buckets;
 mod clocks;
+mod cluster;
 mod compare;
 mod crash;
 mod doors;

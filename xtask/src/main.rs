@@ -66,6 +66,12 @@ enum Command {
     Differential(rivals::Worlds),
     /// Measure the engine of permissions beside Cedar and SpiceDB, as `bench permissions` does last.
     Rivals,
+    /// The simulation of clusters, with more seeds than `ci` tries.
+    Sim {
+        /// FIRST..END.
+        #[arg(default_value = "100..5000")]
+        seeds: String,
+    },
     /// Install what the tests need into `.tools/`. Quick when it is there already.
     Setup,
 }
@@ -87,6 +93,16 @@ fn run(arguments: Arguments) -> anyhow::Result<()> {
     match arguments.command {
         Command::Ci => ci::everything(cargo),
         Command::Test => ci::test(cargo),
+        Command::Sim { seeds } => {
+            let test =
+                "cargo test -p nexus-driver-raft --lib -- --nocapture nothing_acknowledged_is_lost";
+            shell::run(
+                "env",
+                [&*format!("NEXUS_SIM_SEEDS={seeds}")]
+                    .into_iter()
+                    .chain(test.split(' ')),
+            )
+        }
         Command::Tidy => tidy::check(),
         Command::Promises { words } => promises::list(&words),
         Command::Bench { arguments } => bench::run(cargo, &arguments),

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Parser, Subcommand};
 use nexus_kernel::{Error, Result};
-use nexus_node::Sources;
+use nexus_node::{ClusterCommand, Sources};
 
 /// Runs a node: a durable, versioned filesystem behind HTTP and gRPC.
 ///
@@ -66,6 +66,11 @@ pub(crate) enum Command {
     Config {
         #[command(subcommand)]
         command: ConfigCommand,
+    },
+    /// Keep the zone on several nodes, which go on when one is lost.
+    Cluster {
+        #[command(subcommand)]
+        command: ClusterCommand,
     },
     /// Make one more admin key, when all are lost. The node must not run.
     AdminKey,

@@ -16,6 +16,7 @@ use tracing_subscriber::filter::Targets;
 pub use key_source::KeySource;
 pub use raw::{RawConfig, Sources};
 pub use store_uri::StoreUri;
+pub(crate) use values::some_time;
 
 mod key_source;
 mod raw;

@@ -39,6 +39,8 @@ mod records;
 mod redb;
 #[cfg(feature = "driver-redis")]
 mod redis;
+#[cfg(feature = "driver-raft")]
+pub(crate) mod replicated;
 #[cfg(feature = "driver-s3")]
 mod s3;
 
@@ -130,11 +132,6 @@ const KNOWN: &[Known] = &[
             name: "driver-local",
             built: cfg!(feature = "driver-local"),
         }),
-    },
-    Known {
-        scheme: "raft",
-        pillars: &[Pillar::Metastore],
-        feature: None,
     },
     Known {
         scheme: "sqlite",
@@ -258,6 +255,11 @@ pub(crate) fn record_store(config: &Config) -> StoreUri {
 /// `Unsupported` with the feature that brings the missing one, `InvalidArgument` for an address.
 pub(crate) fn check(config: &Config) -> Result<()> {
     let stores = &config.stores;
+    if stores.metastore.scheme() == "raft" {
+        return Err(Error::unsupported(
+            "a cluster is no setting; leave `metastore` out, and begin one with `nexus-node cluster init`",
+        ));
+    }
     available(&stores.metastore, Pillar::Metastore)?;
     available(&record_store(config), Pillar::Records)?;
     available(&config.cache_store, Pillar::Cache)?;

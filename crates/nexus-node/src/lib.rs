@@ -14,6 +14,7 @@
 #![deny(missing_docs)]
 
 mod certificate;
+mod cluster;
 mod config;
 mod data_folder;
 mod doors;
@@ -25,6 +26,7 @@ mod probe;
 mod sandboxes;
 mod zones;
 
+pub use cluster::ClusterCommand;
 pub use config::{
     Config, ContentConfig, HandleConfig, KeySource, LogConfig, LogFormat, MemoryConfig,
     MountConfig, ProviderConfig, RawConfig, SandboxConfig, Sources, StoreConfig, StoreUri,

@@ -42,6 +42,9 @@ fn run(cli: Cli) -> Result<()> {
     let raw = RawConfig::load(cli.sources()?)?;
     match cli.command {
         None => serve(&raw),
+        Some(Command::Cluster { command }) => {
+            print(&runtime()?.block_on(Node::cluster(&Config::new(&raw)?, command))?)
+        }
         Some(Command::AdminKey) => make_admin_key(&raw),
         Some(Command::ImportZone(command)) => import_zone(&raw, command),
         Some(Command::CopyBlobs) => copy_blobs(&raw),

@@ -16,6 +16,7 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
+use crate::cluster::{self, ClusterCommand};
 use crate::config::{Config, MountConfig};
 use crate::data_folder::DataFolder;
 use crate::doors::{self, Mount};
@@ -36,7 +37,8 @@ pub struct RunningNode {
     address: SocketAddr,
     fingerprint: Option<String>,
     admin_key: Option<CreatedKey>,
-    parts: Parts,
+    /// None of a cluster's member, which opens the zone only while it leads.
+    parts: Option<Parts>,
     stop: CancellationToken,
     /// None once it has ended.
     serving: Option<JoinHandle<()>>,
@@ -71,6 +73,9 @@ impl Node {
         // because nothing can be served.
         let (listener, address) = listen(config.listen).await?;
         certificate::check(&config)?;
+        if DataFolder::is_of_member(&config.data) && drivers::needs_data_folder(&config) {
+            return Box::pin(Self::start_member(config, listener, address)).await;
+        }
         let mut parts = Parts::open(&config).await?;
         let data = parts.folder.as_ref().map(DataFolder::path);
         let tls = certificate::open(&config, data)?;
@@ -92,12 +97,45 @@ impl Node {
             address,
             fingerprint,
             admin_key,
-            parts,
+            parts: Some(parts),
             stop,
             serving: Some(serving),
             mount,
             deadline,
         })
+    }
+
+    async fn start_member(
+        config: Config,
+        listener: TcpListener,
+        address: SocketAddr,
+    ) -> Result<RunningNode> {
+        // After its requests it hands over, and closes its stores.
+        let (deadline, stop) = (
+            config.shutdown_deadline + Duration::from_secs(10),
+            CancellationToken::new(),
+        );
+        let (serving, fingerprint) = cluster::start(config, listener, stop.clone()).await?;
+        tracing::info!(%address, fingerprint, "listening");
+        Ok(RunningNode {
+            address,
+            fingerprint,
+            admin_key: None,
+            parts: None,
+            stop,
+            serving: Some(serving),
+            mount: None,
+            deadline,
+        })
+    }
+
+    /// Begins, joins, asks or changes the cluster of the data folder. Answers a text for people.
+    ///
+    /// # Errors
+    ///
+    /// `Unsupported` in a build without clusters; else each says what stands in the way.
+    pub async fn cluster(config: &Config, command: ClusterCommand) -> Result<String> {
+        Box::pin(cluster::run(config, command)).await
     }
 
     /// Opens the data and mounts the zone, with no door on the network.
@@ -248,7 +286,10 @@ impl RunningNode {
             Some(mount) => mount.unmount().await,
             None => Ok(()),
         };
-        let closed = self.parts.close().await;
+        let closed = match self.parts {
+            Some(parts) => parts.close().await,
+            None => Ok(()),
+        };
         unmounted.and(closed)?;
         tracing::info!("stopped");
         Ok(())

@@ -82,6 +82,18 @@ impl OpenZone {
     ) -> Result<Self> {
         let drivers =
             drivers::open(config, folder.unwrap_or(Path::new("")), &environment.clock).await?;
+        Box::pin(Self::on(drivers, name, quota, config, folder, environment)).await
+    }
+
+    /// The same on stores that are open.
+    pub(crate) async fn on(
+        drivers: Drivers,
+        name: &str,
+        quota: Option<Quota>,
+        config: &Config,
+        folder: Option<&Path>,
+        environment: &Environment,
+    ) -> Result<Self> {
         let authorizer = Arc::new(SharingAuthorizer::new(name));
         let zone_config = zone_config(config, environment);
         let zone = Zone::open_metered(

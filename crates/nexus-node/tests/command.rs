@@ -234,7 +234,7 @@ fn a_configuration_is_checked_without_starting() {
         &["listen", "here", "NEXUS_LISTEN"],
     );
     refused(
-        &["config", "check", "--set", "metastore=raft:"],
+        &["config", "check", "--set", "metastore=sqlite:"],
         &[],
         &["no such driver yet"],
     );

@@ -210,7 +210,7 @@ pub(super) fn duration(text: &str) -> Parsed<Duration> {
 }
 
 /// A time that is not nothing.
-pub(super) fn some_time(text: &str) -> Parsed<Duration> {
+pub(crate) fn some_time(text: &str) -> Parsed<Duration> {
     match duration(text)? {
         time if time >= Duration::from_secs(1) => Ok(time),
         _ => Err("less than 1s is too short"),

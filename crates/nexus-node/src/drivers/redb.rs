@@ -12,12 +12,16 @@ use super::part::Value::{Now, Total};
 use super::part::{Part, samples};
 
 pub(super) fn open(from: &Opening<'_>) -> Result<Arc<RedbMetastore>> {
+    RedbMetastore::open(&config(from))
+}
+
+pub(super) fn config(from: &Opening<'_>) -> RedbConfig {
     let uri = &from.config.stores.metastore;
     let mut config = RedbConfig::new(uri.path_or(&from.folder.join("metastore.redb")));
     let cache_bytes = usize::try_from(from.config.memory.metastore_bytes);
     config.cache_bytes = cache_bytes.unwrap_or(usize::MAX);
     config.free_bytes_min = from.config.disk_reserve_bytes;
-    RedbMetastore::open(&config)
+    config
 }
 
 #[async_trait]

@@ -20,7 +20,7 @@ fn the_default_drivers_are_in_the_default_build() {
 #[test]
 fn a_driver_to_come_says_so_and_what_there_is_instead() {
     for (setting, uri) in [
-        ("metastore", "raft:"),
+        ("metastore", "sqlite:"),
         ("metastore", "postgresql://host/db"),
     ] {
         let refused = check(&with(setting, uri)).unwrap_err();

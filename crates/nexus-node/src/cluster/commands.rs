@@ -1,0 +1,281 @@
+//! `nexus-node cluster`. Whoever can read a member's data folder may do all of it.
+
+use std::fmt::Write as _;
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+use nexus_api::ROOT_ZONE;
+use nexus_driver_raft::{
+    ClusterStatus, Credentials, MemberStatus, Operator, Recovery, found, join,
+};
+use nexus_kernel::{Error, Result};
+use serde_json::json;
+
+use super::ClusterCommand;
+use crate::config::Config;
+use crate::data_folder::DataFolder;
+use crate::drivers::replicated::{FOLDER, MemberDisk};
+use crate::drivers::{self, Opening};
+use crate::open_zone::{Environment, OpenZone};
+
+/// What to tell who asked.
+pub(crate) async fn run(config: &Config, command: ClusterCommand) -> Result<String> {
+    let environment = Environment::new(config)?;
+    let operator = || Operator::new(credentials(config)?);
+    match command {
+        ClusterCommand::Init { address } => Box::pin(init(config, &environment, &address)).await,
+        ClusterCommand::Join { address, token } => {
+            Box::pin(enter(config, &environment, &address, token)).await
+        }
+        ClusterCommand::Invite { valid } => {
+            let until = environment
+                .clock
+                .now()
+                .plus_nanos(valid.as_nanos().try_into().unwrap_or(i64::MAX));
+            Ok(operator()?.invite(until, &*environment.entropy).await? + "\n")
+        }
+        ClusterCommand::Status { json: false } => Ok(table(&operator()?.status().await?)),
+        ClusterCommand::Status { json: true } => {
+            Ok(format!("{:#}\n", to_json(&operator()?.status().await?)))
+        }
+        ClusterCommand::Remove { node } => {
+            operator()?.remove(&node).await?;
+            Ok(format!(
+                "{node} is removed. Its data folder has all files and the cluster's key: erase it.\n"
+            ))
+        }
+        ClusterCommand::Transfer { node } => operator()?
+            .transfer(&node)
+            .await
+            .map(|()| format!("{node} leads\n")),
+        ClusterCommand::Recover { apply } => recover(config, &environment, apply).await,
+    }
+}
+
+/// Refuses the settings that a member cannot have.
+pub(super) fn check(config: &Config) -> Result<()> {
+    drivers::check(config)?;
+    let refused = [
+        ("metastore", config.stores.metastore.scheme() != "redb"),
+        ("object_store", config.stores.objects.scheme() != "local"),
+        ("object_store_from", config.objects_from.is_some()),
+        ("mount.directory", config.mount.is_some()),
+        ("sandboxes.for", config.sandboxes.is_some()),
+    ];
+    let message = "a member of a cluster keeps its data on its own disk, and has no mount or sandboxes of its own; leave this setting out";
+    match refused.into_iter().find(|(_, is_set)| *is_set) {
+        Some((setting, _)) => Err(Error::unsupported(message).with("setting", setting)),
+        None => Ok(()),
+    }
+}
+
+pub(super) fn opening<'a>(config: &'a Config, environment: &'a Environment) -> Opening<'a> {
+    Opening {
+        config,
+        folder: &config.data,
+        clock: &environment.clock,
+    }
+}
+
+fn credentials_file(data: &Path) -> PathBuf {
+    data.join(FOLDER).join("credentials")
+}
+
+pub(super) fn credentials(config: &Config) -> Result<Credentials> {
+    let read = fs::read(credentials_file(&config.data)).map_err(|error| {
+        let message = match error.kind() {
+            io::ErrorKind::NotFound => "this data folder is no member's; name one with --data, or begin with `nexus-node cluster init`",
+            _ => "the credentials of this member cannot be read; be the user that the node runs as",
+        };
+        Error::invalid(message).with("folder", config.data.display()).with("cause", error)
+    });
+    Credentials::from_bytes(&read?)
+}
+
+fn unwritable(folder: &DataFolder, error: io::Error) -> Error {
+    let message = "the data folder cannot be written to; check its disk";
+    Error::unavailable(message)
+        .with("folder", folder.path().display())
+        .with("cause", error)
+}
+
+/// Takes a folder that is no member's, without what an earlier try has left.
+fn prepare(config: &Config) -> Result<DataFolder> {
+    check(config)?;
+    if DataFolder::is_of_member(&config.data) {
+        let message = "this data folder is a member's already; start the node, or name a new folder with --data";
+        return Err(Error::conflict(message).with("folder", config.data.display()));
+    }
+    let folder = DataFolder::open(&config.data)?;
+    let own = folder.path().join(FOLDER);
+    let cleared = if own.exists() {
+        fs::remove_dir_all(&own)
+    } else {
+        Ok(())
+    };
+    cleared
+        .and_then(|()| fs::create_dir(&own))
+        .map_err(|error| unwritable(&folder, error))?;
+    Ok(folder)
+}
+
+/// The last step: before it, the folder is still that of a node by itself.
+fn become_member(folder: &DataFolder, credentials: &Credentials) -> Result<()> {
+    let store = || {
+        let mut file = File::options()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(credentials_file(folder.path()))?;
+        file.write_all(&credentials.to_bytes())?;
+        file.sync_all()?;
+        File::open(folder.path().join(FOLDER))?.sync_all()
+    };
+    store().map_err(|error| unwritable(folder, error))?;
+    folder.become_member()
+}
+
+async fn init(config: &Config, environment: &Environment, address: &str) -> Result<String> {
+    // Before a first key is made, which would never be shown.
+    Credentials::check_address(address).await?;
+    let folder = prepare(config)?;
+    if fs::read_dir(folder.path().join("zones")).is_ok_and(|mut zones| zones.next().is_some()) {
+        return Err(Error::unsupported(
+            "a cluster has the root zone alone; export the other zones and destroy them first",
+        ));
+    }
+    let zone = Box::pin(OpenZone::open(
+        ROOT_ZONE,
+        None,
+        config,
+        Some(folder.path()),
+        environment,
+    ))
+    .await?;
+    let key = zone.keys.bootstrap().await?;
+    zone.close().await?;
+    let mut disk = MemberDisk::open(&opening(config, environment))?;
+    disk.is_founding = true;
+    let credentials = found(&disk, address, &*environment.entropy).await?;
+    disk.close().await?;
+    become_member(&folder, &credentials)?;
+    let key = key.map(|key| {
+        format!(
+            "admin key: {}\n  keep it: it is not shown again.\n",
+            key.secret
+        )
+    });
+    Ok(format!(
+        "node {} is the first member of a cluster\n{}start it; then `nexus-node cluster invite` lets another one in\n",
+        credentials.id(),
+        key.unwrap_or_default()
+    ))
+}
+
+async fn enter(
+    config: &Config,
+    environment: &Environment,
+    address: &str,
+    mut token: String,
+) -> Result<String> {
+    if token == "-" {
+        token = io::read_to_string(io::Read::take(io::stdin(), 1 << 16)).map_err(|error| {
+            Error::invalid("no token could be read from standard input").with("cause", error)
+        })?;
+    }
+    let (folder, from) = (prepare(config)?, opening(config, environment));
+    if MemberDisk::is_used(&from) {
+        let message = "a node has used this data folder, and joining would replace its files; name a new one with --data";
+        return Err(Error::conflict(message).with("folder", config.data.display()));
+    }
+    let disk = MemberDisk::open(&from)?;
+    let credentials = join(&disk, address, &token, &*environment.entropy).await?;
+    disk.close().await?;
+    become_member(&folder, &credentials)?;
+    Ok(format!(
+        "node {} has joined; start it, and it votes once it has caught up\n",
+        credentials.id()
+    ))
+}
+
+async fn recover(config: &Config, environment: &Environment, apply: bool) -> Result<String> {
+    credentials(config)?;
+    let _folder = DataFolder::open_of_member(&config.data)?;
+    let disk = MemberDisk::open(&opening(config, environment))?;
+    let recovery = Recovery::plan(&disk).await?;
+    let Recovery {
+        committed, last, ..
+    } = recovery;
+    let mut text = format!(
+        "this node has the log up to entry {last}, and knows it to be committed up to {committed}\n\
+         it keeps all of that; what only other nodes have is lost, even if it was acknowledged\n"
+    );
+    for (id, address) in &recovery.removed {
+        writeln!(text, "removed for good: {id}  {address}").expect("writing to a string");
+    }
+    if apply {
+        recovery.apply().await?;
+    }
+    disk.close().await?;
+    Ok(text
+        + match apply {
+            true => "done; start the node, and have others join with new data folders\n",
+            false => {
+                "nothing was changed. Take the survivor with the longest log, see that no other runs again, and say --apply\n"
+            }
+        })
+}
+
+fn role(status: &ClusterStatus, member: &MemberStatus) -> &'static str {
+    match member.votes {
+        _ if status.leader.as_ref() == Some(&member.id) => "leader",
+        true => "voter",
+        false => "learner",
+    }
+}
+
+fn table(status: &ClusterStatus) -> String {
+    let mut text = String::new();
+    for member in &status.members {
+        let state = match (&status.leader, member.answers, member.behind) {
+            (None, _, _) => String::new(),
+            (_, false, _) => "does not answer".into(),
+            (_, true, 0) => "up to date".into(),
+            (_, true, behind) => format!("{behind} entries behind"),
+        };
+        let line = format!(
+            "{}  {:<21} {:<7}  {state}",
+            member.id,
+            member.address,
+            role(status, member)
+        );
+        writeln!(text, "{}", line.trim_end()).expect("writing to a string");
+    }
+    let voters = status.members.iter().filter(|member| member.votes);
+    let (quorum, answering) = (
+        voters.clone().count() / 2 + 1,
+        voters.filter(|member| member.answers).count(),
+    );
+    text + &match (&status.leader, answering.saturating_sub(quorum)) {
+        (None, _) => format!("no leader: {quorum} voters have to run and reach each other\n"),
+        (_, 0) => "the loss of one more voter would stop the cluster\n".into(),
+        (_, spare) => format!("the cluster goes on if it loses {spare}\n"),
+    }
+}
+
+fn to_json(status: &ClusterStatus) -> serde_json::Value {
+    let is_known = status.leader.is_some();
+    let member = |member: &MemberStatus| {
+        json!({
+            "id": member.id,
+            "address": member.address,
+            "role": role(status, member),
+            "answers": is_known.then_some(member.answers),
+            "behind": is_known.then_some(member.behind),
+        })
+    };
+    let members: Vec<_> = status.members.iter().map(member).collect();
+    json!({"leader": status.leader, "term": status.term, "committed": status.committed, "members": members})
+}

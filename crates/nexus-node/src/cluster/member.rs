@@ -1,0 +1,159 @@
+//! A running member. While it leads it opens the zone and serves the clients of all nodes; else it passes its own on.
+//!
+//! The zone is opened anew for each term. So all that it and its services keep in memory is right, as on a single node.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures::StreamExt;
+use nexus_api::ROOT_ZONE;
+use nexus_driver_raft::{Cluster, Leadership};
+use nexus_kernel::{Error, Result};
+use nexus_server::{Gate, Limits, Relay, Stream, Tls};
+use tokio::net::TcpListener;
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+
+use super::commands::{check, credentials, opening};
+use crate::certificate;
+use crate::config::Config;
+use crate::data_folder::DataFolder;
+use crate::drivers::replicated::{self, MemberDisk};
+use crate::open_zone::{Environment, OpenZone};
+
+/// How long requests under way have to be told that the term has ended.
+const LAST_ANSWERS_WITHIN: Duration = Duration::from_millis(500);
+
+struct Member {
+    config: Config,
+    environment: Environment,
+    tls: Option<Tls>,
+    cluster: Arc<Cluster>,
+    stop: CancellationToken,
+}
+
+/// A task that serves until `stop`, or until it has logged why it cannot; and the fingerprint of the port.
+pub(crate) async fn start(
+    config: Config,
+    listener: TcpListener,
+    stop: CancellationToken,
+) -> Result<(JoinHandle<()>, Option<String>)> {
+    check(&config)?;
+    let (environment, folder) = (
+        Environment::new(&config)?,
+        DataFolder::open_of_member(&config.data)?,
+    );
+    let tls = certificate::open(&config, Some(folder.path()))?;
+    let fingerprint = tls.as_ref().map(|tls| tls.fingerprint().to_owned());
+    let (credentials, disk) = (
+        credentials(&config)?,
+        Arc::new(MemberDisk::open(&opening(&config, &environment))?),
+    );
+    tracing::info!(node = credentials.id(), "a member of a cluster");
+    let cluster = Cluster::start(
+        credentials,
+        disk.clone(),
+        Arc::clone(&environment.clock),
+        &*environment.entropy,
+    );
+    let cluster = Arc::new(Box::pin(cluster).await?);
+    let member = Member {
+        config,
+        environment,
+        tls,
+        cluster,
+        stop,
+    };
+    let serving = async move {
+        let served = Box::pin(member.serve(listener)).await;
+        member.cluster.stop().await;
+        if let Err(error) = served.and(disk.close().await) {
+            tracing::error!(?error, "this node leaves its cluster to the others");
+        }
+        drop(folder);
+    };
+    Ok((tokio::spawn(serving), fingerprint))
+}
+
+impl Member {
+    async fn serve(&self, listener: TcpListener) -> Result<()> {
+        let relay = Arc::new(ToTheLeader(Arc::clone(&self.cluster)));
+        let leading = async {
+            while let Some(leadership) = self
+                .stop
+                .run_until_cancelled(self.cluster.leadership())
+                .await
+            {
+                match Box::pin(self.lead(&leadership)).await {
+                    Err(error) if leadership.confirm().await.is_ok() => return Err(error),
+                    Err(error) => tracing::debug!(
+                        ?error,
+                        "the zone was not closed well, as the term had ended"
+                    ),
+                    Ok(()) => {}
+                }
+            }
+            self.cluster.hand_over().await;
+            Ok(())
+        };
+        tokio::select! {
+            never = nexus_server::relay(listener, self.tls.clone(), Limits::default(), relay) => match never {},
+            error = self.cluster.failed() => Err(error),
+            led = leading => led,
+        }
+    }
+
+    /// For one term, or until the node stops.
+    async fn lead(&self, leadership: &Leadership) -> Result<()> {
+        let (config, environment) = (&self.config, &self.environment);
+        let drivers = replicated::drivers(&opening(config, environment), leadership).await?;
+        let mut zone = Box::pin(OpenZone::on(
+            drivers,
+            ROOT_ZONE,
+            None,
+            config,
+            Some(&config.data),
+            environment,
+        ))
+        .await?;
+        let (app, mut services) = zone.start_services(environment).await?;
+        services.tls.clone_from(&self.tls);
+        services.gate = Some(Arc::new(StillLeading(leadership.clone())));
+        let clients = self
+            .cluster
+            .clients()
+            .map(|client| Box::new(client) as Box<dyn Stream>);
+        let ending = || async {
+            tokio::select! {
+                () = leadership.ended() => LAST_ANSWERS_WITHIN,
+                () = self.stop.cancelled() => config.shutdown_deadline,
+            }
+        };
+        tracing::info!("serving");
+        tokio::select! {
+            () = nexus_server::serve_relayed(clients.boxed(), app, services, async { _ = ending().await }) => {}
+            () = async { tokio::time::sleep(ending().await).await } => tracing::warn!("requests still under way are cut off"),
+        }
+        zone.close().await
+    }
+}
+
+struct ToTheLeader(Arc<Cluster>);
+
+#[async_trait]
+impl Relay for ToTheLeader {
+    async fn pass_on(&self, connection: Box<dyn Stream>) -> Result<(), (Box<dyn Stream>, Error)> {
+        self.0.pass_on(connection).await
+    }
+}
+
+/// A leader that stood still, or is cut off, may not know of its successor yet, and must not answer from memory.
+struct StillLeading(Leadership);
+
+#[async_trait]
+impl Gate for StillLeading {
+    async fn pass(&self) -> Result<()> {
+        self.0.confirm().await
+    }
+}

@@ -1,0 +1,140 @@
+//! Who gets into a cluster, and out of it.
+
+use nexus_tests::{Cluster, Home, Process, WAIT_MAX, run};
+
+use super::{read, write};
+
+#[track_caller]
+fn refused(cluster: &Cluster, node: usize, arguments: &[&str], words: &str) {
+    let said = Process::start(&mut cluster.command(node, arguments)).wait_for_last_words(WAIT_MAX);
+    assert!(said.contains(words), "{said}");
+}
+
+#[test]
+fn an_invitation_lets_one_new_node_in() {
+    let mut cluster = Cluster::of(1);
+    let invite = |cluster: &Cluster, valid| {
+        run(&mut cluster.command(0, &["invite", "--valid", valid]))
+            .trim()
+            .to_owned()
+    };
+    let (brief, token) = (invite(&cluster, "1s"), invite(&cluster, "5m"));
+    let made = std::time::Instant::now();
+    let [new, other] = [(); 2].map(|()| cluster.add(Home::new()));
+    let join = |node, address: &str, token: &str, words| {
+        refused(
+            &cluster,
+            node,
+            &["join", "--address", address, token],
+            words,
+        );
+    };
+    let address = cluster.address(new);
+
+    // The seal is at its end.
+    let (start, end) = token.split_at(token.len() - 8);
+    let forged = format!(
+        "{start}{}{}",
+        if end.starts_with('A') { 'B' } else { 'A' },
+        &end[1..]
+    );
+    join(new, &address, &forged, "has not made that invitation");
+    join(new, &address, start, "not all of one");
+    join(new, "0.0.0.0:1", &token, "HOST:PORT");
+    join(0, &address, &token, "a member's already");
+    while made.elapsed().as_secs() < 1 {
+        assert_eq!(cluster.leader(0), 0);
+    }
+    join(new, &address, &brief, "expired");
+
+    run(&mut cluster.command(new, &["join", "--address", &address, &token]));
+    join(other, &cluster.address(other), &token, "used already");
+    join(
+        other,
+        &address,
+        &invite(&cluster, "5m"),
+        "a member has this address",
+    );
+    assert_eq!(
+        run(&mut cluster.command(0, &["status"]))
+            .matches("127.")
+            .count(),
+        2
+    );
+    assert!(
+        cluster
+            .process(0)
+            .log()
+            .contains("refused a node that asked to join")
+    );
+
+    // One that never starts takes nobody's quorum.
+    write(&cluster, 0, "/a", b"a");
+    let used = Home::new();
+    drop(used.start());
+    let used = cluster.add(used);
+    refused(
+        &cluster,
+        used,
+        &["join", "--address", &cluster.address(used), &token],
+        "would replace its files",
+    );
+}
+
+#[test]
+fn a_node_of_another_cluster_is_not_heard() {
+    let (mut ours, theirs) = (Cluster::of(1), Cluster::of(1));
+    let credentials = |cluster: &Cluster| cluster.home(0).data().join("cluster/credentials");
+    // Theirs, with our id and address, which come first.
+    let mut bytes = std::fs::read(credentials(&theirs)).unwrap();
+    let own = std::fs::read(credentials(&ours)).unwrap();
+    let end_of = |bytes: &[u8]| 11 + usize::from(bytes[10]);
+    bytes.splice(..end_of(&bytes), own[..end_of(&own)].iter().copied());
+    let stranger = ours.add(Home::new());
+    std::fs::create_dir_all(ours.home(stranger).data().join("cluster")).unwrap();
+    std::fs::write(
+        ours.home(stranger).data().join("cluster/credentials"),
+        bytes,
+    )
+    .unwrap();
+    refused(&ours, stranger, &["status"], "certificate");
+}
+
+#[test]
+fn no_removal_takes_the_quorum_and_a_lost_one_is_recovered_from() {
+    let mut cluster = Cluster::of(3);
+    write(&cluster, 0, "/a", b"kept");
+    cluster.wait_until_up_to_date(0, 0);
+    cluster.take(2).kill();
+    while !run(&mut cluster.command(0, &["status"])).contains("does not answer") {}
+    refused(
+        &cluster,
+        0,
+        &["remove", &cluster.address(1)],
+        "too few would answer",
+    );
+    refused(&cluster, 0, &["remove", "nobody"], "no member has this id");
+
+    cluster.take(1).kill();
+    while !run(&mut cluster.command(0, &["status"])).contains("no leader") {}
+    assert!(
+        cluster
+            .cli(0)
+            .fails(["cat", "/a"])
+            .contains("the cluster has no leader")
+    );
+    refused(&cluster, 0, &["recover"], "in use by another node");
+    cluster.take(0).kill();
+    let plan = run(&mut cluster.command(0, &["recover"]));
+    assert!(
+        plan.contains(&cluster.address(2)) && plan.contains("nothing was changed"),
+        "{plan}"
+    );
+    run(&mut cluster.command(0, &["recover", "--apply"]));
+    cluster.start(0);
+    assert_eq!(read(&cluster, 0, "/a"), b"kept");
+
+    cluster.start(1);
+    let said = cluster.take(1).wait_for_last_words(WAIT_MAX);
+    assert!(said.contains("was removed from its cluster"), "{said}");
+}
