@@ -94,6 +94,13 @@ impl Server {
         self.child.id()
     }
 
+    /// Asks it to end, and waits for that.
+    pub(crate) fn terminate(mut self) -> Result<()> {
+        let pid = rustix::process::Pid::from_child(&self.child);
+        rustix::process::kill_process(pid, rustix::process::Signal::TERM)?;
+        Ok(self.child.wait().map(drop)?)
+    }
+
     /// CPU time used so far, of all its threads.
     fn cpu(&self) -> Result<Duration> {
         let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.pid()))?;

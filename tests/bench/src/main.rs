@@ -8,6 +8,7 @@
 
 mod archive;
 mod baseline;
+mod cluster;
 mod create;
 mod diff;
 mod feed;
@@ -43,7 +44,7 @@ use report::Report;
 #[derive(Parser)]
 struct Args {
     /// Only these groups: create, read, stream, archive, grep, http, feed, lock, scale, history,
-    /// start, diff, undo, fork, stores, records, permissions, revocations, zones, mount, run.
+    /// start, diff, undo, fork, stores, records, permissions, revocations, zones, cluster, mount, run.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Files in the groups `scale`, `history`, `start`, `diff` and `run`; also the number of `revocations`.
@@ -53,7 +54,7 @@ struct Args {
     #[arg(long, default_value_t = 1024)]
     stream_mib: usize,
     /// Only these rows of the group `mount`: create, fsync, stat, read, medium, list, git, copy,
-    /// stream, build.
+    /// stream, build, remote. Or of the group `run`: small, unchanged, keep, build, large.
     #[arg(long, value_delimiter = ',')]
     rows: Vec<String>,
     /// How often each row of the group `mount` is measured; the long ones half as often.
@@ -80,6 +81,12 @@ struct Args {
     /// Print JSON instead of a table.
     #[arg(long)]
     json: bool,
+}
+
+impl Args {
+    fn wants(&self, group: &str) -> bool {
+        self.only.is_empty() || self.only.iter().any(|only| only == group)
+    }
 }
 
 #[tokio::main]
@@ -115,7 +122,7 @@ async fn main() -> Result<()> {
 
 /// What was measured until something failed stays in the report.
 async fn measure(args: &Args, report: &mut Report) -> Result<()> {
-    let wanted = |group: &str| args.only.is_empty() || args.only.iter().any(|only| only == group);
+    let wanted = |group| args.wants(group);
     if wanted("create") {
         create::run(report).await?;
     }
@@ -158,6 +165,12 @@ async fn measure(args: &Args, report: &mut Report) -> Result<()> {
     if wanted("fork") {
         fork::run(report).await?;
     }
+    measure_the_rest(args, report).await
+}
+
+/// What stands on more than a zone's own stores.
+async fn measure_the_rest(args: &Args, report: &mut Report) -> Result<()> {
+    let wanted = |group| args.wants(group);
     if wanted("stores") {
         stores::run(report, args.stream_mib).await?;
     }
@@ -173,11 +186,14 @@ async fn measure(args: &Args, report: &mut Report) -> Result<()> {
     if wanted("zones") {
         zones::run(report, &args.node)?;
     }
+    if wanted("cluster") {
+        cluster::run(report, &args.node).await?;
+    }
     if wanted("mount") && can_mount(args, "mount") {
         mount(args, report)?;
     }
     if wanted("run") && can_mount(args, "run") {
-        runs::run(report, &args.node, args.files)?;
+        runs::run(report, &args.node, args.files, &args.rows)?;
     }
     Ok(())
 }

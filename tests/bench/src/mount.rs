@@ -4,6 +4,7 @@
 mod figures;
 mod large;
 mod memory;
+mod remote;
 mod small;
 pub(crate) mod subjects;
 mod trees;
@@ -20,7 +21,7 @@ use crate::report::Report;
 use subjects::{Running, Subjects};
 
 /// What is measured, by the name it is asked for.
-const ROWS: [(&str, Measure); 10] = [
+const ROWS: [(&str, Measure); 11] = [
     ("create", small::create),
     ("fsync", small::fsync),
     ("stat", small::stat),
@@ -31,6 +32,7 @@ const ROWS: [(&str, Measure); 10] = [
     ("copy", trees::copy),
     ("stream", large::stream),
     ("build", trees::build),
+    ("remote", remote::all),
 ];
 
 /// How it is measured.

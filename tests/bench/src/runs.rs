@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 
 use crate::mount::peak_mib;
 use crate::mount::subjects::{Running, Subjects};
@@ -26,7 +26,7 @@ struct Bench<'a> {
     top: PathBuf,
 }
 
-pub(crate) fn run(report: &mut Report, node: &Path, files: usize) -> Result<()> {
+pub(crate) fn run(report: &mut Report, node: &Path, files: usize, rows: &[String]) -> Result<()> {
     let top = folder()?;
     let nexus = node.with_file_name("nexus").canonicalize()?;
     let mut bench = Bench {
@@ -35,11 +35,18 @@ pub(crate) fn run(report: &mut Report, node: &Path, files: usize) -> Result<()> 
         top: top.path().canonicalize()?,
     };
     fs::create_dir(bench.top.join("home"))?;
-    bench.small_changes(node)?;
-    bench.unchanged()?;
-    bench.keep()?;
-    bench.build()?;
-    bench.large(files)
+    let all = ["small", "unchanged", "keep", "build", "large"].map(String::from);
+    for row in if rows.is_empty() { &all } else { rows } {
+        match row.as_str() {
+            "small" => bench.small_changes(node)?,
+            "unchanged" => bench.unchanged()?,
+            "keep" => bench.keep()?,
+            "build" => bench.build()?,
+            "large" => bench.large(files)?,
+            _ => bail!("there is no row {row:?}; there are {}", all.join(", ")),
+        }
+    }
+    Ok(())
 }
 
 /// Does one thing to many files in the working directory.
@@ -308,7 +315,7 @@ impl Bench<'_> {
     fn large(&mut self, files: usize) -> Result<()> {
         let (project, empty) = (
             self.project("large", files, "", |_| String::new())?,
-            self.top.join("empty"),
+            self.project("none", 0, "", |_| String::new())?,
         );
         let repeated = |project: &Path, arguments: &[&str]| {
             (0..11)

@@ -15,6 +15,7 @@ use rustix::mount::UnmountFlags;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
+use crate::http::Server;
 use crate::zone::folder;
 
 /// The three, in the order in which they are measured.
@@ -63,6 +64,17 @@ impl Subjects {
         self.nexus = Served::start(command, top.join("nexus"), &self.running)?;
         eprintln!("  (the node is process {})", self.nexus.pid());
         Ok(())
+    }
+
+    /// A node of its own, and its zone mounted by `nexus mount` with these options.
+    pub(super) fn remote(&self, name: &str, options: &[&str]) -> Result<(Served, Server)> {
+        let (directory, data) = (self.scratch(name)?, self.scratch(&format!("{name}-data"))?);
+        let (node, key) = Server::new_node(&self.node, &data)?;
+        let mut mount = Command::new(self.node.with_file_name("nexus"));
+        mount.arg("mount").args(options).arg(&directory);
+        mount.env("NEXUS_URL", format!("http://{}", node.address()));
+        mount.env("NEXUS_API_KEY", key);
+        Ok((Served::start(mount, directory, &self.running)?, node))
     }
 
     pub(super) fn check_goes_on(&self) -> Result<()> {
@@ -134,7 +146,7 @@ impl Served {
         if self.input.take().is_none() {
             return;
         }
-        if self.directory.ends_with("nexus") {
+        if !self.directory.ends_with("memory") {
             let _ = kill_process(pid(self.pid()), Signal::TERM);
         }
         let _ = self.child.wait();

@@ -18,7 +18,7 @@ const BUILD_MEMORY_MIB_MAX: u64 = 256;
 
 /// Clones of a repository, and what git then thinks of them.
 pub(super) fn git(bench: &mut Bench<'_>) -> Result<()> {
-    let source = repository(&bench.subjects.scratch("repository")?)?;
+    let source = repository(&bench.subjects.scratch("repository")?, REPOSITORY_FILES)?;
     let mut rounds = Vec::new();
     let names = [
         "git clone of 5,000 files",
@@ -27,10 +27,7 @@ pub(super) fn git(bench: &mut Bench<'_>) -> Result<()> {
     ];
     let times = bench.rounds(bench.long_rounds(), |root, round| {
         let clone = root.join(format!("clone-{round}"));
-        let cloned = timed(|| {
-            let to = git_in(&source, &["clone", "-q", "--no-hardlinks"]);
-            finish({ to }.arg(&source).arg(&clone))
-        })?;
+        let cloned = timed_clone(&source, &clone)?;
         let status = || timed(|| finish(&mut git_in(&clone, &["status", "--porcelain"])));
         let times = [cloned, status()?, status()?];
         finish(Command::new("rm").arg("-rf").arg(&clone))?;
@@ -53,9 +50,14 @@ pub(super) fn git(bench: &mut Bench<'_>) -> Result<()> {
     Ok(())
 }
 
+pub(super) fn timed_clone(source: &Path, clone: &Path) -> Result<Duration> {
+    let mut git = git_in(source, &["clone", "-q", "--no-hardlinks"]);
+    timed(|| finish(git.arg(source).arg(clone)))
+}
+
 /// A repository with one commit, in one pack.
-fn repository(folder: &Path) -> Result<PathBuf> {
-    write_sources(folder, REPOSITORY_FILES)?;
+pub(super) fn repository(folder: &Path, files: usize) -> Result<PathBuf> {
+    write_sources(folder, files)?;
     for command in [
         &["init", "-q"][..],
         &["add", "."],
