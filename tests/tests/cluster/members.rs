@@ -138,3 +138,34 @@ fn no_removal_takes_the_quorum_and_a_lost_one_is_recovered_from() {
     let said = cluster.take(1).wait_for_last_words(WAIT_MAX);
     assert!(said.contains("was removed from its cluster"), "{said}");
 }
+
+#[test]
+fn a_data_folder_of_format_2_is_served_and_changed_by_nothing_else() {
+    let (home, sample) = (
+        Home::new(),
+        concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/samples/data-folder-format-2.tar.gz"
+        ),
+    );
+    nexus_tests::sh(
+        home.folder(),
+        &format!("tar -xzf '{sample}' --no-same-owner"),
+    );
+    home.knows_admin_key(
+        "sk-ad4105f5ef7b-b08cc48cdce0f7e8ca7d4814b888fd8089b2b88083d0516a68dda45038004ab0",
+    );
+    let mut offline = std::process::Command::new(nexus_tests::binary("nexus-node"));
+    let said = Process::start(
+        offline
+            .env_clear()
+            .arg("admin-key")
+            .arg("--data")
+            .arg(home.data()),
+    )
+    .wait_for_last_words(WAIT_MAX);
+    assert!(said.contains("a cluster's member"), "{said}");
+    let node = home.start();
+    assert_eq!(node.cli().ok(["cat", "/small.txt"]), "small");
+    assert_eq!(node.cli().ok(["cat", "/blob.txt"]), "blob\n".repeat(4000));
+}
