@@ -3,8 +3,9 @@
 use bytes::Bytes;
 use nexus_kernel::{Durability, Guard, KeyRange, Op, Result, Revision, Txn};
 
+use crate::error::unreadable;
 use crate::wire::item::Kind;
-use crate::wire::{Item, Transaction, unreadable};
+use crate::wire::{Item, Transaction};
 
 pub(crate) fn to_wire(txn: Txn) -> Transaction {
     Transaction {

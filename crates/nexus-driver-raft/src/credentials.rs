@@ -13,6 +13,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::server::WebPkiClientVerifier;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 
+use crate::error::unreadable;
 use crate::wire::{self, Invitation, Ticket, shown};
 
 /// What a connection between nodes is for, with the version of what is said on it.
@@ -43,7 +44,7 @@ fn authority() -> CertificateParams {
 }
 
 fn unusable(why: impl std::error::Error + Send + Sync + 'static) -> Error {
-    wire::unreadable("the credentials").because(why)
+    unreadable("the credentials").because(why)
 }
 
 #[expect(

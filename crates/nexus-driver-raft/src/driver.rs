@@ -9,18 +9,18 @@ use nexus_kernel::{Error, Result};
 use nexus_service_api::{Clock, Entropy};
 use tokio::sync::{Mutex, mpsc};
 
+use crate::config::{KEPT_BYTES, Tuning};
 use crate::credentials::Credentials;
 use crate::disk::Disk;
-use crate::group::{Role, Tuning};
+use crate::error::stopped;
+use crate::group::Role;
 use crate::leadership::Leadership;
 use crate::peers::doors::Doors;
 use crate::peers::links::Links;
 use crate::peers::port::Port;
 use crate::peers::{Connection, Dialer, listen};
-use crate::replica::{Replica, Tasks, stopped};
+use crate::replica::{Replica, Tasks};
 
-/// So much of the log stays after it was applied. A node that has missed more fetches a snapshot.
-const KEPT_BYTES: usize = 64 << 20;
 const HAND_OVER_WITHIN: Duration = Duration::from_secs(1);
 
 /// This node's part in its cluster. Dropped, it stops as in a crash.

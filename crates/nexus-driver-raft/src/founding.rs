@@ -70,6 +70,7 @@ pub(crate) async fn begin_as_first(disk: &dyn Disk, id: u64, address: &str) -> R
         commit: 1,
         compacted_index: 1,
         compacted_term: 1,
+        revision: revision.0,
         membership,
         ..Head::default()
     };

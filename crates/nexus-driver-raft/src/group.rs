@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use nexus_kernel::{Error, Metastore, Result};
@@ -11,6 +10,8 @@ use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{Config, RawNode, StateRole};
 use tokio::sync::{mpsc, oneshot, watch};
 
+use crate::config::{ELECTION_TICKS, HEARTBEAT_TICKS, LOG_BYTES_MAX, STALL_TICKS, Tuning};
+use crate::error::unreadable;
 use crate::log::Write;
 use crate::network::{Network, SnapshotParts};
 use crate::wire::{Head, Member, Membership, shown};
@@ -25,14 +26,7 @@ mod ready;
 use catching_up::CatchingUp;
 use entries::Entries;
 use leading::Leading;
-pub(crate) use leading::{Proposal, Term, not_leading};
-
-pub(crate) const TICK: Duration = Duration::from_millis(50);
-/// A node that has not heard of a leader for once to twice so many ticks stands for election.
-const ELECTION_TICKS: usize = 10;
-const HEARTBEAT_TICKS: usize = 2;
-/// A node whose log in memory has more takes no further entries until its state has caught up.
-const LOG_BYTES_MAX: usize = 512 << 20;
+pub(crate) use leading::{Proposal, Term};
 
 /// Who leads, as far as a node knows.
 #[derive(Clone, Default)]
@@ -67,14 +61,6 @@ pub(crate) struct Outlets {
     pub(crate) role: watch::Sender<Role>,
 }
 
-#[derive(Clone, Copy)]
-pub(crate) struct Tuning {
-    /// So much of the log stays after it was applied, for nodes that were away.
-    pub(crate) kept_bytes: usize,
-    /// Of the times until elections.
-    pub(crate) seed: u64,
-}
-
 pub(crate) struct Group {
     raw: RawNode<Entries>,
     out: Outlets,
@@ -82,6 +68,8 @@ pub(crate) struct Group {
     ticks: u64,
     /// The tick at which each node last said something.
     heard: BTreeMap<u64, u64>,
+    /// The tick, term and place of the last entries that each was sent.
+    appended: BTreeMap<u64, [u64; 3]>,
     /// Members that it has heard from before the log told it of them.
     unlisted: BTreeMap<u64, Member>,
     /// How many writes the log was given, and how many of them are durable.
@@ -92,6 +80,8 @@ pub(crate) struct Group {
     applied: u64,
     rows: Arc<dyn Metastore>,
     is_syncing: bool,
+    /// The last tick at which the log, and the state, had no work or finished some.
+    moved: [u64; 2],
     leading: Option<Leading>,
     catching_up: Option<CatchingUp>,
 }
@@ -105,7 +95,7 @@ impl Group {
         tuning: Tuning,
     ) -> Result<Self> {
         if applied > head.compacted_index + entries.len() as u64 {
-            return Err(crate::wire::unreadable("the end of the log"));
+            return Err(unreadable("the end of the log"));
         }
         // The commit index is stored only along with other things. Raft panics if it is behind what was applied.
         head.commit = head.commit.max(applied);
@@ -124,11 +114,12 @@ impl Group {
         };
         let raw = RawNode::new(&config, Entries::new(head, entries), &logger::logger());
         let mut group = Self {
-            raw: raw.map_err(|why| crate::wire::unreadable("the log").because(why))?,
+            raw: raw.map_err(|why| unreadable("the log").because(why))?,
             out,
             tuning,
             ticks: 0,
             heard: BTreeMap::new(),
+            appended: BTreeMap::new(),
             unlisted: BTreeMap::new(),
             writes: 0,
             written: 0,
@@ -136,6 +127,7 @@ impl Group {
             applied,
             rows,
             is_syncing: false,
+            moved: [0; 2],
             leading: None,
             catching_up: None,
         };
@@ -169,6 +161,7 @@ impl Group {
 
     pub(crate) fn tick(&mut self) {
         self.ticks += 1;
+        self.resign_if_stalled();
         if self.is_switching() {
             return;
         }
@@ -186,6 +179,37 @@ impl Group {
             self.offer_snapshots_again();
         }
         self.ask_for_compaction();
+    }
+
+    /// Heartbeats go on whatever the disk does, so no other node would notice.
+    fn resign_if_stalled(&mut self) {
+        let is_idle = [self.written == self.writes, self.applied >= self.handed()];
+        for (moved, _) in self
+            .moved
+            .iter_mut()
+            .zip(is_idle)
+            .filter(|(_, is_idle)| *is_idle)
+        {
+            *moved = self.ticks;
+        }
+        if self.raw.raft.state == StateRole::Leader
+            && !self.is_fit()
+            && self.members().voters().count() > 1
+        {
+            tracing::warn!("the disk of this node stands still, so another is to lead");
+            self.raw
+                .raft
+                .become_follower(self.raw.raft.term, raft::INVALID_ID);
+        }
+    }
+
+    /// Whether it could serve if it were elected. It votes all the same.
+    fn is_fit(&self) -> bool {
+        self.catching_up.is_none()
+            && self
+                .moved
+                .iter()
+                .all(|moved| self.ticks - moved < STALL_TICKS)
     }
 
     /// # Errors
@@ -216,7 +240,7 @@ impl Group {
         match message.get_msg_type() {
             MessageType::MsgSnapshot => self.take_offer(message),
             MessageType::MsgAppend if self.raw.store().bytes() > LOG_BYTES_MAX => {}
-            MessageType::MsgTimeoutNow if self.is_switching() => {}
+            MessageType::MsgTimeoutNow if !self.is_fit() => {}
             _ => logger::ignored(self.raw.step(message)),
         }
         Ok(())
@@ -225,6 +249,7 @@ impl Group {
     /// The state has come so far.
     pub(crate) fn applied(&mut self, index: u64, rows: Arc<dyn Metastore>) {
         (self.applied, self.rows) = (index, rows);
+        self.moved[1] = self.ticks;
     }
 
     fn ask_for_compaction(&mut self) {
@@ -239,7 +264,8 @@ impl Group {
     }
 
     /// The state is durable up to this entry.
-    pub(crate) fn synced(&mut self, index: u64) {
+    pub(crate) fn synced(&mut self, index: u64, revision: u64) {
+        self.raw.mut_store().head.revision = revision;
         self.is_syncing = false;
         let kept = self.tuning.kept_bytes;
         self.raw.mut_store().compact(index, kept);

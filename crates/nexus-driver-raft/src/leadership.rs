@@ -6,8 +6,9 @@ use nexus_kernel::{Error, Metastore, ObjectStore, Result};
 use prost::Message;
 use tokio::sync::oneshot;
 
-use crate::group::{Proposal, Term, not_leading};
-use crate::replica::{Replica, UNAPPLIED_BYTES_MAX, stopped};
+use crate::error::{not_leading, stopped};
+use crate::group::{Proposal, Term};
+use crate::replica::{Replica, UNAPPLIED_BYTES_MAX};
 use crate::state::Outcome;
 use crate::wire::Command;
 use crate::wire::command::What;

@@ -7,12 +7,13 @@
 //!
 //! | file | holds |
 //! | --- | --- |
-//! | `cluster` | a running member: a replica with its port |
+//! | `driver` | a running member: a replica with its port |
 //! | `leadership` | the stores of one term |
 //! | `replica` | the three tasks of a node, over any network and disk; the clock is the runtime's |
 //! | `group` | the first: Raft itself, which never waits |
 //! | `log` | the second: entries on their way to the disk |
 //! | `state` | the third: committed entries on their way into the stores; snapshots |
+//! | `config` | how long and how much |
 //! | `command` | transactions as entries |
 //! | `disk`, `network` | what a replica stands on |
 //! | `peers` | the network that there is: gRPC over mutual TLS, and tunnels for clients |
@@ -21,10 +22,12 @@
 //! | `operator` | asking and changing a running cluster |
 #![deny(missing_docs)]
 
-mod cluster;
 mod command;
+mod config;
 mod credentials;
 mod disk;
+mod driver;
+mod error;
 mod founding;
 mod group;
 mod leadership;
@@ -38,9 +41,9 @@ mod state;
 mod tests;
 mod wire;
 
-pub use cluster::Cluster;
 pub use credentials::Credentials;
 pub use disk::Disk;
+pub use driver::Cluster;
 pub use founding::{Recovery, found, join};
 pub use leadership::Leadership;
 pub use operator::{ClusterStatus, MemberStatus, Operator};

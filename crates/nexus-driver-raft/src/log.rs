@@ -14,7 +14,8 @@ use prost::Message as _;
 use protobuf::Message as _;
 use raft::eraftpb::Entry;
 
-use crate::wire::{self, Head, unreadable};
+use crate::error::unreadable;
+use crate::wire::{self, Head};
 
 /// The layout that this build reads and writes.
 pub(crate) const FORMAT: u32 = 1;

@@ -7,7 +7,8 @@ use nexus_service_api::Entropy;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::credentials::Credentials;
-use crate::peers::{Dialer, from_status};
+use crate::error::from_status;
+use crate::peers::Dialer;
 use crate::wire::{NodeId, Nothing, Status, shown};
 
 /// How long the leader is looked for, and how long each node has to answer.

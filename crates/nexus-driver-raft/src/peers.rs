@@ -6,14 +6,13 @@ use std::time::Duration;
 
 use http::Uri;
 use hyper_util::rt::TokioIo;
-use nexus_kernel::{Error, Kind, Result};
+use nexus_kernel::{Error, Result};
 use rustls::ClientConfig;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Code, Status};
 
 use crate::credentials::{PEERS, name_of};
 use crate::wire::zone_transport_service_client::ZoneTransportServiceClient;
@@ -112,29 +111,4 @@ pub(crate) async fn listen(address: &str) -> Result<TcpListener> {
             .with("address", address)
             .with("cause", error)
     })
-}
-
-const CODES: [(Kind, Code); 4] = [
-    (Kind::PermissionDenied, Code::PermissionDenied),
-    (Kind::InvalidArgument, Code::InvalidArgument),
-    (Kind::Conflict, Code::FailedPrecondition),
-    (Kind::NotFound, Code::NotFound),
-];
-
-/// All other kinds may pass with another node, or another try.
-fn to_status(error: Error) -> Status {
-    let code = CODES.into_iter().find(|(kind, _)| *kind == error.kind());
-    Status::new(
-        code.map_or(Code::Unavailable, |(_, code)| code),
-        error.to_string(),
-    )
-}
-
-pub(crate) fn from_status(status: Status) -> Error {
-    let kind = CODES.into_iter().find(|(_, code)| *code == status.code());
-    let causes = std::iter::successors(std::error::Error::source(&status), |cause| cause.source());
-    let message = causes
-        .last()
-        .map_or(status.message().to_owned(), ToString::to_string);
-    Error::new(kind.map_or(Kind::Unavailable, |(kind, _)| kind), message)
 }

@@ -10,8 +10,10 @@ use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 
+use crate::config::{TICK, Tuning};
 use crate::disk::Disk;
-use crate::group::{Group, Outlets, Role, TICK, Task, Tuning};
+use crate::error::stopped;
+use crate::group::{Group, Outlets, Role, Task};
 use crate::log::{Log, Write};
 use crate::network::{Network, SnapshotParts};
 use crate::state::State;
@@ -140,9 +142,8 @@ impl Replica {
                     }
                 }
                 Task::Sync => {
-                    state.sync().await?;
-                    let index = state.index();
-                    self.tell(move |group| group.synced(index));
+                    let (revision, index) = (state.sync().await?, state.index());
+                    self.tell(move |group| group.synced(index, revision));
                 }
                 Task::Snapshot {
                     term,
@@ -187,8 +188,4 @@ async fn loudly(task: impl Future<Output = Result<()>>) -> Result<()> {
             "this node has lost track of its cluster's log; the lines before say how",
         ))
     })
-}
-
-pub(crate) fn stopped() -> Error {
-    Error::unavailable("this node has stopped; ask another")
 }

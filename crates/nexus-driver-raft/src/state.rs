@@ -17,8 +17,9 @@ use prost::Message;
 
 use crate::command;
 use crate::disk::Disk;
+use crate::error::unreadable;
 use crate::wire::command::What;
-use crate::wire::{self, Command, Head, Position, Transaction, unreadable};
+use crate::wire::{self, Command, Head, Position, Transaction};
 
 mod snapshot;
 
@@ -79,6 +80,13 @@ impl State {
             disk.discard_state(other).await?;
         }
         let (rows, mut position) = open_rows(&*disk, generation, &blobs).await?;
+        if position.revision < head.revision {
+            return Err(Error::corrupt(
+                "the metastore is missing, or older than the cluster's log knows it; put it back, or remove this node and have it join anew",
+            )
+            .with("revision", position.revision)
+            .with("expected", head.revision));
+        }
         position.index = position.index.max(head.compacted_index);
         Ok(Self {
             disk,
@@ -166,10 +174,11 @@ impl State {
         }
     }
 
-    /// Makes all that was applied durable.
-    pub(crate) async fn sync(&self) -> Result<()> {
+    /// Makes all that was applied durable, and answers its revision.
+    pub(crate) async fn sync(&self) -> Result<u64> {
         self.blobs.flush().await?;
-        self.rows.sync().await.map(drop)
+        self.rows.sync().await?;
+        Ok(self.position.revision)
     }
 }
 

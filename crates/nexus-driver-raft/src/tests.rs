@@ -4,4 +4,5 @@ mod contracts;
 mod disk;
 mod log;
 mod simulation;
+mod trouble;
 mod world;

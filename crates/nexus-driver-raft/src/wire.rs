@@ -1,8 +1,9 @@
 //! The messages of `proto/nexus/cluster`.
 
-use nexus_kernel::{Error, Result};
+use nexus_kernel::Result;
 use raft::eraftpb::ConfState;
 
+use crate::error::unreadable;
 pub(crate) use generated::*;
 
 #[expect(
@@ -21,13 +22,6 @@ pub(crate) fn decode<M: prost::Message + Default>(
     bytes: impl bytes::Buf,
 ) -> Result<M> {
     M::decode(bytes).map_err(|why| unreadable(what).because(why))
-}
-
-pub(crate) fn unreadable(what: &'static str) -> Error {
-    Error::corrupt(
-        "what this node keeps of its cluster cannot be read; if no newer version wrote it, remove the node and have it join anew",
-    )
-    .with("part", what)
 }
 
 /// A node's id as people are shown it.

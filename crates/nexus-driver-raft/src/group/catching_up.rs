@@ -72,13 +72,9 @@ impl Group {
             unreachable!("Raft is given no other snapshots than those that were fetched");
         };
         let log = self.raw.mut_store();
-        log.clear(
-            fetched
-                .position
-                .as_ref()
-                .map_or(0, |position| position.index),
-            fetched.term,
-        );
+        let position = fetched.position.clone().unwrap_or_default();
+        log.clear(position.index, fetched.term);
+        log.head.revision = position.revision;
         log.head.membership.clone_from(&fetched.membership);
         log.head.generation += 1;
     }

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use nexus_kernel::{Error, Metastore, Result};
+use nexus_kernel::{Metastore, Result};
 use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{ReadState, StateRole};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{Group, Role};
+use crate::error::not_leading;
 use crate::state::Outcome;
 use crate::wire::shown;
 
@@ -42,10 +43,6 @@ pub(super) struct Leading {
     confirming: Vec<oneshot::Sender<()>>,
     unconfirmed: Vec<oneshot::Sender<()>>,
     rounds: u64,
-}
-
-pub(crate) fn not_leading() -> Error {
-    Error::unavailable("this node does not lead its cluster, or no longer; ask again")
 }
 
 impl Leading {

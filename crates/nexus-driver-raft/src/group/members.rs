@@ -8,8 +8,9 @@ use prost::Message as _;
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChange, ConfChangeType, Entry};
 
-use super::{ELECTION_TICKS, Group, logger, not_leading};
-use crate::wire::{self, Member, MemberStatus, Membership, Status, shown, unreadable};
+use super::{ELECTION_TICKS, Group, logger};
+use crate::error::{not_leading, unreadable};
+use crate::wire::{self, Member, MemberStatus, Membership, Status, shown};
 
 const MEMBERS_MAX: usize = 9;
 

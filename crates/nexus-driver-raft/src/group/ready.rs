@@ -89,6 +89,7 @@ impl Group {
     /// So many more writes are durable.
     pub(crate) fn written(&mut self, writes: u64) {
         self.written += writes;
+        self.moved[0] = self.ticks;
         self.pass_written();
     }
 
@@ -103,12 +104,23 @@ impl Group {
         }
     }
 
-    fn send(&self, messages: Vec<Message>) {
+    fn send(&mut self, messages: Vec<Message>) {
         for message in messages {
-            if let Some(member) = self.member(message.to) {
+            let is_kept_back = match message.get_msg_type() {
+                MessageType::MsgRequestPreVote => !self.is_fit(),
+                MessageType::MsgAppend => self.repeats(&message),
+                _ => false,
+            };
+            if let Some(member) = self.member(message.to).filter(|_| !is_kept_back) {
                 self.out.network.send(member, message);
             }
         }
+    }
+
+    /// Raft probes anew at each answer to a heartbeat, and each round of confirming is one: thousands a second.
+    fn repeats(&mut self, append: &Message) -> bool {
+        let sent = [self.ticks, append.term, append.index];
+        !append.entries.is_empty() && self.appended.insert(append.to, sent) == Some(sent)
     }
 
     fn hand_to_state(&mut self, committed: Vec<Entry>) -> Result<()> {

@@ -12,7 +12,7 @@ use parking_lot::RwLock;
 
 use super::Leadership;
 use crate::command;
-use crate::group::not_leading;
+use crate::error::not_leading;
 use crate::state::{LIMITS, Outcome, POSITION, revision_of};
 use crate::wire::command::What;
 

@@ -3,7 +3,6 @@
 use std::fs::File;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use async_trait::async_trait;
 use bytes::BytesMut;
@@ -24,8 +23,6 @@ const BLOB_BYTES_MAX: usize = 32 << 20;
 pub(super) struct Replicated {
     leader: Leadership,
     own: Arc<dyn ObjectStore>,
-    /// Deletes that were proposed and not applied.
-    deleting: Arc<AtomicUsize>,
 }
 
 impl Replicated {
@@ -33,7 +30,6 @@ impl Replicated {
         Self {
             own: leader.replica.disk.objects(),
             leader,
-            deleting: Arc::default(),
         }
     }
 }
@@ -64,14 +60,8 @@ impl ObjectStore for Replicated {
             }
             data.extend_from_slice(&piece);
         }
+        // Also if this node has it: that may be garbage, which the others have deleted.
         let if_absent = options.mode == PutMode::IfAbsent;
-        // What this node has, a quorum has.
-        if if_absent
-            && self.deleting.load(Ordering::Acquire) == 0
-            && self.own.head(key).await.is_ok()
-        {
-            return self.leader.lasting(Ok(PutOutcome::AlreadyExists));
-        }
         self.leader.check_room()?;
         let put = PutBlob {
             key: key.to_string(),
@@ -129,22 +119,10 @@ impl ObjectStore for Replicated {
     }
 
     async fn delete(&self, key: &ObjectKey) -> Result<bool> {
-        let (leader, deleting) = (self.leader.clone(), Arc::clone(&self.deleting));
-        let delete = What::DeleteBlob(key.to_string());
-        deleting.fetch_add(1, Ordering::AcqRel);
-        let (reply, answer) = tokio::sync::oneshot::channel();
-        let mut deleted = Box::pin(async move {
-            let deleted = leader.propose(delete).await;
-            deleting.fetch_sub(1, Ordering::AcqRel);
-            drop(reply.send(deleted));
-        });
-        // It takes its place among the proposals now, and is counted down whatever becomes of the caller.
-        if futures::poll!(tokio::task::unconstrained(&mut deleted)).is_pending() {
-            tokio::spawn(deleted);
-        }
-        match answer
-            .await
-            .map_err(|_| crate::replica::stopped().outcome_unknown())??
+        match self
+            .leader
+            .propose(What::DeleteBlob(key.to_string()))
+            .await?
         {
             Outcome::Deleted(was_there) => Ok(was_there),
             other => unreachable!("a delete came to {other:?}"),

@@ -13,17 +13,23 @@ use nexus_kernel::{Error, Kind, Result};
 use parking_lot::Mutex;
 use protobuf::Message as _;
 use raft::eraftpb::{Message, MessageType};
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::{Dialer, Peer, from_status};
+use super::{Dialer, Peer};
+use crate::error::from_status;
 use crate::network::{Network, SnapshotParts};
 use crate::wire::{BlobName, Delivery, Member, Nothing};
 
 /// Most messages that wait for one node. Raft sends again what is dropped.
 const WAITING_MAX: usize = 256;
+/// Most bytes of entries among them. A larger message waits alone.
+const WAITING_BYTES_MAX: u32 = 64 << 20;
 const RETRY_AFTER: Duration = Duration::from_millis(50);
+
+/// With its share of the memory for that.
+type Waiting = (Delivery, OwnedSemaphorePermit);
 
 pub(crate) struct Links {
     dialer: Dialer,
@@ -36,8 +42,9 @@ pub(crate) struct Links {
 struct Link {
     peer: Peer,
     /// Entries have a stream of their own, so that no heartbeat waits behind megabytes of them.
-    entries: mpsc::Sender<Delivery>,
-    others: mpsc::Sender<Delivery>,
+    entries: mpsc::Sender<Waiting>,
+    others: mpsc::Sender<Waiting>,
+    room: Arc<Semaphore>,
     _tasks: JoinSet<()>,
 }
 
@@ -66,6 +73,7 @@ impl Links {
                 peer,
                 entries,
                 others,
+                room: Arc::new(Semaphore::new(WAITING_BYTES_MAX as usize)),
                 _tasks: tasks,
             }
         }))
@@ -75,13 +83,13 @@ impl Links {
 /// With an address, the log says when that node cannot be reached.
 async fn deliver(
     mut peer: Peer,
-    waiting: mpsc::Receiver<Delivery>,
+    waiting: mpsc::Receiver<Waiting>,
     address: Option<String>,
     removed: mpsc::Sender<Error>,
 ) {
     let (waiting, mut said) = (Arc::new(tokio::sync::Mutex::new(waiting)), String::new());
     loop {
-        let Some(first) = waiting.lock().await.recv().await else {
+        let Some((first, _)) = waiting.lock().await.recv().await else {
             return;
         };
         // The connection may hold on to the stream for a while after the call has ended.
@@ -89,7 +97,7 @@ async fn deliver(
         let is_open = ended.clone();
         let messages: BoxStream<'static, Delivery> = Box::pin(async_stream::stream! {
             yield first;
-            while let Some(Some(next)) = is_open.run_until_cancelled(async { rest.lock().await.recv().await }).await {
+            while let Some(Some((next, _))) = is_open.run_until_cancelled(async { rest.lock().await.recv().await }).await {
                 yield next;
             }
         });
@@ -124,23 +132,30 @@ fn call<'a>(
 #[async_trait]
 impl Network for Links {
     fn send(&self, to: &Member, message: Message) {
-        let has_entries = message.get_msg_type() == MessageType::MsgAppend;
-        let message = message
-            .write_to_bytes()
-            .expect("it has no required fields")
-            .into();
-        let delivery = Delivery {
-            message,
-            address: self.own_address.clone(),
-        };
-        drop(self.with(to, |link| {
-            (if has_entries {
-                &link.entries
-            } else {
-                &link.others
-            })
-            .try_send(delivery)
-        }));
+        self.with(to, |link| {
+            let (queue, bytes) = match message.get_msg_type() {
+                MessageType::MsgAppend => {
+                    (&link.entries, message.compute_size().min(WAITING_BYTES_MAX))
+                }
+                _ => (&link.others, 0),
+            };
+            if let (Ok(place), Ok(room)) = (
+                queue.try_reserve(),
+                Arc::clone(&link.room).try_acquire_many_owned(bytes),
+            ) {
+                let message = message
+                    .write_to_bytes()
+                    .expect("it has no required fields")
+                    .into();
+                place.send((
+                    Delivery {
+                        message,
+                        address: self.own_address.clone(),
+                    },
+                    room,
+                ));
+            }
+        });
     }
 
     async fn snapshot(&self, from: &Member) -> Result<SnapshotParts> {

@@ -1,5 +1,6 @@
 //! What a node answers the others.
 
+use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,18 +15,17 @@ use nexus_service_api::Clock;
 use protobuf::Message as _;
 use raft::eraftpb::Message;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
+use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tonic::{Request, Response, Streaming};
 
 use super::doors::Doors;
-use super::{
-    CONNECT_TIMEOUT, MESSAGE_BYTES_MAX, PING_EVERY, PING_TIMEOUT, WINDOW_BYTES, to_status,
-};
+use super::{CONNECT_TIMEOUT, MESSAGE_BYTES_MAX, PING_EVERY, PING_TIMEOUT, WINDOW_BYTES};
 use crate::credentials::{Credentials, TUNNEL};
+use crate::error::to_status;
 use crate::founding::id_of;
 use crate::replica::Replica;
 use crate::state::read_blob;
@@ -57,15 +57,14 @@ impl Port {
     /// Its connections end with it.
     pub(crate) async fn serve(self, listener: TcpListener) -> Result<()> {
         let acceptor = TlsAcceptor::from(Arc::new(self.credentials.server()?));
-        let (strangers, mut connections) =
-            (Arc::new(Semaphore::new(STRANGERS_MAX)), JoinSet::new());
+        let (mut newest, mut connections) = (VecDeque::new(), JoinSet::new());
         loop {
-            let stranger = Arc::clone(&strangers)
-                .acquire_owned()
-                .await
-                .expect("it is never closed");
             match listener.accept().await {
                 Ok((stream, from)) => {
+                    // The oldest make way, so that those who hold connections open keep no member out.
+                    let stranger = CancellationToken::new();
+                    newest.push_front(stranger.clone().drop_guard());
+                    newest.truncate(STRANGERS_MAX);
                     let answering =
                         Box::pin(self.clone().answer(acceptor.clone(), stream, stranger));
                     connections.spawn(async move {
@@ -90,10 +89,16 @@ impl Port {
         self,
         acceptor: TlsAcceptor,
         stream: TcpStream,
-        stranger: OwnedSemaphorePermit,
+        stranger: CancellationToken,
     ) -> io::Result<()> {
         stream.set_nodelay(true)?;
-        let stream = timeout(CONNECT_TIMEOUT, acceptor.accept(stream)).await??;
+        let Some(stream) = stranger
+            .run_until_cancelled(timeout(CONNECT_TIMEOUT, acceptor.accept(stream)))
+            .await
+        else {
+            return Ok(());
+        };
+        let stream = stream??;
         let session = stream.get_ref().1;
         let (is_member, is_tunnel) = (
             session.peer_certificates().is_some(),
@@ -112,11 +117,9 @@ impl Port {
             );
             let serving =
                 builder.serve_connection(TokioIo::new(stream), TowerToHyperService::new(routes));
-            return timeout(STRANGER_FOR, serving)
-                .await?
-                .map_err(io::Error::other);
+            let served = timeout(STRANGER_FOR, stranger.run_until_cancelled(serving)).await?;
+            return served.unwrap_or(Ok(())).map_err(io::Error::other);
         }
-        drop(stranger);
         if is_tunnel {
             return self.doors.take_tunnel(stream).await;
         }

@@ -1,20 +1,21 @@
 //! The state of one node, for another that is behind the log.
 //!
-//! The rows are those of one entry, and come into a new store. The blobs are compared by name and size, so that only
-//! what differs travels, and are of any moment since: the entries after the snapshot put them right.
+//! The rows are those of one entry, and come into a new store. The blobs are of any moment since: the entries after the
+//! snapshot put them right. Only those travel that a node lacks, and it deletes none: what the other does not have, it
+//! may have lost. Those that were deleted meanwhile are garbage, which goes when this node leads and collects.
 
-use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use nexus_kernel::{
-    Entry, Error, FlushBarrier, KeyRange, Metastore, ObjectKey, ObjectMeta, ObjectStore, PutMode,
-    RestoreStep, Result, Revision, Scan, Value,
+    Entry, Error, FlushBarrier, KeyRange, Metastore, ObjectKey, ObjectMeta, PutMode, RestoreStep,
+    Result, Revision, Scan, Value,
 };
 use prost::Message;
 
 use super::{POSITION, State, open_rows};
+use crate::config::FETCH_STEP_MAX;
 use crate::network::{Network, SnapshotParts};
 use crate::wire::snapshot_part::What;
 use crate::wire::{
@@ -55,10 +56,15 @@ impl State {
                 }
             }
             drop(rows);
-            let mut blobs = Listing::of(objects);
-            while blobs.first().await?.is_some() {
-                let name = |blob: ObjectMeta| BlobName { key: blob.key.to_string(), size: blob.size };
-                yield What::Blobs(BlobNames { names: blobs.page.drain(..).map(name).collect() });
+            let mut after = None;
+            loop {
+                let page = objects.list("", after.as_ref(), 1_000).await?;
+                let name = |blob: &ObjectMeta| BlobName { key: blob.key.to_string(), size: blob.size };
+                yield What::Blobs(BlobNames { names: page.objects.iter().map(name).collect() });
+                after = page.objects.last().map(|blob| blob.key.clone());
+                if !page.more {
+                    break;
+                }
             }
             yield What::End(Nothing {});
         };
@@ -69,10 +75,9 @@ impl State {
 
     /// Brings another node's rows into the next generation, and its blobs into this one's, durably.
     pub(crate) async fn fetch(&self, network: &dyn Network, from: &Member) -> Result<SnapshotHead> {
-        let mut parts = network.snapshot(from).await?;
+        let mut parts = in_time(network.snapshot(from)).await?;
         let mut next = async || {
-            parts
-                .try_next()
+            in_time(parts.try_next())
                 .await?
                 .and_then(|part| part.what)
                 .ok_or_else(cut_short)
@@ -98,22 +103,32 @@ impl State {
             note: Bytes::new(),
         })
         .await?;
-        let mut own = Listing::of(Arc::clone(&self.blobs.store));
+        let others = head
+            .membership
+            .iter()
+            .flat_map(|membership| &membership.members);
+        let sources: Vec<_> = [from]
+            .into_iter()
+            .chain(others.filter(|other| other.id != from.id))
+            .collect();
         loop {
             match next().await? {
                 What::Rows(Rows { rows }) => {
                     restore(add(rows.into_iter().map(entry).collect())).await?;
                 }
                 What::Blobs(BlobNames { names }) => {
-                    self.fetch_blobs(network, from, names, &mut own).await?;
+                    let fetches: Vec<_> = names
+                        .into_iter()
+                        .map(|name| self.fetch_blob(network, &sources, name))
+                        .collect();
+                    stream::iter(fetches)
+                        .buffer_unordered(BLOBS_AT_ONCE)
+                        .try_collect::<()>()
+                        .await?;
                 }
                 What::End(_) => break,
                 What::Head(_) => return Err(cut_short()),
             }
-        }
-        while let Some(key) = own.first().await?.map(|blob| blob.key.clone()) {
-            self.blobs.delete(key.as_str()).await?;
-            own.page.pop_front();
         }
         self.blobs.flush().await?;
         let value = Value {
@@ -129,48 +144,35 @@ impl State {
         Ok(head)
     }
 
-    /// Makes the blobs up to the last of these names theirs.
-    async fn fetch_blobs(
+    /// From the first source; from the others if that cannot read it.
+    async fn fetch_blob(
         &self,
         network: &dyn Network,
-        from: &Member,
-        names: Vec<BlobName>,
-        own: &mut Listing,
+        sources: &[&Member],
+        name: BlobName,
     ) -> Result<()> {
-        let last = names
-            .last()
-            .map(|name| name.key.clone())
-            .unwrap_or_default();
-        let mut lacking: BTreeMap<_, _> = names
-            .into_iter()
-            .map(|name| (name.key, name.size))
-            .collect();
-        while let Some(blob) = own
-            .first()
-            .await?
-            .filter(|blob| blob.key.as_str() <= last.as_str())
-        {
-            match lacking.get(blob.key.as_str()) {
-                Some(size) if *size == blob.size => drop(lacking.remove(blob.key.as_str())),
-                Some(_) => {}
-                None => drop(self.blobs.delete(blob.key.as_str()).await?),
-            }
-            own.page.pop_front();
+        // All that ever changes under a name is a part of an upload, which grows.
+        let own = self.blobs.store.head(&ObjectKey::new(&*name.key)?).await;
+        if own.is_ok_and(|own| own.size >= name.size) {
+            return Ok(());
         }
-        let fetch = async |key: String| match network.blob(from, &key).await? {
+        let mut data = in_time(network.blob(sources[0], &name.key)).await;
+        for other in &sources[1..] {
+            if data.is_err()
+                && let Ok(Some(theirs)) = in_time(network.blob(other, &name.key)).await
+            {
+                data = Ok(Some(theirs));
+            }
+        }
+        match data? {
             Some(data) => self
                 .blobs
-                .put(&key, data, PutMode::Overwrite)
+                .put(&name.key, data, PutMode::Overwrite)
                 .await
                 .map(drop),
-            // By an entry after the snapshot.
-            None => self.blobs.delete(&key).await.map(drop),
-        };
-        let fetches: Vec<_> = lacking.into_keys().map(fetch).collect();
-        stream::iter(fetches)
-            .buffer_unordered(BLOBS_AT_ONCE)
-            .try_collect()
-            .await
+            // An entry after the snapshot has deleted it.
+            None => Ok(()),
+        }
     }
 
     pub(crate) async fn discard_fetched(&self) -> Result<()> {
@@ -187,32 +189,10 @@ impl State {
     }
 }
 
-/// The blobs of a store in order, a page ahead.
-struct Listing {
-    store: Arc<dyn ObjectStore>,
-    page: VecDeque<ObjectMeta>,
-    after: Option<ObjectKey>,
-    more: bool,
-}
-
-impl Listing {
-    fn of(store: Arc<dyn ObjectStore>) -> Self {
-        Self {
-            store,
-            page: VecDeque::new(),
-            after: None,
-            more: true,
-        }
-    }
-
-    async fn first(&mut self) -> Result<Option<&ObjectMeta>> {
-        if self.page.is_empty() && self.more {
-            let page = self.store.list("", self.after.as_ref(), 1_000).await?;
-            self.after = page.objects.last().map(|blob| blob.key.clone());
-            (self.page, self.more) = (page.objects.into(), page.more);
-        }
-        Ok(self.page.front())
-    }
+async fn in_time<T>(step: impl Future<Output = Result<T>>) -> Result<T> {
+    tokio::time::timeout(FETCH_STEP_MAX, step)
+        .await
+        .unwrap_or_else(|_| Err(cut_short()))
 }
 
 fn row(entry: Entry) -> Row {

@@ -28,6 +28,8 @@ pub(super) struct Drive {
     pub(super) fails: Arc<AtomicBool>,
     /// It says that it has flushed, and has not.
     pub(super) lies: bool,
+    /// Its flushes never end.
+    pub(super) hangs: Arc<AtomicBool>,
 }
 
 struct History<T>(Mutex<(Vec<T>, usize)>);
@@ -49,6 +51,9 @@ impl<T: Clone> History<T> {
 
     async fn flush(&self, steps: usize, drive: &Drive) -> Result<()> {
         drive.chance.delay().await;
+        if drive.hangs.load(Ordering::Relaxed) {
+            return std::future::pending().await;
+        }
         if drive.fails.swap(false, Ordering::Relaxed) {
             return Err(Error::unavailable("the flush fails on purpose"));
         }

@@ -38,6 +38,7 @@ async fn an_entry_is_whole_or_not_there_after_a_crash() {
     let drive = Drive {
         chance: Chance::without_delays(),
         fails: Arc::default(),
+        hangs: Arc::default(),
         lies: false,
     };
     let (rows, entries) = (

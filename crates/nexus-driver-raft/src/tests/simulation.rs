@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use nexus_kernel::{
-    Commit, Entry, Freshness, Guard, KeyRange, Metastore, ObjectKey, ObjectStore, Op, Outcome,
-    Result, Revision, Scan, Txn, TxnId,
+    Commit, Entry, Freshness, Guard, KeyRange, Metastore, ObjectKey, Op, Outcome, Result, Revision,
+    Scan, Txn, TxnId,
 };
 use nexus_testkit::object_store::IF_ABSENT;
 use parking_lot::Mutex;
@@ -236,23 +236,20 @@ async fn restart_all(world: &Arc<World>) {
     }
 }
 
-async fn contents(rows: &dyn Metastore, objects: &dyn ObjectStore) -> (Vec<Entry>, Vec<ObjectKey>) {
+async fn contents(rows: &dyn Metastore) -> Vec<Entry> {
     let all = KeyRange {
         start: "a".into(),
         end: "z".into(),
     };
-    let rows = rows
-        .scan(Scan::forward(all, 10_000), Freshness::Local)
+    rows.scan(Scan::forward(all, 10_000), Freshness::Local)
         .await
         .unwrap()
-        .entries;
-    let blobs = objects.list("", None, 1000).await.unwrap().objects;
-    (rows, blobs.into_iter().map(|blob| blob.key).collect())
+        .entries
 }
 
 /// With all faults gone the cluster has to serve, all members come to have the same, and that is what clients were told.
 async fn check(world: &Arc<World>, history: &Shared) {
-    let (members, (rows, blobs)) = 'agreed: {
+    let (members, rows) = 'agreed: {
         for _ in 0..60 {
             sleep(Duration::from_secs(1)).await;
             let leader = world.leader().await;
@@ -261,7 +258,7 @@ async fn check(world: &Arc<World>, history: &Shared) {
                 .ask(|group| Ok(group.members().clone()))
                 .await
                 .unwrap();
-            let leaders = contents(&*leader.term.rows, &*leader.replica.disk.objects()).await;
+            let leaders = contents(&*leader.term.rows).await;
             let mut is_same = leader.confirm().await.is_ok();
             let ids: Vec<_> = world
                 .ids()
@@ -271,8 +268,8 @@ async fn check(world: &Arc<World>, history: &Shared) {
             for id in &ids {
                 let disk = world.nodes.lock()[id].disk.clone();
                 let (_, rows) = disk.state();
-                is_same &= rows.restoring().await.unwrap().is_none()
-                    && contents(&*rows, &*disk.objects()).await == leaders;
+                is_same &=
+                    rows.restoring().await.unwrap().is_none() && contents(&*rows).await == leaders;
             }
             if is_same {
                 break 'agreed (ids, leaders);
@@ -280,6 +277,17 @@ async fn check(world: &Arc<World>, history: &Shared) {
         }
         panic!("the members do not come to have the same");
     };
+    for id in &members {
+        let objects = world.nodes.lock()[id].disk.objects();
+        for row in rows.iter().filter(|row| row.key.starts_with(b"names/")) {
+            let blob = read_blob(&*objects, str::from_utf8(&row.value.bytes).unwrap()).await;
+            assert_eq!(
+                blob.unwrap().as_ref(),
+                Some(&row.value.bytes),
+                "of node {id}"
+            );
+        }
+    }
     let mut history = history.lock();
     history.snapshots = members
         .iter()
@@ -304,12 +312,6 @@ async fn check(world: &Arc<World>, history: &Shared) {
         done.len(),
         "an update was lost"
     );
-    for row in rows.iter().filter(|row| row.key.starts_with(b"names/")) {
-        assert!(
-            blobs.iter().any(|blob| row.value.bytes == blob.as_str()),
-            "{row:?} names no blob"
-        );
-    }
 }
 
 fn simulate(seed: u64, disks_lie: bool) -> History {

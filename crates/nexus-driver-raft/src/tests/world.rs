@@ -16,8 +16,9 @@ use tokio::time::sleep;
 
 use super::disk::{Drive, TestDisk};
 use crate::Leadership;
+use crate::config::{TICK, Tuning};
 use crate::founding::{begin_as_first, begin_as_learner};
-use crate::group::{Role, TICK, Tuning};
+use crate::group::Role;
 use crate::network::{Network, SnapshotParts};
 use crate::replica::{Replica, Tasks};
 use crate::state::read_blob;
@@ -97,6 +98,7 @@ impl World {
         Arc::new(TestDisk::new(Drive {
             chance: self.chance.clone(),
             fails: Arc::default(),
+            hangs: Arc::default(),
             lies: self.disks_lie,
         }))
     }

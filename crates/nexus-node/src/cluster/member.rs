@@ -24,6 +24,8 @@ use crate::open_zone::{Environment, OpenZone};
 
 /// How long requests under way have to be told that the term has ended.
 const LAST_ANSWERS_WITHIN: Duration = Duration::from_millis(500);
+/// How long they have when the node stops. Meanwhile it leads, and the whole cluster takes no new ones.
+const FINISH_WITHIN: Duration = Duration::from_secs(1);
 
 struct Member {
     config: Config,
@@ -127,7 +129,7 @@ impl Member {
         let ending = || async {
             tokio::select! {
                 () = leadership.ended() => LAST_ANSWERS_WITHIN,
-                () = self.stop.cancelled() => config.shutdown_deadline,
+                () = self.stop.cancelled() => config.shutdown_deadline.min(FINISH_WITHIN),
             }
         };
         tracing::info!("serving");

@@ -1,0 +1,25 @@
+//! How long and how much. None of it is a setting: all nodes of a cluster have to agree.
+
+use std::time::Duration;
+
+pub(crate) const TICK: Duration = Duration::from_millis(50);
+/// A node that has not heard of a leader for once to twice so many ticks stands for election.
+pub(crate) const ELECTION_TICKS: usize = 10;
+pub(crate) const HEARTBEAT_TICKS: usize = 2;
+/// A node whose log in memory has more takes no further entries until its state has caught up.
+pub(crate) const LOG_BYTES_MAX: usize = 512 << 20;
+/// A node whose disk has finished nothing for so many ticks, though it has work, is not fit to lead.
+pub(crate) const STALL_TICKS: u64 = 200;
+/// So much of the log stays after it was applied. A node that has missed more fetches a snapshot.
+pub(crate) const KEPT_BYTES: usize = 64 << 20;
+/// How long each part and each blob of a snapshot may take.
+pub(crate) const FETCH_STEP_MAX: Duration = Duration::from_secs(30);
+
+/// What a simulation chooses.
+#[derive(Clone, Copy)]
+pub(crate) struct Tuning {
+    /// So much of the log stays after it was applied, for nodes that were away.
+    pub(crate) kept_bytes: usize,
+    /// Of the times until elections.
+    pub(crate) seed: u64,
+}

@@ -1,0 +1,85 @@
+//! Disks that do worse than lose their power.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use nexus_kernel::{Kind, ObjectKey, Outcome};
+use nexus_testkit::metastore::support::{put, txn, write};
+use nexus_testkit::object_store::IF_ABSENT;
+use tokio::time::sleep;
+
+use super::disk::body;
+use super::world::{Chance, World};
+use crate::Disk;
+use crate::log::Log;
+use crate::state::{State, read_blob};
+
+async fn three() -> Arc<World> {
+    let world = World::new(Chance::without_delays(), 4096, false).await;
+    world.grow(3).await;
+    world
+}
+
+/// So much that the log lets its beginning go.
+async fn fill_the_log(world: &World) {
+    for _ in 0..100 {
+        write(&world.leader().await.metastore(), [put("a", "1")]).await;
+    }
+    sleep(Duration::from_secs(2)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_whose_disk_hangs_makes_way() {
+    let world = three().await;
+    let (id, leader) = world.leaders().remove(0);
+    world.nodes.lock()[&id]
+        .disk
+        .drive
+        .hangs
+        .store(true, Ordering::Relaxed);
+    let hung = leader.metastore().commit(txn([], [put("a", "1")])).await;
+    assert_eq!(hung.unwrap_err().outcome(), Outcome::Unknown);
+    write(&world.leader().await.metastore(), [put("a", "2")]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_has_lost_its_rows_does_not_start() {
+    let world = three().await;
+    fill_the_log(&world).await;
+    for id in [1, 2] {
+        world.crash(id).await;
+        let disk = world.nodes.lock()[&id].disk.clone();
+        disk.discard_state(disk.state().0).await.unwrap();
+        let (_, head, _) = Log::open(disk.log()).await.unwrap();
+        assert_eq!(
+            State::open(disk, &head).await.err().unwrap().kind(),
+            Kind::Corrupt
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_snapshot_takes_no_blob_away_that_the_leader_has_lost() {
+    let (world, key) = (three().await, ObjectKey::new("blob").unwrap());
+    let leader = world.leader().await;
+    leader
+        .objects()
+        .put(&key, body("only copy".into()), IF_ABSENT)
+        .await
+        .unwrap();
+    fill_the_log(&world).await;
+    world.crash(3).await;
+    let before = world.nodes.lock()[&3].disk.state().0;
+    leader.replica.disk.objects().delete(&key).await.unwrap();
+    sleep(Duration::from_secs(1)).await;
+    fill_the_log(&world).await;
+    world.restart(3).await;
+    sleep(Duration::from_secs(5)).await;
+    let disk = world.nodes.lock()[&3].disk.clone();
+    assert!(disk.state().0 > before);
+    assert_eq!(
+        read_blob(&*disk.objects(), "blob").await.unwrap().unwrap(),
+        "only copy"
+    );
+}
