@@ -20,6 +20,7 @@ use crate::{json, points};
 
 mod batch;
 mod exec;
+mod resuming;
 
 use exec::{Exec, Source};
 
@@ -33,9 +34,9 @@ Examples:
   nexus watch /site --exec 'make -C work/site'
   nexus watch '/logs/*.csv' --exec 'for path; do ./load \"work$path\"; done'
 
-With --json, one event a line for each change. After an interruption go on with --after and the last
-revision seen, or with --cursor, which the node remembers: nothing is lost. --wait and --exit-after
-end with status 1 when the time is up before.
+With --json, one event a line for each change. It waits 30 seconds for a node that is away. After an
+interruption go on with --after and the last revision seen, or with --cursor, which the node remembers:
+nothing is lost. --wait and --exit-after end with status 1 when the time is up before.
 
 --exec runs its command for each batch of changes, once it is quiet, and never twice at a time: what
 comes meanwhile is the next batch. The changed paths are its arguments (\"$@\"), the changes its standard
@@ -82,7 +83,7 @@ impl Watch {
         let client = app.client().await?;
         let zone = client.whoami().await?.zone;
         let most = self.exit_after.or(self.wait.then_some(1));
-        let mut records = client.watch(self.query(&client).await?).await?;
+        let mut records = resuming::watch(&client, self.query(&client).await?).await?;
         let until = self.timeout.map(|timeout| Instant::now() + timeout);
         for pattern in &self.patterns {
             if let Some(why) = cannot_match(&client, "/", &patterns::pattern(pattern)).await {

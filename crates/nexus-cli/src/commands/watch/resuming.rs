@@ -1,0 +1,47 @@
+//! A watch that outlasts a restart of its node, and a change of a cluster's leader.
+
+use std::time::Duration;
+
+use futures::StreamExt;
+use futures::stream::{self, BoxStream};
+use nexus_client::{Client, Kind, Record, Result, WatchQuery, WatchStart};
+use tokio::time::{Instant, sleep};
+
+use crate::report::note;
+
+/// As long as a mount waits for its node.
+const PATIENCE: Duration = Duration::from_secs(30);
+const REST: Duration = Duration::from_millis(200);
+
+type Records = BoxStream<'static, Result<Record>>;
+
+/// Ends only with an error.
+pub(super) async fn watch(client: &Client, mut query: WatchQuery) -> Result<Records> {
+    if query.start == WatchStart::Now {
+        query.start = client.revision().await?.into();
+    }
+    let (records, client) = (client.watch(query.clone()).await?, client.clone());
+    let next = async |(client, mut query, mut records): (Client, WatchQuery, Records)| loop {
+        match records.next().await {
+            Some(Ok(record)) => {
+                query.start = record.revision.into();
+                return Ok(Some((record, (client, query, records))));
+            }
+            Some(Err(error)) if error.kind() != Kind::Unavailable => return Err(error),
+            _ => records = again(&client, &query).await?,
+        }
+    };
+    Ok(stream::try_unfold((client, query, records), next).boxed())
+}
+
+async fn again(client: &Client, query: &WatchQuery) -> Result<Records> {
+    note("the node is away; the watch goes on where it was when it is back");
+    let end = Instant::now() + PATIENCE;
+    loop {
+        sleep(REST).await;
+        match client.watch(query.clone()).await {
+            Err(error) if error.kind() == Kind::Unavailable && Instant::now() < end => {}
+            answer => return answer,
+        }
+    }
+}
