@@ -19,7 +19,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(7);
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ClusterStatus {
-    /// The leader's id. Without one, nothing is known of the members but who they are.
+    /// The leader's id. Without one, it is not known how far the members are.
     pub leader: Option<String>,
     /// Grows with each election.
     pub term: u64,
@@ -39,7 +39,7 @@ pub struct MemberStatus {
     pub address: String,
     /// False until it has caught up.
     pub votes: bool,
-    /// Whether the leader has heard of it within half a second.
+    /// Whether the leader has heard of it within half a second; without a leader, whether it answers who asks.
     pub answers: bool,
     /// How many committed entries it lacks.
     pub behind: u64,
@@ -92,6 +92,15 @@ impl Operator {
             && let Ok(theirs) = self.status_at(&leader.address, leader.id).await
         {
             status = theirs;
+        }
+        if status.leader != status.id {
+            // A follower hears only from a leader.
+            let answers = status.members.iter_mut().map(async |one| {
+                if let Some(member) = &one.member {
+                    one.answers = self.status_at(&member.address, member.id).await.is_ok();
+                }
+            });
+            futures::future::join_all(answers).await;
         }
         let members = status.members.iter().filter_map(|one| {
             let member = one.member.clone()?;

@@ -42,6 +42,8 @@ pub struct Config {
     pub tls: Option<TlsConfig>,
     /// Who may run code on this machine, if anybody may.
     pub sandboxes: Option<SandboxConfig>,
+    /// Whether it starts only as a member of a cluster.
+    pub requires_cluster: bool,
     /// What the zone is kept in.
     pub stores: StoreConfig,
     /// Where contents come from, if they are to move.
@@ -246,6 +248,7 @@ impl Config {
             listen,
             tls,
             sandboxes: sandboxes(raw)?,
+            requires_cluster: raw.read(&set::CLUSTER_REQUIRED, values::boolean)?,
             stores: StoreConfig {
                 metastore: raw.read(&set::METASTORE, str::parse)?,
                 objects: raw.read(&set::OBJECT_STORE, str::parse)?,

@@ -76,6 +76,10 @@ impl Node {
         if DataFolder::is_of_member(&config.data) && drivers::needs_data_folder(&config) {
             return Box::pin(Self::start_member(config, listener, address)).await;
         }
+        if config.requires_cluster {
+            let message = "this data folder is no member's, and `cluster.required` is set; have it join: nexus-node cluster join";
+            return Err(Error::invalid(message).with("folder", config.data.display()));
+        }
         let mut parts = Parts::open(&config).await?;
         let data = parts.folder.as_ref().map(DataFolder::path);
         let tls = certificate::open(&config, data)?;

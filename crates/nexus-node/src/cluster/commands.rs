@@ -102,8 +102,12 @@ fn unwritable(folder: &DataFolder, error: io::Error) -> Error {
 }
 
 /// Takes a folder that is no member's, without what an earlier try has left.
-fn prepare(config: &Config) -> Result<DataFolder> {
+fn prepare(config: &Config, address: &str) -> Result<DataFolder> {
     check(config)?;
+    if address.ends_with(&format!(":{}", config.listen.port())) {
+        let message = "this port is the one for clients; nodes reach each other at one of their own, like 2027";
+        return Err(Error::invalid(message).with("address", address.escape_debug()));
+    }
     if DataFolder::is_of_member(&config.data) {
         let message = "this data folder is a member's already; start the node, or name a new folder with --data";
         return Err(Error::conflict(message).with("folder", config.data.display()));
@@ -138,9 +142,9 @@ fn become_member(folder: &DataFolder, credentials: &Credentials) -> Result<()> {
 }
 
 async fn init(config: &Config, environment: &Environment, address: &str) -> Result<String> {
+    let folder = prepare(config, address)?;
     // Before a first key is made, which would never be shown.
     Credentials::check_address(address).await?;
-    let folder = prepare(config)?;
     if fs::read_dir(folder.path().join("zones")).is_ok_and(|mut zones| zones.next().is_some()) {
         return Err(Error::unsupported(
             "a cluster has the root zone alone; export the other zones and destroy them first",
@@ -185,7 +189,7 @@ async fn enter(
             Error::invalid("no token could be read from standard input").with("cause", error)
         })?;
     }
-    let (folder, from) = (prepare(config)?, opening(config, environment));
+    let (folder, from) = (prepare(config, address)?, opening(config, environment));
     if MemberDisk::is_used(&from) {
         let message = "a node has used this data folder, and joining would replace its files; name a new one with --data";
         return Err(Error::conflict(message).with("folder", config.data.display()));
@@ -240,8 +244,8 @@ fn table(status: &ClusterStatus) -> String {
     let mut text = String::new();
     for member in &status.members {
         let state = match (&status.leader, member.answers, member.behind) {
-            (None, _, _) => String::new(),
             (_, false, _) => "does not answer".into(),
+            (None, true, _) => "answers".into(),
             (_, true, 0) => "up to date".into(),
             (_, true, behind) => format!("{behind} entries behind"),
         };
@@ -259,7 +263,9 @@ fn table(status: &ClusterStatus) -> String {
         voters.filter(|member| member.answers).count(),
     );
     text + &match (&status.leader, answering.saturating_sub(quorum)) {
-        (None, _) => format!("no leader: {quorum} voters have to run and reach each other\n"),
+        (None, _) => format!(
+            "no leader: {quorum} voters have to run and reach each other. If they are lost for good: nexus-node cluster recover\n"
+        ),
         (_, 0) => "the loss of one more voter would stop the cluster\n".into(),
         (_, spare) => format!("the cluster goes on if it loses {spare}\n"),
     }
@@ -272,7 +278,7 @@ fn to_json(status: &ClusterStatus) -> serde_json::Value {
             "id": member.id,
             "address": member.address,
             "role": role(status, member),
-            "answers": is_known.then_some(member.answers),
+            "answers": member.answers,
             "behind": is_known.then_some(member.behind),
         })
     };

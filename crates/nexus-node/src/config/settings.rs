@@ -47,6 +47,9 @@ settings! {
     TLS_CERTIFICATE: "tls.certificate" = "";
     /// A PEM file with its private key.
     TLS_KEY: "tls.key" = "";
+    /// Whether the data folder has to be that of a cluster's member. Else a node whose folder was lost
+    /// starts empty, by itself, at the address where clients look for the cluster.
+    CLUSTER_REQUIRED: "cluster.required" = "false";
     /// Where names, attributes, history and small contents are kept: redb:FILE (without a
     /// file, in the data folder) or memory: (gone when the node stops).
     METASTORE: "metastore" = "redb:";
