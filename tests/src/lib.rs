@@ -20,6 +20,6 @@ pub use http::Http;
 pub use mounted::Mounted;
 pub use node::{Home, Node};
 pub use process::{Process, WAIT_MAX};
-pub use random::Random;
+pub use random::{Random, widened};
 pub use shell::{WORK_MAX, run, sh};
 pub use tools::{binary, installed_tools, python_with_client, ripgrep, suite};

@@ -52,3 +52,12 @@ impl Read for Random {
         Ok(whole)
     }
 }
+
+/// How much of some random work to do: as much as CI has time for, or under `cargo xtask wide` a multiple.
+#[must_use]
+#[expect(clippy::disallowed_methods, reason = "a wide run is asked for by hand")]
+pub fn widened(count: usize) -> usize {
+    count
+        * std::env::var("NEXUS_WIDE")
+            .map_or(1, |times| times.parse().expect("NEXUS_WIDE is a number"))
+}

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Instant;
 
 use nexus_tests::http::{Answer, file};
-use nexus_tests::{Cli, Cluster, Home, Http, Process, Random, WAIT_MAX, run};
+use nexus_tests::{Cli, Cluster, Home, Http, Process, Random, WAIT_MAX, run, widened};
 use rustix::process::{Pid, Signal, kill_process};
 
 mod members;
@@ -149,6 +149,29 @@ impl Drop for Stop<'_> {
     }
 }
 
+/// All nodes run again afterwards.
+fn strike(cluster: &mut Cluster, round: usize) {
+    let leader = cluster.leader(0);
+    let other = (leader + 1) % 3;
+    let lost = match round % 5 {
+        1 => {
+            signal(cluster.process(leader), Signal::STOP);
+            write(cluster, other, "/meanwhile", b"");
+            return signal(cluster.process(leader), Signal::CONT);
+        }
+        2 => vec![0, 1, 2],
+        3 => vec![other],
+        _ => vec![leader],
+    };
+    for node in &lost {
+        match round % 5 {
+            4 => assert!(cluster.take(*node).terminate().success()),
+            _ => cluster.take(*node).kill(),
+        }
+    }
+    lost.into_iter().for_each(|node| cluster.start(node));
+}
+
 #[test]
 fn what_was_acknowledged_is_there_after_kills_and_restarts_under_load() {
     let mut cluster = Cluster::of(3);
@@ -161,7 +184,7 @@ fn what_was_acknowledged_is_there_after_kills_and_restarts_under_load() {
         let (before, begin) = (count.load(Ordering::Relaxed), Instant::now());
         while count.load(Ordering::Relaxed) < before + 20 {
             assert!(begin.elapsed() < WAIT_MAX, "no writes are acknowledged");
-            ask(&nodes[0], "GET", "/healthz", b"");
+            ask(&nodes[0], "GET", "/health", b"");
         }
     };
     let acknowledged = std::thread::scope(|scope| {
@@ -169,20 +192,9 @@ fn what_was_acknowledged_is_there_after_kills_and_restarts_under_load() {
         let flag = stop.0;
         let writers =
             [0, 1].map(|writer| scope.spawn(move || keep_writing(nodes, writer, count, flag)));
-        for round in 0..5 {
+        for round in 0..widened(5) {
             goes_on();
-            let lost = if round == 2 {
-                vec![0, 1, 2]
-            } else {
-                vec![cluster.leader(0)]
-            };
-            for node in &lost {
-                match round {
-                    3.. => assert!(cluster.take(*node).terminate().success()),
-                    _ => cluster.take(*node).kill(),
-                }
-            }
-            lost.into_iter().for_each(|node| cluster.start(node));
+            strike(&mut cluster, round);
         }
         goes_on();
         drop(stop);
@@ -216,6 +228,21 @@ fn a_leader_that_stood_still_answers_nothing_from_before() {
     assert!(answer.ok().is_none_or(|answer| answer.status == 503));
     others.iter().for_each(|other| signal(other, Signal::CONT));
     assert_eq!(read(&cluster, old, "/a"), b"new");
+}
+
+#[test]
+fn a_watch_goes_on_with_each_new_leader() {
+    let mut cluster = Cluster::of(3);
+    let watch = Process::start(&mut cluster.cli(0).command(["watch", "--after", "0"]));
+    for (round, leader) in [1, 2, 1].into_iter().enumerate() {
+        run(&mut cluster.command(0, &["transfer", &cluster.address(leader)]));
+        if round == 2 {
+            cluster.take(leader).kill();
+        }
+        let path = format!("/round-{round}");
+        write(&cluster, 0, &path, b"");
+        watch.wait_for_line("the write", WAIT_MAX, |line| line.find(&path));
+    }
 }
 
 #[test]

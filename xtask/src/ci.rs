@@ -40,6 +40,18 @@ pub(crate) fn test(cargo: Cargo) -> Result<()> {
     steps.finish()
 }
 
+/// The tests that do so many times as much when they are asked to.
+pub(crate) fn wide(cargo: Cargo, times: u32) -> Result<()> {
+    let mut steps = Steps::default();
+    set_up_and_build(&mut steps, cargo);
+    let tests =
+        "a_file_holds_what_random_operations_left_in_it after_kills_and_restarts_under_load";
+    let line =
+        format!("NEXUS_WIDE={times} cargo test --workspace --test main {BY_CLIPPY} -- {tests}");
+    steps.step("wide", || crate::shell::run("env", line.split(' ')));
+    steps.finish()
+}
+
 /// At the same time, since much of setting up is waiting for downloads.
 fn set_up_and_build(steps: &mut Steps, cargo: Cargo) {
     std::thread::scope(|scope| {

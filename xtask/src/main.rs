@@ -72,6 +72,12 @@ enum Command {
         #[arg(default_value = "100..5000")]
         seeds: String,
     },
+    /// More of the random work that `ci` cuts short: fsx on a mount, and faults of real nodes in a cluster.
+    Wide {
+        /// So many times as much.
+        #[arg(default_value_t = 10)]
+        times: u32,
+    },
     /// Install what the tests need into `.tools/`. Quick when it is there already.
     Setup,
 }
@@ -103,6 +109,7 @@ fn run(arguments: Arguments) -> anyhow::Result<()> {
                     .chain(test.split(' ')),
             )
         }
+        Command::Wide { times } => ci::wide(cargo, times),
         Command::Tidy => tidy::check(),
         Command::Promises { words } => promises::list(&words),
         Command::Bench { arguments } => bench::run(cargo, &arguments),

@@ -40,6 +40,15 @@ fn an_invitation_lets_one_new_node_in() {
     );
     join(new, &address, &forged, "has not made that invitation");
     join(new, &address, start, "not all of one");
+    join(new, "127.0.0.1:2026", &token, "the one for clients");
+    let unjoined = cluster
+        .home(new)
+        .launch(&[("NEXUS_CLUSTER_REQUIRED", "true")]);
+    assert!(
+        unjoined
+            .wait_for_last_words(WAIT_MAX)
+            .contains("cluster join")
+    );
     join(new, "0.0.0.0:1", &token, "HOST:PORT");
     join(0, &address, &token, "a member's already");
     while made.elapsed().as_secs() < 1 {
@@ -117,6 +126,12 @@ fn no_removal_takes_the_quorum_and_a_lost_one_is_recovered_from() {
 
     cluster.take(1).kill();
     while !run(&mut cluster.command(0, &["status"])).contains("no leader") {}
+    assert_eq!(
+        run(&mut cluster.command(0, &["status"]))
+            .matches("does not answer")
+            .count(),
+        2
+    );
     assert!(
         cluster
             .cli(0)

@@ -12,7 +12,6 @@ use tempfile::TempDir;
 
 /// Any number does; this one is the same at each run, so that a failure comes again.
 const SEED: u32 = 20_260;
-const OPERATIONS: u32 = 100_000;
 
 /// What `pjdfstest` is told, and what it is known to answer.
 struct Expectations {
@@ -108,14 +107,19 @@ fdatasync = 0.2
 ";
 
 #[test]
-fn a_file_holds_what_100_000_operations_left_in_it() {
+fn a_file_holds_what_random_operations_left_in_it() {
     let home = Home::new();
     let mounted = home.mount();
     let exercise = home.folder().join("fsx.toml");
     fs::write(&exercise, EXERCISE).expect("the folder is ours");
     let mut fsx = Command::new(suite("fsx"));
     fsx.arg("-f").arg(&exercise);
-    fsx.args(["-S", &SEED.to_string(), "-N", &OPERATIONS.to_string()]);
+    fsx.args([
+        "-S",
+        &SEED.to_string(),
+        "-N",
+        &nexus_tests::widened(10_000).to_string(),
+    ]);
     // What it leaves of a failure: the content as it should be.
     fsx.arg("-P").arg(home.folder());
     let fsx = Process::start(fsx.arg(mounted.path("exercised")));
