@@ -41,14 +41,6 @@ fn an_invitation_lets_one_new_node_in() {
     join(new, &address, &forged, "has not made that invitation");
     join(new, &address, start, "not all of one");
     join(new, "127.0.0.1:2026", &token, "the one for clients");
-    let unjoined = cluster
-        .home(new)
-        .launch(&[("NEXUS_CLUSTER_REQUIRED", "true")]);
-    assert!(
-        unjoined
-            .wait_for_last_words(WAIT_MAX)
-            .contains("cluster join")
-    );
     join(new, "0.0.0.0:1", &token, "HOST:PORT");
     join(0, &address, &token, "a member's already");
     while made.elapsed().as_secs() < 1 {
@@ -183,4 +175,12 @@ fn a_data_folder_of_format_2_is_served_and_changed_by_nothing_else() {
     let node = home.start();
     assert_eq!(node.cli().ok(["cat", "/small.txt"]), "small");
     assert_eq!(node.cli().ok(["cat", "/blob.txt"]), "blob\n".repeat(4000));
+}
+
+#[test]
+fn a_node_that_has_to_be_a_member_does_not_start_empty() {
+    let home = Home::new();
+    let node = home.launch(&[("NEXUS_CLUSTER_REQUIRED", "true")]);
+    assert!(node.wait_for_last_words(WAIT_MAX).contains("cluster join"));
+    assert!(!home.data().exists());
 }
