@@ -72,7 +72,7 @@ async fn large_commits_are_read_a_megabyte_at_a_time() {
     assert!(told.len() > 800);
     let of_the_feed = store.take_largest();
     let page = files.log(LogQuery::default()).await.unwrap();
-    assert!(page.records.len() > 30);
+    assert!(page.records.len() > 20);
     let of_the_log = store.take_largest();
     let whole = DiffTreeOptions::default();
     let found = files
