@@ -1,6 +1,6 @@
 //! What others change, the kernel is told of: so it may go by what it has without asking.
 
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -22,6 +22,8 @@ const UNTOLD_MAX: usize = 1024;
 const PAUSE: Duration = Duration::from_millis(2);
 /// How long a watch that failed rests.
 const REST: Duration = Duration::from_secs(1);
+/// Not the name of what has changed: the kernel would show open files of that name as deleted.
+const ANY_NAME: &str = ".nexus-no-such-name";
 
 /// Tells the kernel of changes, until dropped.
 pub(crate) struct Coherence(JoinHandle<()>);
@@ -43,9 +45,13 @@ pub(crate) struct News {
     untold: AtomicUsize,
 }
 
-/// Something that the kernel may have and that is no longer so.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+/// Something that the kernel may have and that is no longer so, in the order in which it is told.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Stale {
+    /// Lookups and listings of a directory that are being answered. They may bring the kernel an inode as it was,
+    /// and news of an inode that it does not have yet it drops. It takes news of a name only once they are through
+    /// (`fuse_reverse_inval_entry` in `fs/fuse/dir.c` locks the directory).
+    Answers(INodeNo),
     /// A name, or that there is none.
     Name(INodeNo, String),
     Attributes(INodeNo),
@@ -182,12 +188,12 @@ impl News {
     /// what it has of the file (`fuse_reverse_inval_inode` in `fs/fuse/inode.c`).
     pub(crate) async fn forget_content(self: &Arc<Self>, ino: Ino) {
         let content = Stale::Content(INodeNo(ino.0));
-        if let Err(error) = self.tell_now(HashSet::from([content])).await {
+        if let Err(error) = self.tell_now(BTreeSet::from([content])).await {
             tracing::error!(%ino, ?error, "a file may be shown as it is not");
         }
     }
 
-    async fn tell_now(self: &Arc<Self>, all: HashSet<Stale>) -> Result<()> {
+    async fn tell_now(self: &Arc<Self>, all: BTreeSet<Stale>) -> Result<()> {
         let news = Arc::clone(self);
         let told = spawn_blocking(move || all.iter().for_each(|stale| news.tell(stale)));
         told.await.map_err(|error| {
@@ -210,6 +216,7 @@ impl News {
             return;
         };
         let told = match stale {
+            Stale::Answers(parent) => notifier.inval_entry(*parent, OsStr::new(ANY_NAME)),
             Stale::Name(parent, name) => notifier.inval_entry(*parent, OsStr::new(name)),
             // A negative offset leaves the content.
             Stale::Attributes(ino) => notifier.inval_inode(*ino, -1, 0),
@@ -227,9 +234,9 @@ async fn all_stale(
     volume: &dyn Volume,
     after: Revision,
     until: Revision,
-) -> Result<HashSet<Stale>> {
+) -> Result<BTreeSet<Stale>> {
     let mut records = volume.changes_until(after, until);
-    let mut all = HashSet::new();
+    let mut all = BTreeSet::new();
     while let Some(record) = records.next().await.transpose()? {
         if !volume.is_own(&record) {
             all.extend(stale_by(&record));
@@ -263,6 +270,7 @@ fn stale(change: &Change) -> Vec<Stale> {
         _ => false,
     };
     if keeps_names {
+        stale.insert(0, Stale::Answers(INodeNo(change.parent.0)));
         return stale;
     }
     let new = (Some(change.parent), Some(&change.path));

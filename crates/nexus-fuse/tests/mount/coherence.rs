@@ -1,22 +1,30 @@
 //! What is changed past the mount is seen in it, whatever the kernel remembers.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use nexus_fs::{MoveOptions, RemoveOptions, SetAttributes, WriteOptions};
 use nexus_fuse::Options;
-use nexus_kernel::Durability;
-use std::os::unix::fs::MetadataExt;
+use nexus_kernel::{Durability, Result};
+use nexus_service_api::{Action, Authorizer, Context, Target};
+use tokio::sync::Notify;
 
 use crate::support::{Mounted, eventually, memory_stores, names};
 
 /// Of itself, the kernel would ask again after an hour.
-fn remembering() -> Mounted {
+fn for_an_hour() -> Options {
     let mut options = Options::default();
     options.cache_for = Duration::from_secs(3_600);
-    Mounted::with(&memory_stores(), options)
+    options
+}
+
+fn remembering() -> Mounted {
+    Mounted::with(&memory_stores(), for_an_hour())
 }
 
 fn write(mounted: &Mounted, path: &str, content: &'static str) {
@@ -90,4 +98,44 @@ fn attributes_that_are_set_elsewhere_are_seen() {
     eventually("the mode", || {
         fs::metadata(&path).unwrap().mode() & 0o777 == 0o400
     });
+}
+
+/// Allows everything, and keeps a listing waiting once it has all of its entries.
+#[derive(Default)]
+struct SlowListings {
+    has_entries: Notify,
+}
+
+#[async_trait]
+impl Authorizer for SlowListings {
+    async fn authorize(&self, _: &Context, _: Action, _: Target<'_>) -> Result<()> {
+        Ok(())
+    }
+
+    async fn visible(&self, _: &Context, targets: &[Target<'_>]) -> Result<Vec<bool>> {
+        if targets.is_empty() {
+            self.has_entries.notify_one();
+            tokio::time::sleep(Duration::from_millis(300)).await;
+        }
+        Ok(vec![true; targets.len()])
+    }
+
+    async fn sees_all_below(&self, _: &Context, _: Target<'_>) -> bool {
+        true
+    }
+}
+
+/// A listing that is overtaken by a write leaves no old size behind.
+#[test]
+fn a_file_that_is_written_while_it_is_listed_is_read() {
+    let stores = memory_stores();
+    write(&Mounted::new(&stores), "/a", "");
+    let slow = Arc::new(SlowListings::default());
+    let mounted = Mounted::guarded(&stores, for_an_hour(), slow.clone());
+    std::thread::scope(|scope| {
+        scope.spawn(|| names(mounted.root()));
+        mounted.block_on(slow.has_entries.notified());
+        write(&mounted, "/a", "meanwhile");
+    });
+    eventually("the content", || reads(&mounted.path("a"), "meanwhile"));
 }

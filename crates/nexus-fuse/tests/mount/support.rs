@@ -12,7 +12,7 @@ use nexus_driver_memory::{MemoryMetastore, MemoryObjectStore};
 use nexus_driver_redb::{RedbConfig, RedbMetastore};
 use nexus_fs::{Session, Stores, Zone, ZoneConfig};
 use nexus_fuse::{LocalVolume, Mount, Options};
-use nexus_service_api::{Context, SystemClock};
+use nexus_service_api::{Authorizer, Context, SystemClock};
 use nexus_testkit::authorizer::Open;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
@@ -52,9 +52,14 @@ impl Mounted {
     }
 
     pub(crate) fn with(stores: &Stores, options: Options) -> Self {
+        Self::guarded(stores, options, Arc::new(Open))
+    }
+
+    pub(crate) fn guarded(stores: &Stores, options: Options, by: Arc<dyn Authorizer>) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let runtime = runtime();
-        let zone = runtime.block_on(open(stores));
+        let zone = Zone::open(stores.clone(), by, ZoneConfig::default());
+        let zone = runtime.block_on(zone).unwrap();
         let context = Context {
             request_id: Some("mount".into()),
             ..Context::system()
