@@ -31,7 +31,8 @@ pub(crate) fn is_part_of_name(c: char) -> bool {
 pub(crate) fn check_id(id: &str) -> Result<()> {
     let is_free =
         |c: char| !matches!(c, ':' | '#' | '[' | ']') && !c.is_whitespace() && !c.is_control();
-    if !id.is_empty() && id.len() <= ID_BYTES_MAX && id.chars().all(is_free) {
+    let are_free = id.bytes().all(|byte| byte.is_ascii_alphanumeric()) || id.chars().all(is_free);
+    if !id.is_empty() && id.len() <= ID_BYTES_MAX && are_free {
         return Ok(());
     }
     let message = "an id has 1 to 1024 bytes and none of : # [ ] or blanks; encode what has them";

@@ -6,9 +6,14 @@ use hashbrown::HashMap;
 /// At most one bit in so many is set.
 const SPARSENESS: usize = 8;
 
+/// An inode number that asks for no gap before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[repr(C, packed(4))]
+struct Packed(u64);
+
 #[derive(Debug)]
 pub(super) struct ByInode<T> {
-    values: HashMap<u64, T>,
+    values: HashMap<Packed, T>,
     /// A power of two of words. An inode that has a value has its bit set; others may share it.
     bits: Vec<u64>,
     /// How many inodes have set their bit, removed ones too.
@@ -16,10 +21,11 @@ pub(super) struct ByInode<T> {
 }
 
 impl<T> ByInode<T> {
-    pub(super) fn new() -> Self {
+    /// With room for so many.
+    pub(super) fn for_about(inodes: usize) -> Self {
         Self {
-            values: HashMap::new(),
-            bits: vec![0],
+            values: HashMap::with_capacity(inodes),
+            bits: bits_for(inodes + 1),
             marked: 0,
         }
     }
@@ -31,11 +37,11 @@ impl<T> ByInode<T> {
     }
 
     pub(super) fn get(&self, inode: u64) -> Option<&T> {
-        self.may_have(inode).then(|| self.values.get(&inode))?
+        self.may_have(inode).then(|| self.values.get(&Packed(inode)))?
     }
 
     pub(super) fn insert(&mut self, inode: u64, value: T) {
-        if self.values.insert(inode, value).is_some() {
+        if self.values.insert(Packed(inode), value).is_some() {
             return;
         }
         mark(&mut self.bits, inode);
@@ -46,23 +52,22 @@ impl<T> ByInode<T> {
     }
 
     pub(super) fn remove(&mut self, inode: u64) {
-        self.values.remove(&inode);
+        self.values.remove(&Packed(inode));
     }
 
     /// Forgets the removed inodes, and leaves room for as many as there are.
     fn mark_anew(&mut self) {
         self.marked = self.values.len();
         self.values.shrink_to(2 * self.marked);
-        self.bits = vec![
-            0;
-            (2 * self.marked * SPARSENESS)
-                .div_ceil(64)
-                .next_power_of_two()
-        ];
+        self.bits = bits_for(2 * self.marked);
         for inode in self.values.keys() {
-            mark(&mut self.bits, *inode);
+            mark(&mut self.bits, inode.0);
         }
     }
+}
+
+fn bits_for(inodes: usize) -> Vec<u64> {
+    vec![0; (inodes * SPARSENESS).div_ceil(64).next_power_of_two()]
 }
 
 #[inline]

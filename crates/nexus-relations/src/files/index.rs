@@ -34,15 +34,16 @@ pub(super) struct Index {
 
 impl Index {
     pub(super) fn of(engine: &Engine) -> Self {
+        let (model, store) = (Model::of(engine.schema()), engine.store());
+        let is_file = |object: &ObjectId| store.kind(*object) == model.file;
         let mut index = Self {
-            model: Model::of(engine.schema()),
-            shared: ByInode::new(),
+            shared: ByInode::for_about(store.objects().filter(is_file).count()),
+            model,
             stops: BTreeSet::new(),
             groups: Groups::default(),
             all_users: ObjectId::UNKNOWN,
             all_agents: ObjectId::UNKNOWN,
         };
-        let store = engine.store();
         for object in store.objects() {
             if store.kind(object) == index.model.file {
                 index.note_file(store, object);

@@ -19,8 +19,8 @@ pub(super) struct FileMarks {
     count: u8,
 }
 
-/// As many as fill an entry of the index to 24 bytes.
-const FEW: usize = 9;
+/// As many as fill an entry of the index to 20 bytes.
+const FEW: usize = 5;
 
 impl FileMarks {
     pub(super) fn of(subjects: impl Iterator<Item = ObjectId>) -> Self {

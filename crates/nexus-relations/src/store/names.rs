@@ -11,8 +11,9 @@ use crate::schema::KindId;
 #[derive(Debug, Default)]
 pub(super) struct Names {
     text: String,
-    /// Type, and where the name ends; it begins where the one before ends.
-    ends: Vec<(KindId, u32)>,
+    /// Where each name ends; it begins where the one before ends.
+    ends: Vec<u32>,
+    kinds: Vec<KindId>,
     /// A table for each type, so that those of users and groups stay in the cache beside millions of files. A number
     /// comes with the hash of its name, so that a table grows without reading the names.
     numbers: Vec<HashTable<(u32, ObjectId)>>,
@@ -21,19 +22,24 @@ pub(super) struct Names {
 
 impl Names {
     pub(super) fn find(&self, kind: KindId, id: &str) -> Option<ObjectId> {
-        let hash = self.hash(id);
+        self.find_hashed(kind, id, self.hash(id))
+    }
+
+    fn find_hashed(&self, kind: KindId, id: &str, hash: u32) -> Option<ObjectId> {
         let is_it = |&(other, number): &(u32, ObjectId)| other == hash && self.name(number) == id;
         let found = self.numbers.get(kind.index())?.find(widened(hash), is_it);
         found.map(|(_, number)| *number)
     }
 
     pub(super) fn number(&mut self, kind: KindId, id: &str) -> ObjectId {
-        if let Some(known) = self.find(kind, id) {
+        let hash = self.hash(id);
+        if let Some(known) = self.find_hashed(kind, id, hash) {
             return known;
         }
-        let (hash, number) = (self.hash(id), ObjectId(self.ends.len() as u32));
+        let number = ObjectId(self.ends.len() as u32);
         self.text.push_str(id);
-        self.ends.push((kind, self.text.len() as u32));
+        self.ends.push(self.text.len() as u32);
+        self.kinds.push(kind);
         if self.numbers.len() <= kind.index() {
             self.numbers.resize_with(kind.index() + 1, HashTable::new);
         }
@@ -58,12 +64,12 @@ impl Names {
         let number = id.0 as usize;
         let start = number
             .checked_sub(1)
-            .map_or(0, |before| self.ends[before].1);
-        &self.text[start as usize..self.ends[number].1 as usize]
+            .map_or(0, |before| self.ends[before]);
+        &self.text[start as usize..self.ends[number] as usize]
     }
 
     pub(super) fn kind(&self, number: u32) -> KindId {
-        self.ends[number as usize].0
+        self.kinds[number as usize]
     }
 }
 

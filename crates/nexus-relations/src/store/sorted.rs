@@ -15,17 +15,27 @@ impl Keyed for u64 {
     }
 }
 
+/// There is one for each object, so it is no larger than an item and its tag.
 #[derive(Debug)]
 pub(super) enum Sorted<T> {
     One(T),
-    Few(Vec<T>),
+    Few(Box<[T]>),
     /// Runs of items, each under the highest key that belongs into it: the last under `u64::MAX`.
-    Many(BTreeMap<u64, Vec<T>>),
+    Many(Box<Runs<T>>),
+}
+
+#[derive(Debug)]
+pub(super) struct Runs<T>(BTreeMap<u64, Vec<T>>);
+
+impl<T> Sorted<T> {
+    fn many(runs: impl IntoIterator<Item = (u64, Vec<T>)>) -> Self {
+        Self::Many(Box::new(Runs(runs.into_iter().collect())))
+    }
 }
 
 impl<T> Default for Sorted<T> {
     fn default() -> Self {
-        Self::Few(Vec::new())
+        Self::Few(Box::default())
     }
 }
 
@@ -37,31 +47,36 @@ impl<T: Keyed> Sorted<T> {
             return Self::One(only);
         }
         if items.len() <= RUN_MAX {
-            return Self::Few(items);
+            return Self::Few(items.into());
         }
         let last = items.split_off(items.len() - RUN_MAX);
         let runs = items
             .chunks(RUN_MAX)
             .map(|run| (run[run.len() - 1].key(), run.to_vec()));
-        Self::Many(runs.chain([(u64::MAX, last)]).collect())
+        Self::many(runs.chain([(u64::MAX, last)]))
     }
 
     /// Adds an item whose key is not there.
     pub(super) fn insert(&mut self, item: T) {
         match self {
             Self::One(only) => {
-                let mut run = Vec::with_capacity(3);
-                run.push(*only);
-                insert(&mut run, item);
-                *self = Self::Few(run);
+                let mut both = [*only, item];
+                both.sort_unstable_by_key(Keyed::key);
+                *self = Self::Few(both.into());
             }
             Self::Few(run) if run.is_empty() => *self = Self::One(item),
-            Self::Few(run) if run.len() < RUN_MAX => insert(run, item),
+            Self::Few(run) if run.len() < RUN_MAX => {
+                let mut longer = Vec::from(std::mem::take(run));
+                longer.reserve_exact(1);
+                insert(&mut longer, item);
+                *run = longer.into();
+            }
             Self::Few(run) => {
-                *self = Self::Many(BTreeMap::from([(u64::MAX, std::mem::take(run))]));
+                *self = Self::many([(u64::MAX, std::mem::take(run).into())]);
                 self.insert(item);
             }
             Self::Many(runs) => {
+                let Runs(runs) = &mut **runs;
                 let run = runs.range_mut(item.key()..).next();
                 let (_, run) = run.expect("the last run takes any key");
                 if run.len() < RUN_MAX {
@@ -81,15 +96,22 @@ impl<T: Keyed> Sorted<T> {
                 *self = Self::default();
                 Some(removed)
             }
-            Self::Few(run) => position(run, key).map(|at| run.remove(at)),
+            Self::Few(run) => {
+                let at = position(run, key)?;
+                let mut shorter = Vec::from(std::mem::take(run));
+                let removed = shorter.remove(at);
+                *run = shorter.into();
+                Some(removed)
+            }
             Self::Many(runs) => {
+                let Runs(runs) = &mut **runs;
                 let (&highest, run) = runs.range_mut(key..).next()?;
                 let removed = run.remove(position(run, key)?);
                 if run.is_empty() && highest != u64::MAX {
                     runs.remove(&highest);
                 }
                 if runs.len() == 1 {
-                    *self = Self::Few(runs.remove(&u64::MAX).unwrap_or_default());
+                    *self = Self::Few(runs.remove(&u64::MAX).unwrap_or_default().into());
                 }
                 Some(removed)
             }
@@ -98,7 +120,7 @@ impl<T: Keyed> Sorted<T> {
 
     pub(super) fn get(&self, key: u64) -> Option<&T> {
         let run = match self {
-            Self::Many(runs) => runs.range(key..).next()?.1,
+            Self::Many(runs) => runs.0.range(key..).next()?.1,
             few => few.as_slice()?,
         };
         position(run, key).map(|at| &run[at])
@@ -117,7 +139,7 @@ impl<T: Keyed> Sorted<T> {
     pub(super) fn range(&self, first: u64, last: u64) -> impl Iterator<Item = &T> {
         let mut run = from_key(self.as_slice().unwrap_or_default(), first);
         let mut later = match self {
-            Self::Many(runs) => Some(runs.range(first..)),
+            Self::Many(runs) => Some(runs.0.range(first..)),
             _ => None,
         };
         std::iter::from_fn(move || {

@@ -4,7 +4,7 @@ use crate::reference::random::Random;
 /// No file's tuples are overlooked, whichever inodes share a bit, come and go.
 #[test]
 fn it_is_a_map_while_it_grows_and_shrinks() {
-    let (mut map, mut model, mut random) = (ByInode::new(), HashMap::new(), Random(0));
+    let (mut map, mut model, mut random) = (ByInode::for_about(0), HashMap::new(), Random(0));
     let inodes = Vec::from_iter((0..50).flat_map(|at| [at, at << 40, at * 977, u64::MAX - at]));
     for step in 0..3_000 {
         let inode = *random.one_of(&inodes);
