@@ -75,6 +75,7 @@ fn folder(package: &Package) -> Option<Finding> {
         "xtask" => "xtask/Cargo.toml".to_owned(),
         "nexus-tests" => "tests/Cargo.toml".to_owned(),
         "nexus-bench" => "tests/bench/Cargo.toml".to_owned(),
+        "nexus-nemesis" => "tests/nemesis/Cargo.toml".to_owned(),
         name => format!("crates/{name}/Cargo.toml"),
     };
     (package.manifest_path != expected).then(|| {

@@ -18,7 +18,7 @@ pub(super) const REFERENCE_DRIVER: &str = "nexus-driver-memory";
 fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
     Ok(Some(match package {
         "nexus-node" | "nexus-tests" | TEST_S3 | "nexus-bench" | "xtask" => return Ok(None),
-        KERNEL | TEXT => &[],
+        KERNEL | TEXT | "nexus-nemesis" => &[],
         "nexus-run" => &[KERNEL, TEXT],
         API | ARCHIVE | STORE_API | "nexus-relations" => &[KERNEL],
         SERVICE_API => &[KERNEL, API],

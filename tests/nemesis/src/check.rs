@@ -1,0 +1,91 @@
+//! Whether a history keeps what a cluster promises.
+
+mod counter;
+mod linear;
+mod revisions;
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use crate::history::{COUNTER, History, Operation};
+
+/// Most states that the search of one register goes through.
+const STATES_MAX: usize = 500_000;
+
+/// The ways in which a promise can be broken.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Rule {
+    /// Two changes have the same revision.
+    RevisionReused,
+    /// A change has a revision that is not above all that were known before it began.
+    OutOfOrder,
+    /// A read is older than what was acknowledged or seen before it began.
+    StaleRead,
+    /// A version that was acknowledged or seen is not there in the end.
+    LostWrite,
+    RefusedButVisible,
+    /// A file holds what nobody had written to it by then.
+    Phantom,
+    AppliedTwice,
+    /// A swap replaced something else than it expected.
+    ConditionIgnored,
+    NotLinearizable,
+    /// A version of the counter is not one more than that before it.
+    LostUpdate,
+    /// The counter was written under a lease after a later one was granted.
+    FenceIgnored,
+    /// A node ended without a cause, or the cluster did not recover.
+    Liveness,
+}
+
+pub(crate) struct Violation {
+    pub(crate) rule: Rule,
+    evidence: String,
+}
+
+impl Violation {
+    pub(crate) fn new(rule: Rule, evidence: impl Into<String>) -> Self {
+        let evidence = evidence.into();
+        Self { rule, evidence }
+    }
+}
+
+impl fmt::Display for Violation {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{:?}: {}", self.rule, self.evidence)
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Verdict {
+    pub(crate) violations: Vec<Violation>,
+    /// Registers for which the search has found an order.
+    pub(crate) linearizable: usize,
+    /// Those that it has given up on.
+    pub(crate) undecided: usize,
+}
+
+pub(crate) fn all(history: &History) -> Verdict {
+    let mut verdict = Verdict::default();
+    verdict.violations.extend(revisions::check(history));
+    verdict.violations.extend(counter::check(history));
+    let mut registers: BTreeMap<u64, Vec<Operation>> = BTreeMap::new();
+    for operation in history.operations.iter().filter(|one| one.key != COUNTER) {
+        registers.entry(operation.key).or_default().push(*operation);
+    }
+    for operations in registers.into_values() {
+        match linear::search(operations, STATES_MAX) {
+            linear::Found::Order => verdict.linearizable += 1,
+            linear::Found::TooMany => verdict.undecided += 1,
+            linear::Found::Stuck(at) => {
+                let evidence = format!("no order gets past {at:?}");
+                let violation = Violation::new(Rule::NotLinearizable, evidence);
+                verdict.violations.push(violation);
+            }
+        }
+    }
+    verdict
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,109 @@
+//! What clients do while the faults go on.
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+
+use crate::door::{Door, LEASE_MS, Shared};
+use crate::history::{COUNTER, Call, Outcome, Value};
+use crate::shell::pause;
+
+const ON_REGISTERS: u64 = 6;
+const ON_THE_COUNTER: u64 = 3;
+pub(crate) const CLIENTS: u64 = ON_REGISTERS + ON_THE_COUNTER;
+
+/// So few are in use at a time that clients meet.
+const REGISTERS: u64 = 3;
+/// After so many writes the next ones are used, so that the history of each can be searched.
+const WRITES_PER_SET: u64 = 300;
+
+pub(crate) struct Client<'s> {
+    shared: &'s Shared,
+    door: Door<'s>,
+    number: u64,
+    nodes: usize,
+    random: StdRng,
+    /// What it last knew each register to hold.
+    known: HashMap<u64, Value>,
+}
+
+/// One of the registers that are in use now.
+pub(crate) fn register(shared: &Shared, which: u64) -> u64 {
+    1 + shared.values_made() / WRITES_PER_SET * REGISTERS + which % REGISTERS
+}
+
+impl<'s> Client<'s> {
+    pub(crate) fn new(shared: &'s Shared, nodes: usize, seed: u64, number: u64) -> Self {
+        // Some go on to a new leader at once, while others still wait for the old one to answer.
+        let patience_ms = if number.is_multiple_of(3) { 8000 } else { 1200 };
+        Self {
+            shared,
+            door: Door::new(shared, 1 + number as usize % nodes, patience_ms),
+            number,
+            nodes,
+            random: StdRng::seed_from_u64(seed.rotate_left(8) ^ (number + 1)),
+            known: HashMap::new(),
+        }
+    }
+
+    pub(crate) fn work(mut self, stop: &AtomicBool) {
+        while !stop.load(Ordering::Relaxed) {
+            if self.number < ON_REGISTERS {
+                self.use_a_register();
+            } else {
+                self.add_one();
+            }
+            pause(self.random.random_range(0..20));
+        }
+    }
+
+    fn call(&mut self, key: u64, call: Call) -> Outcome {
+        let outcome = self.door.call(key, call);
+        let has_failed = matches!(outcome, Outcome::Refused | Outcome::Unknown);
+        if has_failed {
+            pause(50);
+        }
+        if has_failed || self.random.random_ratio(1, 100) {
+            self.door.move_to(self.random.random_range(1..=self.nodes));
+        }
+        outcome
+    }
+
+    fn use_a_register(&mut self) {
+        let key = register(self.shared, self.random.random());
+        // One client only reads: a write would hold it up at a leader that is cut off.
+        let kinds = if self.number == 0 { 1 } else { 4 };
+        let call = match self.random.random_range(0..kinds) {
+            0 | 1 => Call::Read,
+            2 => Call::Write(self.shared.new_value(0)),
+            _ => Call::Swap {
+                expected: self.known.get(&key).copied(),
+                value: self.shared.new_value(0),
+            },
+        };
+        let value = match self.call(key, call) {
+            Outcome::Saw(version) => version.map(|version| version.value),
+            Outcome::Committed(_) => call.written(),
+            _ => None,
+        };
+        self.known.extend(value.map(|value| (key, value)));
+    }
+
+    fn add_one(&mut self) {
+        let Outcome::Committed(token) = self.call(COUNTER, Call::Lock) else {
+            return;
+        };
+        if let Outcome::Saw(version) = self.call(COUNTER, Call::Read) {
+            // The lease ends meanwhile, and only the fence keeps this write from undoing others.
+            if self.random.random_ratio(1, 12) {
+                pause(2 * LEASE_MS);
+            }
+            let count = version.map_or(0, |version| version.value.count);
+            let value = self.shared.new_value(count + 1);
+            self.call(COUNTER, Call::Add { token, value });
+        }
+        self.call(COUNTER, Call::Unlock { token });
+    }
+}

@@ -1,0 +1,73 @@
+//! The namespaces that hold a whole run. This program is their first process, so however it ends,
+//! the kernel ends the nodes and takes their networks and disks away.
+
+use std::os::unix::process::CommandExt;
+use std::process::{Command, ExitCode, Stdio};
+
+use anyhow::{Context, Result, ensure};
+
+use crate::shell;
+
+/// Holds the nodes' disks and logs. It is in memory, and only seen from inside.
+pub(crate) const FOLDER: &str = "/run/nemesis";
+
+const UNSHARE: [&str; 5] = ["--net", "--mount", "--pid", "--fork", "--kill-child"];
+
+/// Programs, each with a harmless argument and the Debian package that has it.
+const NEEDED: [(&str, &str, &str); 5] = [
+    ("ip", "-V", "iproute2"),
+    ("nft", "--version", "nftables"),
+    ("unshare", "--version", "util-linux"),
+    ("mount", "--version", "mount"),
+    ("timeout", "--version", "coreutils"),
+];
+
+/// Runs this program with the same arguments in new namespaces, and ends as it does.
+pub(crate) fn start_again_inside() -> Result<ExitCode> {
+    ensure!(
+        rustix::process::geteuid().is_root(),
+        "this makes network namespaces and mounts, so it has to run as root"
+    );
+    for (program, argument, package) in NEEDED {
+        shell::output(Command::new(program).arg(argument))
+            .with_context(|| format!("`{program}` is needed: apt-get install {package}"))?;
+    }
+    shell::output(Command::new("unshare").args(UNSHARE).arg("true"))
+        .context("this machine does not allow new namespaces")?;
+    let mut inside = Command::new("unshare")
+        .args(UNSHARE)
+        .arg(std::env::current_exe()?)
+        .arg("--enclosed")
+        .args(std::env::args_os().skip(1))
+        .stdin(Stdio::piped())
+        // Ctrl-C is for this process alone: nodes that stop by it would look like a finding.
+        .process_group(0)
+        .spawn()?;
+    // Taken out, since `wait` would close it.
+    let _lifeline = inside.stdin.take();
+    let code = inside.wait()?.code().and_then(|code| code.try_into().ok());
+    Ok(ExitCode::from(code.unwrap_or(2)))
+}
+
+/// The first thing to do inside.
+pub(crate) fn move_in() -> Result<()> {
+    ensure!(std::process::id() == 1, "leave --enclosed out");
+    // The input ends when the process outside does, by whatever signal.
+    std::thread::spawn(|| {
+        let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
+        std::process::exit(2);
+    });
+    // Threads that wait for one that has panicked would wait for ever.
+    std::panic::set_hook(Box::new(|panic| {
+        eprintln!("{panic}");
+        std::process::exit(2);
+    }));
+    // All of it, because `ip netns` keeps its names there.
+    shell::run("mount -t tmpfs nemesis /run")?;
+    Ok(std::fs::create_dir(FOLDER)?)
+}
+
+/// The id that the machine knows this process by; `/proc` is still the machine's.
+pub(crate) fn process_from_outside() -> Result<String> {
+    Ok(std::fs::read_link("/proc/self")?.display().to_string())
+}

@@ -1,0 +1,73 @@
+//! A namespace for each node, all on one bridge, and rules that drop packets between them. Clients
+//! are at the bridge and reach every node, also one that is cut off from the others.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::process::Command;
+
+use anyhow::Result;
+
+use crate::shell::{output, run};
+
+/// Of a node and its namespace. Nodes are counted from 1.
+pub(crate) fn name(node: usize) -> String {
+    format!("n{node}")
+}
+
+fn host(node: usize) -> Ipv4Addr {
+    Ipv4Addr::new(10, 77, 0, node as u8)
+}
+
+/// Where clients reach a node.
+pub(crate) fn door(node: usize) -> SocketAddr {
+    (host(node), 2026).into()
+}
+
+/// Where the other nodes reach it.
+pub(crate) fn address(node: usize) -> String {
+    format!("{}:2027", host(node))
+}
+
+pub(crate) fn make_bridge() -> Result<()> {
+    run("ip link set lo up")?;
+    run("ip link add nodes up type bridge")?;
+    run("ip address add 10.77.0.254/24 dev nodes")
+}
+
+pub(crate) fn attach(node: usize) -> Result<()> {
+    let (name, host) = (name(node), host(node));
+    run(&format!("ip netns add {name}"))?;
+    run(&format!(
+        "ip link add {name} up master nodes type veth peer name eth0 netns {name}"
+    ))?;
+    run(&format!("ip -n {name} address add {host}/24 dev eth0"))?;
+    run(&format!("ip -n {name} link set eth0 up"))?;
+    run(&format!("ip -n {name} link set lo up"))?;
+    nft(node, "add table ip faults")?;
+    let hook = "{ type filter hook input priority 0; }";
+    nft(node, &format!("add chain ip faults input {hook}"))
+}
+
+/// A command that runs the program named next in the network of a node, as the same process.
+pub(crate) fn at(node: usize) -> Command {
+    let mut command = Command::new("ip");
+    command.args(["netns", "exec", &name(node)]);
+    command
+}
+
+/// Drops packets where they arrive, so that the sender is told nothing.
+pub(crate) fn drop_packets(from: usize, to: usize, percent: u32) -> Result<()> {
+    let some = match percent {
+        100 => String::new(),
+        _ => format!("numgen random mod 100 < {percent}"),
+    };
+    let rule = format!("ip saddr {} {some} drop", host(from));
+    nft(to, &format!("add rule ip faults input {rule}"))
+}
+
+pub(crate) fn heal(node: usize) -> Result<()> {
+    nft(node, "flush chain ip faults input")
+}
+
+fn nft(node: usize, line: &str) -> Result<()> {
+    output(at(node).args(["nft", line])).map(drop)
+}

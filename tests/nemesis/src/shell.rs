@@ -1,0 +1,43 @@
+//! Running other programs, and waiting.
+
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+
+/// What a program prints, if it succeeds.
+pub(crate) fn output(command: &mut Command) -> Result<String> {
+    let ended = command.stdin(Stdio::null()).output();
+    let ended = ended.with_context(|| format!("could not start {command:?}"))?;
+    let said = String::from_utf8_lossy(&ended.stderr);
+    let status = ended.status;
+    ensure!(status.success(), "{command:?}: {status}: {}", said.trim());
+    Ok(String::from_utf8_lossy(&ended.stdout).into_owned())
+}
+
+/// Runs a program with arguments that have no spaces in them.
+pub(crate) fn run(line: &str) -> Result<()> {
+    let mut words = line.split(' ');
+    let program = words.next().unwrap_or_default();
+    output(Command::new(program).args(words)).map(drop)
+}
+
+#[expect(
+    clippy::disallowed_methods,
+    reason = "faults and the pauses of clients last for a time"
+)]
+pub(crate) fn pause(milliseconds: u64) {
+    std::thread::sleep(Duration::from_millis(milliseconds));
+}
+
+/// Tries until it works, for as long as a sound cluster on a busy machine could need.
+pub(crate) fn patiently<T>(mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
+    const SECONDS: u64 = 30;
+    let begin = Instant::now();
+    loop {
+        match attempt() {
+            Err(_) if begin.elapsed().as_secs() < SECONDS => pause(200),
+            last => return last.with_context(|| format!("after {SECONDS} s")),
+        }
+    }
+}
