@@ -10,6 +10,7 @@ mod bench;
 mod ci;
 mod conformance;
 mod dist;
+mod nemesis;
 mod promises;
 mod relations;
 mod rivals;
@@ -78,6 +79,20 @@ enum Command {
         #[arg(default_value_t = 10)]
         times: u32,
     },
+    /// Real nodes, each in a network namespace of its own, until Ctrl-C; needs root, ip and nft.
+    #[command(disable_help_flag = true)]
+    Cluster {
+        /// Such as `--nodes 5`; `--help` lists them.
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<String>,
+    },
+    /// The same cluster with clients and faults, and a check of what the clients were told.
+    #[command(disable_help_flag = true)]
+    Nemesis {
+        /// Such as `--minutes 10`; `--help` lists them.
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<String>,
+    },
     /// Install what the tests need into `.tools/`. Quick when it is there already.
     Setup,
 }
@@ -110,6 +125,8 @@ fn run(arguments: Arguments) -> anyhow::Result<()> {
             )
         }
         Command::Wide { times } => ci::wide(cargo, times),
+        Command::Cluster { arguments } => nemesis::run(cargo, "cluster", &arguments),
+        Command::Nemesis { arguments } => nemesis::run(cargo, "nemesis", &arguments),
         Command::Tidy => tidy::check(),
         Command::Promises { words } => promises::list(&words),
         Command::Bench { arguments } => bench::run(cargo, &arguments),
