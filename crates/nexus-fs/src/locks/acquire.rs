@@ -20,6 +20,8 @@ use crate::steps::ATTEMPTS_MAX;
 
 /// A place in the queue ends by itself after so long, should nobody be left who stands for it.
 const PRESENCE: Duration = Duration::from_secs(30);
+/// Or so long after the end of its wait, if that is sooner.
+const LAST_TRY: Duration = Duration::from_secs(2);
 /// How often whoever stands for it says so.
 const PRESENT_EVERY: Duration = Duration::from_secs(10);
 
@@ -59,7 +61,7 @@ impl Session {
             }
             Claimed::Taken(..) => {}
         }
-        let (place, record) = self.join_queue(&target, &options).await?;
+        let (place, record) = self.join_queue(&target, &options, deadline).await?;
         Box::pin(self.wait_in_queue(target, &options, place, record, deadline)).await
     }
 
@@ -164,6 +166,7 @@ impl Session {
         &self,
         target: &Target,
         options: &AcquireOptions,
+        deadline: Timestamp,
     ) -> Result<(QueuePlace, LockRecord)> {
         for _ in 0..ATTEMPTS_MAX {
             let _alone = self.zone.locks.acquiring.lock(&target.name).await;
@@ -178,7 +181,8 @@ impl Session {
             }
             let queue = keys::lock_queue(&target.lock);
             change.nobody_after(&queue, &standing.queue, Revision::ZERO);
-            let record = self.lock_record(options, now, PRESENCE);
+            let record =
+                self.lock_record(options, now, PRESENCE.min(until(now, deadline) + LAST_TRY));
             change
                 .ops
                 .push(Op::PutStamped(queue, records::encode(&record)));

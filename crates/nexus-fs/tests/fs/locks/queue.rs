@@ -246,7 +246,12 @@ async fn a_thousand_wait_and_no_more() {
 
 /// A place in the queue ends with whoever stood for it, also when the node was killed.
 #[tokio::test(start_paused = true)]
-async fn a_place_whose_node_died_is_passed_after_half_a_minute() {
+async fn a_place_whose_node_died_is_passed_after_half_a_minute_or_its_own_wait() {
+    assert!(kept_waiting_by_the_dead(600).await <= Duration::from_secs(31));
+    assert!(kept_waiting_by_the_dead(3).await <= Duration::from_secs(6));
+}
+
+async fn kept_waiting_by_the_dead(wait_secs: u64) -> Duration {
     let world = World::new().await;
     let long = nexus_fs::AcquireOptions {
         ttl: Duration::from_secs(3600),
@@ -254,7 +259,7 @@ async fn a_place_whose_node_died_is_passed_after_half_a_minute() {
     };
     let holder = world.agent("holder");
     let held = holder.acquire_lock("/a", long).await.unwrap();
-    let asked = ask(&world.agent("dead"), LockMode::Exclusive, 600);
+    let asked = ask(&world.agent("dead"), LockMode::Exclusive, wait_secs);
     settle().await;
     let dead = copy(&world.stores).await;
     asked.abort();
@@ -267,11 +272,7 @@ async fn a_place_whose_node_died_is_passed_after_half_a_minute() {
         .await
         .unwrap()
         .unwrap();
-    assert!(
-        start.elapsed() <= Duration::from_secs(31),
-        "{:?}",
-        start.elapsed()
-    );
+    start.elapsed()
 }
 
 /// What a node that was killed leaves behind: everything stored, and nobody who stands for it.
