@@ -97,6 +97,12 @@ impl Row {
         }
     }
 
+    /// Whether it takes an idempotency key, and so may be sent again when its answer was lost. Writing a file does too.
+    #[must_use]
+    pub fn is_recognised_again(&self) -> bool {
+        self.group == "change" || ["set_metadata", "set_tags"].contains(&self.name)
+    }
+
     /// The same, for administrators.
     #[must_use]
     pub const fn for_admins(self) -> Self {

@@ -43,11 +43,11 @@ impl Session {
     ) -> Result<MergedWrite> {
         for _ in 0..REWRITES_MAX {
             self.caller.check_goes_on()?;
-            let current = self.stat(path, At::Latest).await?.etag;
-            let (text, expected) = match current {
-                Some(current) if current == base => (content.clone(), base),
-                _ => self.merged(path, &content, base).await?,
-            };
+            let mut made = self.written_over(path, &content, base, At::Latest).await;
+            if let Some(then) = self.made_on().await? {
+                made = self.written_over(path, &content, base, then).await;
+            }
+            let (text, expected) = made?;
             let options = WriteOptions {
                 precondition: Precondition::Etag(expected),
                 ..options.clone()
@@ -65,9 +65,29 @@ impl Session {
         Err(busy(path))
     }
 
+    /// What is to be written over the content of a state, and the etag of that.
+    async fn written_over(
+        &self,
+        path: &str,
+        content: &Bytes,
+        base: Etag,
+        at: At,
+    ) -> Result<(Bytes, Etag)> {
+        match self.stat(path, at.clone()).await?.etag {
+            Some(current) if current == base => Ok((content.clone(), base)),
+            _ => self.merged(path, content, base, at).await,
+        }
+    }
+
     /// The text with the changes of others since `base`, and the content that has these.
-    async fn merged(&self, path: &str, content: &Bytes, base: Etag) -> Result<(Bytes, Etag)> {
-        let theirs = self.read(path, At::Latest).await?;
+    async fn merged(
+        &self,
+        path: &str,
+        content: &Bytes,
+        base: Etag,
+        at: At,
+    ) -> Result<(Bytes, Etag)> {
+        let theirs = self.read(path, at).await?;
         let current = theirs.stat.etag.unwrap_or(base);
         let refused = |why: &'static str| {
             Error::conflict(why)

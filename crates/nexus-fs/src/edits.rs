@@ -78,7 +78,11 @@ impl Session {
     }
 
     async fn try_edit(&self, path: &str, edits: &[Edit], options: &EditOptions) -> Result<Edited> {
-        let file = self.read(path, At::Latest).await?;
+        let mut file = self.read(path, At::Latest).await;
+        if let Some(then) = self.made_on().await? {
+            file = self.read(path, then).await;
+        }
+        let file = file?;
         if let (Some(expected), Some(current)) = (options.if_match, file.stat.etag)
             && expected != current
         {

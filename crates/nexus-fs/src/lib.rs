@@ -77,6 +77,7 @@ mod locks;
 mod log;
 mod meta;
 mod mounted;
+mod once;
 mod parts;
 mod path_locks;
 mod pattern;
@@ -109,7 +110,7 @@ pub use archive::{EXPORTS_MAX, ExportOptions, Imported};
 pub use based_on::{BASE_CHANGES_MAX, MergedWrite};
 pub use care::{Duplicates, GcReport, VerifyProgress};
 pub use config::ZoneConfig;
-pub use content::{CONTENT_BYTES_MAX, ChunkSizes, WHOLE_BYTES_MAX};
+pub use content::{CONTENT_BYTES_MAX, ChunkSizes, WHOLE_BYTES_MAX, is_intact_blob};
 pub use diff_tree::{
     DIFF_TREE_LIMIT_MAX, DIFF_TREE_NAMES_MAX, DiffTreeOptions, TreeChange, TreeChangeKind,
     TreeDiff, TreeDiffPage, TreeDiffQuery,
@@ -144,6 +145,7 @@ pub use log::{
 };
 pub use mounted::NewStoreMount;
 pub use nexus_tree::quota::Meter;
+pub use nexus_tree::receipts::RECEIPTS_LAST;
 pub use path::{DEPTH_MAX, NAME_BYTES_MAX, PATH_BYTES_MAX};
 pub use pattern::PathPattern;
 pub use read::READ_WHOLE_BYTES_MAX;
@@ -154,6 +156,7 @@ pub use retention::{
 pub use search::{
     CONTEXT_LINES_MAX, GlobQuery, GrepMatch, GrepQuery, MATCH_TEXT_BYTES_MAX, NOT_SEARCHED,
 };
+pub use service_rows::stored_service_rows;
 pub use session::Session;
 pub use snapshots::{
     Expiry, NewSnapshot, SNAPSHOT_DESCRIPTION_BYTES_MAX, SNAPSHOT_TAG_BYTES_MAX, SNAPSHOT_TAGS_MAX,

@@ -100,7 +100,7 @@ impl Session {
     ) -> Result<Changed> {
         let path = path.to_owned();
         let step = Step::SetMetadata { path, set };
-        self.caller.run(step, durability).await
+        self.run(step, durability).await
     }
 
     /// A page of the files and directories with a tag, with details. It can have fewer entries

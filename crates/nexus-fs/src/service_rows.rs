@@ -4,7 +4,10 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use nexus_kernel::{Durability, Entry, Error, Guard, KeyRange, Op, Result, Revision, Value};
+use nexus_kernel::{
+    Durability, Entry, Error, Freshness, Guard, KeyRange, Metastore, Op, Result, Revision, Scan,
+    Value,
+};
 use nexus_service_api::{
     Context, Expect, ROW_CHANGES_MAX, ROW_NAME_BYTES_MAX, RowChange, Service, ServiceRows, Setting,
 };
@@ -165,6 +168,28 @@ impl ZoneRows {
             tx.makes_room();
         }
         Ok(())
+    }
+}
+
+/// All rows of a service, from the metastore of a zone that need not be open.
+///
+/// # Errors
+///
+/// Whatever the metastore answers.
+pub async fn stored_service_rows(store: &dyn Metastore, service: Service) -> Result<Vec<Setting>> {
+    let prefix = keys::service_row(service, "");
+    let (mut rows, mut rest) = (Vec::new(), KeyRange::prefix(prefix.clone()));
+    loop {
+        let page = store
+            .scan(Scan::forward(rest.clone(), 1_000), Freshness::Local)
+            .await?;
+        for entry in page.entries {
+            rest.start = keys::next_key(&entry.key);
+            rows.push(named(entry, &prefix));
+        }
+        if !page.more {
+            return Ok(rows);
+        }
     }
 }
 

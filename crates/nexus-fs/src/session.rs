@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use nexus_kernel::{Kind, Result, Revision, Timestamp};
 use nexus_service_api::{Action, Context, Fence};
+use nexus_tree::receipts::Receipt;
 
 use crate::caller::Caller;
 use crate::shared::Shared;
@@ -21,6 +22,7 @@ const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 pub struct Session {
     pub(crate) caller: Caller,
     pub(crate) zone: Arc<Shared>,
+    pub(crate) receipt: Option<Arc<Receipt>>,
 }
 
 impl Session {
@@ -29,6 +31,7 @@ impl Session {
         Self {
             caller: Caller { tree, context },
             zone: Arc::clone(zone),
+            receipt: None,
         }
     }
 

@@ -171,7 +171,10 @@ impl Session {
             options: options.clone(),
             source: None,
         };
-        self.caller.rehearse(&[step]).await
+        match self.caller.rehearse(&[step]).await {
+            Err(_) if self.made_on().await?.is_some() => Ok(()),
+            rehearsed => rehearsed,
+        }
     }
 
     pub(crate) async fn write_stored(
@@ -192,7 +195,7 @@ impl Session {
             path: path.to_owned(),
             set,
         }));
-        let mut changed = self.caller.run_all(&steps, durability).await?;
+        let mut changed = self.run_all(&steps, durability).await?;
         Ok(changed.pop().expect("each step has a result"))
     }
 
@@ -231,15 +234,14 @@ impl Session {
             let others = Some(others).filter(|others| *others != SetAttributes::default());
             return self.truncate(path, size, others, durability).await;
         }
-        self.caller
-            .run(
-                Step::SetAttributes {
-                    path: path.to_owned(),
-                    set,
-                },
-                durability,
-            )
-            .await
+        self.run(
+            Step::SetAttributes {
+                path: path.to_owned(),
+                set,
+            },
+            durability,
+        )
+        .await
     }
 
     async fn truncate(
@@ -277,7 +279,11 @@ impl Session {
         let _alone = self.zone.rewriting.lock(path).await;
         for _ in 0..REWRITES_MAX {
             self.caller.check_goes_on()?;
-            let before = match self.file(path, At::Latest).await {
+            let mut before = self.file(path, At::Latest).await;
+            if let Some(then) = self.made_on().await? {
+                before = self.file(path, then).await;
+            }
+            let before = match before {
                 Ok(file) => Some(file),
                 Err(error) if error.kind() == Kind::NotFound => None,
                 Err(error) => return Err(error),
@@ -336,15 +342,14 @@ impl Session {
     ///
     /// `AlreadyExists` unless `exist_ok`, `NotFound` for a missing parent unless `parents`.
     pub async fn mkdir(&self, path: &str, options: MkdirOptions) -> Result<Changed> {
-        self.caller
-            .run(
-                Step::Mkdir {
-                    path: path.to_owned(),
-                    options,
-                },
-                options.durability,
-            )
-            .await
+        self.run(
+            Step::Mkdir {
+                path: path.to_owned(),
+                options,
+            },
+            options.durability,
+        )
+        .await
     }
 
     /// Removes a file, a link, an empty directory, or with `recursive` a whole tree, which
@@ -359,9 +364,11 @@ impl Session {
             options,
             only_directory: false,
         };
-        match self.caller.run(step, options.durability).await {
+        match self.run(step, options.durability).await {
             Err(refused) if options.recursive && is_of_a_store(&refused) => {
-                self.remove_one_by_one(path, options).await
+                self.any_number_of_times()
+                    .remove_one_by_one(path, options)
+                    .await
             }
             removed => removed,
         }
@@ -378,7 +385,7 @@ impl Session {
             options,
             only_directory: true,
         };
-        self.caller.run(step, options.durability).await
+        self.run(step, options.durability).await
     }
 
     /// Moves a file or a whole tree, in one commit whatever its size. A directory in a mounted store
@@ -395,16 +402,17 @@ impl Session {
             to: to.to_owned(),
             options,
         };
-        match self.caller.run(step, options.durability).await {
+        match self.run(step, options.durability).await {
             Err(refused) if is_of_a_store(&refused) => {
                 self.check_renumbering(from).await?;
-                let copied = self.copy(from, to, options).await?;
+                let files = self.any_number_of_times();
+                let copied = files.copy(from, to, options).await?;
                 let whole = RemoveOptions {
                     recursive: true,
                     durability: options.durability,
                     ..RemoveOptions::default()
                 };
-                self.remove(from, whole).await?;
+                files.remove(from, whole).await?;
                 Ok(copied)
             }
             renamed => renamed,
@@ -424,7 +432,7 @@ impl Session {
             to: to.to_owned(),
             options,
         };
-        self.caller.run(step, options.durability).await
+        self.run(step, options.durability).await
     }
 
     /// Makes a symbolic link; what it points to need not exist.
@@ -442,7 +450,7 @@ impl Session {
             target: target.to_owned(),
             path: path.to_owned(),
         };
-        self.caller.run(step, durability).await
+        self.run(step, durability).await
     }
 
     /// Gives a file another name.
@@ -460,7 +468,7 @@ impl Session {
             existing: existing.to_owned(),
             path: path.to_owned(),
         };
-        self.caller.run(step, durability).await
+        self.run(step, durability).await
     }
 
     /// Applies changes in order, in one commit: all or none. Later ones see earlier ones.
@@ -494,7 +502,7 @@ impl Session {
         if durability == Durability::Sync && prepared.iter().any(Step::brings_a_blob) {
             self.zone.content.sync().await?;
         }
-        self.caller.run_all(&prepared, durability).await
+        self.run_all(&prepared, durability).await
     }
 
     /// Refuses a batch that the caller may not make before its contents are stored.

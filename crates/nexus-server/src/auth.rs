@@ -22,6 +22,7 @@ use crate::app::Shared;
 use crate::credential::{bearer, checked_session, needs_no_key};
 use crate::door::Door;
 use crate::observe::RequestId;
+use crate::once::{self, Once};
 use crate::{audit, tickets};
 
 /// Most bytes in the name of a session or a request.
@@ -52,8 +53,11 @@ pub(crate) async fn require_key(
     } else {
         context(&shared, &parts).await
     };
-    match context {
-        Ok(context) => {
+    match context.and_then(|context| Ok((context, named_change(&shared, &parts)?))) {
+        Ok((context, once)) => {
+            if let Some(once) = once {
+                parts.extensions.insert(once);
+            }
             parts.extensions.insert(context);
             next.run(Request::from_parts(parts, body)).await
         }
@@ -86,6 +90,12 @@ async fn context(shared: &Shared, parts: &Parts) -> Result<Context> {
     context.fences = fences(headers)?;
     context.deadline = deadline(headers, shared.app.clock.now())?;
     Ok(context)
+}
+
+fn named_change(shared: &Shared, parts: &Parts) -> Result<Option<Once>> {
+    let call = named(&parts.headers, once::CALL)?.filter(|_| shared.services.gate.is_some());
+    let key = named(&parts.headers, once::KEY)?.or(call);
+    Ok(key.map(|key| Once::new(key, parts)))
 }
 
 /// Counts a request against a rate. One that says it is patient waits, which spares it sending its body again.

@@ -23,6 +23,7 @@ mod health;
 mod mcp;
 mod metrics;
 mod observe;
+mod once;
 mod operations;
 mod paging;
 mod prompt;

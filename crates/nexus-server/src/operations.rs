@@ -19,6 +19,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::app::Shared;
+use crate::once::Once;
 use crate::wrong_json::in_words;
 
 mod care;
@@ -58,6 +59,13 @@ impl Call {
             context,
             shared,
         }
+    }
+
+    /// With the request's idempotency key, if the operation takes one.
+    pub(crate) fn once(self, row: &Row, once: Option<Once>, asked: &[u8]) -> Self {
+        let once = once.filter(|_| row.is_recognised_again());
+        let files = Once::apply(once.map(|once| once.asking(asked)), self.files);
+        Self { files, ..self }
     }
 }
 

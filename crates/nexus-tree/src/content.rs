@@ -240,6 +240,13 @@ pub fn blob_key(etag: &Etag) -> ObjectKey {
         .expect("an etag is a legal key")
 }
 
+/// False if the key is that of a content, and these bytes are not it.
+#[must_use]
+pub fn is_intact_blob(key: &ObjectKey, bytes: &[u8]) -> bool {
+    let etag = parse_blob_key(key).filter(|etag| blob_key(etag) == *key);
+    etag.is_none_or(|etag| Etag::of(etag.algorithm, bytes) == etag)
+}
+
 /// The etag in a blob's key.
 pub fn parse_blob_key(key: &ObjectKey) -> Option<Etag> {
     key.as_str().rsplit('/').next()?.parse().ok()

@@ -33,6 +33,7 @@ pub mod pins;
 pub mod places;
 pub mod points;
 pub mod quota;
+pub mod receipts;
 pub mod records;
 pub mod resolve;
 pub mod snapshot_record;

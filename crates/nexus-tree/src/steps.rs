@@ -11,6 +11,7 @@ use crate::caller::Caller;
 pub use crate::caller::TORN_MAX;
 use crate::content::{Placement, Stored};
 pub use crate::errors::{exists, is_a_directory, not_a_directory};
+use crate::receipts::{Receipt, digest};
 use crate::source::Source;
 use crate::tx::{Committed, Tx};
 use crate::types::{
@@ -156,6 +157,16 @@ impl Caller {
         steps: &'a [Step],
         durability: Durability,
     ) -> Compiled<'a, Vec<Changed>> {
+        self.run_once(steps, durability, None)
+    }
+
+    /// The same; but if a commit has that receipt, it answers as that did.
+    pub fn run_once<'a>(
+        &'a self,
+        steps: &'a [Step],
+        durability: Durability,
+        receipt: Option<&'a Receipt>,
+    ) -> Compiled<'a, Vec<Changed>> {
         Box::pin(async move {
             if steps.len() > BATCH_STEPS_MAX {
                 return Err(Error::limit("a batch has at most 10000 steps; split it")
@@ -164,11 +175,23 @@ impl Caller {
             for attempt in 0..ATTEMPTS_MAX {
                 let mut tx = Tx::begin(self, attempt);
                 let mut inos = Vec::with_capacity(steps.len());
-                match apply_all(steps, &mut tx, &mut inos).await {
+                let applied = apply_all(steps, &mut tx, &mut inos).await;
+                if let Some(receipt) = receipt {
+                    let work = digest_of(steps);
+                    // After the steps, which may have failed by what an earlier try did just now.
+                    if let Some(made) = receipt.find(&self.tree).await? {
+                        return made.answers(&self.tree, work, durability).await;
+                    }
+                    tx.receipt = Some(receipt.written(work, &inos));
+                }
+                match applied {
                     Err(_) if tx.is_torn() && attempt < TORN_MAX => continue,
                     applied => applied?,
                 }
                 if let Some(committed) = tx.commit(durability).await? {
+                    if let Some(receipt) = receipt {
+                        receipt.sweep(&self.tree).await;
+                    }
                     return inos
                         .into_iter()
                         .map(|ino| changed(&committed, ino))
@@ -204,6 +227,15 @@ async fn apply_all(steps: &[Step], tx: &mut Tx<'_>, inos: &mut Vec<Option<u64>>)
         })?);
     }
     Ok(())
+}
+
+/// Of how many they are, and of what they write where: a request that streams its content cannot say that beforehand.
+fn digest_of(steps: &[Step]) -> u64 {
+    let line = |step: &Step| match step {
+        Step::Write { path, content, .. } => format!("{} {path}\0", content.etag),
+        _ => "\0".to_owned(),
+    };
+    digest(steps.iter().map(line).collect::<String>().as_bytes())
 }
 
 fn changed(committed: &Committed, ino: Option<u64>) -> Result<Changed> {

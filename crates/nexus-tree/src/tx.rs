@@ -148,6 +148,8 @@ pub struct Tx<'a> {
     ops: Vec<Op>,
     /// What is insisted on besides the rows that were read.
     guards: Vec<Guard>,
+    /// Goes with it, if it changes anything.
+    pub(crate) receipt: Option<([Guard; 3], Op)>,
     forked: Forked,
     changes: Vec<ChangeRecord>,
     service_rows: Vec<ServiceRowRecord>,
@@ -198,6 +200,7 @@ impl<'a> Tx<'a> {
             pinned: Vec::new(),
             removals: Vec::new(),
             orphans: Vec::new(),
+            receipt: None,
             derived: BTreeMap::new(),
             ops: Vec::new(),
             guards: Vec::new(),

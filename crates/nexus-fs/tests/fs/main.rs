@@ -29,6 +29,7 @@ mod long_records;
 mod merges;
 mod mounted;
 mod namespace;
+mod once;
 mod past;
 mod races;
 mod replacing;

@@ -17,6 +17,7 @@ use super::convert::{at, changed};
 use super::incoming::{incoming, outgoing};
 use super::{Answers, Reply, answer};
 use crate::app::Shared;
+use crate::once::Once;
 
 pub(super) fn router() -> Router<Shared> {
     Router::new()
@@ -78,7 +79,9 @@ impl ClientStreamingService<WriteRequest> for Write {
 
     fn call(&mut self, request: Request<Streaming<WriteRequest>>) -> Self::Future {
         let shared = self.0.clone();
+        let once = Once::of(request.extensions());
         let write = |files: Session, messages| async move {
+            let files = Once::apply(once, files);
             let (path, options, body) = incoming(messages).await?;
             files.write_stream(&path, body, options).await.map(changed)
         };

@@ -16,6 +16,7 @@ use tonic::{Request, Status};
 
 use super::{Answers, FEW_NAMES_BYTES_MAX, MANY_NAMES_BYTES_MAX, Reply, answers, caller, status};
 use crate::app::Shared;
+use crate::once::Once;
 use crate::operations::{Call, Form, Served};
 
 pub(super) fn router(table: &[Arc<Served>]) -> Router<Shared> {
@@ -77,9 +78,11 @@ impl UnaryService<Bytes> for Asked {
     fn call(&mut self, request: Request<Bytes>) -> Self::Future {
         let (shared, served) = (self.shared.clone(), Arc::clone(&self.served));
         Box::pin(async move {
+            let once = Once::of(request.extensions());
             let (context, ask) = caller(request)?;
             let run = served.whole.as_ref().ok_or_else(super::internal)?;
-            let answer = run(Call::new(context, shared), Form::Message, ask).await;
+            let call = Call::new(context, shared).once(&served.row, once, &ask);
+            let answer = run(call, Form::Message, ask).await;
             let answer = answer.map_err(status)?;
             Ok(tonic::Response::new(answer.bytes))
         })

@@ -19,7 +19,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::conditions::{Verdict, last_modified, precondition, range_applies, verdict};
 use super::description::REVISION;
-use super::extract::{FilePath, Files, Json, Query, whole_body};
+use super::extract::{FilePath, Files, FilesOnce, Json, Query, whole_body};
 use super::model::{Durability, Mode, Time, Written, at};
 use super::problem::{Answer, Problem};
 use super::range::{Wanted, wanted};
@@ -326,7 +326,7 @@ impl WriteQuery {
     ),
 )]
 pub(super) async fn write(
-    Files(files): Files,
+    FilesOnce(files): FilesOnce,
     FilePath(path): FilePath,
     Query(query): Query<WriteQuery>,
     State(shared): State<Shared>,
@@ -381,7 +381,7 @@ async fn put(
     responses((status = 200, body = ref("#/components/schemas/Changed")), (status = "default", body = super::problem::Body)),
 )]
 pub(super) async fn append(
-    Files(files): Files,
+    FilesOnce(files): FilesOnce,
     FilePath(path): FilePath,
     Query(query): Query<WriteQuery>,
     State(shared): State<Shared>,
@@ -490,7 +490,7 @@ impl RemoveQuery {
     ),
 )]
 pub(super) async fn remove(
-    Files(files): Files,
+    FilesOnce(files): FilesOnce,
     FilePath(path): FilePath,
     Query(query): Query<RemoveQuery>,
     headers: HeaderMap,
@@ -524,7 +524,7 @@ pub(super) struct SetAttributes {
     responses((status = 200, body = ref("#/components/schemas/Changed")), (status = "default", body = super::problem::Body)),
 )]
 pub(super) async fn set_attributes(
-    Files(files): Files,
+    FilesOnce(files): FilesOnce,
     FilePath(path): FilePath,
     Json(set): Json<SetAttributes>,
 ) -> Answer<Response> {

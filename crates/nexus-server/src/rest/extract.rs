@@ -19,6 +19,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use super::conditions::refuse_conditions;
 use super::problem::Problem;
 use crate::app::Shared;
+use crate::once::Once;
 use crate::operations::wrong;
 use crate::wrong_json::in_words;
 
@@ -48,6 +49,18 @@ impl FromRequestParts<Shared> for Files {
     async fn from_request_parts(parts: &mut Parts, shared: &Shared) -> Result<Self, Problem> {
         let Caller(context) = Caller::from_request_parts(parts, shared).await?;
         Ok(Self(shared.files(context)))
+    }
+}
+
+/// The same for one change, which the request may name by an idempotency key.
+pub(crate) struct FilesOnce(pub(crate) Session);
+
+impl FromRequestParts<Shared> for FilesOnce {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, shared: &Shared) -> Result<Self, Problem> {
+        let Files(files) = Files::from_request_parts(parts, shared).await?;
+        Ok(Self(Once::apply(Once::of(&parts.extensions), files)))
     }
 }
 

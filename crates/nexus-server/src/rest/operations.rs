@@ -19,6 +19,7 @@ use super::ndjson::{NDJSON, ndjson};
 use super::parameters::Parameters;
 use super::problem::Problem;
 use crate::app::Shared;
+use crate::once::Once;
 use crate::operations::schemas::schema_of_request;
 use crate::operations::{Answer, Call, Form, Served, WRONG_JSON};
 
@@ -61,6 +62,7 @@ impl Place {
     async fn serve(&self, shared: Shared, request: Request) -> Result<Response, Problem> {
         let (mut parts, body) = request.into_parts();
         let Caller(context) = Caller::from_request_parts(&mut parts, &shared).await?;
+        let once = Once::of(&parts.extensions);
         let named = self.named(&mut parts, &shared).await?;
         let lines = accepts(&parts.headers, NDJSON);
         let asked = match self.served.row.asks {
@@ -74,7 +76,8 @@ impl Place {
                 self.parameters.beside(named, body)?
             }
         };
-        let answer = self.answer(Call::new(context, shared), asked, lines).await;
+        let call = Call::new(context, shared).once(&self.served.row, once, &asked);
+        let answer = self.answer(call, asked, lines).await;
         answer.map_err(|error| match self.served.row.asks {
             Asks::Query => in_address(error).into(),
             Asks::Body => error.into(),

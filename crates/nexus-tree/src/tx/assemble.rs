@@ -32,6 +32,10 @@ impl Tx<'_> {
         if txn.ops.is_empty() {
             return Ok(txn);
         }
+        if let Some((guards, put)) = self.receipt.take() {
+            txn.guards.extend(guards);
+            txn.ops.push(put);
+        }
         if self.has_external {
             txn.ops.push(newest_format(self.tree().content.algorithm()));
         }

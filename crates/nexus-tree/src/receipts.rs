@@ -1,0 +1,167 @@
+//! Changes that are made once, however often they are asked for.
+//!
+//! The commit of such a change writes a receipt: which inodes its steps were about. Those as of that commit are its answer.
+//! Receipts are settings, named `receipts/PERIOD/WHO/KEY`, so that the old ones lie together.
+
+use std::time::Duration;
+
+use bytes::{Buf, Bytes};
+use nexus_kernel::{Durability, Error, Freshness, Guard, KeyRange, Op, Result, Revision, Txn};
+use nexus_service_api::Context;
+
+use crate::keys;
+use crate::tree::Tree;
+use crate::types::{At, Changed, Ino};
+
+/// For so long at least a change is recognised.
+pub const RECEIPTS_LAST: Duration = Duration::from_mins(15);
+/// Of so many receipts one clears old receipts away, up to four times as many.
+const SWEEP_EVERY: u64 = 64;
+
+/// Names one change of one caller.
+pub struct Receipt {
+    /// Of the period before this one, of this one and, for a clock that was ahead, of the next.
+    keys: [Bytes; 3],
+    expired: KeyRange,
+    /// Tells the request from another with the same key.
+    request: u64,
+    sweeps: bool,
+}
+
+/// The commit of a change that was made before.
+pub struct Made {
+    pub revision: Revision,
+    work: u64,
+    inos: Bytes,
+}
+
+impl Receipt {
+    pub fn new(tree: &Tree, who: &Context, key: &str, request: &[u8]) -> Self {
+        let period = tree.now().0.max(0).cast_unsigned() / RECEIPTS_LAST.as_nanos() as u64;
+        let who = [
+            who.principal.actor(),
+            who.principal.key_id.clone().unwrap_or_default(),
+        ]
+        .join(" ");
+        let who = digest(who.as_bytes());
+        let periods = [period.saturating_sub(1), period, period + 1];
+        let beginning = |period| format!("receipts/{period:010}");
+        Self {
+            keys: periods
+                .map(|period| keys::setting(&format!("{}/{who:016x}/{key}", beginning(period)))),
+            expired: KeyRange {
+                start: keys::setting(&beginning(0)),
+                end: keys::setting(&beginning(period.saturating_sub(2))),
+            },
+            request: digest(request),
+            sweeps: digest(key.as_bytes()).is_multiple_of(SWEEP_EVERY),
+        }
+    }
+
+    /// # Errors
+    ///
+    /// `InvalidArgument` if the key has named another request.
+    pub async fn find(&self, tree: &Tree) -> Result<Option<Made>> {
+        let rows = tree
+            .metastore
+            .get_many(&self.keys, Freshness::Linearizable)
+            .await?;
+        let Some(mut row) = rows.into_iter().flatten().next() else {
+            return Ok(None);
+        };
+        if row.bytes.try_get_u64() != Ok(self.request) {
+            return Err(reused());
+        }
+        Ok(Some(Made {
+            revision: row.revision,
+            work: row.bytes.try_get_u64().map_err(|_| reused())?,
+            inos: row.bytes,
+        }))
+    }
+
+    /// What a commit needs to be the only one.
+    pub(crate) fn written(&self, work: u64, inos: &[Option<u64>]) -> ([Guard; 3], Op) {
+        let numbers = [self.request, work]
+            .into_iter()
+            .chain(inos.iter().map(|ino| ino.unwrap_or(0)));
+        let value = numbers.flat_map(u64::to_be_bytes).collect();
+        (
+            self.keys.clone().map(Guard::Absent),
+            Op::Put(self.keys[1].clone(), value),
+        )
+    }
+
+    /// After a commit with it. What fails here is left to a later one.
+    pub(crate) async fn sweep(&self, tree: &Tree) {
+        if !self.sweeps {
+            return;
+        }
+        let sweeping = async {
+            let view = tree.view(At::Latest).await?;
+            let page = view
+                .scan(self.expired.clone(), 4 * SWEEP_EVERY as usize)
+                .await?;
+            let ops: Vec<_> = page
+                .entries
+                .into_iter()
+                .map(|row| Op::Delete(row.key))
+                .collect();
+            if ops.is_empty() {
+                return Ok(());
+            }
+            let txn = Txn {
+                ops,
+                durability: Durability::Relaxed,
+                ..Txn::default()
+            };
+            tree.metastore.commit(txn).await.map(drop)
+        };
+        if let Err(error) = sweeping.await {
+            tracing::debug!(?error, "old receipts stay for now");
+        }
+    }
+}
+
+impl Made {
+    /// What its steps were answered. `work` is a digest of those that are asked for now.
+    pub(crate) async fn answers(
+        mut self,
+        tree: &Tree,
+        work: u64,
+        durability: Durability,
+    ) -> Result<Vec<Changed>> {
+        if work != self.work {
+            return Err(reused());
+        }
+        if durability == Durability::Sync {
+            tree.metastore.sync().await?;
+        }
+        let (revision, mut answers) = (self.revision, Vec::new());
+        let view = tree.view(At::Revision(revision)).await.map_err(|why| {
+            let message = "this change was made, and the history that its answer was in is gone";
+            Error::conflict(message)
+                .with("revision", revision)
+                .because(why)
+        })?;
+        while let Ok(ino) = self.inos.try_get_u64() {
+            let inode = view.inode(ino).await?;
+            let stat = inode.map(|inode| inode.record.stat(Ino(ino), inode.revision));
+            answers.push(Changed {
+                revision,
+                stat: stat.transpose()?,
+            });
+        }
+        Ok(answers)
+    }
+}
+
+fn reused() -> Error {
+    Error::invalid(
+        "this idempotency key was used for another request; take a new one for each change",
+    )
+}
+
+pub(crate) fn digest(bytes: &[u8]) -> u64 {
+    let hash = blake3::hash(bytes);
+    u64::from_be_bytes(*hash.as_bytes().first_chunk().expect("a hash is longer"))
+}
