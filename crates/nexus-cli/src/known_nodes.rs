@@ -11,8 +11,9 @@ use crate::user_files;
 const FILE: &str = "known_nodes";
 const SYSTEM: &str = "system";
 
-/// The node of an `https://` URL, as the file names it.
+/// The node of an `https://` URL, as the file names it. Several go by the first.
 pub(crate) fn name(url: &str) -> Option<String> {
+    let url = url.split(',').next()?;
     let uri: http::Uri = url.parse().ok().filter(|_| url.starts_with("https://"))?;
     let port = uri.port_u16().unwrap_or(443);
     Some(format!("{}:{port}", uri.host()?.to_ascii_lowercase()))

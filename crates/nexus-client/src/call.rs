@@ -2,15 +2,17 @@
 
 use bytes::Bytes;
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use http::uri::PathAndQuery;
 use nexus_api::{Operation, Right, Row, Streamed};
-use nexus_kernel::{Error, Result};
+use nexus_kernel::Result;
 use nexus_proto::{Encoded, Wire};
-use tonic::{Request, Status};
+use tonic::{Request, Response, Status, Streaming};
 
 use crate::connection::Client;
 use crate::error::{from_status, from_status_of_change, understood};
+use crate::retrying::Again;
 
 impl Client {
     /// Does what a request says. Most methods of the client are a call of it with a request that
@@ -37,23 +39,39 @@ impl Client {
         O: Streamed + Wire,
         O::Item: Wire,
     {
-        let mut calls = self.encoded();
-        calls.ready().await.map_err(lost).map_err(from_status)?;
-        let answer = calls.server_streaming(Request::new(ask.encode()), path(&O::ROW)?, Encoded);
-        let items = answer.await.map_err(from_status)?.into_inner();
+        let items = Box::pin(self.begin(&O::ROW, ask.encode())).await?;
         let item = |item: Result<Bytes, Status>| decoded(item.map_err(from_status)?);
         Ok(items.map(item).boxed())
     }
 
-    async fn exchange(&self, row: &Row, ask: Bytes) -> Result<Bytes> {
-        let mut calls = self.encoded();
-        let told = |status| match row.right {
-            Right::Read => from_status(status),
-            Right::Change | Right::Admin => from_status_of_change(status),
+    async fn begin(&self, row: &Row, ask: Bytes) -> Result<Streaming<Bytes>> {
+        let path = &path(row).map_err(from_status)?;
+        let ask = &ask;
+        let begin = |client: Self| async move {
+            let mut calls = client.encoded();
+            calls.ready().await.map_err(lost).map_err(from_status)?;
+            let answer = calls.server_streaming(Request::new(ask.clone()), path.clone(), Encoded);
+            Ok(answer.await.map_err(from_status)?.into_inner())
         };
-        calls.ready().await.map_err(lost).map_err(told)?;
-        let answer = calls.unary(Request::new(ask), path(row)?, Encoded).await;
-        Ok(answer.map_err(told)?.into_inner())
+        self.retrying(Again::of(row), || true, begin).await
+    }
+
+    fn exchange<'a>(&'a self, row: &'a Row, ask: Bytes) -> BoxFuture<'a, Result<Bytes>> {
+        let told = match row.right {
+            Right::Read => from_status,
+            Right::Change | Right::Admin => from_status_of_change,
+        };
+        let exchange = move |client: Self| {
+            let ask = ask.clone();
+            async move { Ok(client.send(row, ask).await.map_err(told)?.into_inner()) }
+        };
+        Box::pin(self.retrying(Again::of(row), || true, exchange))
+    }
+
+    pub(crate) async fn send(&self, row: &Row, ask: Bytes) -> Result<Response<Bytes>, Status> {
+        let mut calls = self.encoded();
+        calls.ready().await.map_err(lost)?;
+        calls.unary(Request::new(ask), path(row)?, Encoded).await
     }
 }
 
@@ -65,7 +83,7 @@ fn lost(error: tonic::transport::Error) -> Status {
     Status::from_error(error.into())
 }
 
-fn path(row: &Row) -> Result<PathAndQuery> {
+fn path(row: &Row) -> Result<PathAndQuery, Status> {
     let path = format!("/nexus.v1.{}", row.method).parse();
-    path.map_err(|why| Error::unsupported("this operation has no method of gRPC").because(why))
+    path.map_err(|_| Status::invalid_argument("this operation has no method of gRPC"))
 }

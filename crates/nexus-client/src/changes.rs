@@ -16,6 +16,8 @@ use crate::connection::Client;
 use crate::convert;
 use crate::error::from_status_of_change;
 use crate::options::{EditOptions, RemoveOptions, SetAttributes};
+use crate::replay::Replay;
+use crate::retrying::Again;
 
 /// Most bytes in one message of a streamed write.
 const PIECE_BYTES_MAX: usize = 256 << 10;
@@ -54,6 +56,12 @@ impl Client {
             path: path.to_owned(),
             options,
         };
+        let body = Replay::of(body);
+        let write = |client: Self| client.try_write(header.clone(), body.stream());
+        Box::pin(self.retrying(Again::Recognised, || body.pause(), write)).await
+    }
+
+    async fn try_write(self, header: v1::WriteHeader, body: ByteStream) -> Result<Changed> {
         let (failed, failure) = oneshot::channel();
         let mut files = self.files();
         let call = files.write(write_parts(header, body, failed));

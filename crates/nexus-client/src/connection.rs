@@ -1,6 +1,7 @@
 //! Reaching a node.
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_api::Fence;
@@ -16,7 +17,8 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 
-use crate::tls;
+use crate::dialing;
+use crate::retrying::Calls;
 use crate::trust::Trust;
 
 /// Most bytes in one message from the node: a page of 10,000 detailed entries fits.
@@ -39,6 +41,7 @@ const KEEP_ALIVE: Duration = Duration::from_secs(20);
 pub struct Client {
     channel: Channel,
     credentials: Credentials,
+    pub(crate) calls: Arc<Calls>,
 }
 
 /// How to connect.
@@ -76,6 +79,9 @@ impl fmt::Debug for Options {
 impl Client {
     /// Connects to the node at `url`, such as `http://127.0.0.1:2026`. A key leads to its own zone; that of
     /// an administrator of the root zone enters another by `http://127.0.0.1:2026/zone:NAME`.
+    ///
+    /// Of a cluster it may name several members, with commas between them. When a cluster changes its leader, a call waits for
+    /// the next one for ten seconds or so, and is made again if that is safe.
     ///
     /// # Errors
     ///
@@ -117,7 +123,8 @@ impl Client {
             credentials.0.push((ZONE, zone));
         }
         let channel = match trust {
-            _ if url.starts_with(tls::SCHEME) => tls::channel(url, trust).await?,
+            _ if url.starts_with(dialing::TLS) => dialing::channel(url, trust).await?,
+            Trust::System if url.contains(',') => dialing::channel(url, trust).await?,
             Trust::System => {
                 let channel = endpoint(url)?.connect().await;
                 channel.map_err(|error| unreachable(url, error))?
@@ -130,6 +137,7 @@ impl Client {
         Ok(Self {
             channel,
             credentials,
+            calls: Arc::new(Calls::new(url.contains(','))?),
         })
     }
 
@@ -162,6 +170,13 @@ impl Client {
     pub fn patient(&self) -> Self {
         let mut client = self.clone();
         client.credentials.name("x-nexus-patient", Some("true"));
+        client
+    }
+
+    /// The same connection, for one change that a cluster is to recognise.
+    pub(crate) fn naming_call(&self, name: &str) -> Self {
+        let mut client = self.clone();
+        client.credentials.name("x-nexus-call", Some(name));
         client
     }
 

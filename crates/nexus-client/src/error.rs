@@ -75,8 +75,9 @@ fn from_code(status: Status) -> Error {
     Error::new(kind_of(status.code()), message).because(status)
 }
 
-fn is_unsent(status: &Status) -> bool {
-    let mut source = std::error::Error::source(status);
+/// Whether there was no connection.
+pub(crate) fn is_unsent(failure: &dyn std::error::Error) -> bool {
+    let mut source = failure.source();
     while let Some(error) = source {
         if error.is::<tonic::ConnectError>() {
             return true;

@@ -16,6 +16,7 @@ use crate::connection::Client;
 use crate::convert;
 use crate::error::{from_status, misunderstood};
 use crate::options::{ListOptions, ReadOptions};
+use crate::retrying::Again;
 
 /// Most bytes that [`Client::read`] holds in memory.
 const READ_BYTES_MAX: u64 = 64 << 20;
@@ -138,7 +139,15 @@ impl Client {
             length: options.length,
             version: options.version,
         };
-        let answer = self.files().read(request).await.map_err(from_status)?;
+        let request = &request;
+        let read = |client: Self| async move {
+            client
+                .files()
+                .read(request.clone())
+                .await
+                .map_err(from_status)
+        };
+        let answer = Box::pin(self.retrying(Again::Harmless, || true, read)).await?;
         let mut parts = answer.into_inner();
         let first = parts.message().await.map_err(from_status)?;
         let Some(Part::Header(header)) = first.and_then(|response| response.part) else {

@@ -55,11 +55,7 @@ impl Trust {
     /// For other clients of the same node, as of HTTP.
     #[must_use]
     pub fn tls_config(self) -> ClientConfig {
-        #[expect(
-            deprecated,
-            reason = "ring is the one provider here, and has no post-quantum algorithms"
-        )]
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = provider();
         let mut roots = RootCertStore::empty();
         if self == Self::System {
             // Who cannot be read vouches for nobody.
@@ -190,4 +186,12 @@ impl ServerCertVerifier for Verifier {
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.algorithms.supported_schemes()
     }
+}
+
+#[expect(
+    deprecated,
+    reason = "ring is the one provider here, and has no post-quantum algorithms"
+)]
+pub(crate) fn provider() -> Arc<rustls::crypto::CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
 }

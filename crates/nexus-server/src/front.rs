@@ -18,24 +18,34 @@ use crate::app::Shared;
 use crate::auth::ZONE_HEADERS;
 use crate::credential;
 use crate::door::Door;
+use crate::relay::{as_member, turn_away};
 use crate::router::routes;
 
 pub(crate) async fn dispatch(
     root: Shared,
     router: Router,
+    request: Request,
+) -> Result<Response, Infallible> {
+    let Some(gate) = &root.services.gate else {
+        return enter(&root, router, request).await;
+    };
+    Ok(as_member(match gate.pass().await {
+        Ok(()) => enter(&root, router, request).await?,
+        Err(error) => turn_away(request.uri().path(), &error),
+    }))
+}
+
+async fn enter(
+    root: &Shared,
+    router: Router,
     mut request: Request,
 ) -> Result<Response, Infallible> {
-    if let Some(gate) = &root.services.gate
-        && let Err(error) = gate.pass().await
-    {
-        return Ok(Door::of(request.uri().path()).refuse(error));
-    }
     let Some(zones) = &root.services.zones else {
         return router.oneshot(request).await;
     };
     let entered =
         match take_zone_from_address(&mut request).map(|()| zone_of(&request).map(str::to_owned)) {
-            Ok(Some(name)) => zones.enter(&root, &name).await,
+            Ok(Some(name)) => zones.enter(root, &name).await,
             other => other.map(|_| None),
         };
     match entered {

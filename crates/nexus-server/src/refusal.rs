@@ -3,7 +3,7 @@
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
 use http::header::RETRY_AFTER;
-use nexus_kernel::Error;
+use nexus_kernel::{Error, Kind};
 use nexus_service_api::RETRY_AFTER_MS;
 
 use crate::door::Door;
@@ -15,8 +15,10 @@ impl Door {
         let wait = error.fact(RETRY_AFTER_MS).and_then(|ms| ms.parse().ok());
         let mut response = match (self, wait) {
             (Self::Grpc, _) => grpc::status(error).into_http(),
-            (_, Some(_)) => rest::Problem(error).with_status(StatusCode::TOO_MANY_REQUESTS),
-            (_, None) => rest::Problem(error).into_response(),
+            (_, Some(_)) if error.kind() == Kind::LimitExceeded => {
+                rest::Problem(error).with_status(StatusCode::TOO_MANY_REQUESTS)
+            }
+            _ => rest::Problem(error).into_response(),
         };
         if let Some(ms) = wait {
             let seconds = u64::div_ceil(ms, 1000);

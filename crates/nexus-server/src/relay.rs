@@ -5,10 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use axum::response::Response;
 use futures::future::ok;
+use http::HeaderValue;
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Kind, Result};
+use nexus_service_api::RETRY_AFTER_MS;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 
@@ -25,6 +28,25 @@ const REFUSED_FOR: Duration = Duration::from_millis(500);
 pub trait Gate: Send + Sync + 'static {
     /// Whether a request that has arrived by now may be answered.
     async fn pass(&self) -> Result<()>;
+}
+
+/// Marks the answers of a cluster's member. A client that finds it knows that a change may be sent again.
+const MEMBER: &str = "x-nexus-cluster";
+
+pub(crate) fn as_member(mut response: Response) -> Response {
+    response
+        .headers_mut()
+        .insert(MEMBER, HeaderValue::from_static("member"));
+    response
+}
+
+/// For a request that has come to no door, and so may be sent again whatever it is.
+pub(crate) fn turn_away(path: &str, why: &Error) -> Response {
+    let error = Error::new(why.kind(), why.message().to_owned());
+    Door::of(path).refuse(match why.kind() {
+        Kind::Unavailable => error.with(RETRY_AFTER_MS, 100),
+        _ => error,
+    })
 }
 
 /// Takes connections to where they are served.
@@ -73,8 +95,7 @@ async fn pass_on(
     };
     let why = Arc::new(why);
     let refuse = tower::service_fn(move |request: http::Request<_>| {
-        let error = Error::new(why.kind(), why.message().to_owned());
-        ok::<_, Infallible>(Door::of(request.uri().path()).refuse(error))
+        ok::<_, Infallible>(as_member(turn_away(request.uri().path(), &why)))
     });
     let builder = builder(silence_max);
     let refusing = builder.serve_connection(TokioIo::new(stream), TowerToHyperService::new(refuse));

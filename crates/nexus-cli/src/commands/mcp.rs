@@ -59,11 +59,9 @@ impl Mcp {
         let out = Arc::new(Out::default());
         let profile = self.profile.to_possible_value();
         let profile = profile.expect("none is hidden");
-        let url = format!(
-            "{}/mcp/{}",
-            app.url().trim_end_matches('/'),
-            profile.get_name()
-        );
+        // A session is with one member of a cluster. The last has the zone after it.
+        let node = app.url().rsplit(',').next().unwrap_or_default().trim();
+        let url = format!("{}/mcp/{}", node.trim_end_matches('/'), profile.get_name());
         let trust = app.trust().await?;
         // A wrong certificate is said at once, with what to do; a node that is away may come back.
         if (url.starts_with("https://") || trust != Trust::System)
