@@ -68,11 +68,19 @@ impl Cluster {
     /// One more node, invited by that one, once it votes.
     #[track_caller]
     pub fn join(&mut self, by: usize) -> usize {
+        self.join_with(by, &[])
+    }
+
+    /// The same, with options of `join`.
+    #[track_caller]
+    pub fn join_with(&mut self, by: usize, options: &[&str]) -> usize {
         let (token, new) = (
             run(&mut self.command(by, &["invite"])),
             self.add(Home::new()),
         );
-        run(&mut self.command(new, &["join", "--address", &self.address(new), &token]));
+        run(self
+            .command(new, &["join", "--address", &self.address(new), &token])
+            .args(options));
         self.start(new);
         self.wait_until_up_to_date(by, new);
         new
@@ -132,6 +140,25 @@ impl Cluster {
     #[must_use]
     pub fn cli(&self, node: usize) -> Cli {
         Cli::new(&format!("http://{}", self.doors(node)), &self.key)
+    }
+
+    /// The command, at whichever node answers.
+    #[must_use]
+    pub fn cli_at_any(&self) -> Cli {
+        Cli::new(&self.url(), &self.key)
+    }
+
+    /// It names all nodes.
+    #[must_use]
+    pub fn url(&self) -> String {
+        let urls = (0..self.members.len()).map(|node| format!("http://{}", self.doors(node)));
+        urls.collect::<Vec<_>>().join(",")
+    }
+
+    /// Of an administrator.
+    #[must_use]
+    pub fn key(&self) -> &str {
+        &self.key
     }
 
     /// HTTP, at a node.

@@ -11,7 +11,10 @@ use nexus_tests::http::{Answer, file};
 use nexus_tests::{Cli, Cluster, Home, Http, Process, Random, WAIT_MAX, run, widened};
 use rustix::process::{Pid, Signal, kill_process};
 
+mod care;
 mod members;
+mod retries;
+mod zones;
 
 /// Until a node has answered, with anything but that it cannot.
 #[track_caller]

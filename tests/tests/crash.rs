@@ -4,7 +4,7 @@ use std::iter;
 
 use nexus_client::{Client, Revision};
 use nexus_test_s3::Server;
-use nexus_tests::{Home, Node, Random};
+use nexus_tests::{Cluster, Home, Node, Random, run, widened};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
@@ -17,7 +17,7 @@ use tree::Tree;
 use writer::Writer;
 
 const ROUNDS: u64 = 8;
-const ROUNDS_WITH_BUCKET: u64 = 2;
+const FEWER_ROUNDS: u64 = 2;
 const WRITERS: u64 = 5;
 
 /// Every writer has a folder of its own, so it knows what has to be there: what it was told has
@@ -41,6 +41,34 @@ async fn what_waits_for_a_bucket_survives_every_kill() {
     kill_beside_a_bucket("journal", |_| {}).await;
 }
 
+/// The same of the only member of a cluster.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_a_cluster_of_one_acknowledged_survives_every_kill() {
+    kill_a_member(1).await;
+}
+
+/// The same of one of three, which leads when it is killed.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_a_cluster_of_three_acknowledged_survives_every_kill() {
+    kill_a_member(3).await;
+}
+
+async fn kill_a_member(nodes: usize) {
+    let mut cluster = Cluster::of(nodes);
+    cluster.take(0).kill();
+    let (home, mut moments) = (cluster.home(0), Random::new(7));
+    home.knows_admin_key(cluster.key());
+    let mut writers: Vec<Writer> = (0..WRITERS).map(Writer::new).collect();
+    for round in 0..widened(FEWER_ROUNDS as usize) as u64 {
+        let node = home.start();
+        cluster.wait_until_up_to_date(0, 0);
+        run(&mut cluster.command(0, &["transfer", &cluster.address(0)]));
+        check(&node, &mut writers, round).await;
+        writers = run_and_end(node, writers, 20 + moments.below(60), Node::kill).await;
+    }
+    check(&home.start(), &mut writers, u64::MAX).await;
+}
+
 /// The same of a node that is asked to end: it ends well.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_was_acknowledged_before_a_node_ended_is_there_after_it() {
@@ -62,7 +90,7 @@ async fn kill_beside_a_bucket(durability: &str, after_kill: fn(&Home)) {
         ("NEXUS_OBJECT_DURABILITY", durability),
     ];
     let settings = [CREDENTIALS, settings].concat();
-    kill_again_and_again(ROUNDS_WITH_BUCKET, &settings, after_kill).await;
+    kill_again_and_again(FEWER_ROUNDS, &settings, after_kill).await;
 }
 
 async fn kill_again_and_again(rounds: u64, settings: &[(&str, &str)], after_kill: fn(&Home)) {

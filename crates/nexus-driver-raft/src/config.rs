@@ -12,6 +12,15 @@ pub(crate) const LOG_BYTES_MAX: usize = 512 << 20;
 pub(crate) const STALL_TICKS: u64 = 200;
 /// So much of the log stays after it was applied. A node that has missed more fetches a snapshot.
 pub(crate) const KEPT_BYTES: usize = 64 << 20;
+/// Other zones than the root zone keep this part of that: there may be many.
+pub(crate) const KEPT_SHARE: usize = 4;
+/// The leader of such a zone resigns when it has work, and has heard of no quorum for so many ticks. Its followers may have to
+/// open their stores first.
+pub(crate) const UNHEARD_TICKS: u64 = 100;
+/// Such a zone is closed when nobody has held it or written to it for so long.
+pub(crate) const IDLE: Duration = Duration::from_secs(10);
+/// How fast a snapshot is taken in, and how fast a check reads.
+pub(crate) const BACKGROUND_BYTES_PER_SECOND: f64 = 128e6;
 /// How long each part and each blob of a snapshot may take.
 pub(crate) const FETCH_STEP_MAX: Duration = Duration::from_secs(30);
 

@@ -14,18 +14,19 @@ use crate::credentials::Credentials;
 use crate::disk::Disk;
 use crate::error::stopped;
 use crate::group::Role;
+use crate::host::Host;
 use crate::leadership::Leadership;
 use crate::peers::doors::Doors;
 use crate::peers::links::Links;
 use crate::peers::port::Port;
 use crate::peers::{Connection, Dialer, listen};
-use crate::replica::{Replica, Tasks};
+use crate::replica::Tasks;
 
 const HAND_OVER_WITHIN: Duration = Duration::from_secs(1);
 
 /// This node's part in its cluster. Dropped, it stops as in a crash.
 pub struct Cluster {
-    replica: Replica,
+    host: Host,
     doors: Arc<Doors>,
     tasks: Mutex<Tasks>,
 }
@@ -49,7 +50,7 @@ impl Cluster {
             kept_bytes: KEPT_BYTES,
             seed: entropy.id() as u64,
         };
-        let (replica, mut tasks) = Replica::start(
+        let (host, mut tasks) = Host::start(
             disk,
             Arc::new(Links::new(
                 dialer.clone(),
@@ -59,9 +60,9 @@ impl Cluster {
             tuning,
         )
         .await?;
-        let doors = Arc::new(Doors::new(dialer, replica.role.clone()));
+        let doors = Arc::new(Doors::new(dialer, host.root.role.clone()));
         let port = Port {
-            replica: replica.clone(),
+            host: host.clone(),
             credentials,
             doors: Arc::clone(&doors),
             clock,
@@ -69,28 +70,42 @@ impl Cluster {
         tasks.spawn(port.serve(listener));
         tasks.spawn(async move { Err(removal.recv().await.unwrap_or_else(stopped)) });
         Ok(Self {
-            replica,
+            host,
             doors,
             tasks: Mutex::new(tasks),
         })
     }
 
-    /// Waits until this node leads.
+    /// Waits until this node leads, and answers the root zone's stores. For a witness that is never.
     pub async fn leadership(&self) -> Leadership {
-        let mut role = self.replica.role.clone();
-        loop {
-            if let Role::Leads(term) = &*role.borrow_and_update()
-                && !term.ended.is_cancelled()
-            {
-                return Leadership {
-                    replica: self.replica.clone(),
-                    term: term.clone(),
-                };
-            }
-            if role.changed().await.is_err() {
-                return std::future::pending().await;
-            }
-        }
+        self.host.leadership().await
+    }
+
+    /// Begins a zone that the root zone [lists](Disk::listed_zones) by now.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` if it does not, `Conflict` if the zone was begun, and whatever the stores answer.
+    pub async fn found_zone(&self, id: &str) -> Result<()> {
+        self.host.found(id).await
+    }
+
+    /// The stores of another zone, for a term that ends with the root zone's at the latest. Asking again ends it too.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` for a zone that is not listed, `Unavailable` if too few nodes have it.
+    pub async fn zone(&self, root: &Leadership, id: &str) -> Result<Leadership> {
+        self.host.lead(root, id, true).await
+    }
+
+    /// Removes what this node has of a zone that is listed no more. The others do so within seconds, or once they are back.
+    ///
+    /// # Errors
+    ///
+    /// Whatever the stores answer.
+    pub async fn erase_zone(&self, id: &str) -> Result<()> {
+        self.host.erase(id).await
     }
 
     /// The clients of all nodes, for as long as this is not dropped. A leader asks for them once it can serve.
@@ -119,9 +134,10 @@ impl Cluster {
 
     /// If this node leads, has another do so, which spares the cluster an election's wait.
     pub async fn hand_over(&self) {
-        let mut role = self.replica.role.clone();
+        let mut role = self.host.root.role.clone();
         if self
-            .replica
+            .host
+            .root
             .ask(|group| group.hand_over(None))
             .await
             .is_ok()
@@ -132,7 +148,7 @@ impl Cluster {
         }
     }
 
-    /// Afterwards it does nothing more to the disk.
+    /// As in a crash. The stores may be closed afterwards: what still reaches them is of no account.
     pub async fn stop(&self) {
         self.tasks.lock().await.shutdown().await;
     }

@@ -1,7 +1,7 @@
 //! What goes wrong in more than one place, and errors between nodes.
 
 use nexus_kernel::{Error, Kind};
-use tonic::{Code, Status};
+use tonic::{Code, Response, Status};
 
 pub(crate) fn unreadable(what: &'static str) -> Error {
     Error::corrupt(
@@ -41,4 +41,8 @@ pub(crate) fn from_status(status: Status) -> Error {
         .last()
         .map_or(status.message().to_owned(), ToString::to_string);
     Error::new(kind.map_or(Kind::Unavailable, |(kind, _)| kind), message)
+}
+
+pub(crate) fn answer<T>(answered: Result<Response<T>, Status>) -> Result<T, Error> {
+    answered.map(Response::into_inner).map_err(from_status)
 }

@@ -1,4 +1,4 @@
-//! How a disk comes to be a member's: as the first, by joining, or as the last one left.
+//! How a disk comes to be a member's: as the first, or by joining.
 
 use bytes::Bytes;
 use nexus_kernel::{Op, Result, Revision, Txn};
@@ -6,13 +6,13 @@ use nexus_service_api::Entropy;
 use prost::Message;
 
 use crate::credentials::{Credentials, read_token};
-use crate::disk::Disk;
+use crate::disk::{Disk, ROOT};
 use crate::log::{FORMAT, Log};
 use crate::operator::with_the_leader;
 use crate::peers::{Dialer, listen};
 use crate::state::{POSITION, revision_of};
 use crate::wire::joining_service_client::JoiningServiceClient;
-use crate::wire::{self, Head, JoinRequest, Member, Membership, Position, shown};
+use crate::wire::{self, Head, JoinRequest, Member, Membership, Position};
 
 /// Never 0, which is nobody to Raft.
 pub(crate) fn id_of(secret: &[u8]) -> u64 {
@@ -20,7 +20,7 @@ pub(crate) fn id_of(secret: &[u8]) -> u64 {
     u64::from_be_bytes(*hash.first_chunk().expect("a hash is longer")).max(1)
 }
 
-/// Makes a cluster of one node, whose state is what the disk has as generation 0. Others reach it at `address`.
+/// Makes a cluster of one node, whose zones are what the disk has as generation 0. Others reach it at `address`.
 ///
 /// # Errors
 ///
@@ -32,9 +32,41 @@ pub async fn found(disk: &dyn Disk, address: &str, entropy: &dyn Entropy) -> Res
     Ok(credentials)
 }
 
-/// What the disk has counts as entry 1, which no log has. So whoever joins fetches it as a snapshot.
 pub(crate) async fn begin_as_first(disk: &dyn Disk, id: u64, address: &str) -> Result<()> {
-    let rows = disk.open_state(0).await?;
+    let members = vec![Member {
+        id,
+        address: address.to_owned(),
+        votes: true,
+        ..Member::default()
+    }];
+    let head = Head {
+        id,
+        membership: Some(Membership {
+            members,
+            ..Membership::default()
+        }),
+        ..Head::default()
+    };
+    let root = disk.open(ROOT).await?.open_state(0).await?;
+    let listed_at = revision_of(&*root).await?.0;
+    for zone in disk.listed_zones(&*root).await? {
+        begin(
+            disk,
+            &zone,
+            Head {
+                listed_at,
+                ..head.clone()
+            },
+        )
+        .await?;
+        disk.close(&zone).await?;
+    }
+    begin(disk, ROOT, head).await
+}
+
+/// What the disk has of a zone counts as entry 1, which no log has. So every other member fetches it as a snapshot.
+pub(crate) async fn begin(disk: &dyn Disk, zone: &str, mut head: Head) -> Result<()> {
+    let rows = disk.open(zone).await?.open_state(0).await?;
     let revision = revision_of(&*rows).await?;
     if revision != Revision::ZERO {
         let position = Position {
@@ -53,32 +85,22 @@ pub(crate) async fn begin_as_first(disk: &dyn Disk, id: u64, address: &str) -> R
         .await
         .map(drop)?;
     }
-    let members = vec![Member {
-        id,
-        address: address.to_owned(),
-        votes: true,
-    }];
-    let membership = Some(Membership {
-        members,
-        index: 1,
-        ..Membership::default()
-    });
+    head.membership.get_or_insert_default().index = 1;
     let head = Head {
         format: FORMAT,
-        id,
         term: 1,
         commit: 1,
         compacted_index: 1,
         compacted_term: 1,
         revision: revision.0,
-        membership,
-        ..Head::default()
+        began_empty: revision == Revision::ZERO,
+        ..head
     };
-    Log::create(disk.log(), head).await
+    Log::create(disk.log(), zone, head).await
 }
 
 /// Has a cluster take an empty disk in, by an [invitation](crate::Operator::invite). It votes once it has been started and
-/// has caught up.
+/// has caught up. A witness keeps the log and nothing that comes of it.
 ///
 /// # Errors
 ///
@@ -88,6 +110,7 @@ pub async fn join(
     disk: &dyn Disk,
     address: &str,
     token: &str,
+    is_witness: bool,
     entropy: &dyn Entropy,
 ) -> Result<Credentials> {
     let (invitation, trust) = read_token(token)?;
@@ -101,6 +124,7 @@ pub async fn join(
         ticket: invitation.ticket,
         address: address.to_owned(),
         secret,
+        is_witness,
     };
     let ask = async |at: &str| {
         JoiningServiceClient::new(dialer.channel(at, None))
@@ -123,74 +147,23 @@ pub(crate) async fn begin_as_learner(
     id: u64,
     membership: Membership,
 ) -> Result<()> {
+    let head = Head {
+        id,
+        is_witness: membership.get(id).is_some_and(|own| own.is_witness),
+        membership: Some(membership),
+        ..Head::default()
+    };
+    begin_empty(disk, ROOT, head).await
+}
+
+pub(crate) async fn begin_empty(disk: &dyn Disk, zone: &str, head: Head) -> Result<()> {
     Log::create(
         disk.log(),
+        zone,
         Head {
             format: FORMAT,
-            id,
-            membership: Some(membership),
-            ..Head::default()
+            ..head
         },
     )
     .await
-}
-
-/// How a stopped node goes on alone when the majority of its cluster is lost for good.
-pub struct Recovery {
-    /// The entries up to this one were committed, as far as the node has stored that.
-    pub committed: u64,
-    /// It keeps those up to this one too, acknowledged or not. What only the others had after it is lost.
-    pub last: u64,
-    /// The ids and addresses of the members that are removed.
-    pub removed: Vec<(String, String)>,
-    log: Log,
-    head: Head,
-}
-
-impl Recovery {
-    /// Changes nothing.
-    ///
-    /// # Errors
-    ///
-    /// `Conflict` for a node that has never caught up, and whatever the stores answer.
-    pub async fn plan(disk: &dyn Disk) -> Result<Self> {
-        let (log, head, entries) = Log::open(disk.log()).await?;
-        let last = head.compacted_index + entries.len() as u64;
-        if last == 0 {
-            return Err(nexus_kernel::Error::conflict(
-                "this node has nothing of the cluster yet; recover another",
-            ));
-        }
-        let others = head
-            .members()
-            .members
-            .iter()
-            .filter(|member| member.id != head.id);
-        let removed = others
-            .map(|member| (shown(member.id), member.address.clone()))
-            .collect();
-        Ok(Self {
-            committed: head.commit,
-            last,
-            removed,
-            log,
-            head,
-        })
-    }
-
-    /// # Errors
-    ///
-    /// Whatever the stores answer.
-    pub async fn apply(mut self) -> Result<()> {
-        let (id, membership) = (self.head.id, self.head.membership.get_or_insert_default());
-        let others = membership.members.extract_if(.., |member| member.id != id);
-        membership.removed.extend(others.map(|member| member.id));
-        membership
-            .members
-            .iter_mut()
-            .for_each(|member| member.votes = true);
-        // So that changes of the members which are still in the log are passed over.
-        membership.index = self.last;
-        self.log.set_head(self.head).await
-    }
 }

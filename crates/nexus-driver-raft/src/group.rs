@@ -1,30 +1,35 @@
-//! Raft for one node. Nothing here waits: what takes time is handed to the log's task or to the state's, which say when
+//! Raft for one zone on one node. Nothing here waits: what takes time is handed to the log's task or to the state's, which say when
 //! it is done. So a slow disk delays no heartbeat.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use nexus_kernel::{Error, Metastore, Result};
-use raft::eraftpb::{Entry, Message, MessageType};
+use nexus_kernel::{Error, Metastore, MetastoreSnapshot, Result};
+use raft::eraftpb::{Entry, MessageType};
 use raft::{Config, RawNode, StateRole};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 
 use crate::config::{ELECTION_TICKS, HEARTBEAT_TICKS, LOG_BYTES_MAX, STALL_TICKS, Tuning};
 use crate::error::unreadable;
 use crate::log::Write;
-use crate::network::{Network, SnapshotParts};
+use crate::network::{Letter, Network, SnapshotParts};
 use crate::wire::{Head, Member, Membership, shown};
 
+mod alignment;
 mod catching_up;
+mod checks;
 mod entries;
+mod following;
 mod leading;
 mod logger;
 mod members;
 mod ready;
 
+pub(crate) use alignment::Goal;
 use catching_up::CatchingUp;
 use entries::Entries;
+pub(crate) use following::Root;
 use leading::Leading;
 pub(crate) use leading::{Proposal, Term};
 
@@ -48,17 +53,23 @@ pub(crate) enum Task {
         membership: Membership,
         reply: oneshot::Sender<Result<SnapshotParts>>,
     },
-    Fetch(Member),
+    Fetch(Vec<Member>),
     DiscardFetched,
     Switch(u64),
 }
 
 /// What a group works with.
 pub(crate) struct Outlets {
+    pub(crate) zone: Arc<str>,
+    /// None of the root zone itself.
+    pub(crate) root: Option<Root>,
     pub(crate) network: Arc<dyn Network>,
     pub(crate) log: mpsc::UnboundedSender<Write>,
     pub(crate) state: mpsc::UnboundedSender<Task>,
     pub(crate) role: watch::Sender<Role>,
+    /// Rung when it comes to lead. A watch wakes those who wait in an order of chance, and no run could be replayed.
+    pub(crate) has_won: Arc<Notify>,
+    pub(crate) members: watch::Sender<Membership>,
 }
 
 pub(crate) struct Group {
@@ -70,6 +81,11 @@ pub(crate) struct Group {
     heard: BTreeMap<u64, u64>,
     /// The tick, term and place of the last entries that each was sent.
     appended: BTreeMap<u64, [u64; 3]>,
+    /// Those who have said that they would rather not lead.
+    declining: BTreeSet<u64>,
+    is_drained: bool,
+    /// A witness lets no entry after this one go: it may have the only second copy.
+    kept_by_all: u64,
     /// Members that it has heard from before the log told it of them.
     unlisted: BTreeMap<u64, Member>,
     /// How many writes the log was given, and how many of them are durable.
@@ -84,6 +100,13 @@ pub(crate) struct Group {
     moved: [u64; 2],
     leading: Option<Leading>,
     catching_up: Option<CatchingUp>,
+    /// How many snapshots it has begun to fetch.
+    offers: usize,
+    /// The rows as of the last `Check`, with its index and the tick at which it was applied.
+    checked: Option<(u64, u64, Arc<dyn MetastoreSnapshot>)>,
+    /// The tick at which a quarantined node stops.
+    stops_at: Option<u64>,
+    rest: following::Rest,
 }
 
 impl Group {
@@ -97,6 +120,9 @@ impl Group {
         if applied > head.compacted_index + entries.len() as u64 {
             return Err(unreadable("the end of the log"));
         }
+        if head.is_quarantined {
+            return Err(checks::quarantined());
+        }
         // The commit index is stored only along with other things. Raft panics if it is behind what was applied.
         head.commit = head.commit.max(applied);
         let config = Config {
@@ -104,7 +130,9 @@ impl Group {
             applied,
             election_tick: ELECTION_TICKS,
             heartbeat_tick: HEARTBEAT_TICKS,
-            check_quorum: true,
+            max_election_tick: 4 * ELECTION_TICKS,
+            // Its followers refuse votes until they have ticked for a while, which those of other zones never do.
+            check_quorum: out.root.is_none(),
             pre_vote: true,
             // Followers serve nothing, so the next heartbeat is soon enough.
             skip_bcast_commit: true,
@@ -120,6 +148,9 @@ impl Group {
             ticks: 0,
             heard: BTreeMap::new(),
             appended: BTreeMap::new(),
+            declining: BTreeSet::new(),
+            is_drained: false,
+            kept_by_all: 0,
             unlisted: BTreeMap::new(),
             writes: 0,
             written: 0,
@@ -130,19 +161,44 @@ impl Group {
             moved: [0; 2],
             leading: None,
             catching_up: None,
+            offers: 0,
+            checked: None,
+            stops_at: None,
+            rest: following::Rest::default(),
         };
-        if group.members().voters().eq([config.id]) {
+        if group.out.root.is_none() && group.members().voters().eq([config.id]) {
             logger::ignored(group.raw.campaign());
         }
         Ok(group)
     }
 
-    fn id(&self) -> u64 {
+    pub(crate) fn id(&self) -> u64 {
         self.raw.raft.id
     }
 
     pub(crate) fn members(&self) -> &Membership {
         self.raw.store().head.members()
+    }
+
+    pub(crate) fn is_witness(&self) -> bool {
+        self.raw.store().head.is_witness
+    }
+
+    /// Whether it leads only where no other can, and then hands over.
+    fn declines(&self) -> bool {
+        self.out.root.is_none() && (self.is_witness() || self.is_drained)
+    }
+
+    /// # Errors
+    ///
+    /// `Unavailable` of a witness.
+    pub(crate) fn rows(&self) -> Result<Arc<dyn Metastore>> {
+        if self.is_witness() {
+            return Err(Error::unavailable(
+                "a witness has no files; ask another node",
+            ));
+        }
+        Ok(Arc::clone(&self.rows))
     }
 
     fn member(&self, id: u64) -> Option<&Member> {
@@ -162,23 +218,38 @@ impl Group {
     pub(crate) fn tick(&mut self) {
         self.ticks += 1;
         self.resign_if_stalled();
+        self.let_checked_go();
+        self.rest.is_stirred = false;
         if self.is_switching() {
             return;
         }
+        match self.out.root {
+            None => self.tick_as_root(),
+            Some(_) => self.tick_after_root(),
+        }
+        if self.raw.raft.state == StateRole::Leader {
+            self.promote();
+            self.offer_snapshots_again();
+        }
+        self.ask_for_compaction();
+    }
+
+    fn tick_as_root(&mut self) {
         // Raft would draw it from the system, and no run could be replayed.
         let draw = blake3::hash(
             &[self.tuning.seed, self.id(), self.raw.raft.term]
                 .map(u64::to_le_bytes)
                 .concat(),
         );
-        let timeout = ELECTION_TICKS + usize::from(draw.as_bytes()[0]) % ELECTION_TICKS;
+        let least = if self.declines() { 3 } else { 1 } * ELECTION_TICKS;
+        let timeout = least + usize::from(draw.as_bytes()[0]) % ELECTION_TICKS;
         self.raw.raft.set_randomized_election_timeout(timeout);
         self.raw.tick();
-        if self.raw.raft.state == StateRole::Leader {
-            self.promote();
-            self.offer_snapshots_again();
+        self.see_off();
+        if self.declines() && self.serves() {
+            // An error says that no other can lead yet.
+            drop(self.hand_over(None));
         }
-        self.ask_for_compaction();
     }
 
     /// Heartbeats go on whatever the disk does, so no other node would notice.
@@ -197,10 +268,13 @@ impl Group {
             && self.members().voters().count() > 1
         {
             tracing::warn!("the disk of this node stands still, so another is to lead");
-            self.raw
-                .raft
-                .become_follower(self.raw.raft.term, raft::INVALID_ID);
+            self.resign();
         }
+    }
+
+    fn resign(&mut self) {
+        let raft = &mut self.raw.raft;
+        raft.become_follower(raft.term, raft::INVALID_ID);
     }
 
     /// Whether it could serve if it were elected. It votes all the same.
@@ -215,7 +289,8 @@ impl Group {
     /// # Errors
     ///
     /// `PermissionDenied` for a sender that was removed, who is to be told.
-    pub(crate) fn receive(&mut self, message: Message, address: String) -> Result<()> {
+    pub(crate) fn receive(&mut self, letter: Letter, address: String) -> Result<()> {
+        let message = letter.message;
         if self.members().removed.contains(&message.from) {
             return Err(Error::denied(
                 "this node was removed from its cluster; empty its data folder before it joins again",
@@ -227,22 +302,30 @@ impl Group {
         }
         let id = message.from;
         self.heard.insert(id, self.ticks);
+        self.kept_by_all = self.kept_by_all.max(letter.kept_by_all);
+        if letter.declines {
+            self.declining.insert(id);
+        } else {
+            self.declining.remove(&id);
+        }
         if self.member(id).is_none() {
             self.unlisted.insert(
                 id,
                 Member {
                     id,
                     address,
-                    votes: true,
+                    ..Member::default()
                 },
             );
         }
         match message.get_msg_type() {
             MessageType::MsgSnapshot => self.take_offer(message),
             MessageType::MsgAppend if self.raw.store().bytes() > LOG_BYTES_MAX => {}
-            MessageType::MsgTimeoutNow if !self.is_fit() => {}
+            MessageType::MsgTimeoutNow if !self.is_fit() || self.declines() => {}
+            MessageType::MsgHup => self.stand(),
             _ => logger::ignored(self.raw.step(message)),
         }
+        self.rest.has_heard_leader |= id == self.raw.raft.leader_id;
         Ok(())
     }
 
@@ -254,7 +337,8 @@ impl Group {
 
     fn ask_for_compaction(&mut self) {
         let (log, kept) = (self.raw.store(), self.tuning.kept_bytes);
-        let is_long = log.bytes() > kept + kept / 4 && self.applied > log.head.compacted_index;
+        let is_long = log.bytes() > kept + kept / 4
+            && self.dispensable(self.applied) > log.head.compacted_index;
         // Else one that fetches a snapshot for long would need the next when it is done.
         let is_awaited = log.bytes() < 4 * kept && self.has_laggard();
         if is_long && !is_awaited && !self.is_syncing {
@@ -263,11 +347,19 @@ impl Group {
         }
     }
 
+    /// The last entry that may go, when the state has this one.
+    fn dispensable(&self, index: u64) -> u64 {
+        match self.is_witness() {
+            true => index.min(self.kept_by_all),
+            false => index,
+        }
+    }
+
     /// The state is durable up to this entry.
     pub(crate) fn synced(&mut self, index: u64, revision: u64) {
         self.raw.mut_store().head.revision = revision;
         self.is_syncing = false;
-        let kept = self.tuning.kept_bytes;
+        let (index, kept) = (self.dispensable(index), self.tuning.kept_bytes);
         self.raw.mut_store().compact(index, kept);
         self.write(false, Vec::new());
     }

@@ -1,4 +1,4 @@
-//! The stores of a cluster, for the node that leads it.
+//! The stores of a zone, for the node that leads it.
 
 use std::sync::Arc;
 
@@ -73,7 +73,7 @@ impl Leadership {
     }
 
     fn check_room(&self) -> Result<()> {
-        if self.replica.disk.has_room() {
+        if self.replica.stores.has_room() {
             return Ok(());
         }
         Err(Error::limit(
@@ -82,7 +82,7 @@ impl Leadership {
     }
 
     /// Once it has found room, the entry is on its way whatever becomes of this future.
-    async fn propose(&self, what: What) -> Result<Outcome> {
+    pub(crate) async fn propose(&self, what: What) -> Result<Outcome> {
         let command = Command { what: Some(what) }.encode_to_vec();
         let bytes = u32::try_from(command.len())
             .unwrap_or(u32::MAX)

@@ -1,5 +1,5 @@
-//! A [`Metastore`](nexus_kernel::Metastore) and an [`ObjectStore`](nexus_kernel::ObjectStore) that several nodes keep
-//! together, by Raft.
+//! For each zone a [`Metastore`](nexus_kernel::Metastore) and an [`ObjectStore`](nexus_kernel::ObjectStore) that several
+//! nodes keep together, by a group of Raft.
 //!
 //! Transactions and blobs are entries of one log, and each node does them to stores of its own. So a blob is on a
 //! quorum of disks before the commit that names it, by the same proof. The node that leads is given a [`Leadership`]:
@@ -7,18 +7,21 @@
 //!
 //! | file | holds |
 //! | --- | --- |
-//! | `driver` | a running member: a replica with its port |
+//! | `driver` | a running member: a host with its port |
+//! | `host` | all zones of a node, over any network and disk; the clock is the runtime's |
 //! | `leadership` | the stores of one term |
-//! | `replica` | the three tasks of a node, over any network and disk; the clock is the runtime's |
+//! | `replica` | the three tasks of one zone on it |
 //! | `group` | the first: Raft itself, which never waits |
 //! | `log` | the second: entries on their way to the disk |
 //! | `state` | the third: committed entries on their way into the stores; snapshots |
+//! | `sources` | fetching from the other nodes |
 //! | `config` | how long and how much |
 //! | `command` | transactions as entries |
 //! | `disk`, `network` | what a replica stands on |
 //! | `peers` | the network that there is: gRPC over mutual TLS, and tunnels for clients |
 //! | `credentials` | the cluster's authority, and invitations |
 //! | `founding` | how a disk comes to be a member's |
+//! | `recovery` | going on without a quorum |
 //! | `operator` | asking and changing a running cluster |
 #![deny(missing_docs)]
 
@@ -30,21 +33,25 @@ mod driver;
 mod error;
 mod founding;
 mod group;
+mod host;
 mod leadership;
 mod log;
 mod network;
 mod operator;
 mod peers;
+mod recovery;
 mod replica;
+mod sources;
 mod state;
 #[cfg(test)]
 mod tests;
 mod wire;
 
 pub use credentials::Credentials;
-pub use disk::Disk;
+pub use disk::{Disk, ROOT, ZoneDisk};
 pub use driver::Cluster;
-pub use founding::{Recovery, found, join};
+pub use founding::{found, join};
 pub use leadership::Leadership;
-pub use operator::{ClusterStatus, MemberStatus, Operator};
+pub use operator::{Checked, ClusterStatus, MemberStatus, Operator};
 pub use peers::Connection;
+pub use recovery::{REVISIONS_LEFT_OUT, RecoveredZone, Recovery};

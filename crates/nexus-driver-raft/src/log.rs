@@ -1,9 +1,9 @@
-//! The log on the disk, as rows of a metastore, whose flushes, checksums and recovery it so has.
+//! The logs of all zones on the disk, as rows of one metastore, whose group commit, checksums and recovery they so have.
 //!
 //! | key | value |
 //! | --- | --- |
-//! | `h` | the [`Head`] |
-//! | `e`, index, how many pieces follow | a piece of an entry, which may be larger than a value |
+//! | `h`, zone | its [`Head`] |
+//! | `e`, zone, 0, index, how many pieces follow | a piece of an entry, which may be larger than a value |
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -20,7 +20,6 @@ use crate::wire::{self, Head};
 /// The layout that this build reads and writes.
 pub(crate) const FORMAT: u32 = 1;
 
-const HEAD: &[u8] = b"h";
 const PIECE_BYTES: usize = 1 << 20;
 /// A transaction is sent on when it has so much: well within `Limits::STANDARD`.
 const TXN_BYTES: usize = 16 << 20;
@@ -37,37 +36,101 @@ pub(crate) struct Write {
 
 pub(crate) struct Log {
     store: Arc<dyn Metastore>,
+    keys: Keys,
     /// The indexes that may have rows.
     stored: Range<u64>,
 }
 
-/// Counts down, so that an entry is whole when its piece 0 is there, and pieces sort in their order.
-fn key(index: u64, following: u8) -> Bytes {
-    [&b"e"[..], &index.to_be_bytes(), &[!following]]
-        .concat()
-        .into()
-}
+struct Keys(Arc<str>);
 
-fn rows_of(indexes: Range<u64>) -> KeyRange {
-    KeyRange {
-        start: key(indexes.start, u8::MAX),
-        end: key(indexes.end, u8::MAX),
+impl Keys {
+    fn head(&self) -> Bytes {
+        [b"h", self.0.as_bytes()].concat().into()
+    }
+
+    /// Counts down, so that an entry is whole when its piece 0 is there, and pieces sort in their order.
+    fn piece(&self, index: u64, following: u8) -> Bytes {
+        let (zone, index) = (self.0.as_bytes(), index.to_be_bytes());
+        [b"e", zone, &[0], &index, &[!following]].concat().into()
+    }
+
+    fn entries(&self, indexes: Range<u64>) -> KeyRange {
+        KeyRange {
+            start: self.piece(indexes.start, u8::MAX),
+            end: self.piece(indexes.end, u8::MAX),
+        }
     }
 }
 
 impl Log {
-    /// In a store that has none.
-    pub(crate) async fn create(store: Arc<dyn Metastore>, head: Head) -> Result<()> {
+    fn unread(store: Arc<dyn Metastore>, zone: &str) -> Self {
         Self {
             store,
+            keys: Keys(zone.into()),
             stored: 0..0,
         }
-        .set_head(head)
-        .await
     }
 
-    pub(crate) async fn open(store: Arc<dyn Metastore>) -> Result<(Self, Head, Vec<Entry>)> {
-        let head = store.get(HEAD, Freshness::Local).await?;
+    /// Of a zone that has none.
+    pub(crate) async fn create(store: Arc<dyn Metastore>, zone: &str, head: Head) -> Result<()> {
+        let (clears, entries) = (false, Vec::new());
+        Self::unread(store, zone)
+            .write(vec![Write {
+                head,
+                clears,
+                entries,
+            }])
+            .await
+    }
+
+    pub(crate) async fn exists(store: &dyn Metastore, zone: &str) -> Result<bool> {
+        let head = Keys(zone.into()).head();
+        Ok(store.get(&head, Freshness::Local).await?.is_some())
+    }
+
+    /// The zones that have one, but for the root zone.
+    pub(crate) async fn others(store: &dyn Metastore) -> Result<Vec<(String, Head)>> {
+        let (mut heads, mut rest) = (Vec::new(), KeyRange::prefix("h"));
+        rest.start = "h\0".into();
+        loop {
+            let page = store
+                .scan(Scan::forward(rest.clone(), 1_000), Freshness::Local)
+                .await?;
+            for row in page.entries {
+                rest.start = [&row.key[..], &[0]].concat().into();
+                let zone = String::from_utf8_lossy(&row.key[1..]).into_owned();
+                heads.push((zone, wire::decode("the log", row.value.bytes)?));
+            }
+            if !page.more {
+                return Ok(heads);
+            }
+        }
+    }
+
+    /// The last entry that has a row; 0 if none has.
+    pub(crate) async fn end(store: &dyn Metastore, zone: &str) -> Result<u64> {
+        let last = Scan::backward(Keys(zone.into()).entries(0..u64::MAX), 1);
+        let page = store.scan(last, Freshness::Local).await?;
+        let index = page
+            .entries
+            .first()
+            .and_then(|row| row.key.split_last()?.1.last_chunk().copied());
+        Ok(index.map_or(0, u64::from_be_bytes))
+    }
+
+    pub(crate) async fn erase(store: Arc<dyn Metastore>, zone: &str) -> Result<()> {
+        let log = Self::unread(store, zone);
+        let entries = Op::DeleteRange(log.keys.entries(0..u64::MAX));
+        log.commit(vec![Op::Delete(log.keys.head()), entries], Durability::Sync)
+            .await
+    }
+
+    pub(crate) async fn open(
+        store: Arc<dyn Metastore>,
+        zone: &str,
+    ) -> Result<(Self, Head, Vec<Entry>)> {
+        let mut log = Self::unread(store, zone);
+        let head = log.store.get(&log.keys.head(), Freshness::Local).await?;
         let mut head: Head =
             wire::decode("the log", head.ok_or_else(|| unreadable("the log"))?.bytes)?;
         if head.format != FORMAT || head.membership.is_none() {
@@ -75,34 +138,22 @@ impl Log {
             return Err(Error::unsupported(message).with("format", head.format));
         }
         let first = head.compacted_index + 1;
-        let entries = read_entries(&*store, first).await?;
+        let entries = read_entries(&*log.store, &log.keys, first).await?;
         let end = first + entries.len() as u64;
         // A crash may have come between a head and the entries that it counts as committed.
         head.commit = head.commit.min(end - 1);
         // Or in the middle of one.
-        let stored = first..end + 1;
-        Ok((Self { store, stored }, head, entries))
-    }
-
-    pub(crate) async fn set_head(&mut self, head: Head) -> Result<()> {
-        let (clears, entries) = (false, Vec::new());
-        self.write(vec![Write {
-            head,
-            clears,
-            entries,
-        }])
-        .await
+        log.stored = first..end + 1;
+        Ok((log, head, entries))
     }
 
     /// With one flush. A crash keeps a beginning of it, in which a head comes with what it removes.
     pub(crate) async fn write(&mut self, writes: Vec<Write>) -> Result<()> {
         let (mut ops, mut bytes) = (Vec::new(), 0);
         for write in writes {
-            ops.extend(self.make_way(&write).map(rows_of).map(Op::DeleteRange));
-            ops.push(Op::Put(
-                Bytes::from_static(HEAD),
-                write.head.encode_to_vec().into(),
-            ));
+            let gone = self.make_way(&write);
+            ops.extend(gone.map(|indexes| Op::DeleteRange(self.keys.entries(indexes))));
+            ops.push(Op::Put(self.keys.head(), write.head.encode_to_vec().into()));
             for entry in write.entries {
                 let mut rest = Bytes::from(
                     entry
@@ -119,7 +170,7 @@ impl Log {
                     let following =
                         u8::try_from(following).expect("an entry has less than 256 MiB");
                     bytes += piece.len();
-                    ops.push(Op::Put(key(entry.index, following), piece));
+                    ops.push(Op::Put(self.keys.piece(entry.index, following), piece));
                 }
                 self.stored.end = entry.index + 1;
             }
@@ -152,19 +203,19 @@ impl Log {
 }
 
 /// Those that are whole.
-async fn read_entries(store: &dyn Metastore, first: u64) -> Result<Vec<Entry>> {
+async fn read_entries(store: &dyn Metastore, keys: &Keys, first: u64) -> Result<Vec<Entry>> {
     let (mut entries, mut pieces) = (Vec::new(), Vec::new());
-    let mut rest = rows_of(first..u64::MAX);
+    let mut rest = keys.entries(first..u64::MAX);
     loop {
         let scan = Scan::forward(rest.clone(), 10_000).bytes_max(TXN_BYTES);
         let page = store.scan(scan, Freshness::Local).await?;
         for row in page.entries {
             let index = first + entries.len() as u64;
             pieces.extend_from_slice(&row.value.bytes);
-            if row.key == key(index, 0) {
+            if row.key == keys.piece(index, 0) {
                 let entry = Entry::parse_from_bytes(&std::mem::take(&mut pieces));
                 entries.push(entry.map_err(|why| unreadable("an entry").because(why))?);
-            } else if !rows_of(index..index + 1).contains(&row.key) {
+            } else if !keys.entries(index..index + 1).contains(&row.key) {
                 return Err(unreadable("an entry").with("missing", index));
             }
             rest.start = [&row.key[..], &[0]].concat().into();

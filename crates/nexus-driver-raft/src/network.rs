@@ -1,4 +1,6 @@
-//! How a replica reaches the others.
+//! How a node reaches the others. What each call does is said in `transport.proto`.
+
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -6,17 +8,35 @@ use futures::stream::BoxStream;
 use nexus_kernel::Result;
 use raft::eraftpb::Message;
 
-use crate::wire::{Member, SnapshotPart};
+use crate::wire::{BlobName, Finding, Listing, LogEnds, Member, SnapshotPart};
 
 pub(crate) type SnapshotParts = BoxStream<'static, Result<SnapshotPart>>;
 
+/// A message of Raft, and what else its sender has to say: a [`Delivery`](crate::wire::Delivery) without its address.
+#[derive(Clone)]
+pub(crate) struct Letter {
+    pub(crate) zone: Arc<str>,
+    pub(crate) message: Message,
+    pub(crate) declines: bool,
+    pub(crate) kept_by_all: u64,
+}
+
 #[async_trait]
 pub(crate) trait Network: Send + Sync + 'static {
-    /// Never waits. The message may be lost, come late or come twice.
-    fn send(&self, to: &Member, message: Message);
+    /// Never waits. The letter may be lost, come late or come twice.
+    fn send(&self, to: &Member, letter: Letter);
 
-    async fn snapshot(&self, from: &Member) -> Result<SnapshotParts>;
+    async fn snapshot(&self, from: &Member, zone: &str) -> Result<SnapshotParts>;
 
-    /// None if it has no such blob.
-    async fn blob(&self, from: &Member, key: &str) -> Result<Option<Bytes>>;
+    async fn blob(&self, from: &Member, zone: &str, key: &str) -> Result<Option<Bytes>>;
+
+    async fn blobs(&self, from: &Member, zone: &str, after: &str) -> Result<Vec<BlobName>>;
+
+    async fn zones(&self, from: &Member) -> Result<Listing>;
+
+    async fn logs(&self, from: &Member) -> Result<LogEnds>;
+
+    async fn examine(&self, who: &Member, zone: &str, index: u64) -> Result<Finding>;
+
+    async fn quarantine(&self, who: &Member) -> Result<()>;
 }

@@ -7,9 +7,10 @@ use nexus_service_api::Entropy;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::credentials::Credentials;
-use crate::error::from_status;
+use crate::disk::ROOT;
+use crate::error::answer;
 use crate::peers::Dialer;
-use crate::wire::{NodeId, Nothing, Status, shown};
+use crate::wire::{Finding, NodeId, Nothing, Status, ZoneId, shown};
 
 /// How long the leader is looked for, and how long each node has to answer.
 const PATIENCE: Duration = Duration::from_secs(15);
@@ -27,6 +28,8 @@ pub struct ClusterStatus {
     pub committed: u64,
     /// In the order in which they joined.
     pub members: Vec<MemberStatus>,
+    /// How many zones have yet to follow a change of the members.
+    pub zones_behind: u64,
 }
 
 /// One node of a cluster.
@@ -39,10 +42,50 @@ pub struct MemberStatus {
     pub address: String,
     /// False until it has caught up.
     pub votes: bool,
+    /// It is being removed.
+    pub is_leaving: bool,
+    /// It keeps the log, and no files.
+    pub is_witness: bool,
+    /// As the leader knows it.
+    pub is_drained: bool,
     /// Whether the leader has heard of it within half a second; without a leader, whether it answers who asks.
     pub answers: bool,
-    /// How many committed entries it lacks.
+    /// How many committed entries of the root zone it lacks.
     pub behind: u64,
+}
+
+/// What a check has found of one zone on one node.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Checked {
+    /// Where the others reach the node.
+    pub address: String,
+    /// Why it was not checked.
+    pub failure: Option<String>,
+    /// Of all its rows, as of the same entry on each node.
+    pub checksum: Vec<u8>,
+    /// How many blobs were read.
+    pub blobs: u64,
+    /// How many were damaged or missing, and came from another node.
+    pub mended: u64,
+    /// How many are damaged, and whole on no node that answers.
+    pub lost: u64,
+    /// Its rows differ from those of most nodes, so it has stopped for good.
+    pub is_quarantined: bool,
+}
+
+impl From<Finding> for Checked {
+    fn from(found: Finding) -> Self {
+        Self {
+            address: found.member.unwrap_or_default().address,
+            failure: found.failure,
+            checksum: found.checksum.into(),
+            blobs: found.blobs,
+            mended: found.mended,
+            lost: found.lost,
+            is_quarantined: found.is_quarantined,
+        }
+    }
 }
 
 /// All of its calls answer `Unavailable` if the member whose credentials it has does not run.
@@ -109,6 +152,9 @@ impl Operator {
                 id: shown(member.id),
                 address: member.address,
                 votes: member.votes,
+                is_leaving: member.is_leaving,
+                is_witness: member.is_witness,
+                is_drained: one.declines && !member.is_witness,
                 answers: one.answers,
                 behind,
             })
@@ -118,6 +164,7 @@ impl Operator {
             term: status.term,
             committed: status.commit,
             members: members.collect(),
+            zones_behind: status.zones_behind,
         })
     }
 
@@ -140,11 +187,81 @@ impl Operator {
     pub async fn remove(&self, node: &str) -> Result<()> {
         let status = self.own_status().await?;
         let id = find(&status, node)?;
-        with_the_leader(&addresses(&status), async |at| {
-            self.dialer.peer(at, None).remove(id).await
-        })
-        .await
-        .map(drop)
+        let mut behind = 0;
+        loop {
+            let remove = async |at: &str| self.dialer.peer(at, None).remove(id).await;
+            let Err(error) = with_the_leader(&addresses(&status), remove).await else {
+                return Ok(());
+            };
+            // Many zones take longer than the leader is waited for.
+            let now = self.status().await.map_or(0, |status| status.zones_behind);
+            if error.kind() != Kind::Unavailable
+                || now == 0
+                || now == std::mem::replace(&mut behind, now)
+            {
+                return Err(error);
+            }
+        }
+    }
+
+    /// Has a node hand over, lead only where no other can, and refuse new clients; until it is started again.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` for a node that is no member, `Conflict` if the cluster could not go on without it.
+    pub async fn drain(&self, node: &str) -> Result<()> {
+        let id = find(&self.own_status().await?, node)?.id;
+        let (drained, others): (Vec<_>, Vec<_>) = self
+            .status()
+            .await?
+            .members
+            .into_iter()
+            .partition(|member| member.id == shown(id));
+        let voters = drained
+            .iter()
+            .chain(&others)
+            .filter(|member| member.votes)
+            .count();
+        let mut left = others
+            .iter()
+            .filter(|member| member.votes && member.answers && !member.is_drained);
+        if left.clone().count() <= voters / 2 || left.all(|member| member.is_witness) {
+            return Err(Error::conflict(
+                "the cluster could not go on without this node; start the others, or again those that are drained, first",
+            ));
+        }
+        for member in drained {
+            answered(
+                self.dialer
+                    .peer(&member.address, Some(id))
+                    .drain(Nothing {}),
+            )
+            .await?;
+        }
+        Ok(())
+    }
+
+    /// The ids of all zones, the root zone's first.
+    ///
+    /// # Errors
+    ///
+    /// See the type.
+    pub async fn zones(&self) -> Result<Vec<String>> {
+        let list = async |at: &str| self.dialer.peer(at, None).list_zones(Nothing {}).await;
+        let listing = with_the_leader(&addresses(&self.own_status().await?), list).await?;
+        Ok([ROOT.to_owned()].into_iter().chain(listing.zones).collect())
+    }
+
+    /// Compares the nodes, has each read all its blobs of a zone and mend them, and quarantines one whose rows differ.
+    ///
+    /// # Errors
+    ///
+    /// `Unavailable` without a leader, or when that changes meanwhile.
+    pub async fn check(&self, zone: &str) -> Result<Vec<Checked>> {
+        let status = self.own_status().await?;
+        let mut leader = self.dialer.peer(&addresses(&status)[0], None);
+        let found = answer(leader.check_zone(ZoneId { id: zone.into() }).await)?;
+        Ok(found.findings.into_iter().map(Checked::from).collect())
     }
 
     /// Has a node lead, by its id or address.
@@ -191,10 +308,8 @@ fn find(status: &Status, node: &str) -> Result<NodeId> {
 async fn answered<T>(
     call: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
 ) -> Result<T> {
-    let answer = timeout(ANSWER_WITHIN, call)
-        .await
-        .map_err(|_| Error::unavailable("no answer in time"))?;
-    answer.map(tonic::Response::into_inner).map_err(from_status)
+    let answered = timeout(ANSWER_WITHIN, call).await;
+    answer(answered.map_err(|_| Error::unavailable("no answer in time"))?)
 }
 
 /// Asks one after the other, until one leads. The call has to be one that may be made twice.

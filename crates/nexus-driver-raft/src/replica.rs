@@ -1,22 +1,23 @@
-//! One node of a cluster, over any network and disk: the group, the log and the state, each in a task.
+//! One zone on one node, over any network and disk: the group, the log and the state, each in a task.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use futures::FutureExt;
 use nexus_kernel::{Error, Result};
-use raft::eraftpb::Message;
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 
 use crate::config::{TICK, Tuning};
-use crate::disk::Disk;
+use crate::disk::{Disk, ZoneDisk};
 use crate::error::stopped;
-use crate::group::{Group, Outlets, Role, Task};
+use crate::group::{Group, Outlets, Role, Root, Task};
 use crate::log::{Log, Write};
 use crate::network::{Network, SnapshotParts};
-use crate::state::State;
+use crate::sources::Sources;
+use crate::state::{Outcome, State};
+use crate::wire::{Member, Membership};
 
 /// Most bytes of entries that are proposed and not applied. A larger one goes alone.
 pub(crate) const UNAPPLIED_BYTES_MAX: u32 = 32 << 20;
@@ -31,7 +32,13 @@ type Call = Box<dyn FnOnce(&mut Group) + Send>;
 #[derive(Clone)]
 pub(crate) struct Replica {
     calls: mpsc::UnboundedSender<Call>,
+    pub(crate) zone: Arc<str>,
     pub(crate) role: watch::Receiver<Role>,
+    pub(crate) has_won: Arc<Notify>,
+    pub(crate) members: watch::Receiver<Membership>,
+    /// While there is a copy with this, the zone stays open.
+    _hold: Option<Arc<()>>,
+    pub(crate) stores: Arc<dyn ZoneDisk>,
     pub(crate) room: Arc<Semaphore>,
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) network: Arc<dyn Network>,
@@ -46,14 +53,23 @@ impl Replica {
         disk: Arc<dyn Disk>,
         network: Arc<dyn Network>,
         tuning: Tuning,
+        zone: Arc<str>,
+        root: Option<Root>,
     ) -> Result<(Self, Tasks)> {
-        let (log, head, entries) = Log::open(disk.log()).await?;
-        let state = State::open(Arc::clone(&disk), &head).await?;
+        let (log, head, entries) = Log::open(disk.log(), &zone).await?;
+        let stores = disk.open(&zone).await?;
+        let state = State::open(Arc::clone(&stores), &head).await?;
+        let (tell_members, members) = watch::channel(head.members().clone());
         let ((calls, called), (role, roles)) =
             (mpsc::unbounded_channel(), watch::channel(Role::Nobody));
         let ((to_log, writes), (to_state, work)) =
             (mpsc::unbounded_channel(), mpsc::unbounded_channel());
+        let has_won = Arc::new(Notify::new());
         let out = Outlets {
+            has_won: Arc::clone(&has_won),
+            zone: Arc::clone(&zone),
+            root,
+            members: tell_members,
             network: Arc::clone(&network),
             log: to_log,
             state: to_state,
@@ -63,7 +79,12 @@ impl Replica {
         let room = Arc::new(Semaphore::new(UNAPPLIED_BYTES_MAX as usize));
         let replica = Self {
             calls,
+            zone,
             role: roles,
+            has_won,
+            members,
+            _hold: None,
+            stores,
             room,
             disk,
             network,
@@ -73,6 +94,13 @@ impl Replica {
         tasks.spawn(loudly(replica.clone().write(log, writes)));
         tasks.spawn(loudly(replica.clone().apply(state, work)));
         Ok((replica, tasks))
+    }
+
+    pub(crate) fn holding(&self, hold: &Arc<()>) -> Self {
+        Self {
+            _hold: Some(Arc::clone(hold)),
+            ..self.clone()
+        }
     }
 
     /// If the replica has stopped, `call` is dropped.
@@ -103,8 +131,13 @@ impl Replica {
         Err(Error::unavailable("the cluster has not agreed in time; ask again").outcome_unknown())
     }
 
-    pub(crate) async fn receive(&self, message: Message, address: String) -> Result<()> {
-        self.ask(|group| group.receive(message, address)).await
+    pub(crate) fn sources(&self, members: Vec<Member>) -> Sources {
+        Sources {
+            network: Arc::clone(&self.network),
+            disk: Arc::clone(&self.disk),
+            zone: Arc::clone(&self.zone),
+            members,
+        }
     }
 
     pub(crate) async fn snapshot(&self) -> Result<SnapshotParts> {
@@ -131,9 +164,14 @@ impl Replica {
             match task {
                 Task::Apply(entries) => {
                     for (index, command, proposal) in entries {
-                        if let (Some(outcome), Some(proposal)) =
-                            (state.apply(index, command).await?, proposal)
+                        let outcome = state.apply(index, command).await?;
+                        // Without the rows, this node is left out of that check.
+                        if let Some(Outcome::Check(_)) = outcome
+                            && let Ok(rows) = state.rows().snapshot().await
                         {
+                            self.tell(move |group| group.keep_checked(index, rows));
+                        }
+                        if let (Some(outcome), Some(proposal)) = (outcome, proposal) {
                             // An error says that nobody waits any more.
                             let _ = proposal.reply.send(Ok(outcome));
                         }
@@ -151,7 +189,7 @@ impl Replica {
                     reply,
                 } => drop(reply.send(state.snapshot(term, membership).await)),
                 Task::Fetch(from) => {
-                    let head = state.fetch(&*self.network, &from).await;
+                    let head = state.fetch(&self.sources(from)).await;
                     self.tell(|group| group.fetched(head));
                 }
                 Task::DiscardFetched => state.discard_fetched().await?,
@@ -174,8 +212,11 @@ async fn decide(mut group: Group, mut calls: mpsc::UnboundedReceiver<Call>) -> R
         group.advance()?;
         tokio::select! {
             biased;
-            _ = ticks.tick() => group.tick(),
-            _ = calls.recv_many(&mut batch, AT_ONCE) => batch.drain(..).for_each(|call| call(&mut group)),
+            _ = ticks.tick(), if group.is_awake() => group.tick(),
+            _ = calls.recv_many(&mut batch, AT_ONCE) => {
+                group.stir();
+                batch.drain(..).for_each(|call| call(&mut group));
+            }
         }
     }
 }

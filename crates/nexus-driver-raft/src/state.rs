@@ -16,12 +16,14 @@ use nexus_kernel::{
 use prost::Message;
 
 use crate::command;
-use crate::disk::Disk;
+use crate::disk::ZoneDisk;
 use crate::error::unreadable;
 use crate::wire::command::What;
 use crate::wire::{self, Command, Head, Position, Transaction};
 
 mod snapshot;
+
+pub(crate) use snapshot::{RowPages, blob_names};
 
 /// The key of the [`Position`]: the greatest there is. A range ends before a key, so none has this one in it.
 pub(crate) static POSITION: [u8; Limits::STANDARD.key_bytes_max] = [0xFF; _];
@@ -44,16 +46,20 @@ pub(crate) enum Outcome {
     Commit(Commit),
     Put(PutOutcome),
     Deleted(bool),
+    /// The rows as of this entry are to be compared.
+    Check(u64),
     /// By every node alike.
     Refused(Error),
 }
 
 pub(crate) struct State {
-    disk: Arc<dyn Disk>,
+    disk: Arc<dyn ZoneDisk>,
     generation: u64,
     rows: Arc<dyn Metastore>,
     blobs: Arc<Blobs>,
     position: Position,
+    /// Its stores stay empty.
+    is_witness: bool,
 }
 
 /// Rows say that the blobs before them are there, so those become durable first.
@@ -64,7 +70,7 @@ struct Blobs {
 }
 
 impl State {
-    pub(crate) async fn open(disk: Arc<dyn Disk>, head: &Head) -> Result<Self> {
+    pub(crate) async fn open(disk: Arc<dyn ZoneDisk>, head: &Head) -> Result<Self> {
         let blobs = Arc::new(Blobs {
             store: disk.objects(),
             // What an earlier process left may not be durable yet.
@@ -94,6 +100,7 @@ impl State {
             rows,
             blobs,
             position,
+            is_witness: head.is_witness,
         })
     }
 
@@ -106,14 +113,14 @@ impl State {
         Arc::clone(&self.rows)
     }
 
-    /// None for an entry that is Raft's own.
+    /// None for an entry that is Raft's own, and of a witness.
     pub(crate) async fn apply(
         &mut self,
         index: u64,
         command: Option<Bytes>,
     ) -> Result<Option<Outcome>> {
         self.position.index = index;
-        let Some(command) = command else {
+        let Some(command) = command.filter(|_| !self.is_witness) else {
             return Ok(None);
         };
         let what = wire::decode::<Command>("an entry", command)?.what;
@@ -128,6 +135,7 @@ impl State {
                 Outcome::Put(self.blobs.put(&put.key, put.data, mode).await?)
             }
             What::DeleteBlob(key) => Outcome::Deleted(self.blobs.delete(&key).await?),
+            What::Check(_) => Outcome::Check(index),
         }))
     }
 
@@ -197,7 +205,7 @@ fn diverged(revision: Revision, position: &Position) -> Error {
 }
 
 async fn open_rows(
-    disk: &dyn Disk,
+    disk: &dyn ZoneDisk,
     generation: u64,
     blobs: &Arc<Blobs>,
 ) -> Result<(Arc<dyn Metastore>, Position)> {

@@ -1,8 +1,10 @@
 //! Whole replicas in one process, on a network and disks that fail as they are told.
 
+mod checks;
 mod contracts;
 mod disk;
 mod log;
 mod simulation;
 mod trouble;
 mod world;
+mod zones;

@@ -49,6 +49,31 @@ impl Membership {
             .map(|member| member.id)
     }
 
+    pub(crate) fn leaving(&self) -> impl Iterator<Item = u64> {
+        let members = self.members.iter();
+        members
+            .filter(|member| member.is_leaving)
+            .map(|member| member.id)
+    }
+
+    /// Those that no other zone is to have.
+    pub(crate) fn outgoing(&self) -> Vec<u64> {
+        self.removed.iter().copied().chain(self.leaving()).collect()
+    }
+
+    pub(crate) fn without(mut self, id: u64) -> Self {
+        self.members.retain(|member| member.id != id);
+        self.removed.push(id);
+        self
+    }
+
+    /// All that have rows and blobs.
+    pub(crate) fn keepers(&self) -> impl Iterator<Item = &Member> {
+        self.members
+            .iter()
+            .filter(|member| !member.is_witness && !member.is_leaving)
+    }
+
     pub(crate) fn conf_state(&self) -> ConfState {
         ConfState::from((self.voters(), self.learners()))
     }

@@ -8,6 +8,8 @@ mod absent;
 mod commands;
 #[cfg(feature = "driver-raft")]
 mod member;
+#[cfg(feature = "driver-raft")]
+mod reports;
 
 #[cfg(not(feature = "driver-raft"))]
 pub(crate) use absent::{run, start};
@@ -23,6 +25,9 @@ pub enum ClusterCommand {
         /// Where the other nodes reach this one.
         #[arg(long, value_name = "HOST:PORT")]
         address: String,
+        /// The folder was imported from a backup: leave out the revisions that the lost cluster may have used after it.
+        #[arg(long)]
+        restored: bool,
     },
     /// Print a token with which one more node may join.
     Invite {
@@ -37,6 +42,9 @@ pub enum ClusterCommand {
         address: String,
         /// What `cluster invite` has printed on a member; `-` reads it from standard input.
         token: String,
+        /// It votes and keeps the log, but has no files and never serves them: a small third node beside two.
+        #[arg(long)]
+        witness: bool,
     },
     /// Show the members, who leads, and how far each is.
     Status {
@@ -54,6 +62,13 @@ pub enum ClusterCommand {
         /// Its id or address.
         node: String,
     },
+    /// Before a node is stopped: it hands over, leads no more, and refuses new clients, until it is started again.
+    Drain {
+        /// Its id or address.
+        node: String,
+    },
+    /// Compare the nodes, and have each read and mend its contents. One that differs from most is quarantined.
+    Check,
     /// When most nodes are lost for good: say what it would mean to go on with this one alone. The node must not run.
     Recover {
         /// Do it.

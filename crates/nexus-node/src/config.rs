@@ -44,6 +44,8 @@ pub struct Config {
     pub sandboxes: Option<SandboxConfig>,
     /// Whether it starts only as a member of a cluster.
     pub requires_cluster: bool,
+    /// These are the settings of a zone beside the root zone, of which there may be a thousand.
+    pub(crate) is_one_of_many: bool,
     /// What the zone is kept in.
     pub stores: StoreConfig,
     /// Where contents come from, if they are to move.
@@ -248,6 +250,7 @@ impl Config {
             listen,
             tls,
             sandboxes: sandboxes(raw)?,
+            is_one_of_many: false,
             requires_cluster: raw.read(&set::CLUSTER_REQUIRED, values::boolean)?,
             stores: StoreConfig {
                 metastore: raw.read(&set::METASTORE, str::parse)?,

@@ -7,11 +7,9 @@ use std::time::Duration;
 
 use nexus_api::ROOT_ZONE;
 use nexus_kernel::{Error, Result};
-use nexus_server::{App, Services, Zones};
 use nexus_service_api::{
     Clock, Context, CreatedKey, KeyService, NewKey, PrincipalKind, Rights, SystemClock,
 };
-use nexus_services::zones::ZoneList;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -89,7 +87,7 @@ impl Node {
             Some(mount) => Some(parts.mount(&config, mount).await?),
             None => None,
         };
-        let (app, mut services) = parts.start_services().await?;
+        let (app, mut services) = parts.others.start_services(&mut parts.root).await?;
         (services.tls, services.sandboxes) = (tls, sandboxes);
         let admin_key = parts.root.keys.bootstrap().await?;
         let stop = CancellationToken::new();
@@ -331,30 +329,20 @@ impl MountedZone {
 impl Parts {
     async fn open(config: &Config) -> Result<Self> {
         drivers::check(config)?;
-        let mut environment = Environment::new(config)?;
+        let environment = Environment::new(config)?;
         let folder = match drivers::needs_data_folder(config) {
             true => Some(DataFolder::open(&config.data)?),
             false => None,
         };
         let place = folder.as_ref().map(DataFolder::path);
         let root = Box::pin(OpenZone::open(ROOT_ZONE, None, config, place, &environment)).await?;
-        environment.rates = Some(Arc::clone(&root.rates));
-        let others = Arc::new(ZoneStores::new(config.clone(), place, environment.clone()));
+        let others = ZoneStores::new(&root, config, place, &environment, None);
         Ok(Self {
             others,
             root,
             environment,
             folder,
         })
-    }
-
-    /// Starts what only a node with doors needs.
-    async fn start_services(&mut self) -> Result<(App, Services)> {
-        let (app, mut services) = self.root.start_services(&self.environment).await?;
-        let list = ZoneList::open(self.root.parts.clone()).await?;
-        let zones = Zones::new(list, self.others.clone(), Arc::clone(&self.root.rates));
-        services.zones = Some(Arc::new(zones));
-        Ok((app, services))
     }
 
     /// Whoever may mount may read the data folder, and so do anything.

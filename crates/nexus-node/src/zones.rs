@@ -6,22 +6,37 @@ use std::fs::{self, DirBuilder, File};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use nexus_kernel::{Error, Result};
-use nexus_server::{App, Services, ZoneHost};
-use nexus_services::zones::ListedZone;
+use nexus_server::{App, Gate, Services, ZoneHost, Zones};
+use nexus_services::zones::{ListedZone, ZoneList};
 use tokio::sync::{Mutex, RwLock};
 use tokio::task::JoinSet;
 
 use crate::config::{Config, StoreUri};
-use crate::drivers;
+use crate::drivers::{self, Drivers, Opening};
 use crate::open_zone::{Environment, OpenZone};
 
 /// The caches of such a zone may take this part of what those of the root zone may.
 const CACHE_SHARE: u64 = 4;
 
+pub(crate) const FOLDER: &str = "zones";
+
+/// The stores of zones, by their ids, where a cluster keeps them.
+#[async_trait]
+pub(crate) trait Replicated: Send + Sync + 'static {
+    async fn found(&self, id: &str) -> Result<()>;
+
+    /// They serve for as long as the gate lets requests pass.
+    async fn open(&self, id: &str, from: &Opening<'_>) -> Result<(Drivers, Arc<dyn Gate>)>;
+
+    async fn erase(&self, id: &str) -> Result<()>;
+}
+
 pub(crate) struct ZoneStores {
+    cluster: Option<Arc<dyn Replicated>>,
     root: Config,
     /// None on a node in memory.
     folder: Option<PathBuf>,
@@ -33,14 +48,38 @@ pub(crate) struct ZoneStores {
 }
 
 impl ZoneStores {
-    pub(crate) fn new(root: Config, data: Option<&Path>, environment: Environment) -> Self {
-        Self {
-            root,
-            folder: data.map(|data| data.join("zones")),
+    pub(crate) fn new(
+        root: &OpenZone,
+        config: &Config,
+        data: Option<&Path>,
+        environment: &Environment,
+        cluster: Option<Arc<dyn Replicated>>,
+    ) -> Arc<Self> {
+        let mut environment = environment.clone();
+        environment.rates = Some(Arc::clone(&root.rates));
+        Arc::new(Self {
+            cluster,
+            root: config.clone(),
+            folder: data.map(|data| data.join(FOLDER)),
             environment,
             open: Mutex::default(),
             is_closed: RwLock::default(),
-        }
+        })
+    }
+
+    /// Starts what the doors of the root zone need, with the way to the others.
+    pub(crate) async fn start_services(
+        self: &Arc<Self>,
+        root: &mut OpenZone,
+    ) -> Result<(App, Services)> {
+        let (app, mut services) = root.start_services(&self.environment).await?;
+        let list = ZoneList::open(root.parts.clone()).await?;
+        services.zones = Some(Arc::new(Zones::new(
+            list,
+            self.clone(),
+            Arc::clone(&root.rates),
+        )));
+        Ok((app, services))
     }
 
     /// Closes all, whatever fails; answers the first error.
@@ -56,35 +95,101 @@ impl ZoneStores {
     }
 
     fn config_of(&self, zone: &ListedZone) -> Result<Config> {
-        let uri = |text: &str| text.parse::<StoreUri>().map_err(Error::corrupt);
-        let mut config = self.root.clone();
-        let stores = &mut config.stores;
-        stores.metastore = uri(&format!("{}:", stores.metastore.scheme()))?;
-        stores.objects = match &zone.bucket {
-            Some(bucket) => {
-                let (place, options) = bucket.split_at(bucket.find('?').unwrap_or(bucket.len()));
-                uri(&format!(
-                    "{}/zones/{}{options}",
-                    place.trim_end_matches('/'),
-                    zone.id
-                ))?
-            }
-            None if stores.objects.scheme() == "memory" => uri("memory:")?,
-            None => uri("local:")?,
-        };
-        // A database holds the tables of one zone.
-        config
-            .record_store
-            .take_if(|store| store.scheme() != "none");
-        (config.objects_from, config.object_cache.folder) = (None, None);
-        // Rates are counted in that of the root zone.
-        config.cache_store = uri("none:")?;
-        config.object_cache.bytes_max /= CACHE_SHARE;
-        config.memory.metastore_bytes /= CACHE_SHARE;
-        config.memory.metadata_bytes /= CACHE_SHARE;
-        config.memory.content_bytes /= CACHE_SHARE;
-        Ok(config)
+        config_of(&self.root, &zone.id, zone.bucket.as_deref())
     }
+
+    /// For who opens it anew, or erases it.
+    async fn close_one(&self, zone: &ListedZone) {
+        let open = self.open.lock().await.remove(&zone.id);
+        if let Some(open) = open
+            && let Err(error) = open.close().await
+        {
+            tracing::warn!(?error, zone = zone.name, "a zone did not close well");
+        }
+    }
+
+    async fn open_stores(
+        &self,
+        zone: &ListedZone,
+        config: &Config,
+        folder: Option<&Path>,
+    ) -> Result<(Drivers, Option<Arc<dyn Gate>>)> {
+        let (folder, clock) = (folder.unwrap_or(Path::new("")), &self.environment.clock);
+        let Some(cluster) = &self.cluster else {
+            if self.folder.is_some() && !folder.is_dir() {
+                return Err(missing(&zone.id));
+            }
+            return Ok((drivers::open(config, folder, clock).await?, None));
+        };
+        self.close_one(zone).await;
+        let (drivers, gate) = cluster
+            .open(
+                &zone.id,
+                &Opening {
+                    config,
+                    folder,
+                    clock,
+                },
+            )
+            .await?;
+        Ok((drivers, Some(gate)))
+    }
+}
+
+pub(crate) fn missing(id: &str) -> Error {
+    Error::unavailable("the folder of this zone is missing from `zones` in the data folder; put it back, or destroy the zone").with("folder", id)
+}
+
+/// The settings of a zone, from those of the root zone.
+pub(crate) fn config_of(root: &Config, id: &str, bucket: Option<&str>) -> Result<Config> {
+    let uri = |text: &str| text.parse::<StoreUri>().map_err(Error::corrupt);
+    let mut config = root.clone();
+    config.is_one_of_many = true;
+    let stores = &mut config.stores;
+    stores.metastore = uri(&format!("{}:", stores.metastore.scheme()))?;
+    stores.objects = match bucket {
+        Some(bucket) => {
+            let (place, options) = bucket.split_at(bucket.find('?').unwrap_or(bucket.len()));
+            uri(&format!(
+                "{}/zones/{id}{options}",
+                place.trim_end_matches('/')
+            ))?
+        }
+        None if stores.objects.scheme() == "memory" => uri("memory:")?,
+        None => uri("local:")?,
+    };
+    // A database holds the tables of one zone.
+    config
+        .record_store
+        .take_if(|store| store.scheme() != "none");
+    (config.objects_from, config.object_cache.folder) = (None, None);
+    // Rates are counted in that of the root zone.
+    config.cache_store = uri("none:")?;
+    config.object_cache.bytes_max /= CACHE_SHARE;
+    config.memory.metastore_bytes /= CACHE_SHARE;
+    config.memory.metadata_bytes /= CACHE_SHARE;
+    config.memory.content_bytes /= CACHE_SHARE;
+    Ok(config)
+}
+
+/// Durably, and the folder above it.
+pub(crate) async fn make_folder(folder: Option<PathBuf>) -> Result<()> {
+    on_disk(folder, |folder| {
+        DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(folder)?;
+        let mut above = folder.ancestors().skip(1).take(2);
+        above.try_for_each(|above| File::open(above)?.sync_all())
+    })
+    .await
+}
+
+pub(crate) async fn remove_folder(folder: PathBuf) -> Result<()> {
+    on_disk(Some(folder).filter(|folder| folder.exists()), |folder| {
+        fs::remove_dir_all(folder)
+    })
+    .await
 }
 
 #[async_trait]
@@ -95,51 +200,45 @@ impl ZoneHost for ZoneStores {
     }
 
     async fn lay_out(&self, zone: &ListedZone) -> Result<()> {
-        on_disk(self.folder_of(zone), |folder| {
-            DirBuilder::new()
-                .recursive(true)
-                .mode(0o700)
-                .create(folder)?;
-            let mut above = folder.ancestors().skip(1).take(2);
-            above.try_for_each(|above| File::open(above)?.sync_all())
-        })
-        .await
+        match &self.cluster {
+            Some(cluster) => cluster.found(&zone.id).await,
+            None => make_folder(self.folder_of(zone)).await,
+        }
+    }
+
+    fn is_replicated(&self) -> bool {
+        self.cluster.is_some()
     }
 
     async fn open(&self, zone: &ListedZone) -> Result<(App, Services)> {
         let (config, folder) = (self.config_of(zone)?, self.folder_of(zone));
-        if folder.as_ref().is_some_and(|folder| !folder.is_dir()) {
-            return Err(Error::unavailable("the folder of this zone is missing from `zones` in the data folder; put it back, or destroy the zone").with("folder", &zone.id));
-        }
         let is_closed = self.is_closed.read().await;
         if *is_closed {
             return Err(Error::unavailable(
                 "the node is stopping; ask again when it is back",
             ));
         }
-        let open = OpenZone::open(
+        let (folder, environment) = (folder.as_deref(), &self.environment);
+        let (drivers, gate) = self.open_stores(zone, &config, folder).await?;
+        let mut open = OpenZone::on(
+            drivers,
             &zone.name,
             Some(zone.quota),
             &config,
-            folder.as_deref(),
-            &self.environment,
-        );
-        let mut open = open.await?;
-        let served = open.start_services(&self.environment).await?;
+            folder,
+            environment,
+        )
+        .await?;
+        let (app, mut services) = open.start_services(environment).await?;
+        services.gate = gate;
         self.open.lock().await.insert(zone.id.clone(), open);
-        Ok(served)
+        Ok((app, services))
     }
 
     async fn erase(&self, zone: &ListedZone) -> Result<()> {
-        let open = self.open.lock().await.remove(&zone.id);
-        if let Some(open) = open
-            && let Err(error) = open.close().await
-        {
-            tracing::warn!(
-                ?error,
-                zone = zone.name,
-                "a zone that is destroyed did not close well"
-            );
+        self.close_one(zone).await;
+        if let Some(cluster) = &self.cluster {
+            return cluster.erase(&zone.id).await;
         }
         if self
             .folder
@@ -163,7 +262,7 @@ impl ZoneHost for ZoneStores {
                 page = bucket.list("", Some(&last.key), 1_000).await?;
             }
         }
-        on_disk(Some(folder), |folder| fs::remove_dir_all(folder)).await
+        remove_folder(folder).await
     }
 }
 

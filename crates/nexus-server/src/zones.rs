@@ -7,13 +7,14 @@ use std::sync::{Arc, OnceLock};
 use async_trait::async_trait;
 use axum::Router;
 use nexus_api::{CreateZone, DestroyZone, UpdateZone, ZoneInfo};
-use nexus_kernel::{Error, Result, Timestamp};
+use nexus_kernel::{Error, Kind, Result, Timestamp};
 use nexus_service_api::{Context, CreatedKey, NewKey, PrincipalKind, RETRY_AFTER_MS, Rate, Rights};
 use nexus_services::rates::Rates;
 use nexus_services::task::to_the_end;
 use nexus_services::zones::{ListedZone, ZoneList};
 use parking_lot::RwLock;
 use tokio::sync::{Mutex, OwnedMutexGuard};
+use tokio::time::Instant;
 
 use crate::app::{App, Services, Shared};
 
@@ -26,7 +27,12 @@ pub trait ZoneHost: Send + Sync + 'static {
     /// Makes a place for a new zone.
     async fn lay_out(&self, zone: &ListedZone) -> Result<()>;
 
-    /// Opens a zone with its quota.
+    /// Whether the stores are a cluster's. Then a zone stays closed, without its work in the background, until it is asked for.
+    fn is_replicated(&self) -> bool {
+        false
+    }
+
+    /// Opens a zone with its quota; again, when its [gate](Services::gate) has shut.
     async fn open(&self, zone: &ListedZone) -> Result<(App, Services)>;
 
     /// Closes a zone if it is open, and removes what is left of it.
@@ -41,14 +47,26 @@ pub struct Zones {
     /// By name.
     open: RwLock<HashMap<String, Doors>>,
     /// By name, of those that are being opened, changed or erased.
-    turns: parking_lot::Mutex<HashMap<String, Arc<Mutex<()>>>>,
+    turns: parking_lot::Mutex<HashMap<String, Arc<Mutex<Failed>>>>,
 }
+
+/// When a zone last did not open, and why. Those who waited for that are told the same, or each would take as long again.
+type Failed = Option<(Instant, Kind, String)>;
 
 #[derive(Clone)]
 pub(crate) struct Doors {
     pub shared: Shared,
     /// Made at its first request.
     pub router: Arc<OnceLock<Router>>,
+}
+
+impl Doors {
+    async fn may_answer(&self) -> bool {
+        match &self.shared.services.gate {
+            Some(gate) => gate.pass().await.is_ok(),
+            None => true,
+        }
+    }
 }
 
 impl Zones {
@@ -67,13 +85,20 @@ impl Zones {
     /// Opens them one by one, for their work in the background, and erases what a crash has left.
     pub(crate) async fn open_all(self: Arc<Self>, root: Shared) {
         let mut all = self.list.all();
+        all.retain(|zone| zone.destroyed || zone.unfinished || !self.host.is_replicated());
         all.sort_by_key(|zone| zone.destroyed);
         for zone in all {
             let _turn = self.turn(&zone.name).await;
-            let is_listed = self.list.all().iter().any(|listed| listed.id == zone.id);
-            let done = match zone.destroyed {
+            let Some(zone) = self
+                .list
+                .all()
+                .into_iter()
+                .find(|listed| listed.id == zone.id)
+            else {
+                continue;
+            };
+            let done = match zone.destroyed || zone.unfinished {
                 _ if root.app.closing.is_cancelled() => return,
-                _ if !is_listed => continue,
                 true => self.erase(&zone).await,
                 false => self.opened(&root, &zone.name).await.map(drop),
             };
@@ -96,13 +121,31 @@ impl Zones {
         if self.list.find(name).is_err() {
             return Ok(None);
         }
-        if let Some(doors) = self.open.read().get(name) {
-            return Ok(Some(doors.clone()));
+        let open = self.open.read().get(name).cloned();
+        if let Some(doors) = &open
+            && doors.may_answer().await
+        {
+            return Ok(open);
         }
         let (zones, root, name) = (Arc::clone(self), root.clone(), name.to_owned());
         to_the_end(async move {
-            let _turn = zones.turn(&name).await;
-            zones.opened(&root, &name).await.map(Some)
+            let asked = Instant::now();
+            let mut failed = zones.turn(&name).await;
+            if let Some((_, kind, message)) = failed.as_ref().filter(|(at, ..)| *at > asked) {
+                return Err(Error::new(*kind, message.clone()).with("zone", name));
+            }
+            let open = zones.open.read().get(&name).cloned();
+            if let Some(doors) = open
+                && !doors.may_answer().await
+            {
+                zones.shut(&name).await;
+            }
+            let opened = zones.opened(&root, &name).await;
+            *failed = opened
+                .as_ref()
+                .err()
+                .map(|error| (Instant::now(), error.kind(), error.message().to_owned()));
+            opened.map(Some)
         })
         .await
     }
@@ -149,7 +192,10 @@ impl Zones {
     ) -> Result<CreatedKey> {
         to_the_end(async move {
             let _turn = self.turn(&ask.name).await;
-            let zone = self.list.add(&who, ask, self.host.bucket()).await?;
+            let zone = self
+                .list
+                .begin(&who, ask, self.host.bucket(), self.host.is_replicated())
+                .await?;
             let opened = async {
                 self.host.lay_out(&zone).await?;
                 self.opened(&root, &zone.name).await
@@ -166,12 +212,16 @@ impl Zones {
                 prefix: None,
                 expires: None,
             };
-            doors
+            let key = doors
                 .shared
                 .app
                 .keys
                 .create(&Context::system(), first)
-                .await
+                .await?;
+            if zone.unfinished {
+                self.list.finish(&zone.name).await?;
+            }
+            Ok(key)
         })
         .await
     }
@@ -225,7 +275,7 @@ impl Zones {
     }
 
     /// Requests to an open zone do not wait for it.
-    async fn turn(&self, name: &str) -> OwnedMutexGuard<()> {
+    async fn turn(&self, name: &str) -> OwnedMutexGuard<Failed> {
         let turn = {
             let mut turns = self.turns.lock();
             turns.retain(|_, turn| Arc::strong_count(turn) > 1);
@@ -250,12 +300,17 @@ impl Zones {
     }
 
     /// For who has the turn.
-    async fn erase(&self, zone: &ListedZone) -> Result<()> {
-        let open = self.open.write().remove(&zone.name);
+    async fn shut(&self, name: &str) {
+        let open = self.open.write().remove(name);
         if let Some(doors) = open {
             doors.shared.app.closing.cancel();
             doors.shared.handles.close_all().await;
         }
+    }
+
+    /// For who has the turn.
+    async fn erase(&self, zone: &ListedZone) -> Result<()> {
+        self.shut(&zone.name).await;
         self.host.erase(zone).await?;
         self.list.forget(zone).await
     }

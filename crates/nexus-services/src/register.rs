@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use nexus_kernel::{Error, Outcome, Result};
-use nexus_service_api::{Context, Expect, RowChange, Service, ServiceRows, Settings};
+use nexus_service_api::{Context, Expect, RowChange, Service, ServiceRows, Setting, Settings};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::Mutex;
@@ -44,11 +44,7 @@ impl<T: Registered> Register<T> {
                 break;
             }
             for row in page {
-                // What the parser says may quote a secret.
-                let entry = serde_json::from_slice(&row.value).map_err(|_| {
-                    Error::corrupt("a stored row cannot be read; run the version that wrote it, or restore the metastore from a copy")
-                        .with(T::NOUN, shown(&row.name))
-                })?;
+                let entry = Self::read(&row)?;
                 entries.insert(row.name, Arc::new(entry));
             }
         }
@@ -56,6 +52,14 @@ impl<T: Registered> Register<T> {
             rows,
             entries: Arc::new(ArcSwap::from_pointee(entries)),
             turns: Arc::default(),
+        })
+    }
+
+    pub(crate) fn read(row: &Setting) -> Result<T> {
+        // What the parser says may quote a secret.
+        serde_json::from_slice(&row.value).map_err(|_| {
+            Error::corrupt("a stored row cannot be read; run the version that wrote it, or restore the metastore from a copy")
+                .with(T::NOUN, shown(&row.name))
         })
     }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use nexus_api::{CreateZone, DestroyZone, Quota, ROOT_ZONE, UpdateZone};
 use nexus_kernel::{Error, Result};
-use nexus_service_api::{Context, Service};
+use nexus_service_api::{Context, Service, Setting};
 use serde::{Deserialize, Serialize};
 
 use crate::authorizer::administer;
@@ -32,13 +32,26 @@ pub struct ListedZone {
     pub created: i64,
     /// It is only still to be erased.
     pub destroyed: bool,
+    /// A cluster is making it. One that a later leader finds so may be on no node, and nobody has its key.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unfinished: bool,
+}
+
+/// Whose rows the list is.
+pub const SERVICE: Service = Service {
+    name: "zones",
+    secret: true,
+};
+
+impl ListedZone {
+    /// From one of those rows.
+    pub fn read(row: &Setting) -> Result<Self> {
+        Register::read(row)
+    }
 }
 
 impl Registered for ListedZone {
-    const SERVICE: Service = Service {
-        name: "zones",
-        secret: true,
-    };
+    const SERVICE: Service = SERVICE;
     const NOUN: &'static str = "zone";
 }
 
@@ -85,6 +98,31 @@ impl ZoneList {
         ask: CreateZone,
         bucket: Option<String>,
     ) -> Result<Arc<ListedZone>> {
+        self.begin(who, ask, bucket, false).await
+    }
+
+    /// Says that one is made.
+    pub async fn finish(&self, name: &str) -> Result<()> {
+        let finished = || {
+            Ok(ListedZone {
+                unfinished: false,
+                ..Arc::unwrap_or_clone(self.find(name)?)
+            })
+        };
+        self.zones
+            .put(&Context::system(), name, finished)
+            .await
+            .map(drop)
+    }
+
+    /// As [`add`](Self::add), and if asked to as [unfinished](ListedZone::unfinished).
+    pub async fn begin(
+        &self,
+        who: &Context,
+        ask: CreateZone,
+        bucket: Option<String>,
+        unfinished: bool,
+    ) -> Result<Arc<ListedZone>> {
         self.permit(who).await?;
         let name = &ask.name;
         check_name(name)?;
@@ -96,6 +134,7 @@ impl ZoneList {
             quota: changed(Quota::default(), ask.quota),
             created: self.root.clock.now().0,
             destroyed: false,
+            unfinished,
         };
         let added = self.zones.put(who, name, || match self.zones.get(name) {
             Some(_) => Err(Error::already_exists(

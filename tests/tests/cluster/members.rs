@@ -5,7 +5,7 @@ use nexus_tests::{Cluster, Home, Process, WAIT_MAX, run};
 use super::{read, write};
 
 #[track_caller]
-fn refused(cluster: &Cluster, node: usize, arguments: &[&str], words: &str) {
+pub(super) fn refused(cluster: &Cluster, node: usize, arguments: &[&str], words: &str) {
     let said = Process::start(&mut cluster.command(node, arguments)).wait_for_last_words(WAIT_MAX);
     assert!(said.contains(words), "{said}");
 }
@@ -140,6 +140,7 @@ fn no_removal_takes_the_quorum_and_a_lost_one_is_recovered_from() {
     run(&mut cluster.command(0, &["recover", "--apply"]));
     cluster.start(0);
     assert_eq!(read(&cluster, 0, "/a"), b"kept");
+    assert!(cluster.http(0).revision() > 1_000_000_000);
 
     cluster.start(1);
     let said = cluster.take(1).wait_for_last_words(WAIT_MAX);
@@ -160,7 +161,7 @@ fn a_data_folder_of_format_2_is_served_and_changed_by_nothing_else() {
         &format!("tar -xzf '{sample}' --no-same-owner"),
     );
     home.knows_admin_key(
-        "sk-ad4105f5ef7b-b08cc48cdce0f7e8ca7d4814b888fd8089b2b88083d0516a68dda45038004ab0",
+        "sk-ab5ea912d409-27e00d56d7f43a06013e313b14573291726a9fcea7bcf229b1024bc675bf1d40",
     );
     let mut offline = std::process::Command::new(nexus_tests::binary("nexus-node"));
     let said = Process::start(
@@ -175,6 +176,10 @@ fn a_data_folder_of_format_2_is_served_and_changed_by_nothing_else() {
     let node = home.start();
     assert_eq!(node.cli().ok(["cat", "/small.txt"]), "small");
     assert_eq!(node.cli().ok(["cat", "/blob.txt"]), "blob\n".repeat(4000));
+    assert_eq!(
+        node.cli().ok(["cat", "/zone:team/small.txt"]),
+        "of the team"
+    );
 }
 
 #[test]

@@ -7,7 +7,7 @@ use tokio::sync::oneshot;
 
 use super::{ELECTION_TICKS, Group, Task, logger};
 use crate::network::SnapshotParts;
-use crate::wire::{SnapshotHead, shown};
+use crate::wire::{self, Member, SnapshotHead, shown};
 
 pub(super) enum CatchingUp {
     Fetching {
@@ -34,12 +34,39 @@ impl Group {
             return logger::ignored(self.raw.step(offer));
         }
         let from = self.member(offer.from).filter(|_| offer.term >= raft.term);
-        if let (None, Some(from)) = (&self.catching_up, from) {
-            tracing::info!(from = shown(from.id), "fetching a snapshot");
-            self.tell_state(Task::Fetch(from.clone()));
-            let (offer, handed) = (Box::new(offer), self.handed());
-            self.catching_up = Some(CatchingUp::Fetching { offer, handed });
+        let (None, Some(from)) = (&self.catching_up, from.cloned()) else {
+            return;
+        };
+        let (empty, handed) = (offer.get_snapshot().data.clone(), self.handed());
+        let offer = Box::new(offer);
+        self.catching_up = Some(CatchingUp::Fetching { offer, handed });
+        if !empty.is_empty() {
+            return self.fetched(wire::decode("a snapshot", empty));
         }
+        tracing::info!(
+            zone = &*self.out.zone,
+            leader = shown(from.id),
+            "fetching a snapshot"
+        );
+        self.tell_state(Task::Fetch(self.sources(&from)));
+        self.offers += 1;
+    }
+
+    /// The leader first. If that is a witness, each of the others in turn.
+    fn sources(&self, leader: &Member) -> Vec<Member> {
+        let cluster = self.cluster();
+        let others = cluster
+            .keepers()
+            .filter(|member| ![self.id(), leader.id].contains(&member.id));
+        let mut sources: Vec<_> = others.cloned().collect();
+        let has_nothing = cluster
+            .get(leader.id)
+            .is_some_and(|leader| leader.is_witness);
+        match self.offers.checked_rem(sources.len()) {
+            Some(turn) if has_nothing => sources.rotate_left(turn),
+            _ => sources.insert(0, leader.clone()),
+        }
+        sources
     }
 
     pub(crate) fn fetched(&mut self, head: Result<SnapshotHead>) {
@@ -77,11 +104,13 @@ impl Group {
         log.head.revision = position.revision;
         log.head.membership.clone_from(&fetched.membership);
         log.head.generation += 1;
+        log.head.began_empty = fetched.began_empty;
+        self.out.members.send_replace(self.members().clone());
     }
 
     /// That head is durable.
     pub(super) fn switch(&mut self, index: u64) {
-        tracing::info!(index, "a snapshot is installed");
+        tracing::info!(zone = &*self.out.zone, index, "a snapshot is installed");
         self.catching_up = None;
         self.raw.advance_apply_to(index);
         self.tell_state(Task::Switch(index));
@@ -89,8 +118,11 @@ impl Group {
 
     /// The state as of the entries that its task was given so far.
     pub(crate) fn snapshot(&mut self, reply: oneshot::Sender<Result<SnapshotParts>>) {
+        if let Err(error) = self.rows() {
+            return drop(reply.send(Err(error)));
+        }
         let membership = self.members().clone();
-        let is_settled = self.catching_up.is_none() && membership.index <= self.handed();
+        let is_settled = self.catching_up.is_none() && membership.index.max(1) <= self.handed();
         match self.raw.raft.raft_log.term(self.handed()) {
             Ok(term) if is_settled => self.tell_state(Task::Snapshot {
                 term,

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use raft::eraftpb::{Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
-use crate::wire::Head;
+use crate::wire::{Head, Position, SnapshotHead};
 
 /// What an entry takes beside its data.
 const ENTRY_BYTES: usize = 128;
@@ -122,12 +122,24 @@ impl Storage for Entries {
         Ok(self.head.compacted_index + self.entries.len() as u64)
     }
 
-    /// It only says how far the log is gone. Who gets it fetches the state by itself.
+    /// It only says how far the log is gone. Who gets it fetches the state by itself, unless that is empty.
     fn snapshot(&self, _: u64, _: u64) -> raft::Result<Snapshot> {
         let mut snapshot = Snapshot::default();
         let about = snapshot.mut_metadata();
         (about.index, about.term) = (self.head.compacted_index, self.head.compacted_term);
         about.set_conf_state(self.head.members().conf_state());
+        if self.head.began_empty && self.head.compacted_index == 1 {
+            let empty = SnapshotHead {
+                position: Some(Position {
+                    index: 1,
+                    ..Position::default()
+                }),
+                term: self.head.compacted_term,
+                membership: self.head.membership.clone(),
+                began_empty: true,
+            };
+            snapshot.data = prost::Message::encode_to_vec(&empty).into();
+        }
         Ok(snapshot)
     }
 }

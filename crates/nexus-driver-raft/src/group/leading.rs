@@ -10,10 +10,11 @@ use raft::{ReadState, StateRole};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+use super::alignment::Alignment;
 use super::{Group, Role};
 use crate::error::not_leading;
 use crate::state::Outcome;
-use crate::wire::shown;
+use crate::wire::{Member, shown};
 
 /// A time in which this node leads.
 #[derive(Clone)]
@@ -32,7 +33,16 @@ pub(crate) struct Proposal {
 }
 
 pub(super) struct Leading {
-    term: u64,
+    pub(super) term: u64,
+    /// The tick at which it began.
+    pub(super) since: u64,
+    /// Of another zone: the root zone's term that it began in, if this node led that; whether somebody serves clients by it.
+    pub(super) root_term: Option<u64>,
+    pub(super) is_lent: bool,
+    /// And who may get a vote here before it has one there.
+    pub(super) may_vote: Vec<u64>,
+    /// Of the root zone.
+    pub(super) alignment: Alignment,
     /// The state has to reach this entry before anybody is served.
     first: u64,
     /// None until it has.
@@ -40,7 +50,7 @@ pub(super) struct Leading {
     gathered: Vec<(Bytes, Proposal)>,
     proposed: BTreeMap<u64, Proposal>,
     /// Who waits for the round of heartbeats that is under way, and who came too late for it.
-    confirming: Vec<oneshot::Sender<()>>,
+    pub(super) confirming: Vec<oneshot::Sender<()>>,
     unconfirmed: Vec<oneshot::Sender<()>>,
     rounds: u64,
 }
@@ -63,11 +73,17 @@ impl Drop for Leading {
 
 impl Group {
     pub(super) fn note_role(&mut self) {
+        self.resign_with_root();
         let raft = &self.raw.raft;
         let term = (raft.state == StateRole::Leader).then_some(raft.term);
         if self.leading.as_ref().map(|leading| leading.term) != term {
             self.leading = term.map(|term| Leading {
                 term,
+                since: self.ticks,
+                root_term: self.root_term(),
+                is_lent: false,
+                may_vote: Vec::new(),
+                alignment: Alignment::default(),
                 first: raft.raft_log.last_index(),
                 served: None,
                 gathered: Vec::new(),
@@ -90,7 +106,6 @@ impl Group {
                 _,
             ) => return,
             (Some(leading), _, _) if self.applied >= leading.first => {
-                tracing::info!(term = leading.term, "this node leads");
                 let ended = CancellationToken::new();
                 leading.served = Some(ended.clone().drop_guard());
                 Role::Leads(Term {
@@ -101,24 +116,26 @@ impl Group {
             }
             (_, Role::Nobody, None) => return,
             (_, Role::Follows(known), Some(leader)) if known.id == leader.id => return,
-            (_, _, Some(leader)) => {
-                tracing::info!(
-                    leader = shown(leader.id),
-                    address = leader.address,
-                    term = raft.term,
-                    "this node follows"
-                );
-                Role::Follows(leader)
-            }
-            (_, _, None) => {
-                tracing::info!(term = raft.term, "this node knows of no leader");
-                Role::Nobody
-            }
+            (_, _, Some(leader)) => Role::Follows(leader),
+            (_, _, None) => Role::Nobody,
         };
+        let term = raft.term;
+        match &role {
+            _ if self.out.root.is_some() => {}
+            Role::Leads(_) => tracing::info!(term, "this node leads"),
+            Role::Follows(Member { id, address, .. }) => {
+                tracing::info!(leader = shown(*id), address, term, "this node follows");
+            }
+            Role::Nobody => tracing::info!(term, "this node knows of no leader"),
+        }
+        let leads = matches!(role, Role::Leads(_));
         self.out.role.send_replace(role);
+        if leads {
+            self.out.has_won.notify_waiters();
+        }
     }
 
-    fn leading_in(&mut self, term: u64) -> Option<&mut Leading> {
+    pub(super) fn leading_in(&mut self, term: u64) -> Option<&mut Leading> {
         self.leading.as_mut().filter(|leading| leading.term == term)
     }
 

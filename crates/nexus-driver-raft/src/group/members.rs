@@ -21,7 +21,7 @@ impl Group {
         id == self.id() || heard.is_some_and(|heard| self.ticks - heard <= ELECTION_TICKS as u64)
     }
 
-    fn matched(&self, id: u64) -> u64 {
+    pub(super) fn matched(&self, id: u64) -> u64 {
         self.raw
             .raft
             .prs()
@@ -35,6 +35,7 @@ impl Group {
             member: Some(member.clone()),
             matched: self.matched(member.id),
             answers: self.answers(member.id),
+            declines: self.is_declining(member.id),
         };
         Status {
             id: self.id(),
@@ -42,11 +43,32 @@ impl Group {
             term: raft.term,
             commit: raft.raft_log.committed,
             members: self.members().members.iter().map(status).collect(),
+            zones_behind: self
+                .leading
+                .as_ref()
+                .map_or(0, |leading| leading.alignment.zones_behind),
         }
     }
 
+    /// The others that have blobs to give, as a leader knows it.
+    pub(crate) fn answering_keepers(&self) -> Vec<Member> {
+        let is_there = |member: &&Member| member.id != self.id() && self.answers(member.id);
+        self.members().keepers().filter(is_there).cloned().collect()
+    }
+
+    fn is_declining(&self, id: u64) -> bool {
+        self.declining.contains(&id) || id == self.id() && self.declines()
+    }
+
+    /// From now on it leads only where no other can. Says whether it has ceased to.
+    pub(crate) fn drain(&mut self) -> bool {
+        self.is_drained = true;
+        self.leading.is_none()
+    }
+
     /// Lets a node in that does not vote yet, and uses its invitation up.
-    pub(crate) fn admit(&mut self, id: u64, address: String, invitation: Bytes) -> Result<bool> {
+    pub(crate) fn admit(&mut self, new: Member, invitation: Bytes) -> Result<bool> {
+        let (id, address) = (new.id, &new.address);
         let mut next = self.members_to_change()?;
         if next.get(id).is_some() {
             return Ok(true);
@@ -56,7 +78,11 @@ impl Group {
                 "this invitation was used already; make one for each node, with `nexus-node cluster invite`",
             ));
         }
-        if let Some(other) = next.members.iter().find(|member| member.address == address) {
+        if let Some(other) = next
+            .members
+            .iter()
+            .find(|member| member.address == *address)
+        {
             let message = "a member has this address; if the new node takes its place, remove it first: nexus-node cluster remove ID";
             return Err(Error::conflict(message)
                 .with("address", address)
@@ -68,39 +94,46 @@ impl Group {
             ));
         }
         next.members.push(Member {
-            id,
-            address,
             votes: false,
+            ..new
         });
         next.invitations.push(invitation);
         self.propose_members(ConfChangeType::AddLearnerNode, id, &next);
         Ok(false)
     }
 
-    /// Gives a vote to a node that has caught up.
-    pub(super) fn promote(&mut self) {
-        let committed = self.raw.raft.raft_log.committed;
+    /// Under load a node that has caught up is always a few entries behind.
+    pub(super) fn is_near(&self, id: u64) -> bool {
+        let committed = self.raw.raft.raft_log.committed.saturating_sub(100);
         let compacted = self.raw.store().head.compacted_index;
-        // Under load it is always a few entries behind.
-        let is_near = |id: u64| {
-            self.matched(id)
-                >= committed
-                    .saturating_sub(100)
-                    .max(compacted)
-                    .max(self.members().index)
+        self.matched(id) >= committed.max(compacted).max(self.members().index)
+    }
+
+    /// Gives a vote to a node that has caught up. In another zone than the root zone, once it has in all: a zone that needs its
+    /// vote would be lost with it, while the root zone does not.
+    pub(super) fn promote(&mut self) {
+        let is_due = |id: &u64| {
+            let cluster = self.cluster();
+            let may_vote = self
+                .leading
+                .as_ref()
+                .is_some_and(|leading| leading.may_vote.contains(id));
+            let is_wanted =
+                self.out.root.is_none() || may_vote || cluster.voters().any(|voter| voter == *id);
+            is_wanted && self.answers(*id) && self.is_near(*id) && !cluster.outgoing().contains(id)
         };
-        let Some(id) = self
-            .members()
-            .learners()
-            .find(|id| self.answers(*id) && is_near(*id))
-        else {
+        let Some(id) = self.members().learners().find(is_due) else {
             return;
         };
         if let Ok(mut next) = self.members_to_change() {
             next.members
                 .iter_mut()
                 .for_each(|member| member.votes |= member.id == id);
-            self.propose_members(ConfChangeType::AddNode, id, &next);
+            match self.are_zones_ready(&next) {
+                Ok(true) => self.propose_members(ConfChangeType::AddNode, id, &next),
+                Ok(false) => {}
+                Err(error) => tracing::warn!(node = shown(id), ?error, "a node does not vote yet"),
+            }
         }
     }
 
@@ -109,9 +142,13 @@ impl Group {
         if next.removed.contains(&id) {
             return Ok(true);
         }
-        next.get(id).ok_or_else(|| no_member(id))?;
-        next.members.retain(|member| member.id != id);
-        next.removed.push(id);
+        let member = next.members.iter_mut().find(|member| member.id == id);
+        let member = member.ok_or_else(|| no_member(id))?;
+        if member.is_leaving {
+            return Ok(false);
+        }
+        let voted = std::mem::take(&mut member.votes);
+        member.is_leaving = true;
         let (voters, answering) = (
             next.voters().count(),
             next.voters().filter(|id| self.answers(*id)).count(),
@@ -122,12 +159,35 @@ impl Group {
                 .with("voters left", voters)
                 .with("answering", answering));
         }
+        if !next
+            .keepers()
+            .any(|member| member.votes && self.answers(member.id))
+        {
+            return Err(Error::conflict(
+                "without this node only witnesses would answer, which have no files; add another node first",
+            ));
+        }
         if id == self.id() {
             // Its successor removes it.
             return self.hand_over(None);
         }
-        self.propose_members(ConfChangeType::RemoveNode, id, &next);
+        if !voted || self.are_zones_ready(&next)? {
+            self.propose_members(ConfChangeType::AddLearnerNode, id, &next);
+        }
         Ok(false)
+    }
+
+    /// Removes a node that is leaving, once the other zones have.
+    pub(super) fn see_off(&mut self) {
+        let Some(id) = self.members().leaving().next().filter(|_| self.serves()) else {
+            return;
+        };
+        let next = self.members().clone().without(id);
+        match self.are_zones_ready(&next) {
+            Ok(true) => self.propose_members(ConfChangeType::RemoveNode, id, &next),
+            Ok(false) => {}
+            Err(error) => tracing::warn!(node = shown(id), ?error, "a node is not removed yet"),
+        }
     }
 
     /// Has that node lead, or the one that has most of the log.
@@ -140,12 +200,12 @@ impl Group {
             .transpose()?;
         let able = members
             .voters()
-            .filter(|id| *id != self.id() && self.answers(*id));
+            .filter(|id| *id != self.id() && self.answers(*id) && !self.is_declining(*id));
         let successor = able
             .filter(|id| to.is_none_or(|to| to == *id))
             .max_by_key(|id| self.matched(*id));
         let successor = successor.ok_or_else(|| {
-            Error::conflict("only a node that votes and answers can take over; `nexus-node cluster status` tells which do")
+            Error::conflict("only a node that votes, answers and is neither a witness nor drained can take over; `nexus-node cluster status` tells which do")
         })?;
         if self.raw.raft.lead_transferee.is_none() {
             self.raw.transfer_leader(successor);
@@ -159,7 +219,12 @@ impl Group {
             .ok_or_else(not_leading)
     }
 
-    fn propose_members(&mut self, change_type: ConfChangeType, node_id: u64, next: &Membership) {
+    pub(super) fn propose_members(
+        &mut self,
+        change_type: ConfChangeType,
+        node_id: u64,
+        next: &Membership,
+    ) {
         if !self.raw.raft.has_pending_conf() {
             let change = ConfChange {
                 change_type,
@@ -185,7 +250,10 @@ impl Group {
         self.raw
             .apply_conf_change(&change)
             .map_err(|why| failed().because(why))?;
-        tracing::info!(node = shown(change.node_id), change = ?change.change_type, "the members have changed");
+        if self.out.root.is_none() {
+            tracing::info!(node = shown(change.node_id), change = ?change.change_type, "the members have changed");
+        }
+        self.out.members.send_replace(membership.clone());
         self.raw.mut_store().head.membership = Some(membership);
         self.write(false, Vec::new());
         Ok(())

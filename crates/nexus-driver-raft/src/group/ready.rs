@@ -1,10 +1,11 @@
 //! Carrying out what Raft has decided, in the order that it needs.
 
 use nexus_kernel::Result;
-use raft::Ready;
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
+use raft::{Ready, StateRole};
 
 use super::{Group, Task};
+use crate::network::Letter;
 
 /// A round of Raft that waits for the disk.
 pub(super) struct Unwritten {
@@ -22,8 +23,9 @@ impl Group {
     ///
     /// # Errors
     ///
-    /// `Corrupt` for an entry that cannot be read.
+    /// `Corrupt` for an entry that cannot be read, and of a node that is quarantined.
     pub(crate) fn advance(&mut self) -> Result<()> {
+        self.check_quarantine()?;
         // First, so that a term has ended before its state changes by the entries of another.
         self.note_role();
         self.propose_gathered();
@@ -108,13 +110,34 @@ impl Group {
         for message in messages {
             let is_kept_back = match message.get_msg_type() {
                 MessageType::MsgRequestPreVote => !self.is_fit(),
+                MessageType::MsgHeartbeat => self.is_settled(message.to),
                 MessageType::MsgAppend => self.repeats(&message),
                 _ => false,
             };
             if let Some(member) = self.member(message.to).filter(|_| !is_kept_back) {
-                self.out.network.send(member, message);
+                self.out.network.send(member, self.letter(message));
             }
         }
+    }
+
+    pub(super) fn letter(&self, message: Message) -> Letter {
+        Letter {
+            zone: self.out.zone.clone(),
+            message,
+            declines: self.declines(),
+            kept_by_all: self.least_kept(),
+        }
+    }
+
+    /// How far all voters that are no witnesses have the log, as a leader knows it.
+    fn least_kept(&self) -> u64 {
+        let (raft, voters) = (
+            &self.raw.raft,
+            self.members().keepers().filter(|member| member.votes),
+        );
+        let least = voters.map(|member| self.matched(member.id)).min();
+        let least = least.filter(|_| raft.state == StateRole::Leader);
+        least.map_or(0, |least| least.min(raft.raft_log.committed))
     }
 
     /// Raft probes anew at each answer to a heartbeat, and each round of confirming is one: thousands a second.

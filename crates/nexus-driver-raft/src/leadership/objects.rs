@@ -28,7 +28,7 @@ pub(super) struct Replicated {
 impl Replicated {
     pub(super) fn new(leader: Leadership) -> Self {
         Self {
-            own: leader.replica.disk.objects(),
+            own: leader.replica.stores.objects(),
             leader,
         }
     }
@@ -80,34 +80,26 @@ impl ObjectStore for Replicated {
 
     /// The copy of another node, by which a damaged one is mended.
     async fn get_uncached(&self, key: &ObjectKey) -> Result<Option<Blob>> {
-        let status = self.leader.replica.ask(|group| Ok(group.status())).await?;
-        let answering = status
-            .members
-            .into_iter()
-            .filter(|one| one.answers)
-            .filter_map(|one| one.member);
-        for other in answering.filter(|member| member.id != status.id) {
-            match self.leader.replica.network.blob(&other, key.as_str()).await {
-                Ok(Some(data)) => {
-                    let size = data.len() as u64;
-                    let meta = ObjectMeta {
-                        key: key.clone(),
-                        size,
-                        modified: Timestamp::EPOCH,
-                    };
-                    return Ok(Some(Blob {
-                        meta,
-                        range: 0..size,
-                        body: stream::iter([Ok(data)]).boxed(),
-                    }));
-                }
-                Ok(None) => {}
-                Err(error) => {
-                    tracing::warn!(?error, %key, node = other.address, "a node does not give its copy of a blob");
-                }
-            }
-        }
-        Ok(None)
+        let others = self
+            .leader
+            .replica
+            .ask(|group| Ok(group.answering_keepers()))
+            .await?;
+        let copy = self
+            .leader
+            .replica
+            .sources(others)
+            .intact_blob(key.as_str())
+            .await;
+        Ok(copy.map(|data| Blob {
+            meta: ObjectMeta {
+                key: key.clone(),
+                size: data.len() as u64,
+                modified: Timestamp::EPOCH,
+            },
+            range: 0..data.len() as u64,
+            body: stream::iter([Ok(data)]).boxed(),
+        }))
     }
 
     async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta> {

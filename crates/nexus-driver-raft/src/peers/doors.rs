@@ -4,6 +4,7 @@
 //! connection can still go elsewhere.
 
 use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use nexus_kernel::{Error, Result};
@@ -29,6 +30,7 @@ pub(crate) struct Doors {
     dialer: Dialer,
     role: watch::Receiver<Role>,
     own: parking_lot::Mutex<Option<Queue>>,
+    is_drained: AtomicBool,
 }
 
 impl Doors {
@@ -37,7 +39,13 @@ impl Doors {
             dialer,
             role,
             own: parking_lot::Mutex::default(),
+            is_drained: AtomicBool::new(false),
         }
+    }
+
+    /// New clients are sent elsewhere from now on.
+    pub(super) fn drain(&self) {
+        self.is_drained.store(true, Ordering::Relaxed);
     }
 
     /// This node serves, until the receiver is dropped.
@@ -72,6 +80,12 @@ impl Doors {
     }
 
     pub(crate) async fn pass_on<C: Connection>(&self, mut client: C) -> Result<(), (C, Error)> {
+        if self.is_drained.load(Ordering::Relaxed) {
+            return Err((
+                client,
+                Error::unavailable("this node is drained until it is started again; ask another"),
+            ));
+        }
         let end = Instant::now() + PATIENCE;
         while Instant::now() < end {
             let role = self.role.borrow().clone();

@@ -12,18 +12,20 @@ use futures::{StreamExt, TryStreamExt};
 use nexus_kernel::{Error, Kind, Result};
 use parking_lot::Mutex;
 use protobuf::Message as _;
-use raft::eraftpb::{Message, MessageType};
+use raft::eraftpb::MessageType;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::{Dialer, Peer};
-use crate::error::from_status;
-use crate::network::{Network, SnapshotParts};
-use crate::wire::{BlobName, Delivery, Member, Nothing};
+use crate::error::{answer, from_status};
+use crate::network::{Letter, Network, SnapshotParts};
+use crate::wire::{
+    BlobName, BlobOfZone, Delivery, Examination, Finding, Listing, LogEnds, Member, Nothing, ZoneId,
+};
 
 /// Most messages that wait for one node. Raft sends again what is dropped.
-const WAITING_MAX: usize = 256;
+const WAITING_MAX: usize = 4096;
 /// Most bytes of entries among them. A larger message waits alone.
 const WAITING_BYTES_MAX: u32 = 64 << 20;
 const RETRY_AFTER: Duration = Duration::from_millis(50);
@@ -56,6 +58,10 @@ impl Links {
             links: Mutex::default(),
             removed,
         }
+    }
+
+    fn peer(&self, member: &Member) -> Peer {
+        self.with(member, |link| link.peer.clone())
     }
 
     fn with<T>(&self, member: &Member, work: impl FnOnce(&Link) -> T) -> T {
@@ -131,7 +137,8 @@ fn call<'a>(
 
 #[async_trait]
 impl Network for Links {
-    fn send(&self, to: &Member, message: Message) {
+    fn send(&self, to: &Member, letter: Letter) {
+        let message = letter.message;
         self.with(to, |link| {
             let (queue, bytes) = match message.get_msg_type() {
                 MessageType::MsgAppend => {
@@ -151,6 +158,9 @@ impl Network for Links {
                     Delivery {
                         message,
                         address: self.own_address.clone(),
+                        zone: letter.zone.to_string(),
+                        declines: letter.declines,
+                        kept_by_all: letter.kept_by_all,
                     },
                     room,
                 ));
@@ -158,20 +168,47 @@ impl Network for Links {
         });
     }
 
-    async fn snapshot(&self, from: &Member) -> Result<SnapshotParts> {
-        let mut peer = self.with(from, |link| link.peer.clone());
-        let parts = peer.snapshot(Nothing {}).await.map_err(from_status)?;
-        Ok(parts.into_inner().map_err(from_status).boxed())
+    async fn snapshot(&self, from: &Member, zone: &str) -> Result<SnapshotParts> {
+        let parts = answer(self.peer(from).snapshot(ZoneId { id: zone.into() }).await)?;
+        Ok(parts.map_err(from_status).boxed())
     }
 
-    async fn blob(&self, from: &Member, key: &str) -> Result<Option<Bytes>> {
-        let mut peer = self.with(from, |link| link.peer.clone());
-        let blob = peer
-            .get_blob(BlobName {
-                key: key.to_owned(),
-                size: 0,
-            })
-            .await;
-        Ok(blob.map_err(from_status)?.into_inner().data)
+    async fn blob(&self, from: &Member, zone: &str, key: &str) -> Result<Option<Bytes>> {
+        let blob = BlobOfZone {
+            zone: zone.into(),
+            key: key.into(),
+        };
+        Ok(answer(self.peer(from).get_blob(blob).await)?.data)
+    }
+
+    async fn blobs(&self, from: &Member, zone: &str, after: &str) -> Result<Vec<BlobName>> {
+        let after = BlobOfZone {
+            zone: zone.into(),
+            key: after.into(),
+        };
+        Ok(answer(self.peer(from).list_blobs(after).await)?.names)
+    }
+
+    async fn zones(&self, from: &Member) -> Result<Listing> {
+        answer(self.peer(from).list_zones(Nothing {}).await)
+    }
+
+    async fn logs(&self, from: &Member) -> Result<LogEnds> {
+        answer(self.peer(from).list_logs(Nothing {}).await)
+    }
+
+    async fn examine(&self, who: &Member, zone: &str, index: u64) -> Result<Finding> {
+        answer(
+            self.peer(who)
+                .examine(Examination {
+                    zone: zone.into(),
+                    index,
+                })
+                .await,
+        )
+    }
+
+    async fn quarantine(&self, who: &Member) -> Result<()> {
+        answer(self.peer(who).quarantine(Nothing {}).await).map(drop)
     }
 }

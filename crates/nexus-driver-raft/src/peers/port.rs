@@ -27,15 +27,15 @@ use super::{CONNECT_TIMEOUT, MESSAGE_BYTES_MAX, PING_EVERY, PING_TIMEOUT, WINDOW
 use crate::credentials::{Credentials, TUNNEL};
 use crate::error::to_status;
 use crate::founding::id_of;
-use crate::replica::Replica;
-use crate::state::read_blob;
+use crate::host::Host;
+use crate::network::Letter;
 use crate::wire::joining_service_server::{JoiningService, JoiningServiceServer};
 use crate::wire::zone_transport_service_server::{
     ZoneTransportService, ZoneTransportServiceServer,
 };
 use crate::wire::{
-    BlobData, BlobName, Delivery, JoinRequest, NodeId, Nothing, SnapshotPart, Status, Welcome,
-    shown,
+    BlobData, BlobNames, BlobOfZone, Delivery, Examination, Finding, Findings, JoinRequest,
+    Listing, LogEnds, Member, NodeId, Nothing, SnapshotPart, Status, Welcome, ZoneId, shown,
 };
 
 /// Most connections at a time of those who have shown no certificate, and how long each may last.
@@ -47,7 +47,7 @@ type Reply<T> = Result<Response<T>, tonic::Status>;
 
 #[derive(Clone)]
 pub(crate) struct Port {
-    pub(crate) replica: Replica,
+    pub(crate) host: Host,
     pub(crate) credentials: Credentials,
     pub(crate) doors: Arc<Doors>,
     pub(crate) clock: Arc<dyn Clock>,
@@ -138,12 +138,19 @@ impl Port {
     async fn admit(&self, ask: JoinRequest) -> Result<Welcome> {
         let ticket = ask.ticket.unwrap_or_default();
         self.credentials.check(&ticket, self.clock.now())?;
-        let id = id_of(&ask.secret);
-        self.replica
-            .until(move |group| group.admit(id, ask.address.clone(), ticket.nonce.clone()))
+        let new = Member {
+            id: id_of(&ask.secret),
+            address: ask.address,
+            is_witness: ask.is_witness,
+            ..Member::default()
+        };
+        self.host
+            .root
+            .until(move |group| group.admit(new.clone(), ticket.nonce.clone()))
             .await?;
         let membership = self
-            .replica
+            .host
+            .root
             .ask(|group| Ok(group.members().clone()))
             .await?;
         Ok(Welcome {
@@ -187,36 +194,86 @@ impl ZoneTransportService for Port {
             let message = Message::parse_from_carllerche_bytes(&delivery.message);
             let message =
                 message.map_err(|why| Error::invalid("this is no message of Raft").because(why));
-            self.replica
-                .receive(message.map_err(to_status)?, delivery.address)
+            let letter = Letter {
+                zone: delivery.zone.into(),
+                message: message.map_err(to_status)?,
+                declines: delivery.declines,
+                kept_by_all: delivery.kept_by_all,
+            };
+            self.host
+                .receive(letter, delivery.address)
                 .await
                 .map_err(to_status)?;
         }
         reply(Ok(Nothing {}))
     }
 
-    async fn snapshot(&self, _: Request<Nothing>) -> Reply<Self::SnapshotStream> {
+    async fn snapshot(&self, request: Request<ZoneId>) -> Reply<Self::SnapshotStream> {
+        let parts = self.host.snapshot(&request.get_ref().id).await;
+        reply(parts.map(|parts| parts.map_err(to_status).boxed()))
+    }
+
+    async fn get_blob(&self, request: Request<BlobOfZone>) -> Reply<BlobData> {
+        let BlobOfZone { zone, key } = request.get_ref();
         reply(
-            self.replica
-                .snapshot()
+            self.host
+                .blob(zone, key)
                 .await
-                .map(|parts| parts.map_err(to_status).boxed()),
+                .map(|data| BlobData { data }),
         )
     }
 
-    async fn get_blob(&self, request: Request<BlobName>) -> Reply<BlobData> {
-        let data = read_blob(&*self.replica.disk.objects(), &request.get_ref().key).await;
-        reply(data.map(|data| BlobData { data }))
+    async fn list_blobs(&self, request: Request<BlobOfZone>) -> Reply<BlobNames> {
+        let BlobOfZone { zone, key } = request.get_ref();
+        reply(
+            self.host
+                .blobs(zone, key)
+                .await
+                .map(|names| BlobNames { names }),
+        )
+    }
+
+    async fn list_zones(&self, _: Request<Nothing>) -> Reply<Listing> {
+        reply(self.host.listing().await)
+    }
+
+    async fn list_logs(&self, _: Request<Nothing>) -> Reply<LogEnds> {
+        reply(self.host.logs().await)
+    }
+
+    async fn check_zone(&self, request: Request<ZoneId>) -> Reply<Findings> {
+        reply(
+            self.host
+                .check(&request.get_ref().id)
+                .await
+                .map(|findings| Findings { findings }),
+        )
+    }
+
+    async fn examine(&self, request: Request<Examination>) -> Reply<Finding> {
+        let Examination { zone, index } = request.get_ref();
+        reply(self.host.examine(zone, *index).await)
+    }
+
+    async fn quarantine(&self, _: Request<Nothing>) -> Reply<Nothing> {
+        reply(self.host.quarantine().await.map(|()| Nothing {}))
+    }
+
+    async fn drain(&self, _: Request<Nothing>) -> Reply<Nothing> {
+        let drained = self.host.root.until(|group| Ok(group.drain())).await;
+        self.doors.drain();
+        reply(drained.map(|()| Nothing {}))
     }
 
     async fn get_status(&self, _: Request<Nothing>) -> Reply<Status> {
-        reply(self.replica.ask(|group| Ok(group.status())).await)
+        reply(self.host.root.ask(|group| Ok(group.status())).await)
     }
 
     async fn remove(&self, request: Request<NodeId>) -> Reply<Nothing> {
         let id = request.get_ref().id;
         reply(
-            self.replica
+            self.host
+                .root
                 .until(move |group| group.remove(id))
                 .await
                 .map(|()| Nothing {}),
@@ -226,7 +283,8 @@ impl ZoneTransportService for Port {
     async fn transfer(&self, request: Request<NodeId>) -> Reply<Nothing> {
         let id = request.get_ref().id;
         reply(
-            self.replica
+            self.host
+                .root
                 .until(move |group| group.hand_over(Some(id)))
                 .await
                 .map(|()| Nothing {}),

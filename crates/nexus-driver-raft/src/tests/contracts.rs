@@ -1,11 +1,11 @@
-//! The kernel's contracts, of the leader of one node and of three.
+//! The kernel's contracts, of the leader of one node and of three; of the root zone and of another.
 
 use super::world::{Chance, World};
-use crate::Leadership;
+use crate::{Leadership, ROOT};
 
 /// The nodes share one thread until the test's runtime ends. So when that is held up, none of them runs ahead and calls an
 /// election.
-async fn leader_of(voters: u64) -> Leadership {
+async fn leader_of(voters: u64, zone: &'static str) -> Leadership {
     let (found, leader) = tokio::sync::oneshot::channel();
     let (running, ended) = tokio::sync::oneshot::channel::<()>();
     std::thread::spawn(move || {
@@ -14,8 +14,11 @@ async fn leader_of(voters: u64) -> Leadership {
             .build();
         runtime.unwrap().block_on(async {
             let world = World::new(Chance::without_delays(), 1 << 20, false).await;
-            world.grow(voters).await;
-            drop(found.send(world.leader().await));
+            world.grow(voters, 0).await;
+            if zone != ROOT {
+                world.found(zone).await.unwrap();
+            }
+            drop(found.send(world.leader_of(zone).await));
             drop(ended.await);
         });
     });
@@ -27,13 +30,13 @@ async fn leader_of(voters: u64) -> Leadership {
 }
 
 mod metastore_of_one {
-    nexus_testkit::metastore_contract!(super::leader_of(1).await.metastore(), without restoring);
+    nexus_testkit::metastore_contract!(super::leader_of(1, crate::ROOT).await.metastore(), without restoring);
 }
 
 mod metastore_of_three {
-    nexus_testkit::metastore_contract!(super::leader_of(3).await.metastore(), without restoring);
+    nexus_testkit::metastore_contract!(super::leader_of(3, "other").await.metastore(), without restoring);
 }
 
 mod objects_of_three {
-    nexus_testkit::object_store_contract!((super::leader_of(3).await.objects(), ()));
+    nexus_testkit::object_store_contract!((super::leader_of(3, crate::ROOT).await.objects(), ()));
 }

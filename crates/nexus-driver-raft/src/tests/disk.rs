@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use nexus_driver_memory::{MemoryMetastore, MemoryObjectStore};
 use nexus_kernel::{
-    ByteStream, Commit, Durability, Error, FlushBarrier, Freshness, Limits, Metastore,
+    ByteStream, Commit, Durability, Error, FlushBarrier, Freshness, KeyRange, Limits, Metastore,
     MetastoreSnapshot, ObjectKey, ObjectStore, Page, PutOptions, PutOutcome, RestoreStep,
     Restoring, Result, Revision, Scan, Txn, Value,
 };
@@ -18,7 +18,7 @@ use nexus_testkit::object_store::{Layer, Layered};
 use parking_lot::Mutex;
 
 use super::world::Chance;
-use crate::Disk;
+use crate::{Disk, ZoneDisk};
 
 /// What all stores of a disk have in common.
 #[derive(Clone)]
@@ -208,25 +208,26 @@ impl Layer for Blobs {
     }
 }
 
+/// Rows of the root zone whose keys begin so list the others.
+pub(super) const LISTED: &str = "zones/";
+
 pub(super) struct TestDisk {
     pub(super) drive: Drive,
     log: Arc<Rows>,
+    zones: Mutex<BTreeMap<String, Arc<TestZone>>>,
+}
+
+pub(super) struct TestZone {
     states: Mutex<BTreeMap<u64, Arc<Rows>>>,
     blobs: Arc<Layered<Blobs>>,
+    pub(super) is_open: AtomicBool,
 }
 
 impl TestDisk {
     pub(super) fn new(drive: Drive) -> Self {
-        let store = Arc::new(MemoryObjectStore::new(Arc::new(SystemClock)));
-        let blobs = Arc::new(Layered(Blobs {
-            store,
-            history: History::new(),
-            drive: drive.clone(),
-        }));
         Self {
             log: Arc::new(Rows::new(&drive)),
-            states: Mutex::default(),
-            blobs,
+            zones: Mutex::default(),
             drive,
         }
     }
@@ -234,14 +235,44 @@ impl TestDisk {
     pub(super) async fn after_crash(&self) -> Self {
         let mut disk = Self::new(self.drive.clone());
         disk.log = Arc::new(self.log.after_crash().await);
-        let states = self.states.lock().clone();
+        let zones = self.zones.lock().clone();
+        for (id, zone) in zones {
+            disk.zones
+                .get_mut()
+                .insert(id, Arc::new(zone.after_crash().await));
+        }
+        disk
+    }
+
+    pub(super) fn zone(&self, id: &str) -> Option<Arc<TestZone>> {
+        self.zones.lock().get(id).cloned()
+    }
+}
+
+impl TestZone {
+    fn new(drive: &Drive) -> Self {
+        let blobs = Blobs {
+            store: Arc::new(MemoryObjectStore::new(Arc::new(SystemClock))),
+            history: History::new(),
+            drive: drive.clone(),
+        };
+        Self {
+            states: Mutex::default(),
+            blobs: Arc::new(Layered(blobs)),
+            is_open: AtomicBool::new(false),
+        }
+    }
+
+    async fn after_crash(&self) -> Self {
+        let drive = &self.blobs.0.drive;
+        let (mut zone, states) = (Self::new(drive), self.states.lock().clone());
         for (generation, rows) in states {
-            disk.states
+            zone.states
                 .get_mut()
                 .insert(generation, Arc::new(rows.after_crash().await));
         }
-        let blobs = &disk.blobs.0;
-        for (key, put) in self.blobs.0.history.after_crash(&self.drive, true) {
+        let blobs = &zone.blobs.0;
+        for (key, put) in self.blobs.0.history.after_crash(drive, true) {
             match put {
                 Some((data, how)) => drop(blobs.put(&key, body(data), how).await.unwrap()),
                 None => drop(blobs.delete(&key).await.unwrap()),
@@ -249,12 +280,12 @@ impl TestDisk {
         }
         let kept = blobs.history.len();
         blobs.history.0.lock().1 = kept;
-        disk
+        zone
     }
 
     /// The rows that are in use, of a node that has caught up; and how many snapshots it has installed.
-    pub(super) fn state(&self) -> (u64, Arc<Rows>) {
-        self.states.lock().clone().pop_first().unwrap()
+    pub(super) fn state(&self) -> Option<(u64, Arc<Rows>)> {
+        self.states.lock().clone().pop_first()
     }
 }
 
@@ -264,25 +295,67 @@ impl Disk for TestDisk {
         self.log.clone()
     }
 
+    async fn open(&self, zone: &str) -> Result<Arc<dyn ZoneDisk>> {
+        let mut zones = self.zones.lock();
+        let zone = zones
+            .entry(zone.into())
+            .or_insert_with(|| Arc::new(TestZone::new(&self.drive)));
+        zone.is_open.store(true, Ordering::Relaxed);
+        Ok(zone.clone())
+    }
+
+    async fn close(&self, zone: &str) -> Result<()> {
+        self.zone(zone)
+            .inspect(|zone| zone.is_open.store(false, Ordering::Relaxed));
+        Ok(())
+    }
+
+    async fn erase(&self, zone: &str) -> Result<()> {
+        self.zones.lock().remove(zone);
+        Ok(())
+    }
+
+    async fn listed_zones(&self, root: &dyn Metastore) -> Result<Vec<String>> {
+        let page = root
+            .scan(
+                Scan::forward(KeyRange::prefix(LISTED), 10_000),
+                Freshness::Local,
+            )
+            .await?;
+        let ids = page
+            .entries
+            .iter()
+            .map(|row| String::from_utf8_lossy(&row.key[LISTED.len()..]));
+        Ok(ids.map(Into::into).collect())
+    }
+
+    fn is_intact(&self, _: &str, content: &[u8]) -> bool {
+        content != b"damaged"
+    }
+}
+
+#[async_trait]
+impl ZoneDisk for TestZone {
     fn objects(&self) -> Arc<dyn ObjectStore> {
         self.blobs.clone()
     }
 
+    fn has_room(&self) -> bool {
+        true
+    }
+
     async fn open_state(&self, generation: u64) -> Result<Arc<dyn Metastore>> {
+        let new = || Arc::new(Rows::new(&self.blobs.0.drive));
         Ok(self
             .states
             .lock()
             .entry(generation)
-            .or_insert_with(|| Arc::new(Rows::new(&self.drive)))
+            .or_insert_with(new)
             .clone())
     }
 
     async fn discard_state(&self, generation: u64) -> Result<()> {
         self.states.lock().remove(&generation);
         Ok(())
-    }
-
-    fn has_room(&self) -> bool {
-        true
     }
 }

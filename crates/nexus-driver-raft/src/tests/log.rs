@@ -45,11 +45,11 @@ async fn an_entry_is_whole_or_not_there_after_a_crash() {
         Arc::new(Rows::new(&drive)),
         [entry(1, 10), entry(2, 17 << 20)],
     );
-    Log::create(rows.clone(), write(0, &[]).remove(0).head)
+    Log::create(rows.clone(), "zone", write(0, &[]).remove(0).head)
         .await
         .unwrap();
     drive.fails.store(true, Ordering::Relaxed);
-    Log::open(rows.clone())
+    Log::open(rows.clone(), "zone")
         .await
         .unwrap()
         .0
@@ -59,7 +59,7 @@ async fn an_entry_is_whole_or_not_there_after_a_crash() {
     let mut counts = std::collections::BTreeSet::new();
     while counts.len() < 3 {
         let rows = Arc::new(rows.after_crash().await);
-        let (mut log, head, kept) = Log::open(rows.clone()).await.unwrap();
+        let (mut log, head, kept) = Log::open(rows.clone(), "zone").await.unwrap();
         assert!(entries.starts_with(&kept) && head.commit <= kept.len() as u64);
         counts.insert(kept.len());
         // Nothing of a half entry gets into the one that takes its place.
@@ -67,6 +67,6 @@ async fn an_entry_is_whole_or_not_there_after_a_crash() {
         log.write(write(0, std::slice::from_ref(&next)))
             .await
             .unwrap();
-        assert!(Log::open(rows).await.unwrap().2 == [kept, vec![next]].concat());
+        assert!(Log::open(rows, "zone").await.unwrap().2 == [kept, vec![next]].concat());
     }
 }

@@ -18,14 +18,17 @@ use tokio::time::sleep;
 use super::disk::body;
 use super::world::{Chance, Weather, World};
 use crate::state::read_blob;
-use crate::{Disk, Leadership};
+use crate::{Leadership, ROOT, ZoneDisk};
 
-const CLIENTS: usize = 3;
+/// The last comes when the cluster has all its nodes.
+const ZONES: [&str; 3] = [ROOT, "early", "late"];
+/// Of each zone.
+const CLIENTS: usize = 2;
 const FAULTS: usize = 14;
 /// Some twenty entries, so that nodes often need a snapshot.
 const KEPT_BYTES: usize = 4096;
 
-/// What the clients were told.
+/// What the clients of a zone were told.
 #[derive(Debug, Default, PartialEq)]
 struct History {
     leaders: BTreeMap<u64, u64>,
@@ -39,24 +42,28 @@ struct History {
 type Shared = Arc<Mutex<History>>;
 
 /// Each client has a blob, which its row names while it is there.
-async fn client(world: Arc<World>, history: Shared, number: usize) {
+async fn client(world: Arc<World>, history: Shared, zone: &str, number: usize) {
     let mut unknown = None;
     for step in 0.. {
-        sleep(Duration::from_millis(world.chance.below(120) as u64)).await;
+        // At times for so long that a zone may be closed.
+        let most = if world.chance.one_in(60) { 15_000 } else { 160 };
+        sleep(Duration::from_millis(world.chance.below(most) as u64)).await;
         let mut leaders = world.leaders();
-        for (id, leader) in &leaders {
-            let first = *history
-                .lock()
-                .leaders
-                .entry(leader.term.number)
-                .or_insert(*id);
-            assert_eq!(first, *id, "two leaders in a term");
-        }
         if leaders.is_empty() {
             continue;
         }
         // Also one that is cut off, and does not know.
-        let (_, leader) = leaders.swap_remove(world.chance.below(leaders.len()));
+        let (node, root) = leaders.swap_remove(world.chance.below(leaders.len()));
+        let (host, lends) = (world.host(node).unwrap(), world.chance.one_in(20));
+        let Ok(leader) = host.lead(&root, zone, lends).await else {
+            continue;
+        };
+        let first = *history
+            .lock()
+            .leaders
+            .entry(leader.term.number)
+            .or_insert(node);
+        assert_eq!(first, node, "two leaders in a term");
         let id = (number as u128) << 64 | step;
         let done = match (unknown.take(), world.chance.below(3)) {
             (Some(txn), _) => commit(&leader, &history, txn, true)
@@ -186,7 +193,7 @@ async fn fault(world: &Arc<World>, number: usize) {
         .filter(|_| chance.one_in(2))
         .map_or(any, |(id, _)| *id);
     let others = ids.iter().copied().filter(|other| *other != id);
-    match (chance.below(12), leader) {
+    match (chance.below(13), leader) {
         (0, _) => world.crash(id).await,
         (1, _) => world.restart(id).await,
         (2, _) => restart_all(world).await,
@@ -208,20 +215,33 @@ async fn fault(world: &Arc<World>, number: usize) {
             .fails
             .store(true, Ordering::Relaxed),
         // Each may be refused, or its answer lost.
-        (8, Some((_, leader))) => drop(world.join(&leader, 10 + number as u64).await),
-        (9, Some((_, leader))) => drop(leader.replica.ask(move |group| group.remove(any)).await),
+        (8, Some((_, leader))) => drop(
+            world
+                .join(&leader, 10 + number as u64, chance.one_in(4))
+                .await,
+        ),
+        (9, Some((_, leader))) => drop(leader.replica.until(move |group| group.remove(any)).await),
         (10, Some((_, leader))) => drop(
             leader
                 .replica
                 .ask(move |group| group.hand_over(Some(any)))
                 .await,
         ),
+        (11, Some((_, leader))) => leader.replica.tell(|group| _ = group.drain()),
         _ => {}
     }
     sleep(Duration::from_millis(chance.below(1500) as u64)).await;
+    if let Some((_, leader)) = world.leaders().pop() {
+        // As real ones do.
+        let removed = leader.replica.members.borrow().removed.clone();
+        for id in removed.into_iter().filter(|id| ids.contains(id)) {
+            world.lose(id).await;
+        }
+    }
+    let ids = world.ids();
     if chance.one_in(2) {
         *world.weather.lock() = Weather::default();
-        for id in ids.into_iter().filter(|id| world.replica(*id).is_none()) {
+        for id in ids.into_iter().filter(|id| world.host(*id).is_none()) {
             world.restart(id).await;
         }
     }
@@ -248,28 +268,31 @@ async fn contents(rows: &dyn Metastore) -> Vec<Entry> {
 }
 
 /// With all faults gone the cluster has to serve, all members come to have the same, and that is what clients were told.
-async fn check(world: &Arc<World>, history: &Shared) {
+async fn check(world: &Arc<World>, history: &Shared, zone: &str) {
     let (members, rows) = 'agreed: {
         for _ in 0..60 {
             sleep(Duration::from_secs(1)).await;
-            let leader = world.leader().await;
-            let members = leader
-                .replica
-                .ask(|group| Ok(group.members().clone()))
-                .await
-                .unwrap();
+            let members = world.leader().await.replica.members.borrow().clone();
+            let leader = world.leader_of(zone).await;
             let leaders = contents(&*leader.term.rows).await;
             let mut is_same = leader.confirm().await.is_ok();
             let ids: Vec<_> = world
                 .ids()
                 .into_iter()
-                .filter(|id| members.get(*id).is_some())
+                .filter(|id| members.keepers().any(|member| member.id == *id))
                 .collect();
             for id in &ids {
-                let disk = world.nodes.lock()[id].disk.clone();
-                let (_, rows) = disk.state();
-                is_same &=
-                    rows.restoring().await.unwrap().is_none() && contents(&*rows).await == leaders;
+                is_same &= match world
+                    .disk_of(*id)
+                    .zone(zone)
+                    .and_then(|stores| stores.state())
+                {
+                    Some((_, rows)) => {
+                        rows.restoring().await.unwrap().is_none()
+                            && contents(&*rows).await == leaders
+                    }
+                    None => false,
+                };
             }
             if is_same {
                 break 'agreed (ids, leaders);
@@ -278,7 +301,7 @@ async fn check(world: &Arc<World>, history: &Shared) {
         panic!("the members do not come to have the same");
     };
     for id in &members {
-        let objects = world.nodes.lock()[id].disk.objects();
+        let objects = world.stores(*id, zone).objects();
         for row in rows.iter().filter(|row| row.key.starts_with(b"names/")) {
             let blob = read_blob(&*objects, str::from_utf8(&row.value.bytes).unwrap()).await;
             assert_eq!(
@@ -291,7 +314,7 @@ async fn check(world: &Arc<World>, history: &Shared) {
     let mut history = history.lock();
     history.snapshots = members
         .iter()
-        .map(|id| world.nodes.lock()[id].disk.state().0)
+        .map(|id| world.stores(*id, zone).state().unwrap().0)
         .sum();
     let done: BTreeMap<_, _> = rows
         .iter()
@@ -314,20 +337,28 @@ async fn check(world: &Arc<World>, history: &Shared) {
     );
 }
 
-fn simulate(seed: u64, disks_lie: bool) -> History {
+fn simulate(seed: u64, disks_lie: bool) -> [History; 3] {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .start_paused(true)
         .build();
     runtime.unwrap().block_on(async {
-        let (world, history) = (
-            World::new(Chance::new(seed), KEPT_BYTES, disks_lie).await,
-            Shared::default(),
-        );
-        let mut clients: JoinSet<_> = (0..CLIENTS)
-            .map(|number| client(world.clone(), history.clone(), number))
-            .collect();
-        world.grow([3, 3, 5, 1, 2][seed as usize % 5]).await;
+        let world = World::new(Chance::new(seed), KEPT_BYTES, disks_lie).await;
+        let (histories, mut clients) = (ZONES.map(|_| Shared::default()), JoinSet::new());
+        for (zone, history) in ZONES.into_iter().zip(&histories) {
+            if zone == "late" {
+                let (voters, witnesses) =
+                    [(3, 0), (3, 1), (5, 1), (1, 0), (2, 0)][seed as usize % 5];
+                world.grow(voters, witnesses).await;
+            }
+            if zone != ROOT {
+                while world.found(zone).await.is_err() {}
+                world.leader_of(zone).await;
+            }
+            for number in 0..CLIENTS {
+                clients.spawn(client(world.clone(), history.clone(), zone, number));
+            }
+        }
         for number in 0..FAULTS {
             fault(&world, number).await;
         }
@@ -336,21 +367,32 @@ fn simulate(seed: u64, disks_lie: bool) -> History {
             node.disk.drive.fails.store(false, Ordering::Relaxed);
         }
         restart_all(&world).await;
-        let before = history.lock().acknowledged.len();
+        let counts = || {
+            histories
+                .each_ref()
+                .map(|history| history.lock().acknowledged.len())
+        };
+        let before = counts();
         for waited in 0.. {
             assert!(clients.try_join_next().is_none(), "a client has failed");
-            if history.lock().acknowledged.len() > before + CLIENTS {
+            if counts()
+                .iter()
+                .zip(before)
+                .all(|(now, before)| *now > before + CLIENTS)
+            {
                 break;
             }
-            assert!(waited < 60, "the cluster does not serve again");
+            assert!(waited < 120, "the cluster does not serve again");
             sleep(Duration::from_millis(500)).await;
         }
         clients.shutdown().await;
-        check(&world, &history).await;
+        for (zone, history) in ZONES.into_iter().zip(&histories) {
+            check(&world, history, zone).await;
+        }
         for id in world.ids() {
             world.crash(id).await;
         }
-        std::mem::take(&mut *history.lock())
+        histories.map(|history| std::mem::take(&mut *history.lock()))
     })
 }
 
@@ -361,16 +403,18 @@ fn simulate(seed: u64, disks_lie: bool) -> History {
     reason = "a wide run is asked for by hand, and read"
 )]
 fn nothing_acknowledged_is_lost_whatever_fails() {
-    let seeds = std::env::var("NEXUS_SIM_SEEDS").unwrap_or("0..100".into());
+    let seeds = std::env::var("NEXUS_SIM_SEEDS").unwrap_or("0..60".into());
     let (first, end) = seeds.split_once("..").unwrap();
     let (mut commits, mut terms, mut snapshots) = (0, 0, 0);
     for seed in first.parse().unwrap()..end.parse().unwrap() {
-        let history = std::panic::catch_unwind(|| simulate(seed, false));
-        let history =
-            history.unwrap_or_else(|_| panic!("again by: cargo xtask sim {seed}..{}", seed + 1));
-        commits += history.acknowledged.len();
-        terms += history.leaders.len();
-        snapshots += history.snapshots;
+        let histories = std::panic::catch_unwind(|| simulate(seed, false));
+        for history in
+            histories.unwrap_or_else(|_| panic!("again by: cargo xtask sim {seed}..{}", seed + 1))
+        {
+            commits += history.acknowledged.len();
+            terms += history.leaders.len();
+            snapshots += history.snapshots;
+        }
     }
     println!(
         "seeds {seeds}: {commits} commits acknowledged, {terms} terms served, {snapshots} snapshots installed"
@@ -379,12 +423,10 @@ fn nothing_acknowledged_is_lost_whatever_fails() {
 
 #[test]
 fn a_seed_is_one_run() {
-    let history = simulate(2, false);
-    assert!(
-        history.leaders.len() > 1 && history.snapshots > 0,
-        "{history:?}"
-    );
-    assert_eq!(history, simulate(2, false));
+    let histories = simulate(2, false);
+    let is_eventful = |history: &History| history.leaders.len() > 1 && history.snapshots > 0;
+    assert!(histories.iter().all(is_eventful), "{histories:?}");
+    assert_eq!(histories, simulate(2, false));
 }
 
 /// The control: the checks see what they look for.

@@ -11,20 +11,20 @@ use tokio::time::sleep;
 
 use super::disk::body;
 use super::world::{Chance, World};
-use crate::Disk;
 use crate::log::Log;
 use crate::state::{State, read_blob};
+use crate::{Disk, ROOT, ZoneDisk};
 
-async fn three() -> Arc<World> {
+pub(super) async fn three() -> Arc<World> {
     let world = World::new(Chance::without_delays(), 4096, false).await;
-    world.grow(3).await;
+    world.grow(3, 0).await;
     world
 }
 
 /// So much that the log lets its beginning go.
-async fn fill_the_log(world: &World) {
+pub(super) async fn fill_the_log(world: &World, zone: &str) {
     for _ in 0..100 {
-        write(&world.leader().await.metastore(), [put("a", "1")]).await;
+        write(&world.leader_of(zone).await.metastore(), [put("a", "1")]).await;
     }
     sleep(Duration::from_secs(2)).await;
 }
@@ -46,12 +46,12 @@ async fn a_leader_whose_disk_hangs_makes_way() {
 #[tokio::test(start_paused = true)]
 async fn a_node_that_has_lost_its_rows_does_not_start() {
     let world = three().await;
-    fill_the_log(&world).await;
+    fill_the_log(&world, ROOT).await;
     for id in [1, 2] {
         world.crash(id).await;
-        let disk = world.nodes.lock()[&id].disk.clone();
-        disk.discard_state(disk.state().0).await.unwrap();
-        let (_, head, _) = Log::open(disk.log()).await.unwrap();
+        let disk = world.stores(id, ROOT);
+        disk.discard_state(disk.state().unwrap().0).await.unwrap();
+        let (_, head, _) = Log::open(world.disk_of(id).log(), ROOT).await.unwrap();
         assert_eq!(
             State::open(disk, &head).await.err().unwrap().kind(),
             Kind::Corrupt
@@ -68,16 +68,16 @@ async fn a_snapshot_takes_no_blob_away_that_the_leader_has_lost() {
         .put(&key, body("only copy".into()), IF_ABSENT)
         .await
         .unwrap();
-    fill_the_log(&world).await;
+    fill_the_log(&world, ROOT).await;
     world.crash(3).await;
-    let before = world.nodes.lock()[&3].disk.state().0;
-    leader.replica.disk.objects().delete(&key).await.unwrap();
+    let before = world.stores(3, ROOT).state().unwrap().0;
+    leader.replica.stores.objects().delete(&key).await.unwrap();
     sleep(Duration::from_secs(1)).await;
-    fill_the_log(&world).await;
+    fill_the_log(&world, ROOT).await;
     world.restart(3).await;
     sleep(Duration::from_secs(5)).await;
-    let disk = world.nodes.lock()[&3].disk.clone();
-    assert!(disk.state().0 > before);
+    let disk = world.stores(3, ROOT);
+    assert!(disk.state().unwrap().0 > before);
     assert_eq!(
         read_blob(&*disk.objects(), "blob").await.unwrap().unwrap(),
         "only copy"

@@ -1,28 +1,27 @@
 //! Nodes, and the network between them. All that is left to chance comes from one seed.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Op, Result, Txn};
 use parking_lot::Mutex;
-use raft::eraftpb::Message;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tokio::time::sleep;
 
-use super::disk::{Drive, TestDisk};
+use super::disk::{Drive, LISTED, TestDisk, TestZone};
 use crate::Leadership;
 use crate::config::{TICK, Tuning};
 use crate::founding::{begin_as_first, begin_as_learner};
-use crate::group::Role;
-use crate::network::{Network, SnapshotParts};
-use crate::replica::{Replica, Tasks};
-use crate::state::read_blob;
-use crate::wire::Member;
+use crate::host::Host;
+use crate::network::{Letter, Network, SnapshotParts};
+use crate::replica::Tasks;
+use crate::wire::{BlobName, Finding, Listing, LogEnds, Member};
 
 #[derive(Clone)]
 pub(super) struct Chance(Arc<Mutex<StdRng>>, Option<u64>);
@@ -59,7 +58,7 @@ impl Chance {
 
 pub(super) struct Node {
     pub(super) disk: Arc<TestDisk>,
-    pub(super) running: Option<(Replica, Tasks)>,
+    pub(super) running: Option<(Host, Tasks)>,
 }
 
 #[derive(Default)]
@@ -74,6 +73,8 @@ pub(super) struct World {
     pub(super) chance: Chance,
     pub(super) nodes: Mutex<BTreeMap<u64, Node>>,
     pub(super) weather: Mutex<Weather>,
+    /// How many were sent for other zones than the root zone.
+    pub(super) letters: AtomicUsize,
     kept_bytes: usize,
     disks_lie: bool,
 }
@@ -85,12 +86,13 @@ impl World {
             chance,
             nodes: Mutex::default(),
             weather: Mutex::default(),
+            letters: AtomicUsize::new(0),
             kept_bytes,
             disks_lie,
         });
         let disk = world.disk();
         begin_as_first(&*disk, 1, "1").await.unwrap();
-        world.start_on(1, disk).await;
+        world.try_start(1, disk).await.unwrap();
         world
     }
 
@@ -103,7 +105,7 @@ impl World {
         }))
     }
 
-    async fn start_on(self: &Arc<Self>, id: u64, disk: Arc<TestDisk>) {
+    pub(super) async fn try_start(self: &Arc<Self>, id: u64, disk: Arc<TestDisk>) -> Result<()> {
         let tuning = Tuning {
             kept_bytes: self.kept_bytes,
             seed: self.chance.below(1 << 30) as u64,
@@ -112,8 +114,9 @@ impl World {
             world: Arc::downgrade(self),
             id,
         });
-        let running = Some(Replica::start(disk.clone(), wire, tuning).await.unwrap());
+        let running = Some(Host::start(disk.clone(), wire, tuning).await?);
         self.nodes.lock().insert(id, Node { disk, running });
+        Ok(())
     }
 
     /// Takes a node's power, and with it what it has not flushed.
@@ -145,38 +148,45 @@ impl World {
         );
     }
 
+    pub(super) async fn lose(&self, id: u64) {
+        self.crash(id).await;
+        self.nodes.lock().remove(&id);
+    }
+
     pub(super) async fn restart(self: &Arc<Self>, id: u64) {
         self.crash(id).await;
         let disk = self.nodes.lock()[&id].disk.clone();
-        self.start_on(id, disk).await;
+        self.try_start(id, disk).await.unwrap();
     }
 
     pub(super) fn ids(&self) -> Vec<u64> {
         self.nodes.lock().keys().copied().collect()
     }
 
-    pub(super) fn replica(&self, id: u64) -> Option<Replica> {
+    pub(super) fn disk_of(&self, id: u64) -> Arc<TestDisk> {
+        self.nodes.lock()[&id].disk.clone()
+    }
+
+    pub(super) fn stores(&self, id: u64, zone: &str) -> Arc<TestZone> {
+        self.disk_of(id).zone(zone).unwrap()
+    }
+
+    pub(super) fn host(&self, id: u64) -> Option<Host> {
         Some(self.nodes.lock().get(&id)?.running.as_ref()?.0.clone())
     }
 
     /// All that take themselves for leaders, by their ids.
     pub(super) fn leaders(&self) -> Vec<(u64, Leadership)> {
-        let leading = |id| {
-            let replica = self.replica(id)?;
-            let Role::Leads(term) = replica.role.borrow().clone() else {
-                return None;
-            };
-            (!term.ended.is_cancelled()).then_some((id, Leadership { replica, term }))
-        };
+        let leading = |id| Some((id, self.host(id)?.leads()?));
         self.ids().into_iter().filter_map(leading).collect()
     }
 
     /// One that has a quorum, within half a minute.
-    pub(super) async fn leader(&self) -> Leadership {
+    pub(super) async fn leading(&self) -> (u64, Leadership) {
         for _ in 0..600 {
-            for (_, leader) in self.leaders() {
+            for (id, leader) in self.leaders() {
                 if leader.confirm().await.is_ok() {
-                    return leader;
+                    return (id, leader);
                 }
             }
             sleep(TICK).await;
@@ -184,11 +194,53 @@ impl World {
         panic!("no node leads");
     }
 
+    pub(super) async fn leader(&self) -> Leadership {
+        self.leading().await.1
+    }
+
+    /// The same of any zone, within a few tries.
+    pub(super) async fn leader_of(&self, zone: &str) -> Leadership {
+        let mut failure = None;
+        for _ in 0..10 {
+            let (id, root) = self.leading().await;
+            match self.host(id).unwrap().lead(&root, zone, false).await {
+                Ok(leader) => return leader,
+                Err(error) => failure = Some(error),
+            }
+        }
+        panic!("no node leads {zone}: {failure:?}");
+    }
+
+    /// Lists a zone, and begins it on the leader.
+    pub(super) async fn found(&self, zone: &str) -> Result<()> {
+        let (id, root) = self.leading().await;
+        let ops = vec![Op::Put(format!("{LISTED}{zone}").into(), Bytes::new())];
+        root.metastore()
+            .commit(Txn {
+                ops,
+                ..Txn::default()
+            })
+            .await
+            .map(drop)?;
+        self.host(id).unwrap().found(zone).await
+    }
+
     /// A node that was never there. If the answer is lost, it may be a member that never runs.
-    pub(super) async fn join(self: &Arc<Self>, leader: &Leadership, id: u64) -> Result<()> {
+    pub(super) async fn join(
+        self: &Arc<Self>,
+        leader: &Leadership,
+        id: u64,
+        is_witness: bool,
+    ) -> Result<()> {
+        let new = Member {
+            id,
+            address: id.to_string(),
+            is_witness,
+            ..Member::default()
+        };
         leader
             .replica
-            .until(move |group| group.admit(id, id.to_string(), id.to_string().into()))
+            .until(move |group| group.admit(new.clone(), id.to_string().into()))
             .await?;
         let (membership, disk) = (
             leader
@@ -198,14 +250,17 @@ impl World {
             self.disk(),
         );
         begin_as_learner(&*disk, id, membership).await?;
-        self.start_on(id, disk).await;
-        Ok(())
+        self.try_start(id, disk).await
     }
 
-    /// Until so many vote.
-    pub(super) async fn grow(self: &Arc<Self>, voters: u64) {
+    /// Until so many vote, the last of them so many witnesses.
+    pub(super) async fn grow(self: &Arc<Self>, voters: u64, witnesses: u64) {
         for id in 2..=voters {
-            while self.join(&self.leader().await, id).await.is_err() {}
+            while self
+                .join(&self.leader().await, id, id > voters - witnesses)
+                .await
+                .is_err()
+            {}
         }
         let vote = move |group: &mut crate::group::Group| {
             Ok(group.members().voters().count() as u64 == voters)
@@ -220,42 +275,55 @@ struct Wire {
 }
 
 /// The node at the other end, if a message gets there now.
-fn reach(world: &Weak<World>, from: u64, to: u64) -> Result<(Arc<World>, Replica)> {
+fn reach(world: &Weak<World>, from: u64, to: u64) -> Result<(Arc<World>, Host)> {
     let world = world
         .upgrade()
         .filter(|world| !world.weather.lock().cut.contains(&(from, to)));
-    let reached = world.and_then(|world| Some((world.clone(), world.replica(to)?)));
+    let reached = world.and_then(|world| Some((world.clone(), world.host(to)?)));
     reached.ok_or_else(|| Error::unavailable("not reached"))
+}
+
+impl Wire {
+    /// For a question and its answer.
+    async fn call(&self, other: &Member) -> Result<Host> {
+        let chance = reach(&self.world, self.id, other.id)?.0.chance.clone();
+        chance.delay().await;
+        reach(&self.world, other.id, self.id)?;
+        Ok(reach(&self.world, self.id, other.id)?.1)
+    }
 }
 
 #[async_trait]
 impl Network for Wire {
-    fn send(&self, to: &Member, message: Message) {
+    fn send(&self, to: &Member, letter: Letter) {
         let Some(world) = self.world.upgrade() else {
             return;
         };
+        world
+            .letters
+            .fetch_add(usize::from(!letter.zone.is_empty()), Ordering::Relaxed);
         let losses = world.weather.lock().losses;
         let copies = losses.map_or(1, |one_in| {
             [0, 2].get(world.chance.below(one_in)).copied().unwrap_or(1)
         });
-        for message in std::iter::repeat_n(message, copies) {
+        for letter in std::iter::repeat_n(letter, copies) {
             let (chance, world, from, to) =
                 (world.chance.clone(), self.world.clone(), self.id, to.id);
             tokio::spawn(async move {
                 chance.delay().await;
                 reach(&world, from, to)?
                     .1
-                    .receive(message, from.to_string())
+                    .receive(letter, from.to_string())
                     .await
             });
         }
     }
 
-    async fn snapshot(&self, from: &Member) -> Result<SnapshotParts> {
-        let (world, replica) = reach(&self.world, self.id, from.id)?;
+    async fn snapshot(&self, from: &Member, zone: &str) -> Result<SnapshotParts> {
+        let (world, host) = reach(&self.world, self.id, from.id)?;
         let (chance, world, from, to) =
             (world.chance.clone(), self.world.clone(), from.id, self.id);
-        let parts = replica.snapshot().await?.then(move |part| {
+        let parts = host.snapshot(zone).await?.then(move |part| {
             let (chance, world) = (chance.clone(), world.clone());
             async move {
                 chance.delay().await;
@@ -265,17 +333,27 @@ impl Network for Wire {
         Ok(parts.boxed())
     }
 
-    async fn blob(&self, from: &Member, key: &str) -> Result<Option<Bytes>> {
-        let chance = reach(&self.world, self.id, from.id)?.0.chance.clone();
-        chance.delay().await;
-        read_blob(
-            &*reach(&self.world, from.id, self.id)
-                .and(reach(&self.world, self.id, from.id))?
-                .1
-                .disk
-                .objects(),
-            key,
-        )
-        .await
+    async fn blob(&self, from: &Member, zone: &str, key: &str) -> Result<Option<Bytes>> {
+        self.call(from).await?.blob(zone, key).await
+    }
+
+    async fn blobs(&self, from: &Member, zone: &str, after: &str) -> Result<Vec<BlobName>> {
+        self.call(from).await?.blobs(zone, after).await
+    }
+
+    async fn zones(&self, from: &Member) -> Result<Listing> {
+        self.call(from).await?.listing().await
+    }
+
+    async fn logs(&self, from: &Member) -> Result<LogEnds> {
+        self.call(from).await?.logs().await
+    }
+
+    async fn examine(&self, who: &Member, zone: &str, index: u64) -> Result<Finding> {
+        self.call(who).await?.examine(zone, index).await
+    }
+
+    async fn quarantine(&self, who: &Member) -> Result<()> {
+        self.call(who).await?.quarantine().await
     }
 }

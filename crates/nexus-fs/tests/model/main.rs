@@ -4,6 +4,7 @@
 #![expect(clippy::unwrap_used, reason = "a test may fail by panicking")]
 
 mod bucket;
+mod cluster;
 mod compare;
 mod ops;
 mod projection;

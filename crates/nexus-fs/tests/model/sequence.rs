@@ -121,6 +121,23 @@ fn a_zone_on_s3_agrees_with_the_model() {
     }
 }
 
+#[test]
+fn a_zone_of_a_cluster_agrees_with_the_model() {
+    let mix = Mix {
+        reopens: true,
+        large_one_in: 40,
+        ..Mix::default()
+    };
+    let (looks, mut running) = (Looks { every: 10, ..CLOSE }, Vec::new());
+    for (seed, nodes) in (5000..).zip([1, 3]) {
+        check(seed, &sequence(seed, 150, mix), looks, || {
+            let (stores, nodes) = crate::cluster::stores(nodes);
+            running.push(nodes);
+            stores
+        });
+    }
+}
+
 /// `count` operations that follow from the seed, each drawn where the ones before lead.
 fn sequence(seed: u64, count: usize, mix: Mix) -> Vec<Op> {
     let mut draw = Draw {

@@ -1,19 +1,16 @@
 //! `nexus-node cluster`. Whoever can read a member's data folder may do all of it.
 
-use std::fmt::Write as _;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use nexus_api::ROOT_ZONE;
-use nexus_driver_raft::{
-    ClusterStatus, Credentials, MemberStatus, Operator, Recovery, found, join,
-};
+use nexus_driver_raft::{Credentials, Operator, Recovery, found, join};
 use nexus_kernel::{Error, Result};
-use serde_json::json;
 
 use super::ClusterCommand;
+use super::reports::{findings, is_sound, plan, table, to_json};
 use crate::config::Config;
 use crate::data_folder::DataFolder;
 use crate::drivers::replicated::{FOLDER, MemberDisk};
@@ -25,10 +22,14 @@ pub(crate) async fn run(config: &Config, command: ClusterCommand) -> Result<Stri
     let environment = Environment::new(config)?;
     let operator = || Operator::new(credentials(config)?);
     match command {
-        ClusterCommand::Init { address } => Box::pin(init(config, &environment, &address)).await,
-        ClusterCommand::Join { address, token } => {
-            Box::pin(enter(config, &environment, &address, token)).await
+        ClusterCommand::Init { address, restored } => {
+            Box::pin(init(config, &environment, &address, restored)).await
         }
+        ClusterCommand::Join {
+            address,
+            token,
+            witness,
+        } => Box::pin(enter(config, &environment, &address, token, witness)).await,
         ClusterCommand::Invite { valid } => {
             let until = environment
                 .clock
@@ -50,7 +51,32 @@ pub(crate) async fn run(config: &Config, command: ClusterCommand) -> Result<Stri
             .transfer(&node)
             .await
             .map(|()| format!("{node} leads\n")),
+        ClusterCommand::Drain { node } => {
+            operator()?.drain(&node).await?;
+            Ok(format!("{node} is drained, and may be stopped\n"))
+        }
+        ClusterCommand::Check => compare(&operator()?).await,
         ClusterCommand::Recover { apply } => recover(config, &environment, apply).await,
+    }
+}
+
+async fn compare(operator: &Operator) -> Result<String> {
+    let (mut sound, mut unsound) = (String::new(), String::new());
+    // The root zone last: a node that differs there stops, and would be missed in the others.
+    for zone in operator.zones().await?.iter().rev() {
+        let checked = operator.check(zone).await?;
+        *(if is_sound(&checked) {
+            &mut sound
+        } else {
+            &mut unsound
+        }) += &findings(zone, &checked);
+    }
+    match unsound.is_empty() {
+        true => Ok(sound + "all nodes have the same\n"),
+        false => Err(Error::corrupt(format!(
+            "not all nodes were found to have the same, and all of it whole:\n{}",
+            unsound.trim_end()
+        ))),
     }
 }
 
@@ -141,15 +167,15 @@ fn become_member(folder: &DataFolder, credentials: &Credentials) -> Result<()> {
     folder.become_member()
 }
 
-async fn init(config: &Config, environment: &Environment, address: &str) -> Result<String> {
+async fn init(
+    config: &Config,
+    environment: &Environment,
+    address: &str,
+    restored: bool,
+) -> Result<String> {
     let folder = prepare(config, address)?;
     // Before a first key is made, which would never be shown.
     Credentials::check_address(address).await?;
-    if fs::read_dir(folder.path().join("zones")).is_ok_and(|mut zones| zones.next().is_some()) {
-        return Err(Error::unsupported(
-            "a cluster has the root zone alone; export the other zones and destroy them first",
-        ));
-    }
     let zone = Box::pin(OpenZone::open(
         ROOT_ZONE,
         None,
@@ -163,8 +189,12 @@ async fn init(config: &Config, environment: &Environment, address: &str) -> Resu
     let mut disk = MemberDisk::open(&opening(config, environment))?;
     disk.is_founding = true;
     let credentials = found(&disk, address, &*environment.entropy).await?;
-    disk.close().await?;
+    disk.close_all().await?;
     become_member(&folder, &credentials)?;
+    if restored {
+        drop((disk, folder));
+        recover(config, environment, true).await?;
+    }
     let key = key.map(|key| {
         format!(
             "admin key: {}\n  keep it: it is not shown again.\n",
@@ -183,6 +213,7 @@ async fn enter(
     environment: &Environment,
     address: &str,
     mut token: String,
+    is_witness: bool,
 ) -> Result<String> {
     if token == "-" {
         token = io::read_to_string(io::Read::take(io::stdin(), 1 << 16)).map_err(|error| {
@@ -195,8 +226,8 @@ async fn enter(
         return Err(Error::conflict(message).with("folder", config.data.display()));
     }
     let disk = MemberDisk::open(&from)?;
-    let credentials = join(&disk, address, &token, &*environment.entropy).await?;
-    disk.close().await?;
+    let credentials = join(&disk, address, &token, is_witness, &*environment.entropy).await?;
+    disk.close_all().await?;
     become_member(&folder, &credentials)?;
     Ok(format!(
         "node {} has joined; start it, and it votes once it has caught up\n",
@@ -209,20 +240,11 @@ async fn recover(config: &Config, environment: &Environment, apply: bool) -> Res
     let _folder = DataFolder::open_of_member(&config.data)?;
     let disk = MemberDisk::open(&opening(config, environment))?;
     let recovery = Recovery::plan(&disk).await?;
-    let Recovery {
-        committed, last, ..
-    } = recovery;
-    let mut text = format!(
-        "this node has the log up to entry {last}, and knows it to be committed up to {committed}\n\
-         it keeps all of that; what only other nodes have is lost, even if it was acknowledged\n"
-    );
-    for (id, address) in &recovery.removed {
-        writeln!(text, "removed for good: {id}  {address}").expect("writing to a string");
-    }
+    let text = plan(&recovery);
     if apply {
-        recovery.apply().await?;
+        recovery.apply(&disk).await?;
     }
-    disk.close().await?;
+    disk.close_all().await?;
     Ok(text
         + match apply {
             true => "done; start the node, and have others join with new data folders\n",
@@ -230,58 +252,4 @@ async fn recover(config: &Config, environment: &Environment, apply: bool) -> Res
                 "nothing was changed. Take the survivor with the longest log, see that no other runs again, and say --apply\n"
             }
         })
-}
-
-fn role(status: &ClusterStatus, member: &MemberStatus) -> &'static str {
-    match member.votes {
-        _ if status.leader.as_ref() == Some(&member.id) => "leader",
-        true => "voter",
-        false => "learner",
-    }
-}
-
-fn table(status: &ClusterStatus) -> String {
-    let mut text = String::new();
-    for member in &status.members {
-        let state = match (&status.leader, member.answers, member.behind) {
-            (_, false, _) => "does not answer".into(),
-            (None, true, _) => "answers".into(),
-            (_, true, 0) => "up to date".into(),
-            (_, true, behind) => format!("{behind} entries behind"),
-        };
-        let line = format!(
-            "{}  {:<21} {:<7}  {state}",
-            member.id,
-            member.address,
-            role(status, member)
-        );
-        writeln!(text, "{}", line.trim_end()).expect("writing to a string");
-    }
-    let voters = status.members.iter().filter(|member| member.votes);
-    let (quorum, answering) = (
-        voters.clone().count() / 2 + 1,
-        voters.filter(|member| member.answers).count(),
-    );
-    text + &match (&status.leader, answering.saturating_sub(quorum)) {
-        (None, _) => format!(
-            "no leader: {quorum} voters have to run and reach each other. If they are lost for good: nexus-node cluster recover\n"
-        ),
-        (_, 0) => "the loss of one more voter would stop the cluster\n".into(),
-        (_, spare) => format!("the cluster goes on if it loses {spare}\n"),
-    }
-}
-
-fn to_json(status: &ClusterStatus) -> serde_json::Value {
-    let is_known = status.leader.is_some();
-    let member = |member: &MemberStatus| {
-        json!({
-            "id": member.id,
-            "address": member.address,
-            "role": role(status, member),
-            "answers": member.answers,
-            "behind": is_known.then_some(member.behind),
-        })
-    };
-    let members: Vec<_> = status.members.iter().map(member).collect();
-    json!({"leader": status.leader, "term": status.term, "committed": status.committed, "members": members})
 }

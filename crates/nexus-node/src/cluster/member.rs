@@ -1,6 +1,6 @@
-//! A running member. While it leads it opens the zone and serves the clients of all nodes; else it passes its own on.
+//! A running member. While it leads it opens the zones and serves the clients of all nodes; else it passes its own on.
 //!
-//! The zone is opened anew for each term. So all that it and its services keep in memory is right, as on a single node.
+//! A zone is opened anew for each term. So all that it and its services keep in memory is right, as on a single node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +20,9 @@ use crate::certificate;
 use crate::config::Config;
 use crate::data_folder::DataFolder;
 use crate::drivers::replicated::{self, MemberDisk};
+use crate::drivers::{Drivers, Opening};
 use crate::open_zone::{Environment, OpenZone};
+use crate::zones::{Replicated, ZoneStores};
 
 /// How long requests under way have to be told that the term has ended.
 const LAST_ANSWERS_WITHIN: Duration = Duration::from_millis(500);
@@ -70,7 +72,7 @@ pub(crate) async fn start(
     let serving = async move {
         let served = Box::pin(member.serve(listener)).await;
         member.cluster.stop().await;
-        if let Err(error) = served.and(disk.close().await) {
+        if let Err(error) = served.and(disk.close_all().await) {
             tracing::error!(?error, "this node leaves its cluster to the others");
         }
         drop(folder);
@@ -119,7 +121,12 @@ impl Member {
             environment,
         ))
         .await?;
-        let (app, mut services) = zone.start_services(environment).await?;
+        let led = Arc::new(Led {
+            cluster: Arc::clone(&self.cluster),
+            root: leadership.clone(),
+        });
+        let others = ZoneStores::new(&zone, config, Some(&config.data), environment, Some(led));
+        let (app, mut services) = others.start_services(&mut zone).await?;
         services.tls.clone_from(&self.tls);
         services.gate = Some(Arc::new(StillLeading(leadership.clone())));
         let clients = self
@@ -137,7 +144,31 @@ impl Member {
             () = nexus_server::serve_relayed(clients.boxed(), app, services, async { _ = ending().await }) => {}
             () = async { tokio::time::sleep(ending().await).await } => tracing::warn!("requests still under way are cut off"),
         }
-        zone.close().await
+        let closed = others.close().await;
+        closed.and(zone.close().await)
+    }
+}
+
+/// The other zones, for one term of the root zone.
+struct Led {
+    cluster: Arc<Cluster>,
+    root: Leadership,
+}
+
+#[async_trait]
+impl Replicated for Led {
+    async fn found(&self, id: &str) -> Result<()> {
+        self.cluster.found_zone(id).await
+    }
+
+    async fn open(&self, id: &str, from: &Opening<'_>) -> Result<(Drivers, Arc<dyn Gate>)> {
+        let leadership = self.cluster.zone(&self.root, id).await?;
+        let drivers = replicated::drivers(from, &leadership).await?;
+        Ok((drivers, Arc::new(StillLeading(leadership))))
+    }
+
+    async fn erase(&self, id: &str) -> Result<()> {
+        self.cluster.erase_zone(id).await
     }
 }
 

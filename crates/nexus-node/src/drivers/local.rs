@@ -13,12 +13,19 @@ use super::part::Value::{Now, Total};
 use super::part::{Part, samples};
 use crate::config::StoreUri;
 
+const SMALLER: usize = 8;
 /// How long a close waits for those that still hold the store.
 const LET_GO_TRIES: u32 = 1_000;
 const LET_GO_PAUSE: Duration = Duration::from_millis(1);
 
 pub(super) fn open(from: &Opening<'_>, uri: &StoreUri) -> Result<Arc<LocalObjectStore>> {
-    let config = LocalConfig::new(uri.path_or(&from.folder.join("objects")));
+    let mut config = LocalConfig::new(uri.path_or(&from.folder.join("objects")));
+    if from.config.is_one_of_many {
+        // A segment has all its space on the disk from the start.
+        config.segment_bytes /= SMALLER as u64;
+        config.segments_resting_max *= SMALLER;
+        config.segments_behind_max *= SMALLER;
+    }
     let reserve = from.config.disk_reserve_bytes;
     LocalObjectStore::open_with_reserve(config, Arc::clone(from.clock), reserve).map(Arc::new)
 }

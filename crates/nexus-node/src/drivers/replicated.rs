@@ -2,9 +2,10 @@
 //!
 //! ```text
 //! nexus-data/
-//!   metastore.redb   the rows, until the first snapshot
-//!   objects/         the blobs
-//!   cluster/         credentials, log.redb, and the rows of later snapshots: state-1.redb and so on
+//!   metastore.redb   the root zone's rows, until the first snapshot
+//!   objects/         its blobs
+//!   cluster/         credentials, log.redb for all zones, and the rows of later snapshots: state-1.redb and so on
+//!   zones/ID/        the same of each other zone, without credentials and log
 //! ```
 
 use std::collections::BTreeMap;
@@ -14,14 +15,18 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use nexus_driver_local::LocalObjectStore;
-use nexus_driver_raft::{Disk, Leadership};
+use nexus_driver_raft::{Disk, Leadership, ROOT, ZoneDisk};
 use nexus_driver_redb::{RedbConfig, RedbMetastore};
 use nexus_fs::Stores;
-use nexus_kernel::{Error, Metastore, ObjectStore, Result};
-use tokio::sync::Mutex;
+use nexus_kernel::{Error, Metastore, ObjectKey, ObjectStore, Result};
+use nexus_service_api::Clock;
+use nexus_services::zones::{ListedZone, SERVICE};
+use tokio::sync::{Mutex, OnceCell};
 
 use super::part::Part;
 use super::{Drivers, Opening, local, redb};
+use crate::config::Config;
+use crate::zones;
 
 pub(crate) const FOLDER: &str = "cluster";
 
@@ -30,14 +35,25 @@ const LOG_ROOM_BYTES: u64 = 256 << 20;
 
 pub(crate) struct MemberDisk {
     log: Arc<RedbMetastore>,
+    zones: Mutex<BTreeMap<String, Arc<OnceCell<Arc<ZoneFiles>>>>>,
+    config: Config,
+    clock: Arc<dyn Clock>,
+    reserve_bytes: u64,
+    /// The rows are still those of a node by itself, which leaves revisions out after a crash.
+    pub(crate) is_founding: bool,
+}
+
+struct ZoneFiles {
     objects: Arc<LocalObjectStore>,
     states: Mutex<BTreeMap<u64, Arc<RedbMetastore>>>,
     /// Of generation 0.
     first: RedbConfig,
+    /// For later ones.
     folder: PathBuf,
+    /// The log's, which may be on another disk.
+    data: PathBuf,
     reserve_bytes: u64,
-    /// The rows are still those of a node by itself, which leaves revisions out after a crash.
-    pub(crate) is_founding: bool,
+    is_founding: bool,
 }
 
 impl MemberDisk {
@@ -45,23 +61,20 @@ impl MemberDisk {
         // Only the leader refuses changes for want of room: what is committed, every node has to take.
         let mut config = from.config.clone();
         config.disk_reserve_bytes = 0;
-        let unreserved = Opening {
-            config: &config,
-            ..*from
-        };
-        let (first, folder) = (redb::config(&unreserved), from.folder.join(FOLDER));
-        // It is read at the start alone.
+        // It is read when a zone opens, and not otherwise.
         let log = RedbConfig {
-            path: folder.join("log.redb"),
+            path: from.folder.join(FOLDER).join("log.redb"),
             cache_bytes: 8 << 20,
-            ..first.clone()
+            ..redb::config(&Opening {
+                config: &config,
+                ..*from
+            })
         };
         Ok(Self {
             log: RedbMetastore::open(&log)?,
-            objects: local::open(&unreserved, &config.stores.objects)?,
-            states: Mutex::default(),
-            first,
-            folder,
+            zones: Mutex::default(),
+            config,
+            clock: Arc::clone(from.clock),
             reserve_bytes: from.config.disk_reserve_bytes,
             is_founding: false,
         })
@@ -72,21 +85,64 @@ impl MemberDisk {
         redb::config(from).path.exists()
     }
 
-    fn config_of(&self, generation: u64) -> RedbConfig {
-        let mut config = self.first.clone();
-        if generation > 0 {
-            config.path = self.folder.join(format!("state-{generation}.redb"));
+    fn folder_of(&self, zone: &str) -> PathBuf {
+        self.config.data.join(zones::FOLDER).join(zone)
+    }
+
+    async fn open_files(&self, zone: &str) -> Result<Arc<ZoneFiles>> {
+        let (config, folder) = match zone {
+            ROOT => (self.config.clone(), self.config.data.clone()),
+            _ => (
+                zones::config_of(&self.config, zone, None)?,
+                self.folder_of(zone),
+            ),
+        };
+        if self.is_founding && !folder.is_dir() {
+            return Err(zones::missing(zone));
         }
-        config
+        if !folder.join(FOLDER).exists() {
+            zones::make_folder(Some(folder.clone())).await?;
+            zones::make_folder(Some(folder.join(FOLDER))).await?;
+        }
+        let (clock, is_founding) = (Arc::clone(&self.clock), self.is_founding);
+        let reserve_bytes = self.reserve_bytes;
+        let opening = move || {
+            let from = Opening {
+                config: &config,
+                folder: &folder,
+                clock: &clock,
+            };
+            Ok(Arc::new(ZoneFiles {
+                objects: local::open(&from, &config.stores.objects)?,
+                states: Mutex::default(),
+                first: redb::config(&from),
+                folder: folder.join(FOLDER),
+                data: config.data.clone(),
+                reserve_bytes,
+                is_founding,
+            }))
+        };
+        blocking(opening).await
     }
 
     /// Closes all, whatever fails; answers the first error.
-    pub(crate) async fn close(&self) -> Result<()> {
-        let states = std::mem::take(&mut *self.states.lock().await).into_values();
-        let files = states.chain([Arc::clone(&self.log)]);
-        let closed = super::close(files.map(|file| file as Arc<dyn Part>).collect()).await;
-        closed.and(self.objects.sync().await)
+    pub(crate) async fn close_all(&self) -> Result<()> {
+        let open = std::mem::take(&mut *self.zones.lock().await);
+        let mut closed = Ok(());
+        for files in open.values().filter_map(|files| files.get()) {
+            closed = closed
+                .and(files.close_states().await)
+                .and(files.objects.sync().await);
+        }
+        closed.and(RedbMetastore::close(&self.log).await)
     }
+}
+
+async fn blocking<T: Send + 'static>(
+    open: impl FnOnce() -> Result<T> + Send + 'static,
+) -> Result<T> {
+    let opened = tokio::task::spawn_blocking(open).await;
+    opened.map_err(|why| Error::unavailable("a store did not open").because(why))?
 }
 
 #[async_trait]
@@ -95,8 +151,77 @@ impl Disk for MemberDisk {
         self.log.clone()
     }
 
+    async fn open(&self, zone: &str) -> Result<Arc<dyn ZoneDisk>> {
+        let place = Arc::clone(self.zones.lock().await.entry(zone.to_owned()).or_default());
+        Ok(place
+            .get_or_try_init(|| self.open_files(zone))
+            .await?
+            .clone())
+    }
+
+    async fn close(&self, zone: &str) -> Result<()> {
+        let place = self.zones.lock().await.remove(zone);
+        let Some(files) = place.and_then(|place| place.get().cloned()) else {
+            return Ok(());
+        };
+        let (closed, objects) = (files.close_states().await, Arc::clone(&files.objects));
+        drop(files);
+        closed.and(objects.close().await)
+    }
+
+    async fn erase(&self, zone: &str) -> Result<()> {
+        if let Err(error) = self.close(zone).await {
+            tracing::warn!(?error, zone, "a zone that is destroyed did not close well");
+        }
+        zones::remove_folder(self.folder_of(zone)).await
+    }
+
+    async fn listed_zones(&self, root: &dyn Metastore) -> Result<Vec<String>> {
+        let mut ids = Vec::new();
+        for row in nexus_fs::stored_service_rows(root, SERVICE).await? {
+            let zone = ListedZone::read(&row)?;
+            if zone.bucket.is_some() && self.is_founding {
+                let message = "a zone has its contents in a bucket, and a cluster keeps them on its own disks; export the zone and destroy it first";
+                return Err(Error::unsupported(message).with("zone", zone.name));
+            }
+            ids.extend((!zone.destroyed).then_some(zone.id));
+        }
+        Ok(ids)
+    }
+
+    fn is_intact(&self, key: &str, content: &[u8]) -> bool {
+        ObjectKey::new(key).is_ok_and(|key| nexus_fs::is_intact_blob(&key, content))
+    }
+}
+
+impl ZoneFiles {
+    fn config_of(&self, generation: u64) -> RedbConfig {
+        let mut config = self.first.clone();
+        if generation > 0 {
+            config.path = self.folder.join(format!("state-{generation}.redb"));
+        }
+        config
+    }
+
+    async fn close_states(&self) -> Result<()> {
+        let states = std::mem::take(&mut *self.states.lock().await).into_values();
+        super::close(states.map(|file| file as Arc<dyn Part>).collect()).await
+    }
+}
+
+#[async_trait]
+impl ZoneDisk for ZoneFiles {
     fn objects(&self) -> Arc<dyn ObjectStore> {
         self.objects.clone()
+    }
+
+    /// A disk that cannot be asked fails at the write, and says why.
+    fn has_room(&self) -> bool {
+        let disks = [&self.folder, &self.data]
+            .into_iter()
+            .filter_map(|folder| rustix::fs::statvfs(folder).ok());
+        let mut free = disks.map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+        free.all(|free| free >= self.reserve_bytes.saturating_add(LOG_ROOM_BYTES))
     }
 
     async fn open_state(&self, generation: u64) -> Result<Arc<dyn Metastore>> {
@@ -110,9 +235,7 @@ impl Disk for MemberDisk {
             RedbMetastore::open_to_replay
         };
         let config = self.config_of(generation);
-        let opened = tokio::task::spawn_blocking(move || open(&config)).await;
-        let opened = opened
-            .map_err(|why| Error::unavailable("the metastore did not open").because(why))??;
+        let opened = blocking(move || open(&config)).await?;
         states.insert(generation, Arc::clone(&opened));
         Ok(opened)
     }
@@ -132,14 +255,6 @@ impl Disk for MemberDisk {
             }
             _ => Ok(()),
         }
-    }
-
-    /// A disk that cannot be asked fails at the write, and says why.
-    fn has_room(&self) -> bool {
-        let free = rustix::fs::statvfs(&self.folder)
-            .map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
-        free.ok()
-            .is_none_or(|free| free >= self.reserve_bytes.saturating_add(LOG_ROOM_BYTES))
     }
 }
 

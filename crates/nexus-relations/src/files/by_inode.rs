@@ -37,7 +37,8 @@ impl<T> ByInode<T> {
     }
 
     pub(super) fn get(&self, inode: u64) -> Option<&T> {
-        self.may_have(inode).then(|| self.values.get(&Packed(inode)))?
+        self.may_have(inode)
+            .then(|| self.values.get(&Packed(inode)))?
     }
 
     pub(super) fn insert(&mut self, inode: u64, value: T) {

@@ -62,9 +62,7 @@ impl Names {
 
     pub(super) fn name(&self, id: ObjectId) -> &str {
         let number = id.0 as usize;
-        let start = number
-            .checked_sub(1)
-            .map_or(0, |before| self.ends[before]);
+        let start = number.checked_sub(1).map_or(0, |before| self.ends[before]);
         &self.text[start as usize..self.ends[number] as usize]
     }
 

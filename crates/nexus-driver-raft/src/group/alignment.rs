@@ -1,0 +1,82 @@
+//! The root zone changes its voters only when the other zones can bear it: a node gets its vote there last, and loses it
+//! there first. It is removed, and stops, when no zone needs its vote any more.
+
+use nexus_kernel::Result;
+
+use super::Group;
+use crate::wire::Membership;
+
+/// What the members of every zone are to be.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct Goal {
+    pub(super) voters: Vec<u64>,
+    pub(super) removed: Vec<u64>,
+    /// The voters that answered when it was set. The others are not waited for.
+    pub(super) answering: Vec<u64>,
+    /// One of the voters is none of the root zone yet.
+    pub(crate) has_newcomer: bool,
+}
+
+/// The goals of one leader for the members as they are.
+#[derive(Default)]
+pub(super) struct Alignment {
+    /// Each with what came of it.
+    goals: Vec<(Goal, Option<Result<()>>)>,
+    pub(super) zones_behind: u64,
+}
+
+impl Group {
+    /// Whether these voters vote in all zones, and none that is leaving by now. If not, that is seen to.
+    ///
+    /// # Errors
+    ///
+    /// Why it could not be, once.
+    pub(super) fn are_zones_ready(&mut self, next: &Membership) -> Result<bool> {
+        let goal = Goal {
+            voters: next.voters().collect(),
+            removed: self.members().outgoing(),
+            has_newcomer: next.voters().count() > self.members().voters().count(),
+            answering: next.voters().filter(|id| self.answers(*id)).collect(),
+        };
+        let Some(leading) = self.leading.as_mut().filter(|_| self.out.root.is_none()) else {
+            return Ok(true);
+        };
+        let goals = &mut leading.alignment.goals;
+        goals.retain(|(other, _)| other.removed == goal.removed);
+        let Some(at) = goals
+            .iter()
+            .position(|(other, _)| other.voters == goal.voters)
+        else {
+            goals.push((goal, None));
+            return Ok(false);
+        };
+        match goals[at].1 {
+            None => Ok(false),
+            Some(_) => goals.remove(at).1.transpose().map(|_| true),
+        }
+    }
+
+    pub(crate) fn next_goal(&self) -> Option<Goal> {
+        let mut goals = self.leading.as_ref()?.alignment.goals.iter();
+        goals
+            .find(|(_, outcome)| outcome.is_none())
+            .map(|(goal, _)| goal.clone())
+    }
+
+    pub(crate) fn note_zones_behind(&mut self, zones: usize) {
+        if let Some(leading) = &mut self.leading {
+            leading.alignment.zones_behind = zones as u64;
+        }
+    }
+
+    pub(crate) fn note_outcome(&mut self, term: u64, goal: &Goal, outcome: Result<()>) {
+        self.note_zones_behind(0);
+        let mut goals = self
+            .leading_in(term)
+            .into_iter()
+            .flat_map(|leading| &mut leading.alignment.goals);
+        if let Some((_, noted)) = goals.find(|(other, _)| other == goal) {
+            *noted = Some(outcome);
+        }
+    }
+}

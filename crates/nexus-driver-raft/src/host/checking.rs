@@ -1,0 +1,226 @@
+//! Finding out whether all nodes have the same. Rows are compared as of one entry of the log, and who differs from most is
+//! quarantined. Blobs say by their names what they should be, so each node mends its own from the others.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use futures::{StreamExt, stream};
+use nexus_kernel::{Durability, Kind, MetastoreSnapshot, ObjectKey, PutMode, PutOptions, Result};
+use prost::Message;
+use std::sync::Arc;
+
+use super::Host;
+use crate::disk::ROOT;
+use crate::error::not_leading;
+use crate::replica::Replica;
+use crate::sources::{Pace, Sources, in_time};
+use crate::state::{Outcome, RowPages, blob_names, read_blob};
+use crate::wire::command::What;
+use crate::wire::{Check, Finding, Member};
+
+const DAY: Duration = Duration::from_hours(24);
+
+impl Host {
+    pub(super) async fn check_daily(self) -> Result<()> {
+        loop {
+            tokio::time::sleep(DAY).await;
+            if self.leads().is_none() {
+                continue;
+            }
+            let others = self
+                .listing()
+                .await
+                .map(|listing| listing.zones)
+                .unwrap_or_default();
+            for zone in others.into_iter().chain([ROOT.to_owned()]) {
+                if let Err(error) = self.check(&zone).await {
+                    tracing::warn!(zone, ?error, "a zone is not checked today");
+                }
+            }
+        }
+    }
+
+    /// Of the leader: what each node that has files finds.
+    pub(crate) async fn check(&self, zone: &str) -> Result<Vec<Finding>> {
+        let root = self.leads().ok_or_else(not_leading)?;
+        let led = self.lead(&root, zone, false).await?;
+        let Outcome::Check(index) = led.propose(What::Check(Check {})).await? else {
+            unreachable!("a check comes to nothing else");
+        };
+        let keepers: Vec<_> = self.root.members.borrow().keepers().cloned().collect();
+        let examining = keepers.into_iter().map(async |member| {
+            let found = self.root.network.examine(&member, zone, index).await;
+            let found = found.unwrap_or_else(|error| Finding {
+                failure: Some(error.to_string()),
+                ..Finding::default()
+            });
+            Finding {
+                member: Some(member),
+                ..found
+            }
+        });
+        let mut findings = join_all(examining.collect::<Vec<_>>()).await;
+        let sums: Vec<_> = findings
+            .iter()
+            .map(|found| found.checksum.clone())
+            .collect();
+        let count = |sum: &Bytes| sums.iter().filter(|other| *other == sum).count();
+        let common = sums
+            .iter()
+            .find(|sum| !sum.is_empty() && count(sum) > sums.len() / 2);
+        let examined = sums.iter().filter(|sum| !sum.is_empty()).count();
+        for found in findings.iter_mut().filter(|found| found.failure.is_none()) {
+            let Some(member) = found
+                .member
+                .as_ref()
+                .filter(|_| count(&found.checksum) < examined && Some(&found.checksum) != common)
+            else {
+                continue;
+            };
+            tracing::error!(
+                zone,
+                node = member.address,
+                index,
+                "the metastore of a node differs from that of others"
+            );
+            found.is_quarantined =
+                common.is_some() && self.root.network.quarantine(member).await.is_ok();
+        }
+        Ok(findings)
+    }
+
+    pub(crate) async fn examine(&self, zone: &str, index: u64) -> Result<Finding> {
+        let (replica, pace) = (self.replica(zone).await?, Pace::new());
+        replica
+            .until(move |group| Ok(group.has_applied(index)))
+            .await?;
+        let rows = replica.ask(move |group| group.take_checked(index)).await?;
+        let checksum = checksum(rows, &pace).await?;
+        let others = self
+            .root
+            .members
+            .borrow()
+            .keepers()
+            .filter(|member| member.id != self.id)
+            .cloned()
+            .collect();
+        let mut scrub = Scrub {
+            sources: replica.sources(others),
+            replica,
+            found: Finding {
+                checksum,
+                ..Finding::default()
+            },
+        };
+        scrub.read_own(&pace).await?;
+        for other in scrub.sources.members.clone() {
+            if let Err(error) = scrub.compare_with(&other).await {
+                tracing::warn!(
+                    zone,
+                    ?error,
+                    node = other.address,
+                    "blobs are not compared with those of a node"
+                );
+            }
+        }
+        Ok(scrub.found)
+    }
+
+    pub(crate) async fn quarantine(&self) -> Result<()> {
+        self.root
+            .ask(|group| {
+                group.quarantine();
+                Ok(())
+            })
+            .await
+    }
+}
+
+async fn checksum(rows: Arc<dyn MetastoreSnapshot>, pace: &Pace) -> Result<Bytes> {
+    let (mut pages, mut hasher) = (RowPages::of(rows), blake3::Hasher::new());
+    while let Some(page) = pages.next().await? {
+        // The rows one after the other, wherever pages end.
+        let bytes = page.encode_to_vec();
+        hasher.update(&bytes);
+        pace.after(bytes.len()).await;
+        tokio::task::yield_now().await;
+    }
+    Ok(Bytes::copy_from_slice(hasher.finalize().as_bytes()))
+}
+
+/// It writes past the log. At worst it brings back a blob that was just collected, which the next collection takes.
+struct Scrub {
+    replica: Replica,
+    sources: Sources,
+    found: Finding,
+}
+
+impl Scrub {
+    async fn read_own(&mut self, pace: &Pace) -> Result<()> {
+        let objects = self.replica.stores.objects();
+        let mut names = blob_names(&*objects, "").await?;
+        while let Some(last) = names.last() {
+            for name in &names {
+                self.found.blobs += 1;
+                pace.after(name.size as usize).await;
+                let read = read_blob(&*objects, &name.key).await;
+                let is_intact = |data: Bytes| self.replica.disk.is_intact(&name.key, &data);
+                if !read.is_ok_and(|data| data.is_none_or(is_intact))
+                    && !self.mend(&name.key, PutMode::Overwrite).await?
+                {
+                    tracing::error!(
+                        zone = &*self.replica.zone,
+                        key = name.key,
+                        "a blob is damaged, and no node has it whole"
+                    );
+                    self.found.lost += 1;
+                }
+            }
+            names = blob_names(&*objects, &last.key).await?;
+        }
+        Ok(())
+    }
+
+    async fn compare_with(&mut self, other: &Member) -> Result<()> {
+        let (objects, mut after) = (self.replica.stores.objects(), String::new());
+        loop {
+            let names = in_time(
+                self.replica
+                    .network
+                    .blobs(other, &self.replica.zone, &after),
+            )
+            .await?;
+            for name in &names {
+                let own = objects.head(&ObjectKey::new(&*name.key)?).await;
+                if own.is_err_and(|error| error.kind() == Kind::NotFound) {
+                    self.mend(&name.key, PutMode::IfAbsent).await?;
+                }
+            }
+            let Some(last) = names.last() else {
+                return Ok(());
+            };
+            after.clone_from(&last.key);
+        }
+    }
+
+    /// Says whether another node had it.
+    async fn mend(&mut self, key: &str, mode: PutMode) -> Result<bool> {
+        let Some(data) = self.sources.intact_blob(key).await else {
+            return Ok(false);
+        };
+        let (body, durability) = (stream::iter([Ok(data)]).boxed(), Durability::Sync);
+        self.replica
+            .stores
+            .objects()
+            .put(&ObjectKey::new(key)?, body, PutOptions { mode, durability })
+            .await?;
+        tracing::warn!(
+            zone = &*self.replica.zone,
+            key,
+            "a blob that was damaged or missing is mended from another node"
+        );
+        self.found.mended += 1;
+        Ok(true)
+    }
+}

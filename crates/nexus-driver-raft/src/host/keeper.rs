@@ -1,0 +1,236 @@
+//! Opening and closing the zones beside the root zone. Each has one task that does its errands in turn, and ends when it is closed.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_kernel::{Error, Result};
+use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
+use tokio::sync::oneshot;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::Host;
+use crate::config::{IDLE, KEPT_SHARE, Tuning};
+use crate::error::stopped;
+use crate::founding::{begin, begin_empty};
+use crate::group::Root;
+use crate::log::Log;
+use crate::network::Letter;
+use crate::replica::{Replica, Tasks};
+use crate::wire::{Head, Membership};
+
+/// For so long after a zone did not open, letters for it are dropped.
+const DEAF_FOR: Duration = Duration::from_millis(100);
+
+pub(super) enum Errand {
+    Deliver(Box<Letter>, String),
+    /// The root zone has another leader, or other members.
+    Stir,
+    Hold(oneshot::Sender<Result<Replica>>),
+    Found(oneshot::Sender<Result<()>>),
+    Erase(oneshot::Sender<Result<()>>),
+}
+
+/// Ends when a zone fails.
+pub(super) async fn keep_all(
+    host: Host,
+    mut errands: UnboundedReceiver<(Arc<str>, Errand)>,
+) -> Result<()> {
+    let mut inboxes = BTreeMap::<Arc<str>, UnboundedSender<Errand>>::new();
+    let mut keepers = JoinSet::<Result<Keeper>>::new();
+    let (mut role, mut members) = (host.root.role.clone(), host.root.members.clone());
+    let stir = |inbox: &UnboundedSender<Errand>| drop(inbox.send(Errand::Stir));
+    loop {
+        tokio::select! {
+            biased;
+            Ok(()) = role.changed() => inboxes.values().for_each(stir),
+            Ok(()) = members.changed() => inboxes.values().for_each(stir),
+            Some(ended) = keepers.join_next() => match ended.map_err(|why| stopped().because(why))?? {
+                keeper if keeper.inbox.is_empty() => drop(inboxes.remove(&keeper.zone)),
+                keeper => drop(keepers.spawn(keeper.run())),
+            },
+            Some((zone, errand)) = errands.recv() => match inboxes.get(&zone) {
+                Some(inbox) => drop(inbox.send(errand)),
+                None => {
+                    let (sender, inbox) = mpsc::unbounded_channel();
+                    drop(sender.send(errand));
+                    inboxes.insert(Arc::clone(&zone), sender);
+                    keepers.spawn(Keeper { host: host.clone(), zone, inbox, open: None, deaf_until: Instant::now() }.run());
+                }
+            },
+        }
+    }
+}
+
+struct Keeper {
+    host: Host,
+    zone: Arc<str>,
+    inbox: UnboundedReceiver<Errand>,
+    open: Option<Open>,
+    deaf_until: Instant,
+}
+
+struct Open {
+    replica: Replica,
+    tasks: Tasks,
+    holds: Arc<()>,
+}
+
+impl Keeper {
+    async fn run(mut self) -> Result<Self> {
+        while let Some(errand) = self
+            .next()
+            .await
+            .map_err(|error| error.with("zone", &self.zone))?
+        {
+            match errand {
+                Errand::Deliver(letter, address) => self.deliver(*letter, address).await,
+                Errand::Stir => self.open.iter().for_each(|open| open.replica.tell(|_| {})),
+                Errand::Hold(reply) => {
+                    let held = |open: &Open| open.replica.holding(&open.holds);
+                    drop(reply.send(self.opened().await.map(held)));
+                }
+                Errand::Found(reply) => drop(reply.send(self.found().await)),
+                Errand::Erase(reply) => drop(reply.send(self.erase().await)),
+            }
+        }
+        Ok(self)
+    }
+
+    /// None once it is closed, and nothing is asked.
+    async fn next(&mut self) -> Result<Option<Errand>> {
+        while let Some(Open {
+            replica,
+            tasks,
+            holds,
+        }) = &mut self.open
+        {
+            tokio::select! {
+                biased;
+                ended = tasks.join_next() => return Err(ended.and_then(|ended| ended.ok()?.err()).unwrap_or_else(stopped)),
+                errand = self.inbox.recv() => return Ok(errand),
+                () = sleep(IDLE) => {
+                    if Arc::strong_count(holds) == 1 && replica.ask(|group| Ok(group.come_to_rest())).await? {
+                        self.stop().await;
+                        self.host.root.disk.close(&self.zone).await?;
+                    }
+                }
+            }
+        }
+        // It looks into the inbox before it looks at the time.
+        Ok(timeout_at(self.deaf_until, self.inbox.recv())
+            .await
+            .ok()
+            .flatten())
+    }
+
+    async fn stop(&mut self) {
+        if let Some(mut open) = self.open.take() {
+            open.tasks.shutdown().await;
+        }
+    }
+
+    async fn deliver(&mut self, letter: Letter, address: String) {
+        if self.open.is_none() && Instant::now() < self.deaf_until {
+            return;
+        }
+        match self.opened().await {
+            // That its sender was removed, the root zone tells it.
+            Ok(open) => open
+                .replica
+                .tell(|group| drop(group.receive(letter, address))),
+            Err(error) => {
+                tracing::warn!(?error, from = address, "a message for a zone is dropped");
+                self.deaf_until = Instant::now() + DEAF_FOR;
+            }
+        }
+    }
+
+    async fn opened(&mut self) -> Result<&Open> {
+        let open = match self.open.take() {
+            Some(open) => open,
+            None => Box::pin(self.open())
+                .await
+                .map_err(|error| error.with("zone", &self.zone))?,
+        };
+        Ok(self.open.insert(open))
+    }
+
+    async fn open(&self) -> Result<Open> {
+        let Replica {
+            disk,
+            network,
+            role,
+            members,
+            ..
+        } = self.host.root.clone();
+        if !Log::exists(&*disk.log(), &self.zone).await? {
+            // It has never promised anything, so it may vote at once. Rows and members come with a snapshot.
+            begin_empty(&*disk, &self.zone, self.head(Membership::default()).await?).await?;
+        }
+        let tuning = Tuning {
+            kept_bytes: self.host.tuning.kept_bytes / KEPT_SHARE,
+            ..self.host.tuning
+        };
+        let (root, zone) = (Root { role, members }, Arc::clone(&self.zone));
+        let (replica, tasks) = Replica::start(disk, network, tuning, zone, Some(root)).await?;
+        Ok(Open {
+            replica,
+            tasks,
+            holds: Arc::default(),
+        })
+    }
+
+    /// For a zone that is listed.
+    async fn head(&self, membership: Membership) -> Result<Head> {
+        let listing = self.host.newest_listing().await?;
+        if !listing.zones.iter().any(|listed| **listed == *self.zone) {
+            return Err(Error::not_found(
+                "the cluster has no such zone, or no longer",
+            ));
+        }
+        Ok(Head {
+            id: self.host.id,
+            is_witness: self.host.is_witness,
+            listed_at: listing.after,
+            membership: Some(membership),
+            ..Head::default()
+        })
+    }
+
+    async fn found(&mut self) -> Result<()> {
+        let (disk, members) = (
+            Arc::clone(&self.host.root.disk),
+            self.host.root.members.borrow().members.clone(),
+        );
+        if Log::exists(&*disk.log(), &self.zone).await? {
+            // It was asked for before it was founded, and has heard of nobody.
+            let replica = self.opened().await?.replica.clone();
+            if !replica.ask(|group| Ok(group.is_blank())).await? {
+                return Err(Error::conflict("this zone was begun already").with("zone", &self.zone));
+            }
+            self.stop().await;
+        }
+        let members = members
+            .into_iter()
+            .filter(|member| !member.is_leaving)
+            .collect();
+        let head = self
+            .head(Membership {
+                members,
+                ..Membership::default()
+            })
+            .await?;
+        begin(&*disk, &self.zone, head).await?;
+        self.opened().await.map(drop)
+    }
+
+    /// The log goes last: by it a zone is found again after a crash.
+    async fn erase(&mut self) -> Result<()> {
+        self.stop().await;
+        let disk = &self.host.root.disk;
+        disk.erase(&self.zone).await?;
+        Log::erase(disk.log(), &self.zone).await
+    }
+}

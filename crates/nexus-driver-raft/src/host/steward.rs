@@ -1,0 +1,150 @@
+//! Keeping the zones in line with the root zone: their members, that these have all of them, and that they exist.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::future::join_all;
+use futures::{StreamExt, stream};
+use nexus_kernel::{Kind, Result};
+use tokio::time::{sleep, timeout};
+
+use super::Host;
+use crate::config::TICK;
+use crate::group::Goal;
+use crate::leadership::Leadership;
+use crate::log::Log;
+use crate::wire::LogEnds;
+
+const ZONES_AT_ONCE: usize = 8;
+const TIDY_EVERY: Duration = Duration::from_secs(10);
+
+impl Host {
+    /// While this node leads, brings all zones to the members that the root zone's group asks for.
+    pub(super) async fn align_zones(self) -> Result<()> {
+        loop {
+            let root = self.leadership().await;
+            if let Ok(Some(goal)) = self.root.ask(|group| Ok(group.next_goal())).await {
+                let (outcome, term) = (self.align_all(&root, &goal).await, root.term.number);
+                self.root
+                    .tell(move |group| group.note_outcome(term, &goal, outcome));
+            }
+            sleep(TICK).await;
+        }
+    }
+
+    async fn align_all(&self, root: &Leadership, goal: &Goal) -> Result<()> {
+        for vote in [false, true]
+            .into_iter()
+            .filter(|vote| *vote || goal.has_newcomer)
+        {
+            let zones = self.listing().await?.zones;
+            let aligning: Vec<_> = zones
+                .iter()
+                .map(|zone| self.align(root, zone, goal, vote))
+                .collect();
+            let mut aligning = stream::iter(aligning).buffer_unordered(ZONES_AT_ONCE);
+            for behind in (1..=zones.len()).rev() {
+                self.root.tell(move |group| group.note_zones_behind(behind));
+                aligning.next().await.transpose()?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn align(&self, root: &Leadership, zone: &str, goal: &Goal, vote: bool) -> Result<()> {
+        let led = match self.lead(root, zone, false).await {
+            // It was destroyed meanwhile.
+            Err(error) if error.kind() == Kind::NotFound => return Ok(()),
+            led => led?,
+        };
+        loop {
+            let goal = goal.clone();
+            let is_reached = led
+                .replica
+                .ask(move |group| group.has_reached(&goal, vote))
+                .await;
+            if is_reached.map_err(|error| error.with("zone", zone))? {
+                return Ok(());
+            }
+            sleep(TICK).await;
+        }
+    }
+
+    /// While this node leads, wakes the zones of which a node has missed something. Led, they bring it up to date.
+    pub(super) async fn wake_uneven(self) -> Result<()> {
+        loop {
+            sleep(TIDY_EVERY).await;
+            if let Some(root) = self.leads()
+                && let Ok(uneven) = self.uneven().await
+            {
+                let waking: Vec<_> = uneven
+                    .iter()
+                    .map(|zone| self.lead(&root, zone, false))
+                    .collect();
+                // Those that fail are uneven the next time too.
+                stream::iter(waking)
+                    .buffer_unordered(ZONES_AT_ONCE)
+                    .count()
+                    .await;
+            }
+        }
+    }
+
+    async fn uneven(&self) -> Result<Vec<String>> {
+        let mut zones = self.listing().await?.zones;
+        let mut members = self.root.members.borrow().members.clone();
+        members.retain(|member| member.votes && !zones.is_empty());
+        let asking: Vec<_> = members
+            .iter()
+            .map(|member| timeout(TIDY_EVERY, self.root.network.logs(member)))
+            .collect();
+        let logs: Vec<_> = join_all(asking)
+            .await
+            .into_iter()
+            .flatten()
+            .flatten()
+            .collect();
+        zones.retain(|zone| {
+            logs.windows(2)
+                .any(|two| two[0].ends.get(zone) != two[1].ends.get(zone))
+        });
+        Ok(zones)
+    }
+
+    pub(crate) async fn logs(&self) -> Result<LogEnds> {
+        let (store, mut logs) = (self.root.disk.log(), LogEnds::default());
+        for (zone, head) in Log::others(&*store).await? {
+            let end = Log::end(&*store, &zone).await?.max(head.compacted_index);
+            logs.ends.insert(zone, end);
+        }
+        Ok(logs)
+    }
+
+    /// Erases this node's part of the zones that were destroyed, also while it was away.
+    pub(super) async fn erase_unlisted(self) -> Result<()> {
+        loop {
+            sleep(TIDY_EVERY).await;
+            let own = Log::others(&*self.root.disk.log()).await?;
+            if own.is_empty() {
+                continue;
+            }
+            // Else there is no leader now.
+            let Ok(listing) = self.newest_listing().await else {
+                continue;
+            };
+            let listed = BTreeSet::from_iter(&listing.zones);
+            for (zone, head) in own {
+                // An older listing may not have it yet.
+                if listing.before < head.listed_at || listed.contains(&zone) {
+                    continue;
+                }
+                match self.erase(&zone).await {
+                    Ok(()) => tracing::info!(zone, "a zone that was destroyed is erased"),
+                    Err(error) => {
+                        tracing::warn!(zone, ?error, "a zone that was destroyed is not erased yet");
+                    }
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! The other nodes that have a zone, for one that lacks something of it.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use nexus_kernel::{Error, Result};
+use tokio::time::{Instant, sleep_until, timeout};
+
+use crate::config::{BACKGROUND_BYTES_PER_SECOND, FETCH_STEP_MAX};
+use crate::disk::Disk;
+use crate::network::{Network, SnapshotParts};
+use crate::wire::Member;
+
+pub(crate) struct Sources {
+    pub(crate) network: Arc<dyn Network>,
+    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) zone: Arc<str>,
+    /// In the order in which they are asked.
+    pub(crate) members: Vec<Member>,
+}
+
+impl Sources {
+    /// Of the first, which is to be believed of what blobs there are.
+    pub(crate) async fn snapshot(&self) -> Result<SnapshotParts> {
+        let first = self.members.first().ok_or_else(cut_short)?;
+        in_time(self.network.snapshot(first, &self.zone)).await
+    }
+
+    /// As the first has it, or lacks it; from the others if that cannot give it whole. If none can, as the first has it.
+    pub(crate) async fn blob(&self, key: &str) -> Result<Option<Bytes>> {
+        let (first, others) = self.members.split_first().ok_or_else(cut_short)?;
+        match in_time(self.network.blob(first, &self.zone, key)).await {
+            Ok(data)
+                if data
+                    .as_ref()
+                    .is_none_or(|data| self.disk.is_intact(key, data)) =>
+            {
+                Ok(data)
+            }
+            theirs => self
+                .intact_among(others, key)
+                .await
+                .map_or(theirs, |data| Ok(Some(data))),
+        }
+    }
+
+    /// From whichever has it whole.
+    pub(crate) async fn intact_blob(&self, key: &str) -> Option<Bytes> {
+        self.intact_among(&self.members, key).await
+    }
+
+    async fn intact_among(&self, members: &[Member], key: &str) -> Option<Bytes> {
+        for member in members {
+            match in_time(self.network.blob(member, &self.zone, key)).await {
+                Ok(Some(data)) if self.disk.is_intact(key, &data) => return Some(data),
+                Ok(_) => {}
+                Err(error) => {
+                    tracing::warn!(
+                        ?error,
+                        key,
+                        node = member.address,
+                        "a node does not give its copy of a blob"
+                    );
+                }
+            }
+        }
+        None
+    }
+}
+
+/// Keeps work in the background from taking all of the disk.
+pub(crate) struct Pace {
+    begun: Instant,
+    bytes: AtomicU64,
+}
+
+impl Pace {
+    pub(crate) fn new() -> Self {
+        Self {
+            begun: Instant::now(),
+            bytes: AtomicU64::new(0),
+        }
+    }
+
+    pub(crate) async fn after(&self, bytes: usize) {
+        let all = self.bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+        let due = self.begun + Duration::from_secs_f64(all as f64 / BACKGROUND_BYTES_PER_SECOND);
+        if due > Instant::now() {
+            sleep_until(due).await;
+        }
+    }
+}
+
+pub(crate) async fn in_time<T>(step: impl Future<Output = Result<T>>) -> Result<T> {
+    timeout(FETCH_STEP_MAX, step)
+        .await
+        .unwrap_or_else(|_| Err(cut_short()))
+}
+
+pub(crate) fn cut_short() -> Error {
+    Error::unavailable("what another node was asked for did not come whole; it is asked for again")
+}

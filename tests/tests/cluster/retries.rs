@@ -1,0 +1,106 @@
+//! Requests whose answers are lost.
+
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Instant;
+
+use nexus_client::{Client, WriteOptions};
+use nexus_tests::http::file;
+use nexus_tests::{Cluster, WAIT_MAX, run, widened};
+use serde_json::json;
+
+use super::{Stop, ask, read, strike};
+
+/// Appends numbers, each by one call that must not fail. Answers how many.
+fn keep_appending(
+    url: &str,
+    key: &str,
+    path: &str,
+    count: &AtomicUsize,
+    stop: &AtomicBool,
+) -> usize {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
+    runtime.block_on(async {
+        let (client, mut number) = (Client::connect(url, key).await.unwrap(), 0);
+        while !stop.load(Ordering::Relaxed) {
+            let line = format!("{number}\n").into();
+            client
+                .append(path, line, WriteOptions::default())
+                .await
+                .unwrap();
+            number += 1;
+            count.fetch_add(1, Ordering::Relaxed);
+        }
+        number
+    })
+}
+
+#[test]
+fn no_append_is_lost_or_made_twice_while_nodes_come_and_go() {
+    let mut cluster = Cluster::of(3);
+    let (url, key, http) = (cluster.url(), cluster.key().to_owned(), cluster.http(0));
+    let (count, stop, paths) = (
+        AtomicUsize::new(0),
+        AtomicBool::new(false),
+        ["/a", "/b", "/c", "/d"],
+    );
+    let goes_on = || {
+        let (before, begin) = (count.load(Ordering::Relaxed), Instant::now());
+        while count.load(Ordering::Relaxed) < before + 20 {
+            assert!(begin.elapsed() < WAIT_MAX, "no appends are acknowledged");
+            ask(&http, "GET", "/health", b"");
+        }
+    };
+    let appended = std::thread::scope(|scope| {
+        let (url, key, count, stop) = (&url, &key, &count, Stop(&stop));
+        let flag = stop.0;
+        let writers =
+            paths.map(|path| scope.spawn(move || keep_appending(url, key, path, count, flag)));
+        for round in 0..widened(5) {
+            goes_on();
+            strike(&mut cluster, round);
+        }
+        goes_on();
+        drop(stop);
+        writers.map(|writer| writer.join().unwrap())
+    });
+    for (path, count) in paths.into_iter().zip(appended) {
+        let all: String = (0..count).map(|number| format!("{number}\n")).collect();
+        assert_eq!(String::from_utf8(read(&cluster, 0, path)).unwrap(), all);
+    }
+}
+
+#[test]
+fn an_idempotency_key_is_known_to_the_next_leader() {
+    let cluster = Cluster::of(2);
+    let send = |method, path| loop {
+        let request = cluster
+            .http(0)
+            .request(method, &file(path))
+            .header("Idempotency-Key", "run-7/1");
+        match request.body("line\n").try_send() {
+            Ok(answer) if answer.status != 503 => break answer,
+            _ => drop(ask(&cluster.http(0), "GET", "/health", b"")),
+        }
+    };
+    let first = send("POST", "/log").ok().json();
+    run(&mut cluster.command(0, &["transfer", &cluster.address(1 - cluster.leader(0))]));
+    assert_eq!(send("POST", "/log").ok().json(), first);
+    assert_eq!(read(&cluster, 0, "/log"), b"line\n");
+    let mkdir = |path| {
+        let request = cluster.http(0).request("POST", "/api/v2/mkdir");
+        request
+            .header("Idempotency-Key", "run-7/2")
+            .json(&json!({"path": path}))
+            .send()
+            .status
+    };
+    assert_eq!(["/d", "/d", "/e"].map(mkdir), [200, 200, 400]);
+    assert!(
+        send("PUT", "/other")
+            .text()
+            .contains("used for another request")
+    );
+}
