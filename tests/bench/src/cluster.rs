@@ -13,6 +13,8 @@ use crate::report::{Report, rate, time};
 use crate::sample::{concurrent, each};
 use crate::zone::{folder, noise};
 
+pub(crate) mod large;
+
 const CLIENTS: usize = 100;
 const KILLS: usize = 50;
 const RESTARTS: usize = 9;
@@ -158,13 +160,17 @@ async fn insist(client: &Client) -> Result<()> {
 }
 
 impl Cluster {
-    fn start(binary: &Path, top: &Path) -> Result<Self> {
-        let mut cluster = Self {
+    fn new(binary: &Path, top: &Path, key: String) -> Self {
+        Self {
             binary: binary.to_owned(),
             top: top.to_owned(),
-            key: String::new(),
+            key,
             nodes: vec![None, None, None],
-        };
+        }
+    }
+
+    fn start(binary: &Path, top: &Path) -> Result<Self> {
+        let mut cluster = Self::new(binary, top, String::new());
         let said = cluster.command(0, &["init", "--address", &address(0)])?;
         cluster.key = said
             .lines()
@@ -172,20 +178,15 @@ impl Cluster {
             .context("no key")?
             .to_owned();
         cluster.start_node(0)?;
-        for node in 1..3 {
-            cluster.command(
-                node,
-                &[
-                    "join",
-                    "--address",
-                    &address(node),
-                    &cluster.command(0, &["invite"])?,
-                ],
-            )?;
-            cluster.start_node(node)?;
-        }
+        (1..3).try_for_each(|node| cluster.join(node))?;
         cluster.settle(0)?;
         Ok(cluster)
+    }
+
+    fn join(&mut self, node: usize) -> Result<()> {
+        let token = self.command(0, &["invite"])?;
+        self.command(node, &["join", "--address", &address(node), &token])?;
+        self.start_node(node)
     }
 
     fn command(&self, node: usize, arguments: &[&str]) -> Result<String> {

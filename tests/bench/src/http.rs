@@ -102,7 +102,7 @@ impl Server {
     }
 
     /// CPU time used so far, of all its threads.
-    fn cpu(&self) -> Result<Duration> {
+    pub(crate) fn cpu(&self) -> Result<Duration> {
         let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.pid()))?;
         let fields: Vec<&str> = stat
             .rsplit(')')

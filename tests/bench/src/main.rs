@@ -44,7 +44,8 @@ use report::Report;
 #[derive(Parser)]
 struct Args {
     /// Only these groups: create, read, stream, archive, grep, http, feed, lock, scale, history,
-    /// start, diff, undo, fork, stores, records, permissions, revocations, zones, cluster, mount, run.
+    /// start, diff, undo, fork, stores, records, permissions, revocations, zones, cluster, cluster-zones,
+    /// cluster-snapshot, mount, run.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Files in the groups `scale`, `history`, `start`, `diff` and `run`; also the number of `revocations`.
@@ -188,6 +189,12 @@ async fn measure_the_rest(args: &Args, report: &mut Report) -> Result<()> {
     }
     if wanted("cluster") {
         cluster::run(report, &args.node).await?;
+    }
+    if wanted("cluster-zones") {
+        cluster::large::idle_zones(report, &args.node).await?;
+    }
+    if wanted("cluster-snapshot") {
+        cluster::large::snapshot(report, &args.node, args.files).await?;
     }
     if wanted("mount") && can_mount(args, "mount") {
         mount(args, report)?;

@@ -12,7 +12,7 @@ use crate::report::{Report, time};
 use crate::scale::resident_mib;
 use crate::zone::folder;
 
-const ZONES: usize = 1_000;
+pub(crate) const ZONES: usize = 1_000;
 
 pub(crate) fn run(report: &mut Report, node: &Path) -> Result<()> {
     let data = folder()?;
@@ -69,7 +69,7 @@ pub(crate) fn run(report: &mut Report, node: &Path) -> Result<()> {
     Ok(())
 }
 
-fn ask(server: &Server, key: &str, line: &str, body: &str) -> Result<String> {
+pub(crate) fn ask(server: &Server, key: &str, line: &str, body: &str) -> Result<String> {
     let (mut node, mut answer) = (TcpStream::connect(server.address())?, String::new());
     let length = body.len();
     let request = format!(
