@@ -44,8 +44,7 @@ pub(crate) fn test(cargo: Cargo) -> Result<()> {
 pub(crate) fn wide(cargo: Cargo, times: u32) -> Result<()> {
     let mut steps = Steps::default();
     set_up_and_build(&mut steps, cargo);
-    let tests =
-        "a_file_holds_what_random_operations_left_in_it after_kills_and_restarts_under_load \
+    let tests = "a_file_holds_what_random_operations_left_in_it after_kills_and_restarts_under_load \
          while_nodes_come_and_go what_a_cluster_of";
     let line =
         format!("NEXUS_WIDE={times} cargo test --workspace --test main {BY_CLIPPY} -- {tests}");

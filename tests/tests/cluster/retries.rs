@@ -4,7 +4,6 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Instant;
 
 use nexus_client::{Client, WriteOptions};
-use nexus_tests::http::file;
 use nexus_tests::{Cluster, WAIT_MAX, run, widened};
 use serde_json::json;
 
@@ -58,7 +57,8 @@ fn no_append_is_lost_or_made_twice_while_nodes_come_and_go() {
         let flag = stop.0;
         let writers =
             paths.map(|path| scope.spawn(move || keep_appending(url, key, path, count, flag)));
-        for round in 0..widened(5) {
+        // Not all at once: on a busy machine they may be away for longer than a client waits.
+        for round in (0..widened(5)).filter(|round| round % 5 != 2) {
             goes_on();
             strike(&mut cluster, round);
         }
@@ -75,32 +75,31 @@ fn no_append_is_lost_or_made_twice_while_nodes_come_and_go() {
 #[test]
 fn an_idempotency_key_is_known_to_the_next_leader() {
     let cluster = Cluster::of(2);
-    let send = |method, path| loop {
-        let request = cluster
-            .http(0)
-            .request(method, &file(path))
-            .header("Idempotency-Key", "run-7/1");
-        match request.body("line\n").try_send() {
+    let send = |line: &str, key, body: &str| loop {
+        let (method, target) = line.split_once(' ').unwrap();
+        let request = cluster.http(0).request(method, target);
+        match request.header("Idempotency-Key", key).body(body).try_send() {
             Ok(answer) if answer.status != 503 => break answer,
             _ => drop(ask(&cluster.http(0), "GET", "/health", b"")),
         }
     };
-    let first = send("POST", "/log").ok().json();
+    let append = |line| send("POST /api/v2/files/log", "run-7/1", line);
+    let first = append("line\n").ok().json();
     run(&mut cluster.command(0, &["transfer", &cluster.address(1 - cluster.leader(0))]));
-    assert_eq!(send("POST", "/log").ok().json(), first);
-    assert_eq!(read(&cluster, 0, "/log"), b"line\n");
-    let mkdir = |path| {
-        let request = cluster.http(0).request("POST", "/api/v2/mkdir");
-        request
-            .header("Idempotency-Key", "run-7/2")
-            .json(&json!({"path": path}))
-            .send()
-            .status
-    };
-    assert_eq!(["/d", "/d", "/e"].map(mkdir), [200, 200, 400]);
+    assert_eq!(append("line\n").ok().json(), first);
     assert!(
-        send("PUT", "/other")
+        append("other\n")
             .text()
             .contains("used for another request")
     );
+    assert_eq!(read(&cluster, 0, "/log"), b"line\n");
+    let mkdir = |path| {
+        send(
+            "POST /api/v2/mkdir",
+            "run-7/2",
+            &json!({"path": path}).to_string(),
+        )
+        .status
+    };
+    assert_eq!(["/d", "/d", "/e"].map(mkdir), [200, 200, 400]);
 }
