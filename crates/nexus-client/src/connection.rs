@@ -113,11 +113,12 @@ impl Client {
     /// certificate; `InvalidArgument` for a fingerprint and an `http://` URL.
     pub async fn connect_trusting(url: &str, options: Options, trust: Trust) -> Result<Self> {
         let mut credentials = Credentials::new(&options)?;
-        let (url, zone) = url.split_at(
-            url.rfind("/zone:")
-                .filter(|at| *at > "http://".len())
-                .unwrap_or(url.len()),
-        );
+        let zone_at = |url: &str| url.rfind("/zone:").filter(|at| !url[..*at].ends_with(":/"));
+        if url.rsplit(',').skip(1).any(|node| zone_at(node).is_some()) {
+            let message = "the zone is named once, after the last node; like http://a:2026,http://b:2026/zone:NAME";
+            return Err(Error::invalid(message).with("url", url.escape_debug()));
+        }
+        let (url, zone) = url.split_at(zone_at(url).unwrap_or(url.len()));
         if let Some((zone, _)) = nexus_api::split_zone(zone) {
             let zone = zone.parse().map_err(|_| not_ascii(ZONE))?;
             credentials.0.push((ZONE, zone));

@@ -92,6 +92,7 @@ impl Dialer {
             Some((uri, name))
         };
         let nodes = urls
+            .trim_end_matches([',', ' '])
             .split(',')
             .map(|url| node(url.trim()).ok_or_else(|| no_url(url)));
         let tls = || {

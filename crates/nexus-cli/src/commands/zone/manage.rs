@@ -121,8 +121,9 @@ fn line(zone: &ZoneInfo) -> String {
         .requests_per_second
         .map(|most| format!(", {most} requests/s"))
         .unwrap_or_default();
+    let unknown = zone.files.map_or(" (not opened yet)", |_| "");
     format!(
-        "{:<16}  {files} files, {bytes}{rate}  {}",
+        "{:<16}  {files} files, {bytes}{rate}{unknown}  {}",
         zone.name, zone.description
     )
 }
