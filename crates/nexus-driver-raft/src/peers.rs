@@ -94,7 +94,9 @@ pub(crate) async fn listen(address: &str) -> Result<TcpListener> {
         let is_name = host
             .bytes()
             .all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
-        *port != 0 && ip(host).map_or(is_name && !host.is_empty(), |ip| !ip.is_unspecified())
+        // Digits and dots are a mistyped address.
+        let is_name = is_name && host.contains(|c: char| c.is_ascii_alphabetic());
+        *port != 0 && ip(host).map_or(is_name, |ip| !ip.is_unspecified())
     };
     let Some((host, port)) = parts.filter(is_reachable) else {
         let message =

@@ -40,10 +40,13 @@ impl Recovery {
     /// `Conflict` for a witness, a quarantined node and one that has never caught up, and whatever the stores answer.
     pub async fn plan(disk: &dyn Disk) -> Result<Self> {
         let (_, head, _) = Log::open(disk.log(), ROOT).await?;
-        if head.is_witness || head.is_quarantined || head.compacted_index == 0 {
-            return Err(Error::conflict(
-                "this node is a witness, is quarantined, or has nothing of the cluster yet; recover another",
-            ));
+        let obstacles = [
+            (head.is_witness, "is a witness, which does not serve"),
+            (head.is_quarantined, "is quarantined, as its rows differ"),
+            (head.compacted_index == 0, "has nothing of the cluster yet"),
+        ];
+        if let Some((_, why)) = obstacles.iter().find(|(holds, _)| *holds) {
+            return Err(Error::conflict(format!("this node {why}; recover another")));
         }
         let others = Log::others(&*disk.log()).await?.into_iter();
         let others = others

@@ -42,6 +42,7 @@ fn an_invitation_lets_one_new_node_in() {
     join(new, &address, start, "not all of one");
     join(new, "127.0.0.1:2026", &token, "the one for clients");
     join(new, "0.0.0.0:1", &token, "HOST:PORT");
+    join(new, "127.0.0.300:1", &token, "HOST:PORT");
     join(0, &address, &token, "a member's already");
     while made.elapsed().as_secs() < 1 {
         assert_eq!(cluster.leader(0), 0);

@@ -1,8 +1,9 @@
 //! Zones beside the root zone.
 
+use std::process::Command;
 use std::time::Instant;
 
-use nexus_tests::{Cluster, Home, Random, WAIT_MAX, run};
+use nexus_tests::{Cli, Cluster, Home, Random, WAIT_MAX, binary, run};
 
 use super::{ask, patiently};
 
@@ -55,4 +56,38 @@ fn all_zones_outlive_the_node_that_they_began_on() {
         cluster.take(node).kill();
     }
     assert_eq!(cli.ok(["cat", "/zone:new/f"]), "of-new");
+}
+
+#[test]
+fn the_backup_of_a_root_zone_makes_a_cluster_without_the_other_zones() {
+    let home = Home::new();
+    let single = home.start();
+    let old = single.cli();
+    old.ok("write /f kept".split(' '));
+    old.ok("zone create other".split(' '));
+    old.ok("zone export backup.nxz --secrets".split(' '));
+
+    let mut cluster = Cluster::of(1);
+    let new = cluster.add(Home::new());
+    let mut init = cluster.command(
+        new,
+        &["init", "--restored", "--address", &cluster.address(new)],
+    );
+    let too_early = init.output().unwrap();
+    assert!(String::from_utf8_lossy(&too_early.stderr).contains("import-zone"));
+    run(Command::new(binary("nexus-node"))
+        .arg("import-zone")
+        .arg(old.folder().join("backup.nxz"))
+        .arg("--data")
+        .arg(cluster.home(new).data()));
+    assert!(run(&mut init).contains("the zone other is not in this backup"));
+
+    cluster.start(new);
+    let url = cluster.url();
+    let url = url.rsplit(',').next().unwrap();
+    let cli = Cli::new(&format!("{url},"), single.key());
+    assert_eq!(cli.ok(["cat", "/f"]), "kept");
+    cli.ok("zone create other".split(' '));
+    let misplaced = Cli::new(&format!("{url}/zone:other,{url}"), single.key());
+    assert!(misplaced.fails(["ls", "/"]).contains("after the last node"));
 }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use nexus_api::ROOT_ZONE;
 use nexus_driver_raft::{Credentials, Operator, Recovery, found, join};
 use nexus_kernel::{Error, Result};
+use nexus_services::zones::ZoneList;
 
 use super::ClusterCommand;
 use super::reports::{findings, is_sound, plan, table, to_json};
@@ -16,6 +17,7 @@ use crate::data_folder::DataFolder;
 use crate::drivers::replicated::{FOLDER, MemberDisk};
 use crate::drivers::{self, Opening};
 use crate::open_zone::{Environment, OpenZone};
+use crate::zones;
 
 /// What to tell who asked.
 pub(crate) async fn run(config: &Config, command: ClusterCommand) -> Result<String> {
@@ -61,11 +63,13 @@ pub(crate) async fn run(config: &Config, command: ClusterCommand) -> Result<Stri
 }
 
 async fn compare(operator: &Operator) -> Result<String> {
-    let (mut sound, mut unsound) = (String::new(), String::new());
+    let (mut sound, mut unsound, mut is_damaged) = (String::new(), String::new(), false);
     // The root zone last: a node that differs there stops, and would be missed in the others.
     for zone in operator.zones().await?.iter().rev() {
         let checked = operator.check(zone).await?;
-        *(if is_sound(&checked) {
+        is_damaged |= !is_sound(&checked);
+        let is_complete = checked.iter().all(|one| one.failure.is_none());
+        *(if is_complete && is_sound(&checked) {
             &mut sound
         } else {
             &mut unsound
@@ -73,8 +77,12 @@ async fn compare(operator: &Operator) -> Result<String> {
     }
     match unsound.is_empty() {
         true => Ok(sound + "all nodes have the same\n"),
+        false if !is_damaged => Err(Error::unavailable(format!(
+            "no damage was found, but not all nodes could be checked; check again when all are up to date:\n{}",
+            unsound.trim_end()
+        ))),
         false => Err(Error::corrupt(format!(
-            "not all nodes were found to have the same, and all of it whole:\n{}",
+            "the nodes differ, or contents are lost:\n{}",
             unsound.trim_end()
         ))),
     }
@@ -176,6 +184,10 @@ async fn init(
     let folder = prepare(config, address)?;
     // Before a first key is made, which would never be shown.
     Credentials::check_address(address).await?;
+    if restored && !MemberDisk::is_used(&opening(config, environment)) {
+        let message = "nothing was restored to this data folder; run `nexus-node import-zone` first, or leave out --restored";
+        return Err(Error::invalid(message).with("folder", config.data.display()));
+    }
     let zone = Box::pin(OpenZone::open(
         ROOT_ZONE,
         None,
@@ -184,6 +196,10 @@ async fn init(
         environment,
     ))
     .await?;
+    let forgotten = match restored {
+        true => forget_absent_zones(&zone, &folder).await?,
+        false => String::new(),
+    };
     let key = zone.keys.bootstrap().await?;
     zone.close().await?;
     let mut disk = MemberDisk::open(&opening(config, environment))?;
@@ -202,10 +218,26 @@ async fn init(
         )
     });
     Ok(format!(
-        "node {} is the first member of a cluster\n{}start it; then `nexus-node cluster invite` lets another one in\n",
+        "node {} is the first member of a cluster\n{forgotten}{}start it; then `nexus-node cluster invite` lets another one in\n",
         credentials.id(),
         key.unwrap_or_default()
     ))
+}
+
+/// The archive of a root zone lists the other zones, and has nothing of them. Answers what to say about that.
+async fn forget_absent_zones(root: &OpenZone, folder: &DataFolder) -> Result<String> {
+    let (list, mut said) = (ZoneList::open(root.parts.clone()).await?, String::new());
+    for zone in list.all() {
+        if !folder.path().join(zones::FOLDER).join(&zone.id).exists() {
+            list.forget(&zone).await?;
+            said.extend([
+                "the zone ",
+                &zone.name,
+                " is not in this backup, and no longer listed\n",
+            ]);
+        }
+    }
+    Ok(said)
 }
 
 async fn enter(
@@ -249,7 +281,7 @@ async fn recover(config: &Config, environment: &Environment, apply: bool) -> Res
         + match apply {
             true => "done; start the node, and have others join with new data folders\n",
             false => {
-                "nothing was changed. Take the survivor with the longest log, see that no other runs again, and say --apply\n"
+                "nothing was changed. Take the survivor whose log goes furthest in the zone that matters most, see that no other runs again, and say --apply\n"
             }
         })
 }

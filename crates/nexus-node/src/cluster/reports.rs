@@ -78,12 +78,11 @@ fn shown(zone: &str) -> &str {
     if zone == ROOT { ROOT_ZONE } else { zone }
 }
 
-/// Whether all nodes have the same, and all of it whole.
+/// Whether the nodes that were checked have the same, and all of it whole.
 pub(super) fn is_sound(checked: &[Checked]) -> bool {
-    let is_sound = |one: &Checked| {
-        one.failure.is_none() && one.lost == 0 && one.checksum == checked[0].checksum
-    };
-    checked.iter().all(is_sound)
+    let done = || checked.iter().filter(|one| one.failure.is_none());
+    let first = done().next().map(|one| &one.checksum);
+    done().all(|one| one.lost == 0 && Some(&one.checksum) == first)
 }
 
 pub(super) fn findings(zone: &str, checked: &[Checked]) -> String {
