@@ -45,6 +45,7 @@ fn all_zones_outlive_the_node_that_they_began_on() {
     );
     patiently(&cli, "zone destroy old --confirm old");
     cluster.start(0);
+    cluster.wait_until_up_to_date(1, 0);
     let begin = Instant::now();
     while (0..3).any(|node| zones_on_disk(&cluster, node) != 1) {
         assert!(begin.elapsed() < WAIT_MAX, "a destroyed zone stays");
