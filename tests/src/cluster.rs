@@ -105,7 +105,9 @@ impl Cluster {
         format!("{}:12027", self.members[node].host)
     }
 
-    fn doors(&self, node: usize) -> String {
+    /// Where clients reach it.
+    #[must_use]
+    pub fn doors(&self, node: usize) -> String {
         format!("{}:12026", self.members[node].host)
     }
 
@@ -118,7 +120,13 @@ impl Cluster {
     /// Returns when it listens.
     #[track_caller]
     pub fn start(&mut self, node: usize) {
-        let process = self.home(node).launch_at(&self.doors(node), &[]);
+        self.start_with(node, &[]);
+    }
+
+    /// The same, with settings in its environment.
+    #[track_caller]
+    pub fn start_with(&mut self, node: usize, environment: &[(&str, &str)]) {
+        let process = self.home(node).launch_at(&self.doors(node), environment);
         process.wait_for_line("where it listens", WAIT_MAX, |line| {
             line.find("listening on")
         });

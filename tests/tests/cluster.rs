@@ -13,6 +13,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 mod care;
 mod members;
+mod reads;
 mod retries;
 mod zones;
 

@@ -3,6 +3,7 @@
 //!
 //! As root, with loop devices. Where a machine has neither, `cargo xtask ci` leaves this out.
 
+mod cluster;
 mod disk;
 mod metastore;
 mod objects;

@@ -8,6 +8,7 @@
 mod audit;
 mod care;
 mod changes;
+mod cluster;
 mod compare;
 mod credentials;
 mod feed;
@@ -36,6 +37,7 @@ mod zones;
 pub use audit::*;
 pub use care::*;
 pub use changes::*;
+pub use cluster::*;
 pub use compare::*;
 pub use credentials::*;
 pub use feed::*;

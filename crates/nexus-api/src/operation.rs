@@ -103,6 +103,30 @@ impl Row {
         self.group == "change" || ["set_metadata", "set_tags"].contains(&self.name)
     }
 
+    /// Whether the files and their history are all that it asks, so that any replica can answer. Reading a file is such too.
+    #[must_use]
+    pub fn is_plain_read(&self) -> bool {
+        const NAMES: [&str; 16] = [
+            "diff",
+            "diff_tree",
+            "find",
+            "find_by_metadata",
+            "find_by_tag",
+            "glob",
+            "grep",
+            "lineage",
+            "list",
+            "log",
+            "metadata",
+            "revision",
+            "stat",
+            "tags",
+            "usage",
+            "versions",
+        ];
+        NAMES.contains(&self.name)
+    }
+
     /// The same, for administrators.
     #[must_use]
     pub const fn for_admins(self) -> Self {

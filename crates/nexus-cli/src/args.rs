@@ -5,8 +5,8 @@ use nexus_client::Result;
 
 use crate::app::App;
 use crate::commands::{
-    agents, archive, care, completions, copy, credentials, cursors, delegate, diff, edit, grep,
-    history, keys, lineage, links, list, lock, log, mcp, metadata, mount, mount_store, names,
+    agents, archive, care, cluster, completions, copy, credentials, cursors, delegate, diff, edit,
+    grep, history, keys, lineage, links, list, lock, log, mcp, metadata, mount, mount_store, names,
     profile, read, records, refusals, relations, retention, runs, search, sharing, snapshot, sql,
     undo, users, watch, workspace, write, zone,
 };
@@ -156,6 +156,8 @@ commands! {
     /// Zones: create, list, show, set, destroy, export, verify
     #[command(alias = "zones")]
     Zone(zone::Zone),
+    /// The cluster of a data folder: init, invite, join, status, remove, transfer, drain, check, recover
+    Cluster(cluster::Cluster),
     /// Mount the zone as a directory
     Mount(mount::Mount),
     /// Unmount a zone

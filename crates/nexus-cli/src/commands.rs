@@ -3,6 +3,7 @@
 pub(crate) mod agents;
 pub(crate) mod archive;
 pub(crate) mod care;
+pub(crate) mod cluster;
 pub(crate) mod completions;
 pub(crate) mod copy;
 pub(crate) mod credentials;

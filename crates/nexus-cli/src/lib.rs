@@ -19,6 +19,7 @@ mod json;
 mod known_nodes;
 mod location;
 mod modes;
+mod node_program;
 mod output;
 mod password;
 mod patterns;

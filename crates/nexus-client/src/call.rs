@@ -85,5 +85,5 @@ fn lost(error: tonic::transport::Error) -> Status {
 
 fn path(row: &Row) -> Result<PathAndQuery, Status> {
     let path = format!("/nexus.v1.{}", row.method).parse();
-    path.map_err(|_| Status::invalid_argument("this operation has no method of gRPC"))
+    path.map_err(|_| Status::unimplemented("this operation has no method of gRPC"))
 }

@@ -174,10 +174,19 @@ impl Client {
         client
     }
 
+    /// The same connection, with reads that may miss the changes of the last `age`, its own too. A member of a cluster answers
+    /// them without asking the others, also for so long after it was cut off. See [`STALE_MAX`](nexus_api::STALE_MAX).
+    #[must_use]
+    pub fn stale_by(&self, age: Duration) -> Self {
+        let (mut client, age) = (self.clone(), age.as_millis().to_string());
+        client.credentials.name(nexus_api::STALE_HEADER, Some(&age));
+        client
+    }
+
     /// The same connection, for one change that a cluster is to recognise.
     pub(crate) fn naming_call(&self, name: &str) -> Self {
         let mut client = self.clone();
-        client.credentials.name("x-nexus-call", Some(name));
+        client.credentials.name(nexus_api::CALL_HEADER, Some(name));
         client
     }
 

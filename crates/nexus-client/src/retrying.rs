@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use nexus_api::{Operation, Right, Row, Whoami};
+use nexus_api::{MEMBER_HEADER, Operation, Right, Row, Whoami};
 use nexus_kernel::{Error, Kind, Outcome, Result};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -18,8 +18,6 @@ const TRIES_MAX: usize = 8;
 const ANSWER_WITHIN: Duration = Duration::from_secs(7);
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(500);
-/// In the answers of a member.
-const MEMBER: &str = "x-nexus-cluster";
 
 /// Whether a call may be made again that may have arrived.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -125,12 +123,12 @@ impl Client {
             pause = PAUSE_MAX.min(2 * pause);
             let failure = match timeout(ANSWER_WITHIN, self.send(&Whoami::ROW, Bytes::new())).await
             {
-                Ok(Ok(answer)) => return answer.metadata().contains_key(MEMBER),
+                Ok(Ok(answer)) => return answer.metadata().contains_key(MEMBER_HEADER),
                 Ok(Err(status)) => status,
                 Err(_) if self.calls.has_others => continue,
                 Err(_) => return false,
             };
-            if failure.metadata().contains_key(MEMBER) {
+            if failure.metadata().contains_key(MEMBER_HEADER) {
                 match failure.code() {
                     tonic::Code::Unavailable => continue,
                     _ => return true,

@@ -6,6 +6,12 @@ pub(crate) const TICK: Duration = Duration::from_millis(50);
 /// A node that has not heard of a leader for once to twice so many ticks stands for election.
 pub(crate) const ELECTION_TICKS: usize = 10;
 pub(crate) const HEARTBEAT_TICKS: usize = 2;
+/// A follower refuses its vote for `ELECTION_TICKS - 1` ticks after it has heard the leader, who counts on two thirds of that.
+pub(crate) const LEASE: Duration = Duration::from_millis(300);
+/// How long a follower waits to be sure of its state. Then the leader is quicker.
+pub(crate) const CONFIRM_WITHIN: Duration = Duration::from_millis(500);
+/// How long a blob that is to be on all nodes waits for the last.
+pub(crate) const ON_ALL_WITHIN: Duration = Duration::from_secs(10);
 /// A node whose log in memory has more takes no further entries until its state has caught up.
 pub(crate) const LOG_BYTES_MAX: usize = 512 << 20;
 /// A node whose disk has finished nothing for so many ticks, though it has work, is not fit to lead.

@@ -13,6 +13,7 @@ use crate::config::{KEPT_BYTES, Tuning};
 use crate::credentials::Credentials;
 use crate::disk::Disk;
 use crate::error::stopped;
+use crate::following::Following;
 use crate::group::Role;
 use crate::host::Host;
 use crate::leadership::Leadership;
@@ -97,6 +98,32 @@ impl Cluster {
     /// `NotFound` for a zone that is not listed, `Unavailable` if too few nodes have it.
     pub async fn zone(&self, root: &Leadership, id: &str) -> Result<Leadership> {
         self.host.lead(root, id, true).await
+    }
+
+    /// This node's stores of a zone, with all that was acknowledged before this call. Those that it gave before end.
+    ///
+    /// # Errors
+    ///
+    /// `Unavailable` of a witness, of the leader, and of a node that is behind.
+    pub async fn follow(&self, id: &str) -> Result<Following> {
+        self.host.follow(id).await
+    }
+
+    /// Whether this node can [follow](Self::follow) for a new client. During an election that takes up to a second to tell.
+    pub async fn follows(&self) -> bool {
+        if self.host.is_witness || self.doors.is_drained() {
+            return false;
+        }
+        let mut role = self.host.root.role.clone();
+        // Else it is cut off, and may still answer who allows it to be behind.
+        drop(
+            tokio::time::timeout(
+                HAND_OVER_WITHIN,
+                role.wait_for(|role| !matches!(role, Role::Nobody)),
+            )
+            .await,
+        );
+        self.host.leads().is_none()
     }
 
     /// Removes what this node has of a zone that is listed no more. The others do so within seconds, or once they are back.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use nexus_kernel::{Error, Metastore, MetastoreSnapshot, Result};
-use raft::eraftpb::{Entry, MessageType};
+use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{Config, RawNode, StateRole};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 
@@ -14,6 +14,7 @@ use crate::config::{ELECTION_TICKS, HEARTBEAT_TICKS, LOG_BYTES_MAX, STALL_TICKS,
 use crate::error::unreadable;
 use crate::log::Write;
 use crate::network::{Letter, Network, SnapshotParts};
+use crate::state::View;
 use crate::wire::{Head, Member, Membership, shown};
 
 mod alignment;
@@ -24,6 +25,7 @@ mod following;
 mod leading;
 mod logger;
 mod members;
+mod reads;
 mod ready;
 
 pub(crate) use alignment::Goal;
@@ -32,6 +34,7 @@ use entries::Entries;
 pub(crate) use following::Root;
 use leading::Leading;
 pub(crate) use leading::{Proposal, Term};
+pub(crate) use reads::{Confirmed, Proof};
 
 /// Who leads, as far as a node knows.
 #[derive(Clone, Default)]
@@ -55,6 +58,7 @@ pub(crate) enum Task {
     },
     Fetch(Vec<Member>),
     DiscardFetched,
+    View(oneshot::Sender<Arc<View>>),
     Switch(u64),
 }
 
@@ -70,6 +74,7 @@ pub(crate) struct Outlets {
     /// Rung when it comes to lead. A watch wakes those who wait in an order of chance, and no run could be replayed.
     pub(crate) has_won: Arc<Notify>,
     pub(crate) members: watch::Sender<Membership>,
+    pub(crate) confirmed: Confirmed,
 }
 
 pub(crate) struct Group {
@@ -99,6 +104,7 @@ pub(crate) struct Group {
     /// The last tick at which the log, and the state, had no work or finished some.
     moved: [u64; 2],
     leading: Option<Leading>,
+    reads: reads::Reads,
     catching_up: Option<CatchingUp>,
     /// How many snapshots it has begun to fetch.
     offers: usize,
@@ -134,7 +140,7 @@ impl Group {
             // Its followers refuse votes until they have ticked for a while, which those of other zones never do.
             check_quorum: out.root.is_none(),
             pre_vote: true,
-            // Followers serve nothing, so the next heartbeat is soon enough.
+            // A follower that reads is told with the answer to its question.
             skip_bcast_commit: true,
             max_size_per_msg: 1 << 20,
             max_inflight_msgs: 64,
@@ -160,6 +166,7 @@ impl Group {
             is_syncing: false,
             moved: [0; 2],
             leading: None,
+            reads: reads::Reads::default(),
             catching_up: None,
             offers: 0,
             checked: None,
@@ -199,6 +206,13 @@ impl Group {
             ));
         }
         Ok(Arc::clone(&self.rows))
+    }
+
+    /// A witness drops `reply`.
+    pub(crate) fn view(&self, reply: oneshot::Sender<Arc<View>>) {
+        if !self.is_witness() {
+            self.tell_state(Task::View(reply));
+        }
     }
 
     fn member(&self, id: u64) -> Option<&Member> {
@@ -323,16 +337,28 @@ impl Group {
             MessageType::MsgAppend if self.raw.store().bytes() > LOG_BYTES_MAX => {}
             MessageType::MsgTimeoutNow if !self.is_fit() || self.declines() => {}
             MessageType::MsgHup => self.stand(),
+            MessageType::MsgReadIndex => self.take_question(message),
+            MessageType::MsgReadIndexResp if message.reject => self.take_refusal(&message),
+            MessageType::MsgRequestPreVote | MessageType::MsgRequestVote
+                if self.may_have_promised(&message) => {}
             _ => logger::ignored(self.raw.step(message)),
         }
         self.rest.has_heard_leader |= id == self.raw.raft.leader_id;
         Ok(())
     }
 
+    /// Whether it was started so lately that a leader may still count on its having refused this vote.
+    fn may_have_promised(&self, asked: &Message) -> bool {
+        self.out.root.is_none()
+            && self.ticks < ELECTION_TICKS as u64
+            && asked.context != raft::CAMPAIGN_TRANSFER
+    }
+
     /// The state has come so far.
     pub(crate) fn applied(&mut self, index: u64, rows: Arc<dyn Metastore>) {
         (self.applied, self.rows) = (index, rows);
         self.moved[1] = self.ticks;
+        self.pass_reached();
     }
 
     fn ask_for_compaction(&mut self) {

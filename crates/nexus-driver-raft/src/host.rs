@@ -12,6 +12,7 @@ use tokio::time::timeout;
 use crate::config::Tuning;
 use crate::disk::{Disk, ROOT};
 use crate::error::{not_leading, stopped};
+use crate::following::Following;
 use crate::group::Role;
 use crate::leadership::Leadership;
 use crate::network::{Letter, Network, SnapshotParts};
@@ -35,7 +36,7 @@ const ID_BYTES_MAX: usize = 128;
 pub(crate) struct Host {
     pub(crate) root: Replica,
     id: u64,
-    is_witness: bool,
+    pub(crate) is_witness: bool,
     tuning: Tuning,
     errands: mpsc::UnboundedSender<(Arc<str>, Errand)>,
 }
@@ -151,6 +152,12 @@ impl Host {
         };
         let sought = root.term.ended.run_until_cancelled(seeking).await;
         sought.unwrap_or_else(|| Err(not_leading()))
+    }
+
+    /// With all that was acknowledged before this call.
+    pub(crate) async fn follow(&self, zone: &str) -> Result<Following> {
+        let following = Following::of(self.replica(zone).await?).await?;
+        following.confirm().await.map(|()| following)
     }
 
     /// # Errors

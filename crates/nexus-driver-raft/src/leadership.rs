@@ -5,9 +5,10 @@ use std::sync::Arc;
 use nexus_kernel::{Error, Metastore, ObjectStore, Result};
 use prost::Message;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use crate::error::{not_leading, stopped};
-use crate::group::{Proposal, Term};
+use crate::group::{Proof, Proposal, Term};
 use crate::replica::{Replica, UNAPPLIED_BYTES_MAX};
 use crate::state::Outcome;
 use crate::wire::Command;
@@ -40,8 +41,48 @@ impl Leadership {
     ///
     /// `Unavailable` when the term has ended, which it does within a second without a quorum.
     pub async fn confirm(&self) -> Result<()> {
+        self.prove(Proof::Quorum).await
+    }
+
+    /// The same as of an earlier moment. It takes no message if a round or a change that began after it has come through.
+    ///
+    /// # Errors
+    ///
+    /// As [`confirm`](Self::confirm).
+    pub async fn confirm_since(&self, then: Instant) -> Result<()> {
+        self.prove_since(then, Proof::Quorum).await
+    }
+
+    /// The same, and in the root zone without a message for 300 ms after that. This is wrong if the clock of this node stands still
+    /// meanwhile, as in a virtual machine that is suspended, or that of another runs half as fast again.
+    ///
+    /// # Errors
+    ///
+    /// As [`confirm`](Self::confirm).
+    pub async fn confirm_by_lease(&self, then: Instant) -> Result<()> {
+        self.prove_since(then, Proof::Lease).await
+    }
+
+    /// Waits until the stores have all that this node knows to be committed, for who [confirms](Self::confirm_since) afterwards.
+    ///
+    /// # Errors
+    ///
+    /// `Unavailable` when the term has ended.
+    pub async fn catch_up(&self) -> Result<()> {
+        self.prove(Proof::Later).await
+    }
+
+    async fn prove_since(&self, then: Instant, proof: Proof) -> Result<()> {
+        match self.replica.confirmed.is_after(then) {
+            true => self.lasting(Ok(())),
+            false => self.prove(proof).await,
+        }
+    }
+
+    async fn prove(&self, proof: Proof) -> Result<()> {
         let (term, (reply, answer)) = (self.term.number, oneshot::channel());
-        self.replica.tell(move |group| group.confirm(term, reply));
+        self.replica
+            .tell(move |group| group.confirm(term, proof, reply));
         answer.await.map_err(|_| not_leading())
     }
 
@@ -60,7 +101,13 @@ impl Leadership {
     /// Reads of it are this node's, as of the last change that was acknowledged in this term.
     #[must_use]
     pub fn objects(&self) -> Arc<dyn ObjectStore> {
-        Arc::new(objects::Replicated::new(self.clone()))
+        Arc::new(objects::Replicated::new(self.clone(), false))
+    }
+
+    /// The same, but a put is acknowledged only when all nodes that vote and are no witnesses have it.
+    #[must_use]
+    pub fn objects_on_all(&self) -> Arc<dyn ObjectStore> {
+        Arc::new(objects::Replicated::new(self.clone(), true))
     }
 
     /// What was read before this was of the term.
@@ -95,11 +142,15 @@ impl Leadership {
             reply,
             _room: self.lasting(room.map_err(|_| stopped()))?,
         };
+        let proposed = Instant::now();
         self.replica
             .tell(move |group| group.propose(term, command.into(), proposal));
         match answer.await {
             Ok(Ok(Outcome::Refused(error)) | Err(error)) => Err(error),
-            Ok(Ok(outcome)) => Ok(outcome),
+            Ok(Ok(outcome)) => {
+                self.replica.confirmed.note(proposed);
+                Ok(outcome)
+            }
             Err(_) => {
                 let message = "this node ceased to lead its cluster before the change was confirmed; look whether it was made";
                 Err(Error::unavailable(message).outcome_unknown())

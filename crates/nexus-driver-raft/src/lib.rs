@@ -3,13 +3,14 @@
 //!
 //! Transactions and blobs are entries of one log, and each node does them to stores of its own. So a blob is on a
 //! quorum of disks before the commit that names it, by the same proof. The node that leads is given a [`Leadership`]:
-//! the two stores, for one term. The others pass their clients' connections on to it.
+//! the two stores, for one term. The others may read theirs, by a [`Following`], and pass clients on to it.
 //!
 //! | file | holds |
 //! | --- | --- |
 //! | `driver` | a running member: a host with its port |
 //! | `host` | all zones of a node, over any network and disk; the clock is the runtime's |
 //! | `leadership` | the stores of one term |
+//! | `following` | those of a node that does not lead |
 //! | `replica` | the three tasks of one zone on it |
 //! | `group` | the first: Raft itself, which never waits |
 //! | `log` | the second: entries on their way to the disk |
@@ -31,6 +32,7 @@ mod credentials;
 mod disk;
 mod driver;
 mod error;
+mod following;
 mod founding;
 mod group;
 mod host;
@@ -50,6 +52,7 @@ mod wire;
 pub use credentials::Credentials;
 pub use disk::{Disk, ROOT, ZoneDisk};
 pub use driver::Cluster;
+pub use following::Following;
 pub use founding::{found, join};
 pub use leadership::Leadership;
 pub use operator::{Checked, ClusterStatus, MemberStatus, Operator};

@@ -187,18 +187,12 @@ impl Operator {
     pub async fn remove(&self, node: &str) -> Result<()> {
         let status = self.own_status().await?;
         let id = find(&status, node)?;
-        let (mut behind, mut refusals) = (0, 0);
+        let mut behind = 0;
         loop {
             let remove = async |at: &str| self.dialer.peer(at, None).remove(id).await;
             let Err(error) = with_the_leader(&addresses(&status), remove).await else {
                 return Ok(());
             };
-            // A new leader has not heard from all that answer, and removing a leader makes one.
-            if error.kind() == Kind::Conflict && refusals < 10 {
-                refusals += 1;
-                sleep(Duration::from_millis(300)).await;
-                continue;
-            }
             // Many zones take longer than the leader is waited for.
             let now = self.status().await.map_or(0, |status| status.zones_behind);
             if error.kind() != Kind::Unavailable

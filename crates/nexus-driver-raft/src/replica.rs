@@ -3,8 +3,8 @@
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
-use futures::FutureExt;
-use nexus_kernel::{Error, Result};
+use futures::{FutureExt, StreamExt, stream};
+use nexus_kernel::{Blob, Error, ObjectKey, ObjectMeta, Result, Timestamp};
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
@@ -12,7 +12,7 @@ use tokio::time::MissedTickBehavior;
 use crate::config::{TICK, Tuning};
 use crate::disk::{Disk, ZoneDisk};
 use crate::error::stopped;
-use crate::group::{Group, Outlets, Role, Root, Task};
+use crate::group::{Confirmed, Group, Outlets, Role, Root, Task};
 use crate::log::{Log, Write};
 use crate::network::{Network, SnapshotParts};
 use crate::sources::Sources;
@@ -36,6 +36,7 @@ pub(crate) struct Replica {
     pub(crate) role: watch::Receiver<Role>,
     pub(crate) has_won: Arc<Notify>,
     pub(crate) members: watch::Receiver<Membership>,
+    pub(crate) confirmed: Confirmed,
     /// While there is a copy with this, the zone stays open.
     _hold: Option<Arc<()>>,
     pub(crate) stores: Arc<dyn ZoneDisk>,
@@ -64,12 +65,13 @@ impl Replica {
             (mpsc::unbounded_channel(), watch::channel(Role::Nobody));
         let ((to_log, writes), (to_state, work)) =
             (mpsc::unbounded_channel(), mpsc::unbounded_channel());
-        let has_won = Arc::new(Notify::new());
+        let (has_won, confirmed) = (Arc::new(Notify::new()), Confirmed::default());
         let out = Outlets {
             has_won: Arc::clone(&has_won),
             zone: Arc::clone(&zone),
             root,
             members: tell_members,
+            confirmed: confirmed.clone(),
             network: Arc::clone(&network),
             log: to_log,
             state: to_state,
@@ -83,6 +85,7 @@ impl Replica {
             role: roles,
             has_won,
             members,
+            confirmed,
             _hold: None,
             stores,
             room,
@@ -140,6 +143,21 @@ impl Replica {
         }
     }
 
+    /// The copy of another node, by which a damaged one is mended.
+    pub(crate) async fn other_copy(&self, key: &ObjectKey) -> Result<Option<Blob>> {
+        let others = self.ask(|group| Ok(group.answering_keepers())).await?;
+        let copy = self.sources(others).intact_blob(key.as_str()).await;
+        Ok(copy.map(|data| Blob {
+            meta: ObjectMeta {
+                key: key.clone(),
+                size: data.len() as u64,
+                modified: Timestamp::EPOCH,
+            },
+            range: 0..data.len() as u64,
+            body: stream::iter([Ok(data)]).boxed(),
+        }))
+    }
+
     pub(crate) async fn snapshot(&self) -> Result<SnapshotParts> {
         let (reply, answer) = oneshot::channel();
         self.tell(|group| group.snapshot(reply));
@@ -193,6 +211,7 @@ impl Replica {
                     self.tell(|group| group.fetched(head));
                 }
                 Task::DiscardFetched => state.discard_fetched().await?,
+                Task::View(reply) => drop(reply.send(state.view().await)),
                 Task::Switch(index) => state.switch(index).await?,
             }
             let (index, rows) = (state.index(), state.rows());

@@ -3,8 +3,8 @@
 //! Nothing here waits for the disk. After a crash the rows say how far they have come, and the entries since are done
 //! again. Those for blobs may have been done already; done again in their order, they end the same.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
@@ -22,8 +22,10 @@ use crate::wire::command::What;
 use crate::wire::{self, Command, Head, Position, Transaction};
 
 mod snapshot;
+mod view;
 
 pub(crate) use snapshot::{RowPages, blob_names};
+pub(crate) use view::View;
 
 /// The key of the [`Position`]: the greatest there is. A range ends before a key, so none has this one in it.
 pub(crate) static POSITION: [u8; Limits::STANDARD.key_bytes_max] = [0xFF; _];
@@ -60,6 +62,7 @@ pub(crate) struct State {
     position: Position,
     /// Its stores stay empty.
     is_witness: bool,
+    view: Weak<View>,
 }
 
 /// Rows say that the blobs before them are there, so those become durable first.
@@ -101,6 +104,7 @@ impl State {
             blobs,
             position,
             is_witness: head.is_witness,
+            view: Weak::new(),
         })
     }
 
@@ -167,7 +171,7 @@ impl State {
             Bytes::from_static(&POSITION),
             next.encode_to_vec().into(),
         ));
-        match self.rows.commit(txn).await {
+        match self.commit_in_view(txn).await {
             Ok(Commit::Applied(revision)) if revision.0 != next.revision => {
                 Err(diverged(revision, &next))
             }

@@ -4,6 +4,7 @@ mod checks;
 mod contracts;
 mod disk;
 mod log;
+mod reads;
 mod simulation;
 mod trouble;
 mod world;

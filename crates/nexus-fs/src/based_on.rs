@@ -43,11 +43,8 @@ impl Session {
     ) -> Result<MergedWrite> {
         for _ in 0..REWRITES_MAX {
             self.caller.check_goes_on()?;
-            let mut made = self.written_over(path, &content, base, At::Latest).await;
-            if let Some(then) = self.made_on().await? {
-                made = self.written_over(path, &content, base, then).await;
-            }
-            let (text, expected) = made?;
+            let made = self.read_base(|at| self.written_over(path, &content, base, at));
+            let (text, expected) = made.await??;
             let options = WriteOptions {
                 precondition: Precondition::Etag(expected),
                 ..options.clone()

@@ -8,7 +8,7 @@ use crate::encoding::Encoding;
 use crate::etag::Etag;
 use crate::lineage::{Origin, Source, SourceKind};
 use crate::session::Session;
-use crate::types::{At, Precondition, Stat, WriteOptions};
+use crate::types::{Precondition, Stat, WriteOptions};
 use crate::writes::{Extra, REWRITES_MAX, busy};
 
 /// How an edit is done.
@@ -78,11 +78,7 @@ impl Session {
     }
 
     async fn try_edit(&self, path: &str, edits: &[Edit], options: &EditOptions) -> Result<Edited> {
-        let mut file = self.read(path, At::Latest).await;
-        if let Some(then) = self.made_on().await? {
-            file = self.read(path, then).await;
-        }
-        let file = file?;
+        let file = self.read_base(|at| self.read(path, at)).await??;
         if let (Some(expected), Some(current)) = (options.if_match, file.stat.etag)
             && expected != current
         {

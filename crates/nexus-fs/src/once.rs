@@ -42,6 +42,18 @@ impl Session {
         Ok(made.map(|made| At::Revision(Revision(made.revision.0 - 1))))
     }
 
+    /// Reads the state that this change is made on: the newest, or the one that it was made on before.
+    pub(crate) async fn read_base<T, F>(&self, read: impl Fn(At) -> F) -> Result<Result<T>>
+    where
+        F: Future<Output = Result<T>>,
+    {
+        let newest = read(At::Latest).await;
+        Ok(match self.made_on().await? {
+            Some(then) => read(then).await,
+            None => newest,
+        })
+    }
+
     /// Runs the steps of the change that was asked for.
     pub(crate) fn run_all<'a>(
         &'a self,

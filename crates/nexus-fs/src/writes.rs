@@ -17,7 +17,7 @@ use crate::resolve::not_found;
 use crate::session::Session;
 use crate::steps::Step;
 use crate::types::{
-    At, Changed, MkdirOptions, MoveOptions, Precondition, RemoveOptions, SetAttributes, Stat,
+    Changed, MkdirOptions, MoveOptions, Precondition, RemoveOptions, SetAttributes, Stat,
     WriteOptions,
 };
 
@@ -279,11 +279,7 @@ impl Session {
         let _alone = self.zone.rewriting.lock(path).await;
         for _ in 0..REWRITES_MAX {
             self.caller.check_goes_on()?;
-            let mut before = self.file(path, At::Latest).await;
-            if let Some(then) = self.made_on().await? {
-                before = self.file(path, then).await;
-            }
-            let before = match before {
+            let before = match self.read_base(|at| self.file(path, at)).await? {
                 Ok(file) => Some(file),
                 Err(error) if error.kind() == Kind::NotFound => None,
                 Err(error) => return Err(error),

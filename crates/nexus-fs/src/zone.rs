@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use nexus_api::Quota;
-use nexus_kernel::{Guard, Result, Revision, Timestamp};
+use nexus_kernel::{Error, Freshness, Guard, KeyRange, Result, Revision, Scan, Timestamp};
 use nexus_service_api::{Authorizer, Context, Places, Settings};
 use nexus_store_api::{RecordSource, ServiceTable};
 use nexus_tree::quota::Meter;
@@ -19,7 +19,9 @@ use crate::file_locks::table::FileLocks;
 use crate::handles;
 use crate::handles::open_inodes::OpenInodes;
 use crate::hooks::{CommitHooks, Removal};
+use crate::keys;
 use crate::locks::memory::LocksInMemory;
+use crate::mounted::registry::all_mounts;
 use crate::path_locks::PathLocks;
 use crate::projection::Projection;
 use crate::retention::memory::RetentionInMemory;
@@ -56,11 +58,11 @@ pub struct ZoneStats {
 #[derive(Clone)]
 pub struct Zone {
     pub(crate) shared: Arc<Shared>,
-    _background: Arc<Background>,
+    background: Arc<Background>,
 }
 
 /// Tasks that end with the last clone of their zone.
-struct Background([tokio::task::JoinHandle<()>; 5]);
+struct Background(Vec<tokio::task::JoinHandle<()>>);
 
 impl Drop for Background {
     fn drop(&mut self) {
@@ -97,28 +99,7 @@ impl Zone {
         config: ZoneConfig,
         quota: Option<Quota>,
     ) -> Result<Self> {
-        let handles = Arc::new(OpenInodes::default());
-        let hooks = Hooks(Arc::clone(&handles));
-        let mut tree = Tree::open(stores, authorizer, Arc::new(hooks), config.of_tree()).await?;
-        if let Some(quota) = quota {
-            tree.meter = Some(Arc::new(Meter::count(&*tree.metastore, quota).await?));
-        }
-        let shared = Arc::new(Shared {
-            retention: RetentionInMemory::new(
-                tree.moments.newest().unwrap_or_else(|| config.clock.now()),
-            ),
-            tree: Arc::new(tree),
-            config,
-            handles,
-            rewriting: PathLocks::default(),
-            locks: LocksInMemory::default(),
-            file_locks: FileLocks::default(),
-            exports: Arc::new(Semaphore::new(EXPORTS_MAX)),
-            held_trees: HeldTrees::default(),
-            uploads: Turns::default(),
-            tail: Tail::default(),
-            mounted: OnceLock::new(),
-        });
+        let shared = open_shared(stores, authorizer, config, quota).await?;
         handles::remove_orphans(&shared.tree).await?;
         let purge = tokio::spawn(crate::purge::run(Arc::clone(&shared)));
         let retention = tokio::spawn(crate::retention::run(Arc::clone(&shared)));
@@ -127,8 +108,55 @@ impl Zone {
         let tail = tokio::spawn(crate::feed::run(Arc::clone(&shared)));
         Ok(Self {
             shared,
-            _background: Arc::new(Background([purge, aging, sweep, retention, tail])),
+            background: Arc::new(Background(vec![purge, aging, sweep, retention, tail])),
         })
+    }
+
+    /// Opens a zone that another process serves, on stores that take no changes, for reading files and their history. It
+    /// [follows](nexus_kernel::CommitObserver) that process until a service's row changes: those are read once.
+    ///
+    /// # Errors
+    ///
+    /// `Unsupported` where stores of others are mounted, since looking at them makes commits; else as [`open`](Self::open).
+    pub async fn open_to_read(
+        stores: Stores,
+        authorizer: Arc<dyn Authorizer>,
+        config: ZoneConfig,
+    ) -> Result<Self> {
+        let (shared, mounts) = (
+            open_shared(stores, authorizer, config, None).await?,
+            all_mounts(),
+        );
+        shared
+            .tree
+            .follow(vec![keys::all_service_rows(), mounts.clone()])
+            .await?;
+        if has_rows(&shared, mounts).await? {
+            return Err(Error::unsupported(
+                "a zone with mounted stores is read where it is served",
+            ));
+        }
+        Ok(Self {
+            shared,
+            background: Arc::new(Background(Vec::new())),
+        })
+    }
+
+    /// For a zone that is to be closed for long: collects its history once. False while deleted trees are still cleared away.
+    ///
+    /// # Errors
+    ///
+    /// Whatever the stores answer.
+    pub async fn finish_work(&self) -> Result<bool> {
+        if self.background.0.is_empty() {
+            return Ok(true);
+        }
+        if has_rows(&self.shared, keys::purge_queue()).await? {
+            return Ok(false);
+        }
+        Box::pin(crate::retention::run_once(&self.shared))
+            .await
+            .map(|()| true)
     }
 
     /// The zone as `context`'s principal sees it.
@@ -190,6 +218,44 @@ impl Zone {
         self.shared.content.sync().await?;
         self.shared.metastore.sync().await.map(drop)
     }
+}
+
+async fn open_shared(
+    stores: Stores,
+    authorizer: Arc<dyn Authorizer>,
+    config: ZoneConfig,
+    quota: Option<Quota>,
+) -> Result<Arc<Shared>> {
+    let handles = Arc::new(OpenInodes::default());
+    let hooks = Hooks(Arc::clone(&handles));
+    let mut tree = Tree::open(stores, authorizer, Arc::new(hooks), config.of_tree()).await?;
+    if let Some(quota) = quota {
+        tree.meter = Some(Arc::new(Meter::count(&*tree.metastore, quota).await?));
+    }
+    Ok(Arc::new(Shared {
+        retention: RetentionInMemory::new(
+            tree.moments.newest().unwrap_or_else(|| config.clock.now()),
+        ),
+        tree: Arc::new(tree),
+        config,
+        handles,
+        rewriting: PathLocks::default(),
+        locks: LocksInMemory::default(),
+        file_locks: FileLocks::default(),
+        exports: Arc::new(Semaphore::new(EXPORTS_MAX)),
+        held_trees: HeldTrees::default(),
+        uploads: Turns::default(),
+        tail: Tail::default(),
+        mounted: OnceLock::new(),
+    }))
+}
+
+async fn has_rows(tree: &Tree, range: KeyRange) -> Result<bool> {
+    let page = tree
+        .metastore
+        .scan(Scan::forward(range, 1), Freshness::Linearizable)
+        .await?;
+    Ok(!page.entries.is_empty())
 }
 
 /// What commits ask of locks and of open files.

@@ -16,6 +16,7 @@ mod error;
 mod limits;
 mod metastore;
 mod object_store;
+mod observer;
 mod router;
 mod snapshot;
 mod types;
@@ -29,6 +30,7 @@ pub use object_store::{
     Blob, ByteStream, Capabilities, ObjectKey, ObjectMeta, ObjectPage, ObjectStore, PutMode,
     PutOptions, PutOutcome,
 };
+pub use observer::{AfterCommit, CommitObserver};
 pub use router::{Mount, Routed, VfsRouter};
 pub use snapshot::{MetastoreSnapshot, RESTORE_NOTE_BYTES_MAX, RestoreStep, Restoring};
 pub use types::{Revision, Timestamp};

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 
-use crate::{MetastoreSnapshot, RestoreStep, Restoring, Result, Revision};
+use crate::{CommitObserver, MetastoreSnapshot, RestoreStep, Restoring, Result, Revision};
 
 /// How many bytes [`Op::PutStamped`] appends to its key: the revision, big-endian.
 pub const STAMP_LEN: usize = 8;
@@ -76,6 +76,12 @@ pub trait Metastore: Send + Sync + 'static {
     /// Sets what the store has to wait for before it makes anything durable from now on,
     /// in place of what was set before. See [`FlushBarrier`].
     fn set_barrier(&self, barrier: Arc<dyn FlushBarrier>);
+
+    /// Has `observer` told of every commit from elsewhere that a read after this call may not show yet, in place of the one
+    /// before. A store that only this process changes has none to tell of.
+    async fn observe(&self, _observer: Arc<dyn CommitObserver>) -> Result<()> {
+        Ok(())
+    }
 
     /// The newest state, to be read at leisure. `LimitExceeded` while
     /// [`Limits::snapshots_max`] others are held.

@@ -37,7 +37,7 @@ pub use profile::Profile;
 /// Most sessions at a time; versions of the protocol from 2026-07-28 on have none.
 pub const SESSIONS_MAX: usize = 1_000;
 /// A session without a request for so long is forgotten: longer than a person thinks.
-const SESSION_IDLE_MAX: Duration = Duration::from_secs(4 * 60 * 60);
+pub const SESSION_IDLE_MAX: Duration = Duration::from_secs(4 * 60 * 60);
 
 /// Answers HTTP requests that have a [`Context`](nexus_service_api::Context).
 pub type Service = StreamableHttpService<Door, LocalSessionManager>;

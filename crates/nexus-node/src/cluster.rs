@@ -9,6 +9,8 @@ mod commands;
 #[cfg(feature = "driver-raft")]
 mod member;
 #[cfg(feature = "driver-raft")]
+mod reading;
+#[cfg(feature = "driver-raft")]
 mod reports;
 
 #[cfg(not(feature = "driver-raft"))]

@@ -19,6 +19,7 @@ pub use store_uri::StoreUri;
 pub(crate) use values::some_time;
 
 mod key_source;
+mod member;
 mod raw;
 mod settings;
 mod show;
@@ -28,6 +29,7 @@ mod values;
 #[cfg(test)]
 mod tests;
 
+pub use member::MemberConfig;
 use settings as set;
 
 /// A configuration that can be started: every value is checked.
@@ -44,6 +46,8 @@ pub struct Config {
     pub sandboxes: Option<SandboxConfig>,
     /// Whether it starts only as a member of a cluster.
     pub requires_cluster: bool,
+    /// How it serves as one.
+    pub member: MemberConfig,
     /// These are the settings of a zone beside the root zone, of which there may be a thousand.
     pub(crate) is_one_of_many: bool,
     /// What the zone is kept in.
@@ -252,6 +256,7 @@ impl Config {
             sandboxes: sandboxes(raw)?,
             is_one_of_many: false,
             requires_cluster: raw.read(&set::CLUSTER_REQUIRED, values::boolean)?,
+            member: MemberConfig::read(raw)?,
             stores: StoreConfig {
                 metastore: raw.read(&set::METASTORE, str::parse)?,
                 objects: raw.read(&set::OBJECT_STORE, str::parse)?,

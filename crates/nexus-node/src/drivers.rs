@@ -227,6 +227,8 @@ pub(crate) struct Drivers {
     pub(crate) records: Option<Arc<dyn RecordStore>>,
     /// What may be forgotten.
     pub(crate) cache: Arc<dyn CacheStore>,
+    /// Another node changes them, and this one only reads.
+    pub(crate) are_followed: bool,
     parts: Vec<Arc<dyn Part>>,
 }
 
@@ -322,6 +324,7 @@ pub(crate) async fn open(
         stores: Stores { metastore, objects },
         records,
         cache,
+        are_followed: false,
         parts,
     })
 }

@@ -28,9 +28,9 @@ mod zones;
 
 pub use cluster::ClusterCommand;
 pub use config::{
-    Config, ContentConfig, HandleConfig, KeySource, LogConfig, LogFormat, MemoryConfig,
-    MountConfig, ProviderConfig, RawConfig, SandboxConfig, Sources, StoreConfig, StoreUri,
-    TlsConfig,
+    Config, ContentConfig, HandleConfig, KeySource, LogConfig, LogFormat, MemberConfig,
+    MemoryConfig, MountConfig, ProviderConfig, RawConfig, SandboxConfig, Sources, StoreConfig,
+    StoreUri, TlsConfig,
 };
 pub use data_folder::DataFolder;
 pub use import::ImportConfig;

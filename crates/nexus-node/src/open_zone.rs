@@ -68,6 +68,7 @@ pub(crate) struct OpenZone {
     pub rates: Arc<Rates>,
     pub zone: Zone,
     drivers: Drivers,
+    /// For the trail of refusals, of which a follower keeps none.
     folder: Option<PathBuf>,
 }
 
@@ -96,13 +97,11 @@ impl OpenZone {
     ) -> Result<Self> {
         let authorizer = Arc::new(SharingAuthorizer::new(name));
         let zone_config = zone_config(config, environment);
-        let zone = Zone::open_metered(
-            drivers.stores.clone(),
-            authorizer.clone(),
-            zone_config,
-            quota,
-        )
-        .await?;
+        let (stores, policy) = (drivers.stores.clone(), authorizer.clone());
+        let zone = match drivers.are_followed {
+            true => Zone::open_to_read(stores, policy, zone_config).await?,
+            false => Zone::open_metered(stores, policy, zone_config, quota).await?,
+        };
         let parts = KeyParts {
             zone: name.into(),
             settings: zone.settings(),
@@ -116,7 +115,9 @@ impl OpenZone {
             vault: Arc::downgrade(&vault),
             is_root: name == ROOT_ZONE,
         };
-        zone.serve_external(Arc::new(mounts)).await?;
+        if !drivers.are_followed {
+            zone.serve_external(Arc::new(mounts)).await?;
+        }
         let rates = environment.rates.clone();
         let rates =
             rates.unwrap_or_else(|| Arc::new(Rates::new(config.rate, Arc::clone(&drivers.cache))));
@@ -130,6 +131,7 @@ impl OpenZone {
             Arc::new(keys.clone()),
             clock,
         );
+        let folder = folder.filter(|_| !drivers.are_followed).map(Path::to_owned);
         Ok(Self {
             shares: shares.await?,
             vault,
@@ -138,7 +140,7 @@ impl OpenZone {
             rates,
             zone,
             drivers,
-            folder: folder.map(Path::to_owned),
+            folder,
         })
     }
 

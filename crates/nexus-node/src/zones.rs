@@ -7,6 +7,7 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use nexus_kernel::{Error, Result};
@@ -30,7 +31,8 @@ pub(crate) trait Replicated: Send + Sync + 'static {
     async fn found(&self, id: &str) -> Result<()>;
 
     /// They serve for as long as the gate lets requests pass.
-    async fn open(&self, id: &str, from: &Opening<'_>) -> Result<(Drivers, Arc<dyn Gate>)>;
+    async fn open(&self, zone: &ListedZone, from: &Opening<'_>)
+    -> Result<(Drivers, Arc<dyn Gate>)>;
 
     async fn erase(&self, id: &str) -> Result<()>;
 }
@@ -98,7 +100,6 @@ impl ZoneStores {
         config_of(&self.root, &zone.id, zone.bucket.as_deref())
     }
 
-    /// For who opens it anew, or erases it.
     async fn close_one(&self, zone: &ListedZone) {
         let open = self.open.lock().await.remove(&zone.id);
         if let Some(open) = open
@@ -124,7 +125,7 @@ impl ZoneStores {
         self.close_one(zone).await;
         let (drivers, gate) = cluster
             .open(
-                &zone.id,
+                zone,
                 &Opening {
                     config,
                     folder,
@@ -233,6 +234,14 @@ impl ZoneHost for ZoneStores {
         services.gate = gate;
         self.open.lock().await.insert(zone.id.clone(), open);
         Ok((app, services))
+    }
+
+    fn idle_max(&self) -> Option<Duration> {
+        self.is_replicated().then_some(self.root.member.zone_idle)
+    }
+
+    async fn close_unused(&self, zone: &ListedZone) {
+        self.close_one(zone).await;
     }
 
     async fn erase(&self, zone: &ListedZone) -> Result<()> {

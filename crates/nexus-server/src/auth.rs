@@ -10,7 +10,7 @@ use axum::response::Response;
 use http::HeaderMap;
 use http::request::Parts;
 use http_body_util::Limited;
-use nexus_api::{AgentState, ROOT_ZONE};
+use nexus_api::{AgentState, CALL_HEADER, ROOT_ZONE};
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_service_api::{
     Context, FENCES_MAX, Fence, Principal, PrincipalKind, RETRY_AFTER_MS, Rights, parse_actor,
@@ -93,7 +93,7 @@ async fn context(shared: &Shared, parts: &Parts) -> Result<Context> {
 }
 
 fn named_change(shared: &Shared, parts: &Parts) -> Result<Option<Once>> {
-    let call = named(&parts.headers, once::CALL)?.filter(|_| shared.services.gate.is_some());
+    let call = named(&parts.headers, CALL_HEADER)?.filter(|_| shared.services.gate.is_some());
     let key = named(&parts.headers, once::KEY)?.or(call);
     Ok(key.map(|key| Once::new(key, parts)))
 }

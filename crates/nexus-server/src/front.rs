@@ -18,7 +18,7 @@ use crate::app::Shared;
 use crate::auth::ZONE_HEADERS;
 use crate::credential;
 use crate::door::Door;
-use crate::relay::{as_member, turn_away};
+use crate::gate::{Passage, as_member, turn_away};
 use crate::router::routes;
 
 pub(crate) async fn dispatch(
@@ -26,39 +26,63 @@ pub(crate) async fn dispatch(
     router: Router,
     request: Request,
 ) -> Result<Response, Infallible> {
-    let Some(gate) = &root.services.gate else {
-        return enter(&root, router, request).await;
-    };
-    Ok(as_member(match gate.pass().await {
-        Ok(()) => enter(&root, router, request).await?,
-        Err(error) => turn_away(request.uri().path(), &error),
-    }))
+    let door = Door::of(request.uri().path());
+    let answer = enter(&root, router, request, door)
+        .await
+        .unwrap_or_else(|error| door.refuse(error));
+    Ok(match root.services.gate {
+        Some(_) => as_member(answer),
+        None => answer,
+    })
 }
 
 async fn enter(
     root: &Shared,
     router: Router,
     mut request: Request,
-) -> Result<Response, Infallible> {
-    let Some(zones) = &root.services.zones else {
-        return router.oneshot(request).await;
-    };
-    let entered =
-        match take_zone_from_address(&mut request).map(|()| zone_of(&request).map(str::to_owned)) {
-            Ok(Some(name)) => zones.enter(root, &name).await,
-            other => other.map(|_| None),
-        };
-    match entered {
-        Ok(doors) => {
-            doors
-                .map_or(router, |doors| {
-                    doors.router.get_or_init(|| routes(doors.shared)).clone()
-                })
-                .oneshot(request)
-                .await
-        }
-        Err(error) => Ok(Door::of(request.uri().path()).refuse(error)),
+    door: Door,
+) -> Result<Response> {
+    let mut other = None;
+    if let Some(zones) = &root.services.zones {
+        take_zone_from_address(&mut request)?;
+        other = zone_of(&request)
+            .filter(|name| *name != ROOT_ZONE)
+            .map(|name| (zones, name.to_owned()));
     }
+    let mut passage = None;
+    if let Some(gate) = &root.services.gate {
+        let own = *passage.insert(Passage::of(&request)?);
+        if let Err(error) = if other.is_some() { own.through() } else { own }
+            .enter(&**gate)
+            .await
+        {
+            return Ok(turn_away(door, &error));
+        }
+    }
+    let doors = match other {
+        Some((zones, name)) => zones.enter(root, &name, passage).await?,
+        None => None,
+    };
+    let (shared, router) = match &doors {
+        Some(doors) => (
+            &doors.shared,
+            doors
+                .router
+                .get_or_init(|| routes(doors.shared.clone()))
+                .clone(),
+        ),
+        None => (root, router),
+    };
+    let door = Door::of(request.uri().path());
+    let Ok(mut answer) = router.oneshot(request).await;
+    let (Some(passage), Some(gate)) = (passage, &shared.services.gate) else {
+        return Ok(answer);
+    };
+    answer = passage.leave(&**gate, door, answer).await;
+    Ok(match doors {
+        Some(doors) => doors.keep_open_for(door, answer),
+        None => answer,
+    })
 }
 
 /// Makes a header of it.

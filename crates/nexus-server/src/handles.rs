@@ -80,6 +80,11 @@ impl Handles {
         self.table.lock().open.len()
     }
 
+    /// Whether nothing is open or locked.
+    pub(crate) fn is_unused(&self) -> bool {
+        self.count() == 0 && self.lockers.is_empty()
+    }
+
     /// Keeps a handle for the caller; answers its number, which was never given before and will
     /// not be again, on this node or after it: whoever comes with an old one must not meet
     /// another file.

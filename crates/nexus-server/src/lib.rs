@@ -7,6 +7,7 @@
 #![deny(missing_docs)]
 
 mod app;
+mod asked;
 mod audit;
 mod auth;
 mod authzen;
@@ -16,7 +17,9 @@ mod credential;
 mod cross_origin;
 mod door;
 pub mod error_table;
+mod following;
 mod front;
+mod gate;
 mod grpc;
 mod handles;
 mod health;
@@ -41,8 +44,10 @@ mod zones;
 use nexus_service_api::wrong_json;
 
 pub use app::{App, Limits, Services};
+pub use following::Reader;
+pub use gate::Gate;
 pub use metrics::{Figure, Gauges, Sample};
-pub use relay::{Gate, Relay, relay};
+pub use relay::{Relay, relay};
 pub use router::router;
 pub use sandboxes::{Runner, Sandboxes};
 pub use serve::{serve, serve_relayed, serve_with};

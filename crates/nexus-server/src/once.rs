@@ -6,8 +6,6 @@ use nexus_fs::Session;
 
 /// As in the IETF's draft of that name, but quotes are optional and part of the key.
 pub(crate) const KEY: &str = "idempotency-key";
-/// What the Rust client sends with each change. Only a cluster heeds it, since only there does the client send one again.
-pub(crate) const CALL: &str = "x-nexus-call";
 
 /// Among the extensions of such a request.
 #[derive(Clone)]

@@ -33,7 +33,7 @@ const PROBE_EVERY: Duration = Duration::from_secs(30);
 /// A silent HTTP/2 connection is asked this often whether it still lives.
 const PING_EVERY: Duration = Duration::from_secs(30);
 /// Calls in flight on one HTTP/2 connection.
-const STREAMS_MAX: u32 = 1_000;
+pub(crate) const STREAMS_MAX: u32 = 1_000;
 /// What an HTTP/2 client may send ahead: enough to keep a fast link busy.
 const WINDOW_BYTES: u32 = 4 << 20;
 /// When no connection can be accepted (too many open files), the pause before the next try.
@@ -99,6 +99,7 @@ async fn serve_all(
     });
     if let Some(zones) = &shared.services.zones {
         tokio::spawn(Arc::clone(zones).open_all(shared.clone()));
+        tokio::spawn(Arc::clone(zones).close_idle(closing.clone()));
     }
     let connections = GracefulShutdown::new();
     let cut_off = CancellationToken::new();

@@ -2,10 +2,10 @@
 //! anything of another.
 
 use std::collections::HashMap;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
-use axum::Router;
 use nexus_api::{CreateZone, DestroyZone, UpdateZone, ZoneInfo};
 use nexus_kernel::{Error, Kind, Result, Timestamp};
 use nexus_service_api::{Context, CreatedKey, NewKey, PrincipalKind, RETRY_AFTER_MS, Rate, Rights};
@@ -14,9 +14,15 @@ use nexus_services::task::to_the_end;
 use nexus_services::zones::{ListedZone, ZoneList};
 use parking_lot::RwLock;
 use tokio::sync::{Mutex, OwnedMutexGuard};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
 
 use crate::app::{App, Services, Shared};
+use crate::gate::Passage;
+
+mod doors;
+
+use doors::Doors;
 
 /// Keeps the stores of zones, and closes those that are open once serving has ended.
 #[async_trait]
@@ -35,6 +41,14 @@ pub trait ZoneHost: Send + Sync + 'static {
     /// Opens a zone with its quota; again, when its [gate](Services::gate) has shut.
     async fn open(&self, zone: &ListedZone) -> Result<(App, Services)>;
 
+    /// After how long a zone that nobody uses is [closed](Self::close_unused); never, unless it is said.
+    fn idle_max(&self) -> Option<Duration> {
+        None
+    }
+
+    /// It is opened again at its next request.
+    async fn close_unused(&self, _zone: &ListedZone) {}
+
     /// Closes a zone if it is open, and removes what is left of it.
     async fn erase(&self, zone: &ListedZone) -> Result<()>;
 }
@@ -52,22 +66,6 @@ pub struct Zones {
 
 /// When a zone last did not open, and why. Those who waited for that are told the same, or each would take as long again.
 type Failed = Option<(Instant, Kind, String)>;
-
-#[derive(Clone)]
-pub(crate) struct Doors {
-    pub shared: Shared,
-    /// Made at its first request.
-    pub router: Arc<OnceLock<Router>>,
-}
-
-impl Doors {
-    async fn may_answer(&self) -> bool {
-        match &self.shared.services.gate {
-            Some(gate) => gate.pass().await.is_ok(),
-            None => true,
-        }
-    }
-}
 
 impl Zones {
     /// None of them is open yet.
@@ -112,18 +110,78 @@ impl Zones {
         }
     }
 
+    /// Closes the zones that nobody uses, where the host wants that.
+    pub(crate) async fn close_idle(self: Arc<Self>, closing: CancellationToken) {
+        let Some(idle_max) = self.host.idle_max() else {
+            return;
+        };
+        let watch = async {
+            loop {
+                sleep(idle_max / 4).await;
+                let names: Vec<_> = self.open.read().keys().cloned().collect();
+                for name in names {
+                    if let Err(error) = Box::pin(self.close_if_idle(&name, idle_max)).await {
+                        tracing::warn!(?error, zone = name, "a zone that nobody uses stays open");
+                    }
+                }
+            }
+        };
+        closing.run_until_cancelled(watch).await;
+    }
+
+    async fn close_if_idle(self: &Arc<Self>, name: &str, idle_max: Duration) -> Result<()> {
+        let is_idle = move |doors: &&Doors| doors.is_idle_for(idle_max);
+        let idle = self
+            .open
+            .read()
+            .get(name)
+            .filter(is_idle)
+            .map(|doors| doors.shared.clone());
+        let Some(idle) = idle else {
+            return Ok(());
+        };
+        let may_answer = match &idle.services.gate {
+            Some(gate) => gate.pass_for_now().await.is_ok(),
+            None => true,
+        };
+        if may_answer && !idle.app.zone.finish_work().await? {
+            return Ok(());
+        }
+        let (zones, name) = (Arc::clone(self), name.to_owned());
+        to_the_end(async move {
+            let (_turn, zone) = (zones.turn(&name).await, zones.list.find(&name)?);
+            let unused = {
+                let mut open = zones.open.write();
+                open.get(&name)
+                    .filter(is_idle)
+                    .is_some()
+                    .then(|| open.remove(&name))
+                    .flatten()
+            };
+            if let Some(doors) = unused {
+                doors.shared.app.closing.cancel();
+                drop((doors, idle));
+                zones.host.close_unused(&zone).await;
+                tracing::debug!(zone = name, "a zone that nobody uses is closed");
+            }
+            Ok(())
+        })
+        .await
+    }
+
     /// The doors of a zone; none if there is no such zone.
     pub(crate) async fn enter(
         self: &Arc<Self>,
         root: &Shared,
         name: &str,
+        passage: Option<Passage>,
     ) -> Result<Option<Doors>> {
         if self.list.find(name).is_err() {
             return Ok(None);
         }
         let open = self.open.read().get(name).cloned();
         if let Some(doors) = &open
-            && doors.may_answer().await
+            && doors.may_answer(passage).await
         {
             return Ok(open);
         }
@@ -136,7 +194,7 @@ impl Zones {
             }
             let open = zones.open.read().get(&name).cloned();
             if let Some(doors) = open
-                && !doors.may_answer().await
+                && !doors.may_answer(passage).await
             {
                 zones.shut(&name).await;
             }
@@ -245,7 +303,7 @@ impl Zones {
         if who.principal.zone != name || who.principal.rights != Rights::Admin {
             self.list.permit(who).await?;
         }
-        self.enter(root, name).await?;
+        self.enter(root, name, None).await?;
         Ok(self.told(&*self.list.find(name)?))
     }
 
@@ -289,12 +347,9 @@ impl Zones {
         if let Some(doors) = self.open.read().get(name) {
             return Ok(doors.clone());
         }
+        let begun = Instant::now();
         let (app, services) = self.host.open(&*self.list.find(name)?).await?;
-        let shared = root.beside(app, services);
-        let doors = Doors {
-            router: Arc::default(),
-            shared,
-        };
+        let doors = Doors::new(root.beside(app, services), begun.elapsed());
         self.open.write().insert(name.to_owned(), doors.clone());
         Ok(doors)
     }

@@ -199,6 +199,13 @@ impl MetaCache {
         self.changed(self.time_hash(ino), revision, || {});
     }
 
+    /// Ends what a commit of another process began. What its entries are now, the next read finds.
+    pub fn changed_elsewhere(&self, revision: Revision, changing: Changing) {
+        for key in changing.0 {
+            self.changed(key, revision, || {});
+        }
+    }
+
     pub fn entries(&self) -> usize {
         self.dentries.len() + self.inodes.len()
     }

@@ -91,7 +91,9 @@ pub use locks::{
     LockOn, all_locks, lock_leases, lock_of_inode, lock_of_name, lock_queue, locks_of_inodes,
     parse_lock, stamped, stamped_after,
 };
-pub use services::{is_secret, service_history, service_history_after, service_row};
+pub use services::{
+    all_service_rows, is_secret, service_history, service_history_after, service_row,
+};
 
 pub const LOG_TAG: u8 = b'l';
 const LOG_MORE_TAG: u8 = b'L';

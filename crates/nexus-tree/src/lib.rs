@@ -28,6 +28,7 @@ pub mod keys;
 pub mod log;
 pub mod metadata;
 pub mod moments;
+mod observer;
 pub mod path;
 pub mod pins;
 pub mod places;

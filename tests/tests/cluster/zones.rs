@@ -3,7 +3,7 @@
 use std::process::Command;
 use std::time::Instant;
 
-use nexus_tests::{Cli, Cluster, Home, Random, WAIT_MAX, binary, run};
+use nexus_tests::{Cli, Cluster, Home, Process, Random, WAIT_MAX, binary, run};
 
 use super::{ask, patiently};
 
@@ -91,4 +91,50 @@ fn the_backup_of_a_root_zone_makes_a_cluster_without_the_other_zones() {
     cli.ok("zone create other".split(' '));
     let misplaced = Cli::new(&format!("{url}/zone:other,{url}"), single.key());
     assert!(misplaced.fails(["ls", "/"]).contains("after the last node"));
+}
+
+#[test]
+fn a_zone_that_nobody_uses_is_closed_and_one_that_is_watched_is_not() {
+    let mut cluster = Cluster::of(1);
+    cluster.take(0).kill();
+    let settings = [
+        ("NEXUS_CLUSTER_ZONE_IDLE", "1s"),
+        ("NEXUS_LOG_LEVEL", "info,nexus_server::zones=debug"),
+    ];
+    cluster.start_with(0, &settings);
+    let cli = cluster.cli(0);
+    patiently(&cli, "zone create watched");
+    let watch = Process::start(&mut cli.command("--zone watched watch --after 0".split(' ')));
+    cli.ok("write /zone:watched/first text".split(' '));
+    watch.wait_for_line("the write", WAIT_MAX, |line| line.find("/first"));
+    let closings = |zone| {
+        let log = cluster.process(0).log();
+        log.lines()
+            .filter(|line| line.contains("nobody uses is closed") && line.contains(zone))
+            .count()
+    };
+    let before = closings("watched");
+    cli.ok("zone create unused --files 1".split(' '));
+    cli.ok("write /zone:unused/f text".split(' '));
+    let is_closed = |line: &str| line.find("nobody uses is closed").and(line.find("unused"));
+    cluster
+        .process(0)
+        .wait_for_line("the closing", WAIT_MAX, is_closed);
+    assert_eq!(closings("watched"), before);
+    assert_eq!(cli.ok(["cat", "/zone:unused/f"]), "text");
+    assert!(
+        cli.fails("write /zone:unused/g more".split(' '))
+            .contains("quota")
+    );
+    let data = cluster.home(0).data();
+    assert!(
+        cli.ok([
+            "cluster",
+            "status",
+            "--json",
+            "--data",
+            data.to_str().unwrap()
+        ])
+        .contains("\"leader\"")
+    );
 }

@@ -119,10 +119,7 @@ impl Group {
         let has_all = raft.prs().get(id).is_some_and(|progress| {
             progress.matched == log.last_index() && progress.committed_index == log.last_index()
         });
-        let is_asked = self
-            .leading
-            .as_ref()
-            .is_none_or(|leading| !leading.confirming.is_empty());
+        let is_asked = self.leading.is_none() || self.reads.is_asking();
         self.out.root.is_some() && has_all && !is_asked
     }
 

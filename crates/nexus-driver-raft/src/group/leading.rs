@@ -1,13 +1,14 @@
-//! What only a leader does: proposing, and making sure that it still leads.
+//! What only a leader does: beginning a term, and proposing.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use nexus_kernel::{Metastore, Result};
+use raft::StateRole;
 use raft::eraftpb::{Entry, Message, MessageType};
-use raft::{ReadState, StateRole};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::alignment::Alignment;
@@ -36,6 +37,9 @@ pub(super) struct Leading {
     pub(super) term: u64,
     /// The tick at which it began.
     pub(super) since: u64,
+    pub(super) began: Instant,
+    /// That one may be elected at any time from then on.
+    pub(super) has_chosen_successor: bool,
     /// Of another zone: the root zone's term that it began in, if this node led that; whether somebody serves clients by it.
     pub(super) root_term: Option<u64>,
     pub(super) is_lent: bool,
@@ -49,17 +53,6 @@ pub(super) struct Leading {
     served: Option<DropGuard>,
     gathered: Vec<(Bytes, Proposal)>,
     proposed: BTreeMap<u64, Proposal>,
-    /// Who waits for the round of heartbeats that is under way, and who came too late for it.
-    pub(super) confirming: Vec<oneshot::Sender<()>>,
-    unconfirmed: Vec<oneshot::Sender<()>>,
-    rounds: u64,
-}
-
-impl Leading {
-    /// Of the round under way. None comes twice, so that a late answer confirms no later round.
-    fn context(&self) -> Vec<u8> {
-        [self.term, self.rounds].map(u64::to_be_bytes).concat()
-    }
 }
 
 impl Drop for Leading {
@@ -74,12 +67,15 @@ impl Drop for Leading {
 impl Group {
     pub(super) fn note_role(&mut self) {
         self.resign_with_root();
+        self.forget_reads_of_other_leaders();
         let raft = &self.raw.raft;
         let term = (raft.state == StateRole::Leader).then_some(raft.term);
         if self.leading.as_ref().map(|leading| leading.term) != term {
             self.leading = term.map(|term| Leading {
                 term,
                 since: self.ticks,
+                began: Instant::now(),
+                has_chosen_successor: false,
                 root_term: self.root_term(),
                 is_lent: false,
                 may_vote: Vec::new(),
@@ -88,9 +84,6 @@ impl Group {
                 served: None,
                 gathered: Vec::new(),
                 proposed: BTreeMap::new(),
-                confirming: Vec::new(),
-                unconfirmed: Vec::new(),
-                rounds: 0,
             });
         }
         let other = self
@@ -184,39 +177,5 @@ impl Group {
 
     pub(super) fn proposal_of(&mut self, index: u64) -> Option<Proposal> {
         self.leading.as_mut()?.proposed.remove(&index)
-    }
-
-    /// Answers once a quorum has said, after this call, that it follows in that term. Else `reply` is dropped.
-    pub(crate) fn confirm(&mut self, term: u64, reply: oneshot::Sender<()>) {
-        if let Some(leading) = self.leading_in(term) {
-            leading.unconfirmed.push(reply);
-        }
-    }
-
-    /// Raft repeats the question with each heartbeat until it is answered.
-    pub(super) fn confirm_gathered(&mut self) {
-        let idle = self
-            .leading
-            .as_mut()
-            .filter(|leading| leading.confirming.is_empty());
-        if let Some(leading) = idle.filter(|leading| !leading.unconfirmed.is_empty()) {
-            leading.rounds += 1;
-            leading.confirming = std::mem::take(&mut leading.unconfirmed);
-            self.raw.read_index(leading.context());
-        }
-    }
-
-    /// Nobody waits for the index that Raft answers: whatever was acknowledged is in the leader's state.
-    pub(super) fn confirmed(&mut self, reads: &[ReadState]) {
-        if let Some(leading) = &mut self.leading
-            && reads
-                .iter()
-                .any(|read| read.request_ctx == leading.context())
-        {
-            for reply in leading.confirming.drain(..) {
-                // An error says that nobody waits any more.
-                let _ = reply.send(());
-            }
-        }
     }
 }

@@ -50,10 +50,22 @@ impl Group {
         }
     }
 
-    /// The others that have blobs to give, as a leader knows it.
+    /// The others that have blobs to give, of those that this node hears.
     pub(crate) fn answering_keepers(&self) -> Vec<Member> {
         let is_there = |member: &&Member| member.id != self.id() && self.answers(member.id);
         self.members().keepers().filter(is_there).cloned().collect()
+    }
+
+    /// A node that keeps blobs, votes, and lacks this entry.
+    pub(crate) fn keeper_without(&self, index: u64) -> Option<Member> {
+        let mut keepers = self.members().keepers();
+        keepers
+            .find(|member| member.votes && self.matched(member.id) < index)
+            .cloned()
+    }
+
+    pub(crate) fn committed(&self) -> u64 {
+        self.raw.raft.raft_log.committed
     }
 
     fn is_declining(&self, id: u64) -> bool {
@@ -153,16 +165,24 @@ impl Group {
             next.voters().count(),
             next.voters().filter(|id| self.answers(*id)).count(),
         );
+        let has_keeper = next
+            .keepers()
+            .any(|member| member.votes && self.answers(member.id));
+        // A new leader has not heard from all that answer, and removing a leader makes one.
+        let is_new = self
+            .leading
+            .as_ref()
+            .is_some_and(|leading| self.ticks - leading.since <= 2 * ELECTION_TICKS as u64);
+        if is_new && (answering <= voters / 2 || !has_keeper) {
+            return Ok(false);
+        }
         if answering <= voters / 2 {
             let message = "without this node too few would answer to go on; bring others back or add one first";
             return Err(Error::conflict(message)
                 .with("voters left", voters)
                 .with("answering", answering));
         }
-        if !next
-            .keepers()
-            .any(|member| member.votes && self.answers(member.id))
-        {
+        if !has_keeper {
             return Err(Error::conflict(
                 "without this node only witnesses would answer, which have no files; add another node first",
             ));
@@ -209,6 +229,9 @@ impl Group {
         })?;
         if self.raw.raft.lead_transferee.is_none() {
             self.raw.transfer_leader(successor);
+            self.leading
+                .iter_mut()
+                .for_each(|leading| leading.has_chosen_successor = true);
         }
         Ok(false)
     }

@@ -6,13 +6,16 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::BytesMut;
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::TryStreamExt;
 use nexus_kernel::{
     Blob, ByteStream, Capabilities, Error, ObjectKey, ObjectMeta, ObjectPage, ObjectStore, PutMode,
-    PutOptions, PutOutcome, Result, Timestamp,
+    PutOptions, PutOutcome, Result,
 };
 
+use tokio::time::{Instant, sleep};
+
 use super::Leadership;
+use crate::config::{ON_ALL_WITHIN, TICK};
 use crate::state::Outcome;
 use crate::wire::PutBlob;
 use crate::wire::command::What;
@@ -23,14 +26,34 @@ const BLOB_BYTES_MAX: usize = 32 << 20;
 pub(super) struct Replicated {
     leader: Leadership,
     own: Arc<dyn ObjectStore>,
+    waits_for_all: bool,
 }
 
 impl Replicated {
-    pub(super) fn new(leader: Leadership) -> Self {
+    pub(super) fn new(leader: Leadership, waits_for_all: bool) -> Self {
         Self {
             own: leader.replica.stores.objects(),
             leader,
+            waits_for_all,
         }
+    }
+
+    /// Waits until all that is committed by now is on the disk of every node that keeps blobs.
+    async fn on_all(&self) -> Result<()> {
+        let (replica, begun) = (&self.leader.replica, Instant::now());
+        let index = replica.ask(|group| Ok(group.committed())).await?;
+        while let Some(late) = self.leader.lasting(
+            replica
+                .ask(move |group| Ok(group.keeper_without(index)))
+                .await,
+        )? {
+            if begun.elapsed() > ON_ALL_WITHIN {
+                let message = "contents of this zone are to be on all nodes, and one does not take them; start it, or remove it";
+                return Err(Error::unavailable(message).with("node", late.address));
+            }
+            sleep(TICK.min(begun.elapsed() / 2 + TICK / 50)).await;
+        }
+        Ok(())
     }
 }
 
@@ -69,6 +92,7 @@ impl ObjectStore for Replicated {
             if_absent,
         };
         match self.leader.propose(What::PutBlob(put)).await? {
+            Outcome::Put(outcome) if self.waits_for_all => self.on_all().await.map(|()| outcome),
             Outcome::Put(outcome) => Ok(outcome),
             other => unreachable!("a put came to {other:?}"),
         }
@@ -78,28 +102,8 @@ impl ObjectStore for Replicated {
         self.leader.lasting(self.own.get(key, range).await)
     }
 
-    /// The copy of another node, by which a damaged one is mended.
     async fn get_uncached(&self, key: &ObjectKey) -> Result<Option<Blob>> {
-        let others = self
-            .leader
-            .replica
-            .ask(|group| Ok(group.answering_keepers()))
-            .await?;
-        let copy = self
-            .leader
-            .replica
-            .sources(others)
-            .intact_blob(key.as_str())
-            .await;
-        Ok(copy.map(|data| Blob {
-            meta: ObjectMeta {
-                key: key.clone(),
-                size: data.len() as u64,
-                modified: Timestamp::EPOCH,
-            },
-            range: 0..data.len() as u64,
-            body: stream::iter([Ok(data)]).boxed(),
-        }))
+        self.leader.replica.other_copy(key).await
     }
 
     async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta> {

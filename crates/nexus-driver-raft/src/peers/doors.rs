@@ -48,6 +48,10 @@ impl Doors {
         self.is_drained.store(true, Ordering::Relaxed);
     }
 
+    pub(crate) fn is_drained(&self) -> bool {
+        self.is_drained.load(Ordering::Relaxed)
+    }
+
     /// This node serves, until the receiver is dropped.
     pub(crate) fn open(&self) -> mpsc::Receiver<Box<dyn Connection>> {
         let (queue, connections) = mpsc::channel(1);
@@ -80,7 +84,7 @@ impl Doors {
     }
 
     pub(crate) async fn pass_on<C: Connection>(&self, mut client: C) -> Result<(), (C, Error)> {
-        if self.is_drained.load(Ordering::Relaxed) {
+        if self.is_drained() {
             return Err((
                 client,
                 Error::unavailable("this node is drained until it is started again; ask another"),

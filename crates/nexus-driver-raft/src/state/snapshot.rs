@@ -199,6 +199,7 @@ impl State {
 
     /// Goes on with what was fetched, which the log says by now is the state as of `index`.
     pub(crate) async fn switch(&mut self, index: u64) -> Result<()> {
+        self.end_view().await;
         (self.rows, self.position) =
             open_rows(&*self.disk, self.generation + 1, &self.blobs).await?;
         self.position.index = index;

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use nexus_kernel::{
-    Commit, Entry, Freshness, Guard, KeyRange, Metastore, ObjectKey, Op, Outcome, Result, Revision,
-    Scan, Txn, TxnId,
+    Commit, Entry, Freshness, Guard, KeyRange, Metastore, ObjectKey, Op, Outcome, Page, Result,
+    Revision, Scan, Txn, TxnId,
 };
 use nexus_testkit::object_store::IF_ABSENT;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::disk::body;
 use super::world::{Chance, Weather, World};
@@ -37,6 +37,7 @@ struct History {
     /// The newest revision that anybody has seen.
     seen: Revision,
     snapshots: u64,
+    reads_of_followers: u64,
 }
 
 type Shared = Arc<Mutex<History>>;
@@ -48,6 +49,9 @@ async fn client(world: Arc<World>, history: Shared, zone: &str, number: usize) {
         // At times for so long that a zone may be closed.
         let most = if world.chance.one_in(60) { 15_000 } else { 160 };
         sleep(Duration::from_millis(world.chance.below(most) as u64)).await;
+        if world.chance.one_in(3) {
+            read_at_a_follower(&world, &history, zone).await;
+        }
         let mut leaders = world.leaders();
         if leaders.is_empty() {
             continue;
@@ -71,7 +75,7 @@ async fn client(world: Arc<World>, history: Shared, zone: &str, number: usize) {
                 .map_err(|txn| unknown = txn)
                 .is_ok(),
             (None, 0) => replace_blob(&leader, number, step).await.is_ok(),
-            (None, _) => match increment(&leader, &history, id).await {
+            (None, way) => match increment(&leader, &history, id, way == 1).await {
                 Ok(txn) => commit(&leader, &history, txn, false)
                     .await
                     .map_err(|txn| unknown = txn)
@@ -85,19 +89,39 @@ async fn client(world: Arc<World>, history: Shared, zone: &str, number: usize) {
     }
 }
 
-/// A read, which must not be behind anything that was seen before it began; and what follows from it.
-async fn increment(leader: &Leadership, history: &Shared, id: u128) -> Result<Txn> {
-    let seen = history.lock().seen;
-    let page = leader
-        .metastore()
-        .scan(
-            Scan::forward(KeyRange::prefix("count"), 1),
-            Freshness::Linearizable,
-        )
-        .await?;
+/// It must not be behind anything that was `seen` before it began.
+async fn read_count(rows: &dyn Metastore, history: &Shared, seen: Revision) -> Result<Page> {
+    let count = Scan::forward(KeyRange::prefix("count"), 1);
+    let page = rows.scan(count, Freshness::Linearizable).await?;
     assert!(page.revision >= seen, "a stale read");
-    let newest = page.revision.max(history.lock().seen);
-    history.lock().seen = newest;
+    let mut history = history.lock();
+    history.seen = history.seen.max(page.revision);
+    Ok(page)
+}
+
+async fn read_at_a_follower(world: &World, history: &Shared, zone: &str) {
+    let (ids, seen) = (world.ids(), history.lock().seen);
+    if let Some(host) = world.host(ids[world.chance.below(ids.len())])
+        && let Ok(following) = host.follow(zone).await
+        && read_count(&*following.metastore(), history, seen)
+            .await
+            .is_ok()
+    {
+        history.lock().reads_of_followers += 1;
+    }
+}
+
+/// A read, and what follows from it.
+async fn increment(leader: &Leadership, history: &Shared, id: u128, by_lease: bool) -> Result<Txn> {
+    let seen = history.lock().seen;
+    let rows = match by_lease {
+        true => leader
+            .confirm_by_lease(Instant::now())
+            .await
+            .map(|()| leader.metastore_unconfirmed())?,
+        false => leader.metastore(),
+    };
+    let page = read_count(&*rows, history, seen).await?;
     let (guard, count) = match page.entries.first() {
         Some(row) => (
             Guard::RevisionIs("count".into(), row.value.revision),
@@ -405,26 +429,29 @@ fn simulate(seed: u64, disks_lie: bool) -> [History; 3] {
 fn nothing_acknowledged_is_lost_whatever_fails() {
     let seeds = std::env::var("NEXUS_SIM_SEEDS").unwrap_or("0..60".into());
     let (first, end) = seeds.split_once("..").unwrap();
-    let (mut commits, mut terms, mut snapshots) = (0, 0, 0);
+    let (mut commits, mut reads, mut terms, mut snapshots) = (0, 0, 0, 0);
     for seed in first.parse().unwrap()..end.parse().unwrap() {
         let histories = std::panic::catch_unwind(|| simulate(seed, false));
         for history in
             histories.unwrap_or_else(|_| panic!("again by: cargo xtask sim {seed}..{}", seed + 1))
         {
             commits += history.acknowledged.len();
+            reads += history.reads_of_followers;
             terms += history.leaders.len();
             snapshots += history.snapshots;
         }
     }
     println!(
-        "seeds {seeds}: {commits} commits acknowledged, {terms} terms served, {snapshots} snapshots installed"
+        "seeds {seeds}: {commits} commits acknowledged, {reads} reads of followers, {terms} terms served, {snapshots} snapshots installed"
     );
 }
 
 #[test]
 fn a_seed_is_one_run() {
     let histories = simulate(2, false);
-    let is_eventful = |history: &History| history.leaders.len() > 1 && history.snapshots > 0;
+    let is_eventful = |history: &History| {
+        history.leaders.len() > 1 && history.snapshots > 0 && history.reads_of_followers > 0
+    };
     assert!(histories.iter().all(is_eventful), "{histories:?}");
     assert_eq!(histories, simulate(2, false));
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use dashmap::DashMap;
 use nexus_api::StoreMount;
-use nexus_kernel::{Error, Kind, Result};
+use nexus_kernel::{Error, KeyRange, Kind, Result};
 use nexus_service_api::{Context, Expect, Settings};
 use nexus_store_api::{ExternalStore, OpenExternal};
 use parking_lot::RwLock;
@@ -27,6 +27,11 @@ use crate::types::Ino;
 /// Where mounts are kept among the settings of the zone.
 const SETTINGS: &str = "stores/";
 const MOUNTS_MAX: usize = 1_000;
+
+/// Their rows.
+pub(crate) fn all_mounts() -> KeyRange {
+    KeyRange::prefix(crate::keys::setting(SETTINGS))
+}
 
 /// A store that is to be mounted.
 #[derive(Clone, Debug)]

@@ -58,6 +58,16 @@ pub(crate) async fn run(zone: Arc<Shared>) {
     }
 }
 
+/// The same, now and once.
+pub(crate) async fn run_once(zone: &Arc<Shared>) -> Result<()> {
+    let (session, now) = (
+        Session::new(zone, Context::system()),
+        SlowClock::begin(zone).now(zone),
+    );
+    session.collect_history(now, Manner::InBackground).await?;
+    remove_expired(zone).await
+}
+
 /// How a collection goes about it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Manner {

@@ -67,9 +67,10 @@ async fn compare(operator: &Operator) -> Result<String> {
     // The root zone last: a node that differs there stops, and would be missed in the others.
     for zone in operator.zones().await?.iter().rev() {
         let checked = operator.check(zone).await?;
-        is_damaged |= !is_sound(&checked);
+        let is_sound = is_sound(&checked);
+        is_damaged |= !is_sound;
         let is_complete = checked.iter().all(|one| one.failure.is_none());
-        *(if is_complete && is_sound(&checked) {
+        *(if is_complete && is_sound {
             &mut sound
         } else {
             &mut unsound

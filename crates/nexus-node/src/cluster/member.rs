@@ -1,4 +1,5 @@
-//! A running member. While it leads it opens the zones and serves the clients of all nodes; else it passes its own on.
+//! A running member. While it leads it opens the zones and serves the clients of all nodes; else it reads for its own, and passes
+//! the rest on.
 //!
 //! A zone is opened anew for each term. So all that it and its services keep in memory is right, as on a single node.
 
@@ -6,16 +7,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use futures::StreamExt;
+use futures::future::BoxFuture;
+use futures::{FutureExt, StreamExt};
 use nexus_api::ROOT_ZONE;
 use nexus_driver_raft::{Cluster, Leadership};
 use nexus_kernel::{Error, Result};
-use nexus_server::{Gate, Limits, Relay, Stream, Tls};
+use nexus_server::{Gate, Limits, Reader, Relay, Stream, Tls};
+use nexus_services::zones::ListedZone;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::commands::{check, credentials, opening};
+use super::reading::Reading;
 use crate::certificate;
 use crate::config::Config;
 use crate::data_folder::DataFolder;
@@ -82,7 +87,15 @@ pub(crate) async fn start(
 
 impl Member {
     async fn serve(&self, listener: TcpListener) -> Result<()> {
-        let relay = Arc::new(ToTheLeader(Arc::clone(&self.cluster)));
+        let reading = Arc::new(Reading::default());
+        let relay = Arc::new(ToTheLeader {
+            cluster: Arc::clone(&self.cluster),
+            reading: self
+                .config
+                .member
+                .follower_reads
+                .then(|| Arc::clone(&reading)),
+        });
         let leading = async {
             while let Some(leadership) = self
                 .stop
@@ -104,6 +117,7 @@ impl Member {
         tokio::select! {
             never = nexus_server::relay(listener, self.tls.clone(), Limits::default(), relay) => match never {},
             error = self.cluster.failed() => Err(error),
+            Err(error) = Box::pin(reading.keep_open(&self.cluster, &self.config, &self.environment)) => Err(error),
             led = leading => led,
         }
     }
@@ -111,7 +125,8 @@ impl Member {
     /// For one term, or until the node stops.
     async fn lead(&self, leadership: &Leadership) -> Result<()> {
         let (config, environment) = (&self.config, &self.environment);
-        let drivers = replicated::drivers(&opening(config, environment), leadership).await?;
+        let drivers =
+            replicated::drivers(&opening(config, environment), ROOT_ZONE, leadership).await?;
         let mut zone = Box::pin(OpenZone::on(
             drivers,
             ROOT_ZONE,
@@ -128,7 +143,7 @@ impl Member {
         let others = ZoneStores::new(&zone, config, Some(&config.data), environment, Some(led));
         let (app, mut services) = others.start_services(&mut zone).await?;
         services.tls.clone_from(&self.tls);
-        services.gate = Some(Arc::new(StillLeading(leadership.clone())));
+        services.gate = Some(StillLeading::gate(leadership.clone(), config));
         let clients = self
             .cluster
             .clients()
@@ -161,10 +176,14 @@ impl Replicated for Led {
         self.cluster.found_zone(id).await
     }
 
-    async fn open(&self, id: &str, from: &Opening<'_>) -> Result<(Drivers, Arc<dyn Gate>)> {
-        let leadership = self.cluster.zone(&self.root, id).await?;
-        let drivers = replicated::drivers(from, &leadership).await?;
-        Ok((drivers, Arc::new(StillLeading(leadership))))
+    async fn open(
+        &self,
+        zone: &ListedZone,
+        from: &Opening<'_>,
+    ) -> Result<(Drivers, Arc<dyn Gate>)> {
+        let leadership = self.cluster.zone(&self.root, &zone.id).await?;
+        let drivers = replicated::drivers(from, &zone.name, &leadership).await?;
+        Ok((drivers, StillLeading::gate(leadership, from.config)))
     }
 
     async fn erase(&self, id: &str) -> Result<()> {
@@ -172,21 +191,57 @@ impl Replicated for Led {
     }
 }
 
-struct ToTheLeader(Arc<Cluster>);
+struct ToTheLeader {
+    cluster: Arc<Cluster>,
+    reading: Option<Arc<Reading>>,
+}
 
 #[async_trait]
 impl Relay for ToTheLeader {
     async fn pass_on(&self, connection: Box<dyn Stream>) -> Result<(), (Box<dyn Stream>, Error)> {
-        self.0.pass_on(connection).await
+        self.cluster.pass_on(connection).await
+    }
+
+    async fn follows(&self) -> Option<BoxFuture<'static, ()>> {
+        let cluster = Arc::clone(&self.cluster);
+        let follows = self.reading.is_some() && cluster.follows().await;
+        follows.then(|| async move { drop(cluster.leadership().await) }.boxed())
+    }
+
+    fn reader(&self) -> Option<Reader> {
+        self.reading.as_ref()?.reader()
     }
 }
 
 /// A leader that stood still, or is cut off, may not know of its successor yet, and must not answer from memory.
-struct StillLeading(Leadership);
+struct StillLeading {
+    leadership: Leadership,
+    by_lease: bool,
+}
+
+impl StillLeading {
+    fn gate(leadership: Leadership, config: &Config) -> Arc<dyn Gate> {
+        Arc::new(Self {
+            leadership,
+            by_lease: config.member.lease_reads,
+        })
+    }
+}
 
 #[async_trait]
 impl Gate for StillLeading {
     async fn pass(&self) -> Result<()> {
-        self.0.confirm().await
+        self.pass_since(Instant::now()).await
+    }
+
+    async fn pass_since(&self, then: Instant) -> Result<()> {
+        match self.by_lease {
+            true => self.leadership.confirm_by_lease(then).await,
+            false => self.leadership.confirm_since(then).await,
+        }
+    }
+
+    async fn pass_for_now(&self) -> Result<()> {
+        self.leadership.catch_up().await
     }
 }

@@ -50,6 +50,16 @@ settings! {
     /// Whether the data folder has to be that of a cluster's member. Else a node whose folder was lost
     /// starts empty, by itself, at the address where clients look for the cluster.
     CLUSTER_REQUIRED: "cluster.required" = "false";
+    /// Whether a member that does not lead answers reads of files from its own replica.
+    CLUSTER_FOLLOWER_READS: "cluster.follower_reads" = "true";
+    /// Whether a leader answers without asking the others for 300 ms after it has. Only for machines
+    /// that are never suspended.
+    CLUSTER_LEASE_READS: "cluster.lease_reads" = "false";
+    /// Which members have a content before its write is acknowledged: quorum or all. Zones may differ,
+    /// as in quorum,legal=all.
+    CLUSTER_COPIES: "cluster.copies" = "quorum";
+    /// After how long a member closes a zone that nobody uses, from 1s to 24h.
+    CLUSTER_ZONE_IDLE: "cluster.zone_idle" = "60s";
     /// Where names, attributes, history and small contents are kept: redb:FILE (without a
     /// file, in the data folder) or memory: (gone when the node stops).
     METASTORE: "metastore" = "redb:";

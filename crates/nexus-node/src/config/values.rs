@@ -11,7 +11,7 @@ use tracing_subscriber::filter::{LevelFilter, Targets};
 
 use super::{LogFormat, StoreUri};
 
-type Parsed<T> = Result<T, &'static str>;
+pub(super) type Parsed<T> = Result<T, &'static str>;
 
 /// A value with its metadata has to fit into one metastore value with room to spare.
 const INLINE_BYTES_MAX: usize = 64 << 10;

@@ -15,7 +15,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use nexus_driver_local::LocalObjectStore;
-use nexus_driver_raft::{Disk, Leadership, ROOT, ZoneDisk};
+use nexus_driver_memory::NoCacheStore;
+use nexus_driver_raft::{Disk, Following, Leadership, ROOT, ZoneDisk};
 use nexus_driver_redb::{RedbConfig, RedbMetastore};
 use nexus_fs::Stores;
 use nexus_kernel::{Error, Metastore, ObjectKey, ObjectStore, Result};
@@ -259,16 +260,38 @@ impl ZoneDisk for ZoneFiles {
 }
 
 /// The stores of one term. Each request passes a gate that confirms the term.
-pub(crate) async fn drivers(from: &Opening<'_>, leadership: &Leadership) -> Result<Drivers> {
+pub(crate) async fn drivers(
+    from: &Opening<'_>,
+    zone: &str,
+    leadership: &Leadership,
+) -> Result<Drivers> {
     let stores = Stores {
         metastore: leadership.metastore_unconfirmed(),
-        objects: leadership.objects(),
+        objects: match from.config.member.waits_for_all(zone) {
+            true => leadership.objects_on_all(),
+            false => leadership.objects(),
+        },
     };
     let (records, (cache, part)) = (from.records()?, from.cache().await?);
     Ok(Drivers {
         stores,
         records,
         cache,
+        are_followed: false,
         parts: part.into_iter().collect(),
     })
+}
+
+/// The stores of a follower. Each request passes a gate that confirms them.
+pub(crate) fn followed(following: &Following) -> Drivers {
+    Drivers {
+        stores: Stores {
+            metastore: following.metastore(),
+            objects: following.objects(),
+        },
+        records: None,
+        cache: Arc::new(NoCacheStore),
+        are_followed: true,
+        parts: Vec::new(),
+    }
 }

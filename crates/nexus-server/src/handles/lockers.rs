@@ -70,6 +70,10 @@ impl Lockers {
         Ok(Arc::clone(&entry.locker))
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.open.lock().is_empty()
+    }
+
     /// Ends those that nobody has used for so long.
     pub(crate) fn sweep(&self) {
         let is_in_use = |_: &u64, entry: &mut Entry| entry.used.elapsed() <= LEASE;

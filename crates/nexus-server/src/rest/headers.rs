@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-/// What [`context`](crate::auth) reads of a request besides its key.
-const HEADERS: [(&str, &str); 5] = [
+/// What is read of a request besides its key.
+const HEADERS: [(&str, &str); 7] = [
     (
         "x-nexus-session",
         "The run of an agent that the request belongs to: the log names it, and an undo can take \
@@ -23,6 +23,15 @@ const HEADERS: [(&str, &str); 5] = [
         "x-nexus-fence",
         "`TOKEN RESOURCE`, percent-encoded: a change is committed only while that lease is held. Up \
          to 8 times.",
+    ),
+    (
+        crate::once::KEY,
+        "Names a change of files or a batch, so that it is made once however often it is sent. Up to \
+         128 ASCII characters.",
+    ),
+    (
+        nexus_api::STALE_HEADER,
+        "In a cluster, by how many milliseconds a read of files may be behind; 10000 counts for more.",
     ),
 ];
 

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use async_trait::async_trait;
 use bytes::Bytes;
 use nexus_kernel::{
-    Commit, Error, FlushBarrier, Freshness, Limits, Metastore, MetastoreSnapshot, Page,
-    RestoreStep, Restoring, Result, Revision, Scan, Txn, Value,
+    Commit, CommitObserver, Error, FlushBarrier, Freshness, Limits, Metastore, MetastoreSnapshot,
+    Page, RestoreStep, Restoring, Result, Revision, Scan, Txn, Value,
 };
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
@@ -142,6 +142,10 @@ impl Metastore for FaultyMetastore {
     async fn sync(&self) -> Result<Revision> {
         self.before()?;
         self.inner.sync().await
+    }
+
+    async fn observe(&self, observer: Arc<dyn CommitObserver>) -> Result<()> {
+        self.inner.observe(observer).await
     }
 
     fn set_barrier(&self, barrier: Arc<dyn FlushBarrier>) {

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use nexus_kernel::{
-    Commit, Entry, FlushBarrier, Freshness, Limits, Metastore, MetastoreSnapshot, Page,
-    RestoreStep, Restoring, Result, Revision, Scan, Txn, Value,
+    Commit, CommitObserver, Entry, FlushBarrier, Freshness, Limits, Metastore, MetastoreSnapshot,
+    Page, RestoreStep, Restoring, Result, Revision, Scan, Txn, Value,
 };
 
 /// What is asked of a store.
@@ -123,6 +123,10 @@ impl<W: Watcher> Metastore for WatchedMetastore<W> {
         let durable = self.inner.sync().await?;
         self.watcher.after(Call::Sync, &[]).await;
         Ok(durable)
+    }
+
+    async fn observe(&self, observer: Arc<dyn CommitObserver>) -> Result<()> {
+        self.inner.observe(observer).await
     }
 
     fn set_barrier(&self, barrier: Arc<dyn FlushBarrier>) {

@@ -18,6 +18,10 @@ pub fn service_row(service: Service, name: &str) -> Bytes {
     of(b'r', service, name).done()
 }
 
+pub fn all_service_rows() -> KeyRange {
+    KeyRange::prefix(&b"r"[..])
+}
+
 /// What a stamp makes into the key of what a row was until then.
 pub fn service_history(service: Service, name: &str) -> Bytes {
     of(b'R', service, name).zero().done()

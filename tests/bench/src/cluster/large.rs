@@ -15,7 +15,8 @@ use crate::scale::resident_mib;
 use crate::zone::{TestZone, folder, noise};
 use crate::zones::{ZONES, ask};
 
-/// Longer than a zone stays open on a node that does not use it.
+/// Longer than a zone that nobody uses stays open, on the leader and then on the others.
+const SETTLED_AFTER: Duration = Duration::from_secs(110);
 const IDLE: Duration = Duration::from_secs(20);
 
 pub(crate) async fn idle_zones(report: &mut Report, node: &Path) -> Result<()> {
@@ -86,7 +87,7 @@ pub(crate) async fn idle_zones(report: &mut Report, node: &Path) -> Result<()> {
 /// Of the node that takes most.
 async fn idle(cluster: &Cluster) -> Result<(f64, u64)> {
     let nodes = || cluster.nodes.iter().flatten();
-    tokio::time::sleep(IDLE).await;
+    tokio::time::sleep(SETTLED_AFTER).await;
     let before = nodes().map(Server::cpu).collect::<Result<Vec<_>>>()?;
     tokio::time::sleep(IDLE).await;
     let (mut cpu, mut mib) = (Duration::ZERO, 0);

@@ -1,15 +1,10 @@
 //! Mounting without a node: `nexus-node mount` opens the data itself.
 
-use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
-use std::process::Command;
-
 use nexus_client::Error;
 
 use super::Mount;
-use crate::io::io_error;
+use crate::node_program;
 
-const NODE: &str = "nexus-node";
 /// The zone that the data of a node holds.
 const ZONE: &str = "root";
 
@@ -41,14 +36,13 @@ pub(super) fn mount(mount: &Mount, on_behalf_of: Option<&str>, unreachable: Erro
             "the data here is of another zone; leave --zone out, or start the node",
         );
     }
-    let Some(node) = find() else {
+    let Some(mut command) = node_program::find() else {
         return Error::unavailable(
             "no node answers, and nexus-node, which mounts its data without one, is neither beside \
              this program nor on the PATH; start a node, or install nexus-node",
         )
         .because(unreachable);
     };
-    let mut command = Command::new(&node);
     command.arg("--data").arg(&mount.data).arg("mount");
     if mount.read_only {
         command.arg("--read-only");
@@ -58,20 +52,7 @@ pub(super) fn mount(mount: &Mount, on_behalf_of: Option<&str>, unreachable: Erro
         // In one piece, so that it is never taken for an option.
         command.arg(format!("--as={principal}"));
     }
-    let error = command.arg(&mount.directory).exec();
-    io_error("nexus-node could not be started", &error).with("file", node.display())
-}
-
-/// Beside this program, or on the PATH.
-fn find() -> Option<PathBuf> {
-    let beside = std::env::current_exe().ok();
-    let beside = beside.and_then(|program| Some(program.parent()?.join(NODE)));
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let on_path = std::env::split_paths(&path).map(|folder| folder.join(NODE));
-    beside
-        .into_iter()
-        .chain(on_path)
-        .find(|program| program.is_file())
+    node_program::exec(command.arg(&mount.directory))
 }
 
 #[cfg(test)]

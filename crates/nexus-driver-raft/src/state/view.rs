@@ -1,0 +1,62 @@
+//! A node's rows for somebody who reads them while entries are applied.
+
+use std::sync::{Arc, OnceLock};
+
+use nexus_kernel::{Commit, CommitObserver, Metastore, MetastoreSnapshot, Result, Txn};
+use tokio::sync::Mutex;
+use tokio_util::sync::CancellationToken;
+
+use super::State;
+
+pub(crate) struct View {
+    pub(crate) rows: Arc<dyn Metastore>,
+    /// Before `rows` change by anything that the observer has not followed.
+    pub(crate) ended: CancellationToken,
+    /// The rows as they were then, on which reads that are under way go on. Missing if the store had no snapshot to give.
+    pub(crate) last: OnceLock<Arc<dyn MetastoreSnapshot>>,
+    /// Held during each commit, so that none slips past a new observer.
+    pub(crate) observer: Mutex<Option<Arc<dyn CommitObserver>>>,
+}
+
+impl State {
+    /// The one before it ends.
+    pub(crate) async fn view(&mut self) -> Arc<View> {
+        self.end_view().await;
+        let view = Arc::new(View {
+            rows: self.rows(),
+            ended: CancellationToken::new(),
+            last: OnceLock::new(),
+            observer: Mutex::default(),
+        });
+        self.view = Arc::downgrade(&view);
+        view
+    }
+
+    pub(super) async fn end_view(&mut self) {
+        if let Some(view) = std::mem::take(&mut self.view).upgrade() {
+            if let Ok(last) = self.rows.snapshot().await {
+                view.last.get_or_init(|| last);
+            }
+            view.ended.cancel();
+        }
+    }
+
+    pub(super) async fn commit_in_view(&mut self, txn: Txn) -> Result<Commit> {
+        let Some(view) = self.view.upgrade() else {
+            return self.rows.commit(txn).await;
+        };
+        let observer = view.observer.lock().await;
+        let after = observer.as_ref().map(|observer| observer.before(&txn.ops));
+        if let Some(None) = after {
+            self.end_view().await;
+        }
+        let commit = self.rows.commit(txn).await;
+        if let Some(after) = after.flatten() {
+            after(match commit {
+                Ok(Commit::Applied(revision)) => Some(revision),
+                _ => None,
+            });
+        }
+        commit
+    }
+}

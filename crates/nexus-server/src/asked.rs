@@ -1,0 +1,59 @@
+//! What a request is to a cluster, by its head alone.
+
+use std::collections::HashMap;
+use std::sync::LazyLock;
+
+use http::Method;
+use nexus_api::{Verb, split_zone};
+
+use crate::operations::TABLE;
+
+const FILES: &str = "/api/v2/files/";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Asked {
+    /// Any replica can answer it.
+    Read,
+    /// It does nothing but commit, so the commit shows that the leader still led.
+    Change,
+    Other,
+}
+
+/// By path: what `GET` is there, and what `POST` is.
+static OPERATIONS: LazyLock<HashMap<String, [Asked; 2]>> = LazyLock::new(|| {
+    let mut all = HashMap::new();
+    let mut note = |path: String, is_post: bool, asked| {
+        all.entry(path).or_insert([Asked::Other; 2])[usize::from(is_post)] = asked;
+    };
+    note("/nexus.v1.Files/Read".into(), true, Asked::Read);
+    note("/nexus.v1.Files/Write".into(), true, Asked::Change);
+    for row in TABLE.iter().map(|served| served.row) {
+        let asked = match row {
+            _ if row.is_plain_read() => Asked::Read,
+            _ if row.is_recognised_again() => Asked::Change,
+            _ => continue,
+        };
+        note(row.address.into(), row.verb == Verb::Post, asked);
+        note(format!("/nexus.v1.{}", row.method), true, asked);
+    }
+    all
+});
+
+impl Asked {
+    pub(crate) fn of<B>(request: &http::Request<B>) -> Self {
+        let path = request.uri().path();
+        let path = split_zone(path).map_or(path, |(_, rest)| rest);
+        match (
+            request.method(),
+            path.starts_with(FILES),
+            OPERATIONS.get(path),
+        ) {
+            (&Method::GET | &Method::HEAD, true, _) => Self::Read,
+            (&Method::PUT | &Method::POST | &Method::PATCH | &Method::DELETE, true, _) => {
+                Self::Change
+            }
+            (&Method::GET, _, Some([asked, _])) | (&Method::POST, _, Some([_, asked])) => *asked,
+            _ => Self::Other,
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! A client's connection to a follower, which answers reads itself and sends all else on to the leader.
+//!
+//! Only what succeeds is answered here. So refusals are in the leader's trail, and whatever keeps a follower from reading, such as
+//! a revision that it lacks, costs the client only time.
+
+use std::convert::Infallible;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::extract::Request;
+use axum::response::Response;
+use axum::{BoxError, Router};
+use bytes::{Bytes, BytesMut};
+use futures::future::{BoxFuture, ok};
+use futures::{StreamExt, stream};
+use http::HeaderValue;
+use hyper_util::rt::TokioIo;
+use hyper_util::service::TowerToHyperService;
+use nexus_api::MEMBER_HEADER;
+use nexus_kernel::Kind;
+
+use crate::app::{App, Services, Shared};
+use crate::asked::Asked;
+use crate::door::ERROR_HEADER;
+use crate::front::dispatch;
+use crate::gate::has_failed_as;
+use crate::prompt::Prompt;
+use crate::router::routes;
+use crate::serve::builder;
+use crate::tls::Stream;
+
+mod upstream;
+
+pub(crate) use upstream::Upstream;
+
+/// A read whose request is larger or slower is not kept to be sent twice.
+const KEPT_BYTES_MAX: usize = 16 << 10;
+const KEPT_WITHIN: Duration = Duration::from_secs(1);
+
+/// The doors of a zone that is [open to read](nexus_fs::Zone::open_to_read). Cheap to clone.
+#[derive(Clone)]
+pub struct Reader {
+    root: Shared,
+    router: Router,
+}
+
+impl Reader {
+    /// It serves until the app is closing.
+    #[must_use]
+    pub fn new(app: App, services: Services) -> Self {
+        let root = Shared::new(app, services);
+        if let Some(zones) = &root.services.zones {
+            tokio::spawn(Arc::clone(zones).close_idle(root.app.closing.clone()));
+        }
+        Self {
+            router: routes(root.clone()),
+            root,
+        }
+    }
+
+    /// Or gives the request back.
+    async fn answer(self, request: Request) -> Result<Response, Box<Request>> {
+        let (head, body) = request.into_parts();
+        let body = match kept(body).await {
+            Ok(body) => body,
+            Err(body) => return Err(Box::new(Request::from_parts(head, body))),
+        };
+        let request = Request::from_parts(head.clone(), body.clone().into());
+        let Ok(mut answer) = dispatch(self.root, self.router, request).await;
+        // A key that asks too often is not to get another try.
+        if answer.headers().contains_key(ERROR_HEADER)
+            && !has_failed_as(&answer, Kind::LimitExceeded)
+        {
+            return Err(Box::new(Request::from_parts(head, body.into())));
+        }
+        answer
+            .headers_mut()
+            .insert(MEMBER_HEADER, HeaderValue::from_static("follower"));
+        Ok(answer)
+    }
+}
+
+/// All of a body, or a body that is like it.
+async fn kept(body: Body) -> Result<Bytes, Body> {
+    let (mut pieces, mut begun) = (body.into_data_stream(), BytesMut::new());
+    while begun.len() <= KEPT_BYTES_MAX {
+        match tokio::time::timeout(KEPT_WITHIN, pieces.next()).await {
+            Ok(None) => return Ok(begun.freeze()),
+            Ok(Some(Ok(piece))) => begun.extend_from_slice(&piece),
+            Ok(Some(broken)) => return Err(Body::from_stream(stream::iter([broken]))),
+            Err(_) => break,
+        }
+    }
+    Err(Body::from_stream(
+        stream::once(ok(begun.freeze())).chain(pieces),
+    ))
+}
+
+/// Once `until` is ready, the client is asked to connect anew.
+pub(crate) async fn serve(
+    client: Box<dyn Stream>,
+    reader: impl Fn() -> Option<Reader> + Clone + Send + 'static,
+    leader: Upstream,
+    until: BoxFuture<'static, ()>,
+    silence_max: Duration,
+) -> Result<(), BoxError> {
+    let leader = Arc::new(leader);
+    let service = tower::service_fn(move |request: http::Request<_>| {
+        let (mut request, leader) = (request.map(Body::new), Arc::clone(&leader));
+        let reader = (Asked::of(&request) == Asked::Read).then(&reader).flatten();
+        async move {
+            if let Some(reader) = reader {
+                match Box::pin(reader.answer(request)).await {
+                    Ok(answer) => return Ok(answer),
+                    Err(unanswered) => request = *unanswered,
+                }
+            }
+            Ok::<_, Infallible>(leader.ask(request).await)
+        }
+    });
+    let (builder, client) = (
+        builder(silence_max),
+        TokioIo::new(Prompt::new(client, silence_max)),
+    );
+    let mut connection =
+        pin!(builder.serve_connection_with_upgrades(client, TowerToHyperService::new(service)));
+    tokio::select! {
+        ended = connection.as_mut() => return ended,
+        () = until => connection.as_mut().graceful_shutdown(),
+    }
+    connection.await
+}

@@ -1,0 +1,111 @@
+//! The way of one client's requests to the leader: a connection of the client's own version of HTTP, made when it is needed.
+
+use axum::body::Body;
+use axum::extract::Request;
+use axum::response::Response;
+use http::{StatusCode, Version};
+use hyper::body::Incoming;
+use hyper::client::conn::{http1, http2};
+use hyper::upgrade::OnUpgrade;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use tokio::io::{DuplexStream, copy_bidirectional, duplex};
+use tokio::sync::Mutex;
+
+use crate::asked::Asked;
+use crate::door::Door;
+use crate::gate::{as_member, unanswered};
+use crate::serve::STREAMS_MAX;
+use crate::tls::Stream;
+
+const PIPE_BYTES: usize = 128 << 10;
+/// What the leader may send ahead of one answer. The connection has that for each, so that none which stands still holds up others.
+const WINDOW_BYTES: u32 = 512 << 10;
+
+pub(crate) struct Upstream {
+    /// Brings the other end of a connection to the leader.
+    pass_on: Box<dyn Fn(Box<dyn Stream>) + Send + Sync>,
+    one: Mutex<Option<http1::SendRequest<Body>>>,
+    two: Mutex<Option<http2::SendRequest<Body>>>,
+}
+
+impl Upstream {
+    pub(crate) fn new(pass_on: impl Fn(Box<dyn Stream>) + Send + Sync + 'static) -> Self {
+        Self {
+            pass_on: Box::new(pass_on),
+            one: Mutex::default(),
+            two: Mutex::default(),
+        }
+    }
+
+    pub(super) async fn ask(&self, request: Request) -> Response {
+        let (door, asked) = (Door::of(request.uri().path()), Asked::of(&request));
+        let answer = match request.version() {
+            Version::HTTP_2 => self.ask_in_two(request).await,
+            _ => self.ask_in_one(request).await,
+        };
+        match answer {
+            Ok(answer) => answer.map(Body::new),
+            Err(why) if asked == Asked::Read => as_member(door.refuse(unanswered().because(why))),
+            Err(why) => as_member(door.refuse(unanswered().because(why).outcome_unknown())),
+        }
+    }
+
+    fn connect(&self) -> TokioIo<DuplexStream> {
+        let (own, other) = duplex(PIPE_BYTES);
+        (self.pass_on)(Box::new(other));
+        TokioIo::new(own)
+    }
+
+    async fn ask_in_one(&self, mut request: Request) -> hyper::Result<Response<Incoming>> {
+        let mut open = self.one.lock().await;
+        let is_ready = match &mut *open {
+            Some(sender) => sender.ready().await.is_ok(),
+            None => false,
+        };
+        let sender = match open.take().filter(|_| is_ready) {
+            Some(sender) => sender,
+            None => {
+                let (sender, connection) = http1::handshake(self.connect()).await?;
+                tokio::spawn(connection.with_upgrades());
+                sender
+            }
+        };
+        let client = hyper::upgrade::on(&mut request);
+        let mut answer = open.insert(sender).send_request(request).await?;
+        if answer.status() == StatusCode::SWITCHING_PROTOCOLS {
+            tokio::spawn(join(client, hyper::upgrade::on(&mut answer)));
+        }
+        Ok(answer)
+    }
+
+    async fn ask_in_two(&self, request: Request) -> hyper::Result<Response<Incoming>> {
+        let mut open = self.two.lock().await;
+        let mut sender = match open.as_ref().filter(|sender| !sender.is_closed()) {
+            Some(sender) => sender.clone(),
+            None => {
+                let (sender, connection) = http2::Builder::new(TokioExecutor::new())
+                    .initial_stream_window_size(WINDOW_BYTES)
+                    .initial_connection_window_size(WINDOW_BYTES * STREAMS_MAX)
+                    .handshake(self.connect())
+                    .await?;
+                tokio::spawn(connection);
+                open.insert(sender).clone()
+            }
+        };
+        drop(open);
+        let answer = sender.send_request(request).await;
+        if answer.is_err() {
+            // A leader that stops takes no more requests on it, and keeps it for those that it has.
+            self.two.lock().await.take();
+        }
+        answer
+    }
+}
+
+/// The two halves of a WebSocket.
+async fn join(client: OnUpgrade, leader: OnUpgrade) {
+    if let Ok((client, leader)) = tokio::try_join!(client, leader) {
+        // Each end learns of an error by losing the other.
+        drop(copy_bidirectional(&mut TokioIo::new(client), &mut TokioIo::new(leader)).await);
+    }
+}

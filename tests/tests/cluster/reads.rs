@@ -1,0 +1,154 @@
+//! Followers answer reads themselves, and pass all else on.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpStream;
+use std::time::Instant;
+
+use nexus_tests::http::{Answer, file};
+use nexus_tests::{Cluster, Http, Random, WAIT_MAX, widened};
+use rustix::process::Signal;
+use serde_json::json;
+
+use super::{ask, patiently, read, signal, write};
+
+fn is_of_a_follower(answer: &Answer) -> bool {
+    answer.header("x-nexus-cluster") == "follower"
+}
+
+/// Asks all members, each time for the same answer, until a follower has given it or it is an error.
+#[track_caller]
+fn agreed(members: &[Http], target: &str) -> Answer {
+    let begin = Instant::now();
+    loop {
+        let mut answers: Vec<_> = members
+            .iter()
+            .map(|http| ask(http, "GET", target, b""))
+            .collect();
+        let said = |answer: &Answer| {
+            (
+                answer.status,
+                answer.header("etag").to_owned(),
+                (answer.status == 200).then(|| answer.text()),
+            )
+        };
+        for other in &answers[1..] {
+            assert_eq!(said(&answers[0]), said(other), "{target}");
+        }
+        if answers[0].status != 200 || answers.iter().any(is_of_a_follower) {
+            return answers.swap_remove(0);
+        }
+        assert!(begin.elapsed() < WAIT_MAX, "no follower answers {target}");
+    }
+}
+
+/// Most are refused at one time or another.
+fn change_at_random(http: &Http, random: &mut Random, paths: &[&str]) {
+    let [path, other] = [0; 2].map(|_| paths[random.below(paths.len())]);
+    let (post, moved) = (
+        |to| http.request("POST", to),
+        json!({ "from": path, "to": other }),
+    );
+    let request = match random.below(10) {
+        0..3 => http
+            .request("PUT", &file(path))
+            .body(format!("{}", random.below(99)).repeat(1 + 9_000 * random.below(2))),
+        3 => http.request("DELETE", &format!("{}?recursive=true", file(path))),
+        4 => post("/api/v2/mkdir").json(&json!({ "path": path })),
+        5 | 6 => post("/api/v2/rename").json(&moved),
+        7 => post("/api/v2/hard-link").json(&json!({ "existing": path, "path": other })),
+        8 => post("/api/v2/forks").json(&moved),
+        _ => post("/api/v2/copy").json(&moved),
+    };
+    if let Ok(answer) = request.try_send() {
+        assert!(!answer.text().contains("not the JSON"), "{}", answer.text());
+    }
+}
+
+#[test]
+fn a_follower_answers_as_the_leader_after_every_change() {
+    let cluster = Cluster::of(2);
+    let (paths, mut random) = (["/a", "/b", "/a/x", "/b/x", "/a/x/y"], Random::new(11));
+    let (members, mut found) = ([cluster.http(1), cluster.http(0)], 0);
+    for step in 0..widened(60) {
+        change_at_random(&members[step % 2], &mut random, &paths);
+        for path in paths {
+            found +=
+                usize::from(agreed(&members, &format!("/api/v2/stat?path={path}")).status == 200);
+            agreed(&members, &file(path));
+        }
+    }
+    assert!(found > 60, "{found}");
+}
+
+#[test]
+fn a_follower_goes_by_the_keys_and_roles_of_now_in_every_zone() {
+    let cluster = Cluster::of(2);
+    let cli = cluster.cli(0);
+    patiently(&cli, "zone create other");
+    for zone in ["", "/zone:other"] {
+        let admins = [cluster.http(1), cluster.http(0)];
+        let target = format!("{zone}{}", file("/f"));
+        ask(&admins[1], "PUT", &target, b"text").ok();
+        let new =
+            json!({ "name": "reader", "kind": "agent", "id": "reader", "rights": "read-only" });
+        let made = admins[0]
+            .post(&format!("{zone}/api/v2/keys"), &new)
+            .ok()
+            .json();
+        let readers = admins
+            .each_ref()
+            .map(|http| http.with_key(made["secret"].as_str().unwrap()));
+        assert_eq!(agreed(&readers, &target).text(), "text");
+        let key = format!(
+            "{zone}/api/v2/keys/{}",
+            made["key"]["key_id"].as_str().unwrap()
+        );
+        ask(&admins[1], "DELETE", &key, b"").ok();
+        assert_eq!(ask(&readers[0], "GET", &target, b"").status, 401);
+        assert_eq!(agreed(&admins, &target).text(), "text");
+        assert_eq!(ask(&readers[0], "GET", &target, b"").status, 401);
+    }
+    assert!(patiently(&cli, "refusals").contains("reader"));
+}
+
+#[test]
+fn a_follower_without_a_leader_answers_who_allows_it_to_be_behind() {
+    let cluster = Cluster::of(2);
+    let leader = cluster.leader(0);
+    let follower = cluster.http(1 - leader);
+    write(&cluster, leader, "/f", b"text");
+    agreed(std::slice::from_ref(&follower), &file("/f"));
+    signal(cluster.process(leader), Signal::STOP);
+    let stale = |ms| {
+        follower
+            .request("GET", &file("/f"))
+            .header("x-nexus-stale-ms", ms)
+            .send()
+    };
+    assert_eq!(stale("10000").ok().text(), "text");
+    assert_eq!(stale("0").status, 503);
+    signal(cluster.process(leader), Signal::CONT);
+    assert_eq!(read(&cluster, leader, "/f"), b"text");
+    assert!(stale("soon").text().contains("milliseconds"));
+}
+
+#[test]
+fn a_websocket_leads_through_a_follower() {
+    let cluster = Cluster::of(2);
+    write(&cluster, 0, "/told", b"");
+    let (doors, key) = (cluster.doors(1 - cluster.leader(0)), cluster.key());
+    let mut socket = BufReader::new(TcpStream::connect(&doors).unwrap());
+    let upgrade = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==";
+    let request = format!(
+        "GET /api/v2/events/ws?after=0 HTTP/1.1\r\nHost: {doors}\r\nAuthorization: Bearer {key}\r\n{upgrade}\r\n\r\n"
+    );
+    socket.get_mut().write_all(request.as_bytes()).unwrap();
+    socket.get_ref().set_read_timeout(Some(WAIT_MAX)).unwrap();
+    let mut status = String::new();
+    socket.read_line(&mut status).unwrap();
+    assert!(status.contains("101"), "{status}");
+    let (mut frames, mut bytes) = (Vec::new(), socket.bytes());
+    while !frames.ends_with(b"/told") {
+        frames.push(bytes.next().unwrap().unwrap());
+    }
+}
