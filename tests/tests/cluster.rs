@@ -12,6 +12,7 @@ use nexus_tests::{Cli, Cluster, Home, Http, Process, Random, WAIT_MAX, run, wide
 use rustix::process::{Pid, Signal, kill_process};
 
 mod care;
+mod database;
 mod members;
 mod reads;
 mod retries;

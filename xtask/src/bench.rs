@@ -9,7 +9,7 @@ use crate::shell::{Cargo, run as command};
 /// one group to measure: `bench mount` is `bench --only mount`. A plain `bench permissions` goes on
 /// to the engine and its rivals.
 pub(crate) fn run(cargo: Cargo, arguments: &[String]) -> Result<()> {
-    cargo.run("build --release -p nexus-node -p nexus-cli -p nexus-bench --features nexus-node/driver-raft")?;
+    cargo.run("build --release -p nexus-node -p nexus-cli -p nexus-bench --features nexus-node/driver-raft,nexus-node/driver-postgres")?;
     let group = arguments.first().filter(|first| !first.starts_with('-'));
     let only = group.map(|_| "--only".to_owned());
     command("target/release/nexus-bench", only.iter().chain(arguments))?;

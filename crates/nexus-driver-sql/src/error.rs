@@ -43,7 +43,7 @@ pub(crate) fn of_sqlite(extended_code: i32) -> Error {
     }
 }
 
-fn of_postgres(code: &str) -> Error {
+pub(crate) fn of_postgres(code: &str) -> Error {
     match code {
         "53100" => full(),
         "25006" => read_only(),

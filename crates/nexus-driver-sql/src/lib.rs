@@ -4,6 +4,8 @@
 //! `driver` keeps the tables, the same way on both, through sea-orm; `edits` makes its statements.
 //! `sqlite` and `postgres` have what differs: above all how the database itself keeps a question from
 //! doing anything but read. Tables are called `nexus_…`; questions go to views with plain names.
+//!
+//! `zones` is another thing: the zones themselves in a database of PostgreSQL, for nodes that take turns at serving them.
 #![deny(missing_docs)]
 
 mod answer;
@@ -15,9 +17,13 @@ mod error;
 #[cfg(feature = "postgres")]
 mod postgres;
 mod sqlite;
+#[cfg(feature = "postgres")]
+mod zones;
 
 #[cfg(test)]
 mod tests;
 
 pub use config::{PostgresConfig, SqliteConfig};
 pub use driver::SqlRecordStore;
+#[cfg(feature = "postgres")]
+pub use zones::ZoneDatabase;

@@ -35,7 +35,7 @@ const DIALECT: Dialect = Dialect {
 };
 
 /// sqlx tries a server that refuses connections again and again for so long.
-const CONNECT_WITHIN: Duration = Duration::from_secs(4);
+pub(crate) const CONNECT_WITHIN: Duration = Duration::from_secs(4);
 
 const WRITER: [(&str, &str); 4] = [
     ("client_min_messages", "error"),
@@ -82,7 +82,7 @@ impl SqlRecordStore {
     }
 }
 
-fn parsed(address: &str) -> Result<PgConnectOptions> {
+pub(crate) fn parsed(address: &str) -> Result<PgConnectOptions> {
     let options = address.parse::<PgConnectOptions>().map_err(|why| {
         Error::invalid("an address is like postgresql://ROLE:PASSWORD@HOST:PORT/DATABASE; percent-encode the password")
             .with("cause", why)

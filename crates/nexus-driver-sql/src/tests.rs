@@ -10,6 +10,8 @@ use nexus_store_api::{Cell, Edit, Mark, QueryLimits, RecordStore, Update};
 #[cfg(feature = "postgres")]
 mod postgres;
 mod sqlite;
+#[cfg(feature = "postgres")]
+mod zones;
 
 const LIMITS: QueryLimits = QueryLimits {
     rows: 1_000,

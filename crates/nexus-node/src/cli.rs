@@ -90,6 +90,9 @@ pub(crate) enum Command {
 pub(crate) struct ImportZone {
     /// The archive.
     pub(crate) archive: PathBuf,
+    /// Not as the root zone, but as this one, which the root zone that was imported before lists.
+    #[arg(long, value_name = "NAME")]
+    pub(crate) zone: Option<String>,
     /// Throw away what an interrupted import of another archive has left behind.
     #[arg(long)]
     pub(crate) anew: bool,

@@ -1,19 +1,22 @@
 //! Which drivers this build has: the one place that names them.
 //!
-//! To add a driver: a feature in `Cargo.toml`, a row in [`KNOWN`], an arm in [`Opening`], and a
+//! To add a driver: a feature in `Cargo.toml`, a row in [`known`], an arm in [`Opening`], and a
 //! module beside `redb` that opens it.
 
-use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use nexus_driver_memory::{MemoryCacheStore, MemoryMetastore, MemoryObjectStore, NoCacheStore};
 use nexus_fs::Stores;
 use nexus_kernel::{Error, Metastore, ObjectStore, Result};
+use nexus_server::Gate;
 use nexus_service_api::{Clock, IdentityProvider};
 use nexus_store_api::{CacheStore, RecordStore};
+use tokio_util::sync::CancellationToken;
 
 use crate::config::{Config, ProviderConfig, StoreUri};
+use known::{Pillar, available, missing};
 use part::{Figures, Part};
 
 #[cfg(feature = "bucket")]
@@ -22,10 +25,13 @@ mod address;
 mod azure;
 #[cfg(feature = "bucket")]
 mod bucket;
+#[cfg(feature = "driver-postgres")]
+mod database;
 #[cfg(feature = "driver-folder")]
 mod folder;
 #[cfg(feature = "driver-gcs")]
 mod gcs;
+mod known;
 #[cfg(any(feature = "driver-s3", feature = "driver-azure"))]
 mod lent;
 #[cfg(feature = "driver-local")]
@@ -53,137 +59,6 @@ mod tests;
 
 /// Most memory for what may be forgotten, where it is in memory.
 const CACHE_BYTES_MAX: usize = 16 << 20;
-
-/// What a store is for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Pillar {
-    Metastore,
-    Objects,
-    Records,
-    Cache,
-}
-
-/// A driver that somebody may name.
-struct Known {
-    scheme: &'static str,
-    pillars: &'static [Pillar],
-    /// None for a driver of a version to come.
-    feature: Option<Feature>,
-}
-
-struct Feature {
-    name: &'static str,
-    built: bool,
-}
-
-/// One of the ways to a server of Redis.
-const fn redis(scheme: &'static str) -> Known {
-    Known {
-        scheme,
-        pillars: &[Pillar::Cache],
-        feature: Some(Feature {
-            name: "driver-redis",
-            built: cfg!(feature = "driver-redis"),
-        }),
-    }
-}
-
-/// One of the names of PostgreSQL.
-const fn postgres(scheme: &'static str) -> Known {
-    Known {
-        scheme,
-        pillars: &[Pillar::Records],
-        feature: Some(Feature {
-            name: "driver-postgres",
-            built: cfg!(feature = "driver-postgres"),
-        }),
-    }
-}
-
-const KNOWN: &[Known] = &[
-    Known {
-        scheme: "memory",
-        pillars: &[Pillar::Metastore, Pillar::Objects, Pillar::Cache],
-        feature: Some(Feature {
-            name: "driver-memory",
-            built: true,
-        }),
-    },
-    Known {
-        scheme: "none",
-        pillars: &[Pillar::Records, Pillar::Cache],
-        feature: Some(Feature {
-            name: "driver-memory",
-            built: true,
-        }),
-    },
-    Known {
-        scheme: "redb",
-        pillars: &[Pillar::Metastore],
-        feature: Some(Feature {
-            name: "driver-redb",
-            built: cfg!(feature = "driver-redb"),
-        }),
-    },
-    Known {
-        scheme: "local",
-        pillars: &[Pillar::Objects],
-        feature: Some(Feature {
-            name: "driver-local",
-            built: cfg!(feature = "driver-local"),
-        }),
-    },
-    Known {
-        scheme: "sqlite",
-        pillars: &[Pillar::Metastore],
-        feature: None,
-    },
-    Known {
-        scheme: "postgresql",
-        pillars: &[Pillar::Metastore],
-        feature: None,
-    },
-    Known {
-        scheme: "s3",
-        pillars: &[Pillar::Objects],
-        feature: Some(Feature {
-            name: "driver-s3",
-            built: cfg!(feature = "driver-s3"),
-        }),
-    },
-    Known {
-        scheme: "az",
-        pillars: &[Pillar::Objects],
-        feature: Some(Feature {
-            name: "driver-azure",
-            built: cfg!(feature = "driver-azure"),
-        }),
-    },
-    Known {
-        scheme: "gs",
-        pillars: &[Pillar::Objects],
-        feature: Some(Feature {
-            name: "driver-gcs",
-            built: cfg!(feature = "driver-gcs"),
-        }),
-    },
-    Known {
-        scheme: "sqlite",
-        pillars: &[Pillar::Records],
-        feature: Some(Feature {
-            name: "driver-sqlite",
-            built: cfg!(feature = "driver-sqlite"),
-        }),
-    },
-    postgres("postgresql"),
-    postgres("postgres"),
-    redis("redis"),
-    redis("rediss"),
-    redis("redis-cluster"),
-    redis("rediss-cluster"),
-    redis("redis-sentinel"),
-    redis("rediss-sentinel"),
-];
 
 /// What is mounted in its own layout.
 const MOUNTABLE: &[Opener] = &[
@@ -263,6 +138,7 @@ pub(crate) fn check(config: &Config) -> Result<()> {
         ));
     }
     available(&stores.metastore, Pillar::Metastore)?;
+    check_database(config)?;
     available(&record_store(config), Pillar::Records)?;
     available(&config.cache_store, Pillar::Cache)?;
     #[cfg(feature = "driver-redis")]
@@ -282,6 +158,69 @@ pub(crate) fn check(config: &Config) -> Result<()> {
         )),
         _ => Ok(()),
     }
+}
+
+/// Whether it names a database of PostgreSQL.
+pub(crate) fn is_database(uri: &StoreUri) -> bool {
+    ["postgresql", "postgres"].contains(&uri.scheme())
+}
+
+/// Contents elsewhere would be out of reach of the next node, and in reach of one that has lost its turn.
+fn check_database(config: &Config) -> Result<()> {
+    let (rows, objects) = (&config.stores.metastore, &config.stores.objects);
+    let are_together = is_database(rows)
+        && is_database(objects)
+        && objects.rest().is_empty()
+        && config.objects_from.is_none();
+    if are_together
+        || ![rows, objects]
+            .into_iter()
+            .chain(&config.objects_from)
+            .any(is_database)
+    {
+        return Ok(());
+    }
+    Err(Error::invalid(
+        "zones in PostgreSQL have their contents there too: give its address as `metastore`, set `object_store` to \"postgresql:\", and leave `object_store_from` out",
+    ))
+}
+
+/// A database with all zones, which this node has taken.
+pub(crate) struct Database {
+    pub(crate) zones: Arc<dyn Replicated>,
+    /// Cancelled when it has it no longer.
+    pub(crate) lost: CancellationToken,
+}
+
+#[cfg(feature = "driver-postgres")]
+pub(crate) use database::{probe as probe_database, take as take_database};
+
+#[cfg(not(feature = "driver-postgres"))]
+#[expect(clippy::unused_async, reason = "as in builds that have it")]
+pub(crate) async fn take_database(config: &Config) -> Result<Option<Database>> {
+    Err(missing(&config.stores.metastore, Pillar::Metastore))
+}
+
+#[cfg(not(feature = "driver-postgres"))]
+#[expect(clippy::unused_async, reason = "as in builds that have it")]
+pub(crate) async fn probe_database(config: &Config) -> Result<std::time::Duration> {
+    Err(missing(&config.stores.metastore, Pillar::Metastore))
+}
+
+/// The stores of zones, by their ids, where several nodes keep them. The root zone's id is empty.
+#[async_trait]
+pub(crate) trait Replicated: Send + Sync + 'static {
+    async fn found(&self, id: &str) -> Result<()>;
+
+    /// They serve for as long as the gate lets requests pass.
+    async fn open(
+        &self,
+        id: &str,
+        name: &str,
+        from: &Opening<'_>,
+    ) -> Result<(Drivers, Arc<dyn Gate>)>;
+
+    async fn erase(&self, id: &str) -> Result<()>;
 }
 
 /// Opens the stores; those without a place of their own lie in `folder`. Blocks, after an
@@ -344,6 +283,19 @@ pub(crate) struct Opening<'a> {
 type Opened<T> = (Arc<T>, Option<Arc<dyn Part>>);
 
 impl Opening<'_> {
+    /// These stores, with the tables and the cache of this node.
+    #[cfg(any(feature = "driver-raft", feature = "driver-postgres"))]
+    async fn beside(&self, stores: Stores) -> Result<Drivers> {
+        let (records, (cache, part)) = (self.records()?, self.cache().await?);
+        Ok(Drivers {
+            stores,
+            records,
+            cache,
+            are_followed: false,
+            parts: part.into_iter().collect(),
+        })
+    }
+
     pub(crate) fn metastore(&self) -> Result<Opened<dyn Metastore>> {
         let uri = &self.config.stores.metastore;
         match uri.scheme() {
@@ -496,73 +448,5 @@ impl Drivers {
     pub(crate) async fn close(self) -> Result<()> {
         drop((self.stores, self.cache));
         close(self.parts).await
-    }
-}
-
-fn available(uri: &StoreUri, pillar: Pillar) -> Result<()> {
-    match find(uri, pillar) {
-        Some(Known {
-            feature: Some(Feature { built: true, .. }),
-            ..
-        }) => Ok(()),
-        _ => Err(missing(uri, pillar)),
-    }
-}
-
-fn find(uri: &StoreUri, pillar: Pillar) -> Option<&'static Known> {
-    KNOWN
-        .iter()
-        .find(|known| known.scheme == uri.scheme() && known.pillars.contains(&pillar))
-}
-
-/// Why there is no driver for `uri`.
-fn missing(uri: &StoreUri, pillar: Pillar) -> Error {
-    explain(find(uri, pillar))
-        .with("store", uri)
-        .with("as", pillar)
-        .with("available", Available(pillar))
-}
-
-fn explain(known: Option<&Known>) -> Error {
-    match known {
-        Some(Known {
-            feature: Some(feature),
-            ..
-        }) => Error::unsupported(format!(
-            "this build was made without that driver; rebuild it with --features {}",
-            feature.name
-        )),
-        Some(Known { feature: None, .. }) => {
-            Error::unsupported("this version has no such driver yet; choose one of those it has")
-        }
-        None => Error::invalid("no driver of that name keeps such data; choose one that does"),
-    }
-}
-
-impl fmt::Display for Pillar {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Metastore => "metastore",
-            Self::Objects => "object_store",
-            Self::Records => "record_store",
-            Self::Cache => "cache_store",
-        })
-    }
-}
-
-/// The schemes this build offers for a pillar.
-struct Available(Pillar);
-
-impl fmt::Display for Available {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let built = |known: &&Known| known.feature.as_ref().is_some_and(|feature| feature.built);
-        let fits = |known: &&Known| known.pillars.contains(&self.0);
-        let schemes: Vec<_> = KNOWN
-            .iter()
-            .filter(built)
-            .filter(fits)
-            .map(|known| known.scheme)
-            .collect();
-        f.write_str(&schemes.join(", "))
     }
 }

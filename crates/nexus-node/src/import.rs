@@ -3,16 +3,19 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use nexus_api::ROOT_ZONE;
 use nexus_fs::{Imported, Zone};
 use nexus_kernel::{Error, Result};
 use nexus_service_api::{Clock, SystemClock};
+use nexus_services::zones::{ListedZone, SERVICE};
 use tokio::fs::File;
 use tokio::io::BufReader;
 
 use crate::config::Config;
 use crate::data_folder::DataFolder;
-use crate::drivers;
+use crate::drivers::{self, Drivers, Opening};
 use crate::node::Node;
+use crate::{database, zones};
 
 /// How much of the archive is read at once.
 const BUFFER_BYTES: usize = 1 << 20;
@@ -37,6 +40,20 @@ impl Node {
     pub async fn import_zone(
         config: &Config,
         import: &ImportConfig,
+        watch: impl FnMut(u64),
+    ) -> Result<Imported> {
+        Self::import_zone_as(config, import, ROOT_ZONE, watch).await
+    }
+
+    /// The same as the zone of this name, which the root zone lists and has nothing of, as after an import of its own.
+    ///
+    /// # Errors
+    ///
+    /// As [`import_zone`](Self::import_zone); `NotFound` for a zone that is not listed.
+    pub async fn import_zone_as(
+        config: &Config,
+        import: &ImportConfig,
+        zone: &str,
         mut watch: impl FnMut(u64),
     ) -> Result<Imported> {
         drivers::check(config)?;
@@ -47,8 +64,7 @@ impl Node {
         }
         let archive = open(&import.archive).await?;
         let folder = DataFolder::open(&config.data)?;
-        let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-        let drivers = drivers::open(config, folder.path(), &clock).await?;
+        let drivers = Box::pin(stores_of(config, folder.path(), zone)).await?;
         let stores = &drivers.stores;
         let imported = async {
             if import.anew && stores.metastore.restoring().await?.is_some() {
@@ -60,6 +76,58 @@ impl Node {
         let closed = drivers.close().await;
         imported.and_then(|imported| closed.map(|()| imported))
     }
+}
+
+async fn stores_of(config: &Config, folder: &Path, name: &str) -> Result<Drivers> {
+    let (database, clock) = (
+        database::take(config).await?,
+        &(Arc::new(SystemClock) as Arc<dyn Clock>),
+    );
+    let among = database.as_ref().map(|database| &*database.zones);
+    let (root, _) = database::open_stores(
+        among,
+        "",
+        ROOT_ZONE,
+        &Opening {
+            config,
+            folder,
+            clock,
+        },
+    )
+    .await?;
+    if name == ROOT_ZONE {
+        return Ok(root);
+    }
+    let listed = nexus_fs::stored_service_rows(&*root.stores.metastore, SERVICE).await;
+    root.close().await?;
+    let listed = listed?
+        .iter()
+        .map(ListedZone::read)
+        .collect::<Result<Vec<_>>>()?;
+    let zone = listed.iter().find(|zone| zone.name == name && !zone.destroyed).ok_or_else(|| {
+        Error::not_found("the root zone lists no such zone; import its archive first, one that was exported with --secrets").with("zone", name.escape_debug())
+    })?;
+    if zone.bucket.is_some() {
+        let message = "this zone is listed with a bucket, which another node may still use; import it as the root zone of a node of its own";
+        return Err(Error::unsupported(message).with("zone", name));
+    }
+    let (config, folder) = (
+        &zones::config_of(config, &zone.id, None)?,
+        &folder.join(zones::FOLDER).join(&zone.id),
+    );
+    zones::make_folder(Some(folder.clone())).await?;
+    Ok(database::open_stores(
+        among,
+        &zone.id,
+        name,
+        &Opening {
+            config,
+            folder,
+            clock,
+        },
+    )
+    .await?
+    .0)
 }
 
 async fn open(path: &Path) -> Result<BufReader<File>> {

@@ -17,6 +17,7 @@ mod certificate;
 mod cluster;
 mod config;
 mod data_folder;
+mod database;
 mod doors;
 mod drivers;
 mod import;

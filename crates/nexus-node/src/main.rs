@@ -94,7 +94,9 @@ fn serve(raw: &RawConfig) -> Result<()> {
     let runtime = runtime()?;
     let outcome = runtime.block_on(async {
         let mut signals = signals::Signals::new()?;
-        let mut node = Node::start(config).await?;
+        let Some(mut node) = Node::start_in_turn(config, signals.next()).await? else {
+ return Ok(());
+};
         print(&welcome::text(&node))?;
         tokio::select! {
             () = signals.next() => {}
@@ -156,7 +158,8 @@ fn import_zone(raw: &RawConfig, command: ImportZone) -> Result<()> {
         anew: command.anew,
     };
     let mut line = importing::Line::new(&import.archive);
-    let imported = Node::import_zone(&config, &import, |bytes| line.draw(bytes));
+    let zone = command.zone.as_deref().unwrap_or(nexus_api::ROOT_ZONE);
+    let imported = Node::import_zone_as(&config, &import, zone, |bytes| line.draw(bytes));
     let imported = runtime()?.block_on(imported);
     line.end();
     print(&importing::text(&imported?, command.json))

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use nexus_api::ROOT_ZONE;
 use nexus_kernel::{Error, Result};
+use nexus_server::Gate;
 use nexus_service_api::{
     Clock, Context, CreatedKey, KeyService, NewKey, PrincipalKind, Rights, SystemClock,
 };
@@ -18,9 +19,10 @@ use crate::cluster::{self, ClusterCommand};
 use crate::config::{Config, MountConfig};
 use crate::data_folder::DataFolder;
 use crate::doors::{self, Mount};
+use crate::drivers::{self, Database, Opening};
 use crate::open_zone::{Environment, OpenZone};
 use crate::zones::ZoneStores;
-use crate::{certificate, drivers, sandboxes};
+use crate::{certificate, database, sandboxes};
 
 #[cfg(test)]
 mod tests;
@@ -54,6 +56,8 @@ pub struct MountedZone {
 struct Parts {
     others: Arc<ZoneStores>,
     root: OpenZone,
+    /// Of zones in a database.
+    gate: Option<Arc<dyn Gate>>,
     environment: Environment,
     /// Last, so that nobody else opens the stores before they are closed.
     folder: Option<DataFolder>,
@@ -67,6 +71,34 @@ impl Node {
     /// `Unsupported` for a driver that is not in this build or data of a newer version,
     /// `Unavailable` when the address or the data is in use, and whatever the stores answer.
     pub async fn start(config: Config) -> Result<RunningNode> {
+        let database = database::take(&config).await?;
+        Box::pin(Self::start_on(config, database)).await
+    }
+
+    /// The same, but where the zones are in a database, it waits until that answers and no other node has it. Meanwhile it does
+    /// not listen. None if `stop` is ready first.
+    ///
+    /// # Errors
+    ///
+    /// As [`start`](Self::start).
+    pub async fn start_in_turn(
+        config: Config,
+        stop: impl Future<Output = ()>,
+    ) -> Result<Option<RunningNode>> {
+        let mut database = None;
+        if drivers::is_database(&config.stores.metastore) {
+            // What would keep it from taking over is told now.
+            Self::check(&config)?;
+            listen(config.listen).await?;
+            database = tokio::select! {
+                taken = database::wait_for(&config) => Some(taken?),
+                () = stop => return Ok(None),
+            };
+        }
+        Box::pin(Self::start_on(config, database)).await.map(Some)
+    }
+
+    async fn start_on(config: Config, database: Option<Database>) -> Result<RunningNode> {
         // Before the data is touched: a first admin key must not be made and then lost
         // because nothing can be served.
         let (listener, address) = listen(config.listen).await?;
@@ -78,7 +110,11 @@ impl Node {
             let message = "this data folder is no member's, and `cluster.required` is set; have it join: nexus-node cluster join";
             return Err(Error::invalid(message).with("folder", config.data.display()));
         }
-        let mut parts = Parts::open(&config).await?;
+        let lost = database
+            .as_ref()
+            .map(|database| database.lost.clone())
+            .unwrap_or_default();
+        let mut parts = Parts::on(&config, database).await?;
         let data = parts.folder.as_ref().map(DataFolder::path);
         let tls = certificate::open(&config, data)?;
         let fingerprint = tls.as_ref().map(|tls| tls.fingerprint().to_owned());
@@ -89,8 +125,9 @@ impl Node {
         };
         let (app, mut services) = parts.others.start_services(&mut parts.root).await?;
         (services.tls, services.sandboxes) = (tls, sandboxes);
+        services.gate.clone_from(&parts.gate);
         let admin_key = parts.root.keys.bootstrap().await?;
-        let stop = CancellationToken::new();
+        let stop = lost.child_token();
         let stopping = stop.clone().cancelled_owned();
         let serving = tokio::spawn(nexus_server::serve_with(listener, app, services, stopping));
         tracing::info!(%address, fingerprint, "listening");
@@ -328,6 +365,10 @@ impl MountedZone {
 
 impl Parts {
     async fn open(config: &Config) -> Result<Self> {
+        Self::on(config, database::take(config).await?).await
+    }
+
+    async fn on(config: &Config, database: Option<Database>) -> Result<Self> {
         drivers::check(config)?;
         let environment = Environment::new(config)?;
         let folder = match drivers::needs_data_folder(config) {
@@ -335,11 +376,27 @@ impl Parts {
             false => None,
         };
         let place = folder.as_ref().map(DataFolder::path);
-        let root = Box::pin(OpenZone::open(ROOT_ZONE, None, config, place, &environment)).await?;
-        let others = ZoneStores::new(&root, config, place, &environment, None);
+        let from = Opening {
+            config,
+            folder: place.unwrap_or(Path::new("")),
+            clock: &environment.clock,
+        };
+        let zones = database.map(|database| database.zones);
+        let (drivers, gate) = database::open_stores(zones.as_deref(), "", ROOT_ZONE, &from).await?;
+        let root = Box::pin(OpenZone::on(
+            drivers,
+            ROOT_ZONE,
+            None,
+            config,
+            place,
+            &environment,
+        ))
+        .await?;
+        let others = ZoneStores::new(&root, config, place, &environment, zones);
         Ok(Self {
             others,
             root,
+            gate,
             environment,
             folder,
         })

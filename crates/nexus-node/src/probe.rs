@@ -114,6 +114,11 @@ struct Trial<'a> {
 
 impl Trial<'_> {
     async fn metastore(&self) -> Result<Probed> {
+        if drivers::is_database(&self.from.config.stores.metastore) {
+            return drivers::probe_database(self.from.config)
+                .await
+                .map(Probed::Answered);
+        }
         if let Some(why) = self.left_alone {
             return Ok(Probed::LeftAlone(why));
         }
@@ -123,6 +128,9 @@ impl Trial<'_> {
     }
 
     async fn objects(&self, uri: &StoreUri) -> Result<Probed> {
+        if drivers::is_database(uri) {
+            return Ok(Probed::LeftAlone("in the database of the metastore"));
+        }
         let (store, part) = match (drivers::bare_bucket(uri).await?, self.left_alone) {
             (Some(bucket), _) => (bucket, None),
             (None, Some(why)) => return Ok(Probed::LeftAlone(why)),

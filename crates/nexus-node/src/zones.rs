@@ -17,25 +17,14 @@ use tokio::sync::{Mutex, RwLock};
 use tokio::task::JoinSet;
 
 use crate::config::{Config, StoreUri};
-use crate::drivers::{self, Drivers, Opening};
+use crate::database;
+use crate::drivers::{self, Drivers, Opening, Replicated};
 use crate::open_zone::{Environment, OpenZone};
 
 /// The caches of such a zone may take this part of what those of the root zone may.
 const CACHE_SHARE: u64 = 4;
 
 pub(crate) const FOLDER: &str = "zones";
-
-/// The stores of zones, by their ids, where a cluster keeps them.
-#[async_trait]
-pub(crate) trait Replicated: Send + Sync + 'static {
-    async fn found(&self, id: &str) -> Result<()>;
-
-    /// They serve for as long as the gate lets requests pass.
-    async fn open(&self, zone: &ListedZone, from: &Opening<'_>)
-    -> Result<(Drivers, Arc<dyn Gate>)>;
-
-    async fn erase(&self, id: &str) -> Result<()>;
-}
 
 pub(crate) struct ZoneStores {
     cluster: Option<Arc<dyn Replicated>>,
@@ -116,24 +105,17 @@ impl ZoneStores {
         folder: Option<&Path>,
     ) -> Result<(Drivers, Option<Arc<dyn Gate>>)> {
         let (folder, clock) = (folder.unwrap_or(Path::new("")), &self.environment.clock);
-        let Some(cluster) = &self.cluster else {
-            if self.folder.is_some() && !folder.is_dir() {
-                return Err(missing(&zone.id));
-            }
-            return Ok((drivers::open(config, folder, clock).await?, None));
+        match self.cluster {
+            Some(_) => self.close_one(zone).await,
+            None if self.folder.is_some() && !folder.is_dir() => return Err(missing(&zone.id)),
+            None => {}
+        }
+        let from = Opening {
+            config,
+            folder,
+            clock,
         };
-        self.close_one(zone).await;
-        let (drivers, gate) = cluster
-            .open(
-                zone,
-                &Opening {
-                    config,
-                    folder,
-                    clock,
-                },
-            )
-            .await?;
-        Ok((drivers, Some(gate)))
+        database::open_stores(self.cluster.as_deref(), &zone.id, &zone.name, &from).await
     }
 }
 
@@ -197,7 +179,9 @@ pub(crate) async fn remove_folder(folder: PathBuf) -> Result<()> {
 impl ZoneHost for ZoneStores {
     fn bucket(&self) -> Option<String> {
         let store = &self.root.stores.objects;
-        (!["local", "memory"].contains(&store.scheme())).then(|| store.unmasked())
+        let is_bucket =
+            !["local", "memory"].contains(&store.scheme()) && !drivers::is_database(store);
+        is_bucket.then(|| store.unmasked())
     }
 
     async fn lay_out(&self, zone: &ListedZone) -> Result<()> {

@@ -2,10 +2,14 @@
 
 use std::collections::HashMap;
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use http::Method;
-use nexus_api::{Verb, split_zone};
+use nexus_api::{STALE_HEADER, Verb, split_zone};
+use nexus_kernel::{Error, Result};
 
+use crate::auth::named;
+use crate::gate::Passage;
 use crate::operations::TABLE;
 
 const FILES: &str = "/api/v2/files/";
@@ -56,4 +60,21 @@ impl Asked {
             _ => Self::Other,
         }
     }
+}
+
+/// How a request passes a gate.
+pub(crate) fn passage_of<B>(request: &http::Request<B>) -> Result<Passage> {
+    let allowed = named(request.headers(), STALE_HEADER)?
+        .map_or(Ok(0), str::parse)
+        .map_err(|_| {
+            Error::invalid(
+                "how far a read may be behind is a whole number of milliseconds, like 2000",
+            )
+            .with("header", STALE_HEADER)
+        })?;
+    Ok(match Asked::of(request) {
+        Asked::Read => Passage::behind_by(Duration::from_millis(allowed)),
+        Asked::Change => Passage::of_change(),
+        Asked::Other => Passage::now(),
+    })
 }

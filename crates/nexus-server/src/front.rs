@@ -15,10 +15,11 @@ use nexus_services::identity::zone_of_key;
 use tower::ServiceExt;
 
 use crate::app::Shared;
+use crate::asked::passage_of;
 use crate::auth::ZONE_HEADERS;
 use crate::credential;
 use crate::door::Door;
-use crate::gate::{Passage, as_member, turn_away};
+use crate::gate::{as_member, turn_away};
 use crate::router::routes;
 
 pub(crate) async fn dispatch(
@@ -51,7 +52,7 @@ async fn enter(
     }
     let mut passage = None;
     if let Some(gate) = &root.services.gate {
-        let own = *passage.insert(Passage::of(&request)?);
+        let own = *passage.insert(passage_of(&request)?);
         if let Err(error) = if other.is_some() { own.through() } else { own }
             .enter(&**gate)
             .await

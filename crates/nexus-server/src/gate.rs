@@ -5,13 +5,11 @@ use std::time::Duration;
 use async_trait::async_trait;
 use axum::response::Response;
 use http::HeaderValue;
-use nexus_api::{MEMBER_HEADER, STALE_HEADER, STALE_MAX};
+use nexus_api::{MEMBER_HEADER, STALE_MAX};
 use nexus_kernel::{Error, Kind, Result};
 use nexus_service_api::RETRY_AFTER_MS;
 use tokio::time::Instant;
 
-use crate::asked::Asked;
-use crate::auth::named;
 use crate::door::{Door, ERROR_HEADER};
 
 /// Asked about each request, by a node whose memory of the zone holds only as long as the other nodes agree.
@@ -48,21 +46,19 @@ impl Passage {
         }
     }
 
-    pub(crate) fn of<B>(request: &http::Request<B>) -> Result<Self> {
-        let (now, asked) = (Instant::now(), Asked::of(request));
-        let allowed = named(request.headers(), STALE_HEADER)?
-            .map_or(Ok(0), str::parse)
-            .map_err(|_| {
-                Error::invalid(
-                    "how far a read may be behind is a whole number of milliseconds, like 2000",
-                )
-                .with("header", STALE_HEADER)
-            })?;
-        let earlier = now.checked_sub(Duration::from_millis(allowed).min(STALE_MAX));
-        Ok(Self {
-            since: earlier.filter(|_| asked == Asked::Read).unwrap_or(now),
-            is_change: asked == Asked::Change,
-        })
+    pub(crate) fn of_change() -> Self {
+        Self {
+            is_change: true,
+            ..Self::now()
+        }
+    }
+
+    pub(crate) fn behind_by(age: Duration) -> Self {
+        let now = Instant::now();
+        Self {
+            since: now.checked_sub(age.min(STALE_MAX)).unwrap_or(now),
+            is_change: false,
+        }
     }
 
     /// For the gate of a zone in which the request commits nothing.

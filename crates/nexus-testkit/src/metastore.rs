@@ -21,12 +21,16 @@ pub use watched::{Call, WatchedMetastore, Watcher};
 /// The expression makes a fresh, empty `Arc<impl Metastore>`; it is evaluated once for
 /// each test. Drivers invoke the macro in their `tests.rs`, wrappers over a store that
 /// passes it. The invoking crate needs `nexus-kernel` and `tokio`. `without restoring` after the expression is for a
-/// store that refuses every restore.
+/// store that refuses every restore. After `in_one_test`, for stores on a server that is slow to start, the expression makes a store
+/// and what has to be kept until the end.
 #[macro_export]
 macro_rules! metastore_contract {
-    ($make:expr) => {
-        $crate::metastore_contract!($make, without restoring);
-        $crate::metastore_clauses! { $make;
+    (in_one_test $make:expr) => {
+        $crate::metastore_contract!(@serving [the_contract_holds] $make);
+        $crate::metastore_contract!(@restoring [the_contract_of_restoring_holds] $make);
+    };
+    (@restoring [$($test:ident)?] $make:expr) => {
+        $crate::metastore_clauses! { [$($test)?] $make;
             restoring:
                 a_restored_store_answers_as_the_original,
                 a_restored_store_goes_on_after_its_revision,
@@ -42,8 +46,8 @@ macro_rules! metastore_contract {
                 a_note_has_a_limit;
         }
     };
-    ($make:expr, without restoring) => {
-        $crate::metastore_clauses! { $make;
+    (@serving [$($test:ident)?] $make:expr) => {
+        $crate::metastore_clauses! { [$($test)?] $make;
             guards:
                 absent_holds_only_without_a_value,
                 present_holds_only_with_a_value,
@@ -136,12 +140,33 @@ macro_rules! metastore_contract {
                 only_so_many_snapshots_are_held_and_dropped_ones_make_room;
         }
     };
+    ($make:expr) => {
+        $crate::metastore_contract!(@serving [] $make);
+        $crate::metastore_contract!(@restoring [] $make);
+    };
+    ($make:expr, without restoring) => {
+        $crate::metastore_contract!(@serving [] $make);
+    };
 }
 
 #[doc(hidden)]
 #[macro_export]
 macro_rules! metastore_clauses {
-    ($make:expr; $($subject:ident: $($clause:ident),+;)+) => {
+    ([$test:ident] $make:expr; $($subject:ident: $($clause:ident),+;)+) => {
+        #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+        async fn $test() {
+            let (make, mut kept, mut broken) = (|| Box::pin(async { $make }), Vec::new(), Vec::new());
+            $($(
+                let (store, keep) = make().await;
+                kept.push(keep);
+                if tokio::spawn($crate::metastore::clauses::$subject::$clause(store)).await.is_err() {
+                    broken.push(stringify!($clause));
+                }
+            )+)+
+            assert!(broken.is_empty(), "these clauses don't hold: {broken:?}");
+        }
+    };
+    ([] $make:expr; $($subject:ident: $($clause:ident),+;)+) => {
         $($(
             #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
             async fn $clause() {

@@ -13,6 +13,7 @@ use crate::report::{Report, rate, time};
 use crate::sample::{concurrent, each};
 use crate::zone::{folder, noise};
 
+pub(crate) mod database;
 pub(crate) mod large;
 
 const CLIENTS: usize = 100;
@@ -45,24 +46,26 @@ async fn create(client: &Client, path: &str) -> nexus_client::Result<()> {
         .map(drop)
 }
 
-/// Of a node by itself, of a leader, and through a follower; in turns, and the medians.
-async fn compare(report: &mut Report, clients: [&Client; 3]) -> Result<()> {
-    let mut rounds = [const { Vec::new() }; 3];
+/// What [`measure`] finds of each; in turns, and the medians.
+async fn medians<const N: usize>(clients: [&Client; N]) -> Result<[[f64; 4]; N]> {
+    let mut rounds = [const { Vec::new() }; N];
     for round in 0..3 {
         for (subject, client) in clients.into_iter().enumerate() {
             rounds[subject].push(measure(client, &format!("/{round}-{subject}")).await?);
         }
     }
-    let [one, three, through] = rounds.map(|rounds| {
+    Ok(rounds.map(|rounds| {
         [0, 1, 2, 3].map(|figure| {
-            let mut all: Vec<_> = rounds
-                .iter()
-                .map(|round: &[f64; 4]| round[figure])
-                .collect();
+            let mut all: Vec<_> = rounds.iter().map(|round| round[figure]).collect();
             all.sort_by(f64::total_cmp);
             all[all.len() / 2]
         })
-    });
+    }))
+}
+
+/// Of a node by itself, of a leader, and at a follower.
+async fn compare(report: &mut Report, clients: [&Client; 3]) -> Result<()> {
+    let [one, three, through] = medians(clients).await?;
     let seconds: fn(f64) -> String = |p50| time(Duration::from_secs_f64(p50));
     let mib = |mib| format!("{mib:.0} MiB/s");
     let ratios = [0, 1, 2, 3].map(|figure| three[figure] / one[figure]);
@@ -89,7 +92,7 @@ async fn compare(report: &mut Report, clients: [&Client; 3]) -> Result<()> {
     ];
     for (figure, (what, show, target, met)) in rows.into_iter().enumerate() {
         let ours = format!(
-            "{}; through a follower {}",
+            "{}; at a follower {}",
             show(three[figure]),
             show(through[figure])
         );

@@ -26,17 +26,37 @@ pub(crate) struct Server {
 impl Server {
     /// Starts the node on a data folder that it knows, and waits until it listens.
     pub(crate) fn node(binary: &Path, data: &Path) -> Result<Self> {
+        Self::launch(Self::node_command(binary, data))
+            .with_context(|| format!("starting {}", binary.display()))
+    }
+
+    fn node_command(binary: &Path, data: &Path) -> Command {
         let mut command = Command::new(binary);
         command
             .arg("--data")
             .arg(data)
             .args(["--listen", "127.0.0.1:0", "--log", "error"]);
-        Self::launch(command).with_context(|| format!("starting {}", binary.display()))
+        command
     }
 
     /// Starts the node on a data folder that is new; yields its admin key too.
     pub(crate) fn new_node(binary: &Path, data: &Path) -> Result<(Self, String)> {
         let mut server = Self::node(binary, data)?;
+        let key = server.line_after("admin key: ")?;
+        Ok((server, key))
+    }
+
+    /// The same with its zones in a database.
+    pub(crate) fn new_node_on(
+        binary: &Path,
+        data: &Path,
+        database: &str,
+    ) -> Result<(Self, String)> {
+        let mut command = Self::node_command(binary, data);
+        command
+            .env("NEXUS_METASTORE", database)
+            .env("NEXUS_OBJECT_STORE", "postgresql:");
+        let mut server = Self::launch(command)?;
         let key = server.line_after("admin key: ")?;
         Ok((server, key))
     }

@@ -45,7 +45,7 @@ use report::Report;
 struct Args {
     /// Only these groups: create, read, stream, archive, grep, http, feed, lock, scale, history,
     /// start, diff, undo, fork, stores, records, permissions, revocations, zones, cluster, cluster-zones,
-    /// cluster-snapshot, mount, run.
+    /// cluster-snapshot, database, mount, run.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Files in the groups `scale`, `history`, `start`, `diff` and `run`; also the number of `revocations`.
@@ -195,6 +195,9 @@ async fn measure_the_rest(args: &Args, report: &mut Report) -> Result<()> {
     }
     if wanted("cluster-snapshot") {
         cluster::large::snapshot(report, &args.node, args.files).await?;
+    }
+    if wanted("database") {
+        cluster::database::run(report, &args.node).await?;
     }
     if wanted("mount") && can_mount(args, "mount") {
         mount(args, report)?;

@@ -60,12 +60,15 @@ fn all_zones_outlive_the_node_that_they_began_on() {
 }
 
 #[test]
-fn the_backup_of_a_root_zone_makes_a_cluster_without_the_other_zones() {
+fn backups_of_zones_make_a_cluster_without_those_that_have_none() {
     let home = Home::new();
     let single = home.start();
     let old = single.cli();
     old.ok("write /f kept".split(' '));
     old.ok("zone create other".split(' '));
+    let own = old.ok("zone create saved".split(' '));
+    old.ok("write /zone:saved/f too".split(' '));
+    old.ok("--zone saved zone export saved.nxz --secrets".split(' '));
     old.ok("zone export backup.nxz --secrets".split(' '));
 
     let mut cluster = Cluster::of(1);
@@ -76,11 +79,19 @@ fn the_backup_of_a_root_zone_makes_a_cluster_without_the_other_zones() {
     );
     let too_early = init.output().unwrap();
     assert!(String::from_utf8_lossy(&too_early.stderr).contains("import-zone"));
-    run(Command::new(binary("nexus-node"))
-        .arg("import-zone")
-        .arg(old.folder().join("backup.nxz"))
-        .arg("--data")
-        .arg(cluster.home(new).data()));
+    let import = |line: &str| {
+        let mut command = Command::new(binary("nexus-node"));
+        command
+            .current_dir(old.folder())
+            .arg("import-zone")
+            .args(line.split(' '));
+        command.arg("--data").arg(cluster.home(new).data());
+        command
+    };
+    let unlisted = import("saved.nxz --zone saved").output().unwrap();
+    assert!(String::from_utf8_lossy(&unlisted.stderr).contains("import its archive first"));
+    run(&mut import("backup.nxz"));
+    run(&mut import("saved.nxz --zone saved"));
     assert!(run(&mut init).contains("the zone other is not in this backup"));
 
     cluster.start(new);
@@ -88,6 +99,7 @@ fn the_backup_of_a_root_zone_makes_a_cluster_without_the_other_zones() {
     let url = url.rsplit(',').next().unwrap();
     let cli = Cli::new(&format!("{url},"), single.key());
     assert_eq!(cli.ok(["cat", "/f"]), "kept");
+    assert_eq!(Cli::new(url, own.trim()).ok(["cat", "/f"]), "too");
     cli.ok("zone create other".split(' '));
     let misplaced = Cli::new(&format!("{url}/zone:other,{url}"), single.key());
     assert!(misplaced.fails(["ls", "/"]).contains("after the last node"));

@@ -30,7 +30,7 @@ fn insist(cluster: &Cluster, kept: &mut BTreeMap<String, Vec<u8>>, path: &str) {
 
 /// The leader's disk fails under writes, and it stops. In the end it is alone, so all that is read is from that disk.
 fn nothing_acknowledged_is_lost(nodes: usize) {
-    let (disk, home, mut kept) = (ThinDisk::new(), Home::new(), BTreeMap::new());
+    let (disk, home, mut kept) = (ThinDisk::promising(800 << 20), Home::new(), BTreeMap::new());
     let data = disk.files().join("data");
     std::fs::create_dir(&data).expect("there is room");
     std::os::unix::fs::symlink(data, home.data()).expect("the home is empty");

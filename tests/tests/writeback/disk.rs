@@ -15,9 +15,8 @@ use rustix::mount::{MountFlags, UnmountFlags, mount, unmount};
 use tempfile::TempDir;
 
 const BLOCK_BYTES: usize = 4096;
-const PROMISED_BYTES: u64 = 400 << 20;
 
-/// An ext4 on a loop device, whose image lies in a tmpfs that is half as large.
+/// An ext4 on a loop device, whose image lies in a smaller tmpfs.
 pub(super) struct ThinDisk {
     folder: TempDir,
     device: String,
@@ -25,6 +24,10 @@ pub(super) struct ThinDisk {
 
 impl ThinDisk {
     pub(super) fn new() -> Self {
+        Self::promising(400 << 20)
+    }
+
+    pub(super) fn promising(bytes: u64) -> Self {
         let folder = TempDir::new().expect("there is room for a folder");
         let (room, image) = (folder.path().join("room"), folder.path().join("room/image"));
         fs::create_dir(&room).expect("the folder is ours");
@@ -32,14 +35,14 @@ impl ThinDisk {
         mount("room", &room, "tmpfs", MountFlags::empty(), c"size=200m")
             .expect("these tests run as root");
         let file = File::create_new(&image).expect("it is empty");
-        file.set_len(PROMISED_BYTES).expect("it takes no room yet");
+        file.set_len(bytes).expect("it takes no room yet");
         // What ext4 keeps for itself lies together, and nothing gives room back behind our back:
         // tables of inodes that are zeroed only after mounting would become holes in the image.
         let layout = "packed_meta_blocks=1,nodiscard,lazy_itable_init=0";
         run(Command::new("mkfs.ext4")
             .args(["-q", "-b", "4096", "-J", "size=8", "-E", layout])
             .arg(&image));
-        give_room_to_metadata(&image);
+        give_room_to_metadata(&image, bytes);
         let device = run(Command::new("losetup")
             .args(["--find", "--show"])
             .arg(&image));
@@ -109,12 +112,12 @@ impl Drop for ThinDisk {
 }
 
 /// Writes every block that is ext4's own, so that a full disk fails the files on it and not ext4.
-fn give_room_to_metadata(image: &Path) {
+fn give_room_to_metadata(image: &Path, bytes: u64) {
     let file = File::options().read(true).write(true).open(image);
     let file = file.expect("it was just made");
     let mut block = vec![0; BLOCK_BYTES];
     let free = free_blocks(&run(Command::new("dumpe2fs").arg(image)));
-    for number in (0..PROMISED_BYTES / BLOCK_BYTES as u64).filter(|number| !free.contains(number)) {
+    for number in (0..bytes / BLOCK_BYTES as u64).filter(|number| !free.contains(number)) {
         let offset = number * BLOCK_BYTES as u64;
         file.read_exact_at(&mut block, offset).expect("it is there");
         file.write_all_at(&block, offset).expect("there is room");

@@ -13,7 +13,6 @@ use nexus_api::ROOT_ZONE;
 use nexus_driver_raft::{Cluster, Leadership};
 use nexus_kernel::{Error, Result};
 use nexus_server::{Gate, Limits, Reader, Relay, Stream, Tls};
-use nexus_services::zones::ListedZone;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -25,9 +24,9 @@ use crate::certificate;
 use crate::config::Config;
 use crate::data_folder::DataFolder;
 use crate::drivers::replicated::{self, MemberDisk};
-use crate::drivers::{Drivers, Opening};
+use crate::drivers::{Drivers, Opening, Replicated};
 use crate::open_zone::{Environment, OpenZone};
-use crate::zones::{Replicated, ZoneStores};
+use crate::zones::ZoneStores;
 
 /// How long requests under way have to be told that the term has ended.
 const LAST_ANSWERS_WITHIN: Duration = Duration::from_millis(500);
@@ -178,11 +177,12 @@ impl Replicated for Led {
 
     async fn open(
         &self,
-        zone: &ListedZone,
+        id: &str,
+        name: &str,
         from: &Opening<'_>,
     ) -> Result<(Drivers, Arc<dyn Gate>)> {
-        let leadership = self.cluster.zone(&self.root, &zone.id).await?;
-        let drivers = replicated::drivers(from, &zone.name, &leadership).await?;
+        let leadership = self.cluster.zone(&self.root, id).await?;
+        let drivers = replicated::drivers(from, name, &leadership).await?;
         Ok((drivers, StillLeading::gate(leadership, from.config)))
     }
 

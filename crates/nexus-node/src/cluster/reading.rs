@@ -12,15 +12,14 @@ use nexus_driver_raft::{Cluster, Following, ROOT};
 use nexus_kernel::{Error, Result};
 use nexus_server::{Gate, Reader};
 use nexus_services::rates::Rates;
-use nexus_services::zones::ListedZone;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Duration, Instant, sleep};
 
 use super::commands::opening;
 use crate::config::Config;
-use crate::drivers::{Drivers, Opening, replicated};
+use crate::drivers::{Drivers, Opening, Replicated, replicated};
 use crate::open_zone::{Environment, OpenZone};
-use crate::zones::{Replicated, ZoneStores};
+use crate::zones::ZoneStores;
 
 /// Between two openings of a zone, so that one whose roles change all the time does not keep a follower busy. The root zone also
 /// rests so many times as long as it took to open.
@@ -124,14 +123,14 @@ impl Replicated for Followed {
         Err(for_the_leader())
     }
 
-    async fn open(&self, zone: &ListedZone, _: &Opening<'_>) -> Result<(Drivers, Arc<dyn Gate>)> {
+    async fn open(&self, id: &str, _: &str, _: &Opening<'_>) -> Result<(Drivers, Arc<dyn Gate>)> {
         let now = Instant::now();
-        if *self.resting().entry(zone.id.clone()).or_insert(now) != now {
+        if *self.resting().entry(id.to_owned()).or_insert(now) != now {
             return Err(for_the_leader());
         }
         let following = self
             .cluster
-            .follow(&zone.id)
+            .follow(id)
             .await
             .map_err(|why| for_the_leader().because(why))?;
         Ok((

@@ -61,11 +61,12 @@ settings! {
     /// After how long a member closes a zone that nobody uses, from 1s to 24h.
     CLUSTER_ZONE_IDLE: "cluster.zone_idle" = "60s";
     /// Where names, attributes, history and small contents are kept: redb:FILE (without a
-    /// file, in the data folder) or memory: (gone when the node stops).
+    /// file, in the data folder), postgresql://ROLE:PASSWORD@HOST:PORT/DATABASE (in builds that have it;
+    /// nodes with the same take turns) or memory: (gone when the node stops).
     METASTORE: "metastore" = "redb:";
     /// Where larger contents are kept: local:FOLDER (without a folder, in the data folder),
     /// s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://ACCOUNT/CONTAINER/PREFIX (in builds that have
-    /// these) or memory: (gone when the node stops).
+    /// these), postgresql: (with the metastore) or memory: (gone when the node stops).
     OBJECT_STORE: "object_store" = "local:";
     /// Where contents are that are to move to `object_store`, while the node runs. None if empty. When the
     /// log says that all have moved, take this setting out.

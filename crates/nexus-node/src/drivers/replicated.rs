@@ -272,14 +272,7 @@ pub(crate) async fn drivers(
             false => leadership.objects(),
         },
     };
-    let (records, (cache, part)) = (from.records()?, from.cache().await?);
-    Ok(Drivers {
-        stores,
-        records,
-        cache,
-        are_followed: false,
-        parts: part.into_iter().collect(),
-    })
+    from.beside(stores).await
 }
 
 /// The stores of a follower. Each request passes a gate that confirms them.

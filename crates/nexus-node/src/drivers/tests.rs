@@ -1,6 +1,7 @@
 use nexus_kernel::Kind;
 
-use super::{Feature, Known, Pillar, check, explain, needs_data_folder};
+use super::known::{Feature, Known, Pillar, explain};
+use super::{check, needs_data_folder};
 use crate::config::Config;
 
 fn with(setting: &str, uri: &str) -> Config {
@@ -19,18 +20,13 @@ fn the_default_drivers_are_in_the_default_build() {
 
 #[test]
 fn a_driver_to_come_says_so_and_what_there_is_instead() {
-    for (setting, uri) in [
-        ("metastore", "sqlite:"),
-        ("metastore", "postgresql://host/db"),
-    ] {
-        let refused = check(&with(setting, uri)).unwrap_err();
-        assert_eq!(refused.kind(), Kind::Unsupported);
-        assert_eq!(refused.fact("as"), Some(setting));
-        assert!(
-            refused.fact("available").unwrap().contains("memory"),
-            "{refused}"
-        );
-    }
+    let refused = check(&with("metastore", "sqlite:")).unwrap_err();
+    assert_eq!(refused.kind(), Kind::Unsupported);
+    assert_eq!(refused.fact("as"), Some("metastore"));
+    assert!(
+        refused.fact("available").unwrap().contains("memory"),
+        "{refused}"
+    );
 }
 
 #[test]

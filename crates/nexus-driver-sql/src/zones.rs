@@ -1,0 +1,194 @@
+//! Zones in a database of PostgreSQL, for one node at a time.
+//!
+//! That node holds an advisory lock, and makes every change in the session that has it. So a node that has lost the lock changes
+//! nothing, and the next one finds all that the last has committed. Reads go through a pool.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_kernel::{Error, Metastore, ObjectStore, Result};
+use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
+use sqlx::{Connection, PgConnection, PgPool, Row, query, query_scalar, raw_sql};
+use tokio::time::{Instant, timeout};
+use tokio_util::sync::CancellationToken;
+
+use crate::postgres::{CONNECT_WITHIN, parsed};
+use error::failed;
+use writer::Writer;
+
+mod blobs;
+mod error;
+mod reads;
+mod restoring;
+mod rows;
+mod transaction;
+mod writer;
+
+const FORMAT: i32 = 1;
+const READERS_MAX: u32 = 8;
+
+const SETTINGS: [(&str, &str); 4] = [
+    ("client_min_messages", "error"),
+    ("synchronous_commit", "on"),
+    // A plan that was made for an empty table is kept while that grows to millions of rows.
+    ("enable_seqscan", "off"),
+    ("jit", "off"),
+];
+
+/// The server ends the session of a node that stands still or is cut off, and with it the lock. The first setting is of version 14.
+const WRITER_SETTINGS: [(&str, &str); 2] = [
+    ("idle_session_timeout", "10s"),
+    ("idle_in_transaction_session_timeout", "10s"),
+];
+
+/// All zones of a deployment, in the first schema of the role's search path. Cheap to clone; the last one lets go of the lock.
+#[derive(Clone)]
+pub struct ZoneDatabase {
+    writer: Writer,
+    readers: PgPool,
+    address: Arc<PgConnectOptions>,
+}
+
+impl ZoneDatabase {
+    /// Takes the database for this node, and makes its tables if there are none. None while another node has it.
+    ///
+    /// # Errors
+    ///
+    /// `Unavailable` if the server does not answer, `Unsupported` for tables of a newer version; else each says what is wrong with
+    /// the address or the role.
+    pub async fn take(address: &str) -> Result<Option<Self>> {
+        const LOCK: &str = "SELECT pg_try_advisory_lock(hashtext('nexus_store'), hashtext(coalesce(current_schema(), '')))";
+        let address = parsed(address)?.options(SETTINGS);
+        let mut session = connect(&address.clone().options(WRITER_SETTINGS)).await?;
+        if !query_scalar::<_, bool>(LOCK)
+            .fetch_one(&mut session)
+            .await
+            .map_err(failed)?
+        {
+            // Else the server logs a lost connection at each try.
+            drop(session.close().await);
+            return Ok(None);
+        }
+        lay_out(&mut session).await?;
+        let readers = PgPoolOptions::new()
+            .max_connections(READERS_MAX)
+            .acquire_timeout(CONNECT_WITHIN)
+            .test_before_acquire(false);
+        Ok(Some(Self {
+            writer: Writer::start(session),
+            readers: readers.connect_lazy_with(address.clone()),
+            address: Arc::new(address),
+        }))
+    }
+
+    /// How long a round trip to the server takes. It takes nothing, and makes nothing.
+    ///
+    /// # Errors
+    ///
+    /// As [`take`](Self::take).
+    pub async fn probe(address: &str) -> Result<Duration> {
+        let mut session = connect(&parsed(address)?.options(WRITER_SETTINGS)).await?;
+        let began = Instant::now();
+        session.ping().await.map_err(failed)?;
+        Ok(began.elapsed())
+    }
+
+    /// The stores of a zone, which are empty at first. Those that were answered for it before must not be used any more.
+    ///
+    /// # Errors
+    ///
+    /// `Unavailable` once the database is [lost](Self::lost).
+    pub async fn zone(&self, name: &str) -> Result<(Arc<dyn Metastore>, Arc<dyn ObjectStore>)> {
+        const ZONE: &str = "WITH new AS (INSERT INTO nexus_store_zones (name) SELECT $1 WHERE NOT EXISTS \
+            (SELECT FROM nexus_store_zones WHERE name = $1) RETURNING *) \
+            SELECT zone, revision, restoring, note, (SELECT key FROM nexus_store_rows r WHERE r.zone = z.zone ORDER BY key DESC LIMIT 1) \
+            FROM (TABLE new UNION ALL SELECT * FROM nexus_store_zones WHERE name = $1) z";
+        let found = self.writer.run(query(ZONE).bind(name.to_owned())).await?;
+        let found = found.ok_or_else(error::other_tables)?;
+        let blobs = blobs::Blobs {
+            database: self.clone(),
+            zone: found.try_get(0).map_err(failed)?,
+        };
+        Ok((
+            Arc::new(rows::Rows::new(self.clone(), &found).map_err(failed)?),
+            Arc::new(blobs),
+        ))
+    }
+
+    /// Removes all of a zone. Cut short, it goes on when it is asked again.
+    ///
+    /// # Errors
+    ///
+    /// As [`zone`](Self::zone).
+    pub async fn erase(&self, name: &str) -> Result<()> {
+        const SOME_BLOBS: &str = "DELETE FROM nexus_store_blobs WHERE zone = $1 AND key IN \
+            (SELECT key FROM nexus_store_blobs WHERE zone = $1 LIMIT 16) RETURNING 1";
+        const THE_REST: &str = "WITH ids AS (DELETE FROM nexus_store_ids WHERE zone = $1) DELETE FROM nexus_store_zones WHERE zone = $1";
+        let find =
+            query("SELECT zone FROM nexus_store_zones WHERE name = $1").bind(name.to_owned());
+        let Some(found) = self.writer.run(find).await? else {
+            return Ok(());
+        };
+        let zone: i32 = found.try_get(0).map_err(failed)?;
+        while self
+            .writer
+            .run(query(SOME_BLOBS).bind(zone))
+            .await?
+            .is_some()
+        {}
+        self.erase_rows(zone).await?;
+        self.writer.run(query(THE_REST).bind(zone)).await.map(drop)
+    }
+
+    /// In steps, between which other zones commit.
+    async fn erase_rows(&self, zone: i32) -> Result<()> {
+        const SOME: &str = "DELETE FROM nexus_store_rows WHERE zone = $1 AND key IN \
+            (SELECT key FROM nexus_store_rows WHERE zone = $1 LIMIT 5000) RETURNING 1";
+        while self.writer.run(query(SOME).bind(zone)).await?.is_some() {}
+        Ok(())
+    }
+
+    /// Makes sure that no other node had the database at that moment. It takes no message if a change has been made since.
+    ///
+    /// # Errors
+    ///
+    /// `Unavailable` once the database is [lost](Self::lost).
+    pub async fn confirm_since(&self, then: Instant) -> Result<()> {
+        self.writer.confirm_since(then).await
+    }
+
+    /// Cancelled when the session with the lock has ended. Nothing is changed from then on.
+    #[must_use]
+    pub fn lost(&self) -> CancellationToken {
+        self.writer.lost.child_token()
+    }
+}
+
+async fn connect(address: &PgConnectOptions) -> Result<PgConnection> {
+    let connected = timeout(CONNECT_WITHIN, PgConnection::connect_with(address)).await;
+    connected.map_err(|_| error::away())?.map_err(failed)
+}
+
+async fn lay_out(session: &mut PgConnection) -> Result<()> {
+    let is_new = query_scalar::<_, bool>("SELECT to_regclass('nexus_store') IS NULL");
+    if is_new.fetch_one(&mut *session).await.map_err(failed)? {
+        // The statements of one message are one transaction.
+        sqlx::Executor::execute(
+            &mut *session,
+            raw_sql(include_str!("migrations/zones-1.sql")),
+        )
+        .await
+        .map_err(failed)?;
+    }
+    match query_scalar("SELECT format FROM nexus_store")
+        .fetch_one(session)
+        .await
+        .map_err(failed)?
+    {
+        FORMAT => Ok(()),
+        format => Err(Error::unsupported(
+            "the database was written by a newer Nexus; run that version",
+        )
+        .with("format", format)),
+    }
+}

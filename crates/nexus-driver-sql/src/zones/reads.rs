@@ -1,0 +1,117 @@
+//! Pages of rows, each by one statement and so of one state; and a state that stays.
+
+use async_trait::async_trait;
+use nexus_kernel::{
+    Entry, Limits, MetastoreSnapshot, Page, Result, Revision, Scan, ScanDirection, Value,
+};
+use sqlx::postgres::PgConnectOptions;
+use sqlx::{Executor, PgConnection, PgExecutor, query_as, query_scalar};
+use tokio::sync::{Mutex, OwnedSemaphorePermit};
+
+use super::connect;
+use super::error::failed;
+
+/// One row more than the page takes says that the range goes on. Rows beyond its bytes come without their values.
+macro_rules! page {
+    ($order:literal) => {
+        concat!(
+            "SELECT z.revision, r.key, r.value, r.revision FROM nexus_store_zones z LEFT JOIN (\
+             SELECT key, revision, CASE WHEN sum(bytes) OVER (ORDER BY key ",
+            $order,
+            ") - bytes < $5 THEN value END AS value FROM (\
+             SELECT *, octet_length(key) + octet_length(value) AS bytes FROM nexus_store_rows \
+             WHERE zone = $1 AND key >= $2 AND key < $3 ORDER BY key ",
+            $order,
+            " LIMIT $4 + 1) found\
+             ) r ON true WHERE z.zone = $1 ORDER BY r.key ",
+            $order
+        )
+    };
+}
+
+pub(super) fn revision(stored: i64) -> Revision {
+    Revision(stored.cast_unsigned())
+}
+
+pub(super) async fn scan(from: impl PgExecutor<'_>, zone: i32, scan: &Scan) -> Result<Page> {
+    type Found = (i64, Option<Vec<u8>>, Option<Vec<u8>>, Option<i64>);
+    Limits::STANDARD.check_scan(scan)?;
+    let sql = match scan.direction {
+        ScanDirection::Forward => page!("ASC"),
+        ScanDirection::Backward => page!("DESC"),
+    };
+    let [limit, bytes_max] =
+        [scan.limit, scan.bytes_max].map(|most| i64::try_from(most).unwrap_or(i64::MAX));
+    let asked = query_as::<_, Found>(sql)
+        .bind(zone)
+        .bind(&*scan.range.start)
+        .bind(&*scan.range.end)
+        .bind(limit)
+        .bind(bytes_max);
+    let found = asked.fetch_all(from).await.map_err(failed)?;
+    let (state, in_range) = (
+        found.first().map_or(0, |row| row.0),
+        found.iter().filter(|row| row.1.is_some()).count(),
+    );
+    let entry = |(_, key, value, written): Found| {
+        let value = Value {
+            bytes: value?.into(),
+            revision: revision(written?),
+        };
+        Some(Entry {
+            key: key?.into(),
+            value,
+        })
+    };
+    let entries: Vec<_> = found
+        .into_iter()
+        .take(scan.limit)
+        .map_while(entry)
+        .collect();
+    Ok(Page {
+        more: in_range > entries.len(),
+        entries,
+        revision: revision(state),
+    })
+}
+
+/// A transaction on a connection of its own, which ends with it.
+pub(super) struct Snapshot {
+    session: Mutex<PgConnection>,
+    zone: i32,
+    revision: Revision,
+    _place: OwnedSemaphorePermit,
+}
+
+impl Snapshot {
+    pub(super) async fn take(
+        address: &PgConnectOptions,
+        zone: i32,
+        place: OwnedSemaphorePermit,
+    ) -> Result<Self> {
+        let mut session = connect(address).await?;
+        session
+            .execute("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
+            .await
+            .map_err(failed)?;
+        let newest =
+            query_scalar("SELECT revision FROM nexus_store_zones WHERE zone = $1").bind(zone);
+        Ok(Self {
+            revision: revision(newest.fetch_one(&mut session).await.map_err(failed)?),
+            session: Mutex::new(session),
+            zone,
+            _place: place,
+        })
+    }
+}
+
+#[async_trait]
+impl MetastoreSnapshot for Snapshot {
+    fn revision(&self) -> Revision {
+        self.revision
+    }
+
+    async fn scan(&self, asked: Scan) -> Result<Page> {
+        scan(&mut *self.session.lock().await, self.zone, &asked).await
+    }
+}

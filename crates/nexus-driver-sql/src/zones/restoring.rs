@@ -1,0 +1,57 @@
+//! The steps of a restore as statements. Each answers a row if it was taken.
+
+use nexus_kernel::{RestoreStep, Restoring};
+use sqlx::query;
+
+use super::writer::Statement;
+
+/// The rows of one that is abandoned have to be gone before.
+pub(super) fn statement(zone: i32, step: &RestoreStep) -> Statement {
+    const BEGIN: &str = "UPDATE nexus_store_zones SET restoring = $2, note = $3 WHERE zone = $1 AND revision = 0 RETURNING 1";
+    const ROWS: &str = "WITH new AS (INSERT INTO nexus_store_rows SELECT $1, * FROM unnest($3::bytea[], $4::bytea[], $5::bigint[])) \
+        UPDATE nexus_store_zones SET note = $2 WHERE zone = $1 RETURNING 1";
+    const FINISH: &str = "UPDATE nexus_store_zones SET revision = restoring, restoring = NULL, note = NULL WHERE zone = $1 RETURNING 1";
+    const ABANDON: &str =
+        "UPDATE nexus_store_zones SET restoring = NULL, note = NULL WHERE zone = $1 RETURNING 1";
+    match step {
+        RestoreStep::Begin { revision, note } => query(BEGIN)
+            .bind(zone)
+            .bind(revision.0.cast_signed())
+            .bind(&**note),
+        RestoreStep::Rows { rows, note } => {
+            let columns = rows.iter().map(|row| {
+                (
+                    &*row.key,
+                    &*row.value.bytes,
+                    row.value.revision.0.cast_signed(),
+                )
+            });
+            let (keys, values, revisions): (Vec<_>, Vec<_>, Vec<_>) = columns.collect();
+            query(ROWS)
+                .bind(zone)
+                .bind(&**note)
+                .bind(keys)
+                .bind(values)
+                .bind(revisions)
+        }
+        RestoreStep::Finish => query(FINISH).bind(zone),
+        RestoreStep::Abandon => query(ABANDON).bind(zone),
+    }
+}
+
+/// How far a restore is after a step that fits.
+pub(super) fn after(step: RestoreStep, begun: Option<Restoring>) -> Option<Restoring> {
+    match step {
+        RestoreStep::Begin { revision, note } => Some(Restoring {
+            revision,
+            last_key: None,
+            note,
+        }),
+        RestoreStep::Rows { mut rows, note } => begun.map(|begun| Restoring {
+            last_key: rows.pop().map(|row| row.key).or(begun.last_key),
+            note,
+            ..begun
+        }),
+        RestoreStep::Finish | RestoreStep::Abandon => None,
+    }
+}

@@ -1,0 +1,230 @@
+//! The metastore of one zone. Every commit is durable when it is acknowledged, however relaxed it was asked for.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use nexus_kernel::{
+    Commit, Error, FlushBarrier, Freshness, Limits, Metastore, MetastoreSnapshot, Page,
+    RestoreStep, Restoring, Result, Revision, Scan, Txn, Value,
+};
+use parking_lot::RwLock;
+use sqlx::postgres::PgRow;
+use sqlx::{Row, query, query_as};
+use tokio::sync::{Mutex, Semaphore, watch};
+
+use super::error::{failed, lost};
+use super::reads::{self, Snapshot, revision};
+use super::{ZoneDatabase, restoring, transaction};
+
+pub(super) struct Rows {
+    database: ZoneDatabase,
+    zone: i32,
+    known: Arc<Known>,
+    barrier: RwLock<Option<Arc<dyn FlushBarrier>>>,
+    snapshots: Arc<Semaphore>,
+    /// Held for a step of a restore, until it is answered.
+    stepping: Arc<Mutex<()>>,
+}
+
+/// What needs no question, since nobody else changes the zone.
+struct Known {
+    newest: watch::Sender<Revision>,
+    restoring: RwLock<Option<Restoring>>,
+}
+
+impl Known {
+    /// A read may show a commit before its writer has been answered.
+    fn saw(&self, revision: Revision) {
+        self.newest
+            .send_if_modified(|newest| std::mem::replace(newest, revision.max(*newest)) < revision);
+    }
+}
+
+impl Rows {
+    /// `found` has its number, its revision, and of a restore the revision, the note and the last key.
+    pub(super) fn new(database: ZoneDatabase, found: &PgRow) -> sqlx::Result<Self> {
+        let bytes = |column| {
+            Ok::<_, sqlx::Error>(
+                found
+                    .try_get::<Option<Vec<u8>>, _>(column)?
+                    .map(Bytes::from),
+            )
+        };
+        let (note, last_key) = (bytes(3)?.unwrap_or_default(), bytes(4)?);
+        let restoring = found.try_get::<Option<i64>, _>(2)?.map(|end| Restoring {
+            revision: revision(end),
+            last_key,
+            note,
+        });
+        Ok(Self {
+            database,
+            zone: found.try_get(0)?,
+            known: Arc::new(Known {
+                newest: watch::Sender::new(revision(found.try_get(1)?)),
+                restoring: RwLock::new(restoring),
+            }),
+            barrier: RwLock::default(),
+            snapshots: Arc::new(Semaphore::new(Limits::STANDARD.snapshots_max)),
+            stepping: Arc::default(),
+        })
+    }
+
+    fn check_whole(&self) -> Result<()> {
+        match *self.known.restoring.read() {
+            Some(_) => Err(Restoring::refusal()),
+            None => Ok(()),
+        }
+    }
+
+    async fn reach(&self, freshness: Freshness) -> Result<()> {
+        match freshness {
+            Freshness::AtLeast(Revision(least @ 1..)) => {
+                self.changed(Revision(least - 1)).await.map(drop)
+            }
+            _ => self.check_whole(),
+        }
+    }
+
+    async fn pass_barrier(&self) -> Result<()> {
+        let barrier = self.barrier.read().clone();
+        match barrier.filter(|barrier| !barrier.is_clean()) {
+            Some(barrier) => barrier.flush().await.map_err(|cause| {
+                Error::unavailable(
+                    "what the change refers to cannot be made durable; try again later",
+                )
+                .because(cause)
+            }),
+            None => Ok(()),
+        }
+    }
+}
+
+#[async_trait]
+impl Metastore for Rows {
+    fn limits(&self) -> Limits {
+        Limits::STANDARD
+    }
+
+    async fn get(&self, key: &[u8], freshness: Freshness) -> Result<Option<Value>> {
+        Ok(self
+            .get_many(&[Bytes::copy_from_slice(key)], freshness)
+            .await?
+            .pop()
+            .flatten())
+    }
+
+    async fn get_many(&self, keys: &[Bytes], freshness: Freshness) -> Result<Vec<Option<Value>>> {
+        // By `= ANY`, a plan for an empty table would read all rows of the zone.
+        const ROWS: &str = "SELECT r.* FROM unnest($2::bytea[]) AS asked (key), \
+            LATERAL (SELECT key, value, revision FROM nexus_store_rows WHERE zone = $1 AND key = asked.key LIMIT 1) r";
+        self.limits().check_keys(keys)?;
+        self.reach(freshness).await?;
+        let asked = query_as::<_, (Vec<u8>, Vec<u8>, i64)>(ROWS)
+            .bind(self.zone)
+            .bind(keys.iter().map(|key| &**key).collect::<Vec<_>>());
+        let found = asked
+            .fetch_all(&self.database.readers)
+            .await
+            .map_err(failed)?;
+        self.known
+            .saw(revision(found.iter().map(|row| row.2).max().unwrap_or(0)));
+        let value = |(key, value, written): (_, Vec<u8>, _)| {
+            (
+                key,
+                Value {
+                    bytes: value.into(),
+                    revision: revision(written),
+                },
+            )
+        };
+        let found: HashMap<Vec<u8>, _> = found.into_iter().map(value).collect();
+        Ok(keys.iter().map(|key| found.get(&**key).cloned()).collect())
+    }
+
+    async fn scan(&self, scan: Scan, freshness: Freshness) -> Result<Page> {
+        self.reach(freshness).await?;
+        let page = reads::scan(&self.database.readers, self.zone, &scan).await?;
+        self.known.saw(page.revision);
+        Ok(page)
+    }
+
+    async fn commit(&self, txn: Txn) -> Result<Commit> {
+        self.limits().check_txn(&txn)?;
+        self.pass_barrier().await?;
+        let (call, known) = (transaction::call(self.zone, &txn), Arc::clone(&self.known));
+        let note = move |answer| {
+            let commit = transaction::outcome(answer, &txn)?;
+            if let Commit::Applied(revision) = commit {
+                known.saw(revision);
+            }
+            Ok(commit)
+        };
+        self.database.writer.run_then(call, note).await
+    }
+
+    async fn changed(&self, after: Revision) -> Result<Revision> {
+        self.check_whole()?;
+        let mut newest = self.known.newest.subscribe();
+        tokio::select! {
+            biased;
+            () = self.database.writer.lost.cancelled() => Err(lost()),
+            changed = newest.wait_for(|newest| *newest > after) => changed.map(|newest| *newest).map_err(|_| lost()),
+        }
+    }
+
+    async fn sync(&self) -> Result<Revision> {
+        self.check_whole()?;
+        self.pass_barrier().await?;
+        Ok(*self.known.newest.borrow())
+    }
+
+    fn set_barrier(&self, barrier: Arc<dyn FlushBarrier>) {
+        *self.barrier.write() = Some(barrier);
+    }
+
+    async fn snapshot(&self) -> Result<Arc<dyn MetastoreSnapshot>> {
+        self.check_whole()?;
+        let place = Arc::clone(&self.snapshots)
+            .try_acquire_owned()
+            .map_err(|_| {
+                Error::limit("too many snapshots are held; end another export or backup first")
+                    .with("most", self.limits().snapshots_max)
+            })?;
+        Ok(Arc::new(
+            Snapshot::take(&self.database.address, self.zone, place).await?,
+        ))
+    }
+
+    async fn restore(&self, step: RestoreStep) -> Result<()> {
+        let (turn, known) = (
+            Arc::clone(&self.stepping).lock_owned().await,
+            Arc::clone(&self.known),
+        );
+        let (newest, begun) = (*known.newest.borrow(), known.restoring.read().clone());
+        self.limits().check_restore(&step, newest, begun.as_ref())?;
+        if step == RestoreStep::Abandon {
+            // Cut short from here on, it is nothing that an import would go on with.
+            let forget =
+                query("UPDATE nexus_store_zones SET note = '' WHERE zone = $1").bind(self.zone);
+            self.database.writer.run(forget).await?;
+            self.database.erase_rows(self.zone).await?;
+        }
+        let statement = restoring::statement(self.zone, &step);
+        let note = move |taken: Option<PgRow>| {
+            taken.ok_or_else(|| Restoring::not_empty(*known.newest.borrow()))?;
+            if let (RestoreStep::Finish, Some(begun)) = (&step, &begun) {
+                known.saw(begun.revision);
+            }
+            *known.restoring.write() = restoring::after(step, begun);
+            drop(turn);
+            Ok(())
+        };
+        self.database.writer.run_then(statement, note).await
+    }
+
+    async fn restoring(&self) -> Result<Option<Restoring>> {
+        Ok(self.known.restoring.read().clone())
+    }
+}

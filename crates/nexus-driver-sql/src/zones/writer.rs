@@ -1,0 +1,167 @@
+//! The session that has the lock. It runs statements in the order in which they come; those that wait share one transaction, and so
+//! one flush.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_kernel::{Error, Result};
+use parking_lot::Mutex;
+use sqlx::postgres::{PgArguments, PgRow};
+use sqlx::{Executor, PgConnection, Postgres, query};
+use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::time::{Instant, timeout};
+use tokio_util::sync::CancellationToken;
+
+use super::error::{failed, lost};
+
+/// Each commit is a subtransaction, and the server is quick with up to 64 of them.
+const AT_ONCE: usize = 64;
+/// A tenth of the time after which the server ends a silent session.
+const PING_EVERY: Duration = Duration::from_secs(1);
+const ANSWER_WITHIN: Duration = Duration::from_secs(120);
+
+pub(super) type Statement = sqlx::query::Query<'static, Postgres, PgArguments>;
+/// The first row of a statement that is durable.
+type Answer = Result<Option<PgRow>>;
+type Job = (Statement, Box<dyn FnOnce(Answer) + Send>);
+
+#[derive(Clone)]
+pub(super) struct Writer {
+    jobs: mpsc::Sender<Job>,
+    /// When the last transaction began that has come through.
+    confirmed: Arc<Mutex<Option<Instant>>>,
+    /// One asks at a time, and its answer serves all who have waited before.
+    asking: Arc<Semaphore>,
+    pub(super) lost: CancellationToken,
+}
+
+impl Writer {
+    pub(super) fn start(session: PgConnection) -> Self {
+        let (jobs, waiting) = mpsc::channel(4 * AT_ONCE);
+        let writer = Self {
+            jobs,
+            confirmed: Arc::default(),
+            asking: Arc::new(Semaphore::new(1)),
+            lost: CancellationToken::new(),
+        };
+        let (confirmed, ended) = (
+            Arc::clone(&writer.confirmed),
+            writer.lost.clone().drop_guard(),
+        );
+        tokio::spawn(async move {
+            if let Err(error) = write(session, waiting, &confirmed).await {
+                tracing::error!(?error, "the session with the database has ended");
+            }
+            drop(ended);
+        });
+        writer
+    }
+
+    pub(super) async fn run(&self, statement: Statement) -> Answer {
+        self.run_then(statement, Ok).await
+    }
+
+    /// Once it is in the queue, the statement runs and `then` is called whatever becomes of this future.
+    pub(super) async fn run_then<T: Send + 'static>(
+        &self,
+        statement: Statement,
+        then: impl FnOnce(Option<PgRow>) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let (reply, answer) = oneshot::channel();
+        let tell = Box::new(move |row: Answer| drop(reply.send(row.and_then(then))));
+        self.jobs
+            .send((statement, tell))
+            .await
+            .map_err(|_| lost())?;
+        answer
+            .await
+            .unwrap_or_else(|_| Err(lost().outcome_unknown()))
+    }
+
+    pub(super) async fn confirm_since(&self, then: Instant) -> Result<()> {
+        let is_confirmed = || *self.confirmed.lock() > Some(then);
+        if is_confirmed() {
+            return Ok(());
+        }
+        let _turn = self.asking.acquire().await;
+        match is_confirmed() {
+            true => Ok(()),
+            false => self
+                .run(query("SELECT"))
+                .await
+                .map(drop)
+                .map_err(|_| lost()),
+        }
+    }
+}
+
+/// Until nobody can send any more, or the session has ended.
+async fn write(
+    mut session: PgConnection,
+    mut waiting: mpsc::Receiver<Job>,
+    confirmed: &Mutex<Option<Instant>>,
+) -> Result<()> {
+    loop {
+        let mut jobs = Vec::new();
+        match timeout(PING_EVERY, waiting.recv_many(&mut jobs, AT_ONCE)).await {
+            Ok(0) => return Ok(()),
+            Ok(_) => {}
+            Err(_) => jobs.push((query("SELECT"), Box::new(drop))),
+        }
+        let (began, (statements, tells)): (_, (Vec<_>, Vec<_>)) =
+            (Instant::now(), jobs.into_iter().unzip());
+        match in_time(together(&mut session, statements)).await {
+            Ok(rows) => {
+                *confirmed.lock() = Some(began);
+                tells
+                    .into_iter()
+                    .zip(rows)
+                    .for_each(|(tell, row)| tell(Ok(row)));
+            }
+            Err(Failure::Refused(error)) => {
+                // A session that still answers has taken all of it back.
+                in_time(session.execute("ROLLBACK"))
+                    .await
+                    .map_err(|_| lost().with("cause", &error))?;
+                let same = || {
+                    Error::new(error.kind(), error.message().to_owned())
+                        .with("cause", error.fact("cause").unwrap_or_default())
+                };
+                tells.into_iter().for_each(|tell| tell(Err(same())));
+            }
+            Err(Failure::Broken(error)) => return Err(error),
+        }
+    }
+}
+
+enum Failure {
+    Refused(Error),
+    Broken(Error),
+}
+
+async fn in_time<T>(call: impl Future<Output = sqlx::Result<T>>) -> Result<T, Failure> {
+    match timeout(ANSWER_WITHIN, call).await {
+        Ok(Ok(answer)) => Ok(answer),
+        Ok(Err(said @ sqlx::Error::Database(_))) => Err(Failure::Refused(failed(said))),
+        Ok(Err(other)) => Err(Failure::Broken(failed(other))),
+        Err(_) => Err(Failure::Broken(lost())),
+    }
+}
+
+async fn together(
+    session: &mut PgConnection,
+    statements: Vec<Statement>,
+) -> sqlx::Result<Vec<Option<PgRow>>> {
+    let (are_several, mut rows) = (statements.len() > 1, Vec::with_capacity(statements.len()));
+    if are_several {
+        session.execute("BEGIN").await?;
+    }
+    for statement in statements {
+        // Not `fetch_optional`, which may answer with the first row, before the commit.
+        rows.push(statement.fetch_all(&mut *session).await?.into_iter().next());
+    }
+    if are_several {
+        session.execute("COMMIT").await?;
+    }
+    Ok(rows)
+}
