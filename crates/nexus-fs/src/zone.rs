@@ -73,7 +73,7 @@ impl Drop for Background {
 impl Zone {
     /// Opens the zone in `stores`, creating an empty one where there is none.
     ///
-    /// One process serves a metastore at a time; the caches rely on it.
+    /// One process changes a metastore at a time; the caches rely on it.
     ///
     /// # Errors
     ///

@@ -1,6 +1,6 @@
 //! Which drivers this build has: the one place that names them.
 //!
-//! To add a driver: a feature in `Cargo.toml`, a row in [`known`], an arm in [`Opening`], and a
+//! To add a driver: a feature in `Cargo.toml`, a row in [`KNOWN`], an arm in [`Opening`], and a
 //! module beside `redb` that opens it.
 
 use std::path::Path;
@@ -16,7 +16,7 @@ use nexus_store_api::{CacheStore, RecordStore};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::{Config, ProviderConfig, StoreUri};
-use known::{Pillar, available, missing};
+use known::{Feature, Known, Pillar, available, missing};
 use part::{Figures, Part};
 
 #[cfg(feature = "bucket")]
@@ -59,6 +59,110 @@ mod tests;
 
 /// Most memory for what may be forgotten, where it is in memory.
 const CACHE_BYTES_MAX: usize = 16 << 20;
+
+/// One of the ways to a server of Redis.
+const fn redis(scheme: &'static str) -> Known {
+    Known {
+        scheme,
+        pillars: &[Pillar::Cache],
+        feature: Some(Feature {
+            name: "driver-redis",
+            built: cfg!(feature = "driver-redis"),
+        }),
+    }
+}
+
+/// One of the names of PostgreSQL.
+const fn postgres(scheme: &'static str) -> Known {
+    Known {
+        scheme,
+        pillars: &[Pillar::Metastore, Pillar::Objects, Pillar::Records],
+        feature: Some(Feature {
+            name: "driver-postgres",
+            built: cfg!(feature = "driver-postgres"),
+        }),
+    }
+}
+
+const KNOWN: &[Known] = &[
+    Known {
+        scheme: "memory",
+        pillars: &[Pillar::Metastore, Pillar::Objects, Pillar::Cache],
+        feature: Some(Feature {
+            name: "driver-memory",
+            built: true,
+        }),
+    },
+    Known {
+        scheme: "none",
+        pillars: &[Pillar::Records, Pillar::Cache],
+        feature: Some(Feature {
+            name: "driver-memory",
+            built: true,
+        }),
+    },
+    Known {
+        scheme: "redb",
+        pillars: &[Pillar::Metastore],
+        feature: Some(Feature {
+            name: "driver-redb",
+            built: cfg!(feature = "driver-redb"),
+        }),
+    },
+    Known {
+        scheme: "local",
+        pillars: &[Pillar::Objects],
+        feature: Some(Feature {
+            name: "driver-local",
+            built: cfg!(feature = "driver-local"),
+        }),
+    },
+    Known {
+        scheme: "sqlite",
+        pillars: &[Pillar::Metastore],
+        feature: None,
+    },
+    Known {
+        scheme: "s3",
+        pillars: &[Pillar::Objects],
+        feature: Some(Feature {
+            name: "driver-s3",
+            built: cfg!(feature = "driver-s3"),
+        }),
+    },
+    Known {
+        scheme: "az",
+        pillars: &[Pillar::Objects],
+        feature: Some(Feature {
+            name: "driver-azure",
+            built: cfg!(feature = "driver-azure"),
+        }),
+    },
+    Known {
+        scheme: "gs",
+        pillars: &[Pillar::Objects],
+        feature: Some(Feature {
+            name: "driver-gcs",
+            built: cfg!(feature = "driver-gcs"),
+        }),
+    },
+    Known {
+        scheme: "sqlite",
+        pillars: &[Pillar::Records],
+        feature: Some(Feature {
+            name: "driver-sqlite",
+            built: cfg!(feature = "driver-sqlite"),
+        }),
+    },
+    postgres("postgresql"),
+    postgres("postgres"),
+    redis("redis"),
+    redis("rediss"),
+    redis("redis-cluster"),
+    redis("rediss-cluster"),
+    redis("redis-sentinel"),
+    redis("rediss-sentinel"),
+];
 
 /// What is mounted in its own layout.
 const MOUNTABLE: &[Opener] = &[

@@ -1,9 +1,10 @@
-//! The drivers that somebody may name, also those that are not in this build.
+//! What is said of a driver that somebody names, also of one that is not in this build.
 
 use std::fmt;
 
 use nexus_kernel::{Error, Result};
 
+use super::KNOWN;
 use crate::config::StoreUri;
 
 /// What a store is for.
@@ -27,110 +28,6 @@ pub(super) struct Feature {
     pub(super) name: &'static str,
     pub(super) built: bool,
 }
-
-/// One of the ways to a server of Redis.
-const fn redis(scheme: &'static str) -> Known {
-    Known {
-        scheme,
-        pillars: &[Pillar::Cache],
-        feature: Some(Feature {
-            name: "driver-redis",
-            built: cfg!(feature = "driver-redis"),
-        }),
-    }
-}
-
-/// One of the names of PostgreSQL.
-const fn postgres(scheme: &'static str) -> Known {
-    Known {
-        scheme,
-        pillars: &[Pillar::Metastore, Pillar::Objects, Pillar::Records],
-        feature: Some(Feature {
-            name: "driver-postgres",
-            built: cfg!(feature = "driver-postgres"),
-        }),
-    }
-}
-
-const KNOWN: &[Known] = &[
-    Known {
-        scheme: "memory",
-        pillars: &[Pillar::Metastore, Pillar::Objects, Pillar::Cache],
-        feature: Some(Feature {
-            name: "driver-memory",
-            built: true,
-        }),
-    },
-    Known {
-        scheme: "none",
-        pillars: &[Pillar::Records, Pillar::Cache],
-        feature: Some(Feature {
-            name: "driver-memory",
-            built: true,
-        }),
-    },
-    Known {
-        scheme: "redb",
-        pillars: &[Pillar::Metastore],
-        feature: Some(Feature {
-            name: "driver-redb",
-            built: cfg!(feature = "driver-redb"),
-        }),
-    },
-    Known {
-        scheme: "local",
-        pillars: &[Pillar::Objects],
-        feature: Some(Feature {
-            name: "driver-local",
-            built: cfg!(feature = "driver-local"),
-        }),
-    },
-    Known {
-        scheme: "sqlite",
-        pillars: &[Pillar::Metastore],
-        feature: None,
-    },
-    Known {
-        scheme: "s3",
-        pillars: &[Pillar::Objects],
-        feature: Some(Feature {
-            name: "driver-s3",
-            built: cfg!(feature = "driver-s3"),
-        }),
-    },
-    Known {
-        scheme: "az",
-        pillars: &[Pillar::Objects],
-        feature: Some(Feature {
-            name: "driver-azure",
-            built: cfg!(feature = "driver-azure"),
-        }),
-    },
-    Known {
-        scheme: "gs",
-        pillars: &[Pillar::Objects],
-        feature: Some(Feature {
-            name: "driver-gcs",
-            built: cfg!(feature = "driver-gcs"),
-        }),
-    },
-    Known {
-        scheme: "sqlite",
-        pillars: &[Pillar::Records],
-        feature: Some(Feature {
-            name: "driver-sqlite",
-            built: cfg!(feature = "driver-sqlite"),
-        }),
-    },
-    postgres("postgresql"),
-    postgres("postgres"),
-    redis("redis"),
-    redis("rediss"),
-    redis("redis-cluster"),
-    redis("rediss-cluster"),
-    redis("redis-sentinel"),
-    redis("rediss-sentinel"),
-];
 
 pub(super) fn available(uri: &StoreUri, pillar: Pillar) -> Result<()> {
     match find(uri, pillar) {
