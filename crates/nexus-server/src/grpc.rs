@@ -3,10 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 
+use axum::body::Body;
 use axum::response::Response as AnyResponse;
 use axum::{Router, middleware, routing};
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use http_body_util::BodyExt;
 use nexus_fs::Session;
 use nexus_kernel::{Error, Outcome, Result};
 use nexus_proto::v1::archive_server::ArchiveServer;
@@ -75,6 +77,12 @@ pub(crate) fn router(shared: &Shared, table: &[Arc<Served>]) -> Router<Shared> {
         .route_service("/nexus.v1.Archive/{*method}", archive)
         .route_service("/nexus.v1.Inodes/{*method}", inodes)
         .layer(middleware::map_response(too_large_by_kind))
+        .layer(middleware::map_request(failing_when_cancelled))
+}
+
+/// tonic takes a request that was cancelled for one that has ended (`codec/decode.rs`), and half a content would be committed.
+async fn failing_when_cancelled(request: http::Request<Body>) -> http::Request<Body> {
+    request.map(|body| Body::new(body.map_err(|why| Status::aborted(why.to_string()))))
 }
 
 /// What the library refuses for its size, before any door has seen it, as the doors say it.
