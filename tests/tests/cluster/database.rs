@@ -72,3 +72,22 @@ fn a_node_that_stands_by_takes_over_all_zones() {
         "1"
     );
 }
+
+#[test]
+fn a_database_of_format_1_is_served() {
+    let (server, home) = (PostgresServer::start(), Home::new());
+    server.psql("nexus", include_str!("../../samples/database-format-1.sql"));
+    let address = server.uri("nexus");
+    let settings = [
+        ("NEXUS_METASTORE", &*address),
+        ("NEXUS_OBJECT_STORE", "postgresql:"),
+    ];
+    let node = home.launch(&settings);
+    let cli = Cli::new(
+        &url_of(&node),
+        "sk-d82d2ff5cab3-33b0b24e3637f5262e643bd3eb6536ab0aeb973b3e1a66a82fc70f30995c6e1e",
+    );
+    assert_eq!(cli.ok(["cat", "/small.txt"]), "small");
+    assert_eq!(cli.ok(["cat", "/zone:team/blob.txt"]), "this is a blob");
+    cli.ok("write /new.txt text".split(' '));
+}
