@@ -3,14 +3,16 @@
 //! That node holds an advisory lock, and makes every change in the session that has it. So a node that has lost the lock changes
 //! nothing, and the next one finds all that the last has committed. Reads go through a pool.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_kernel::{Error, Metastore, ObjectStore, Result};
+use parking_lot::Mutex;
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use sqlx::{Connection, PgConnection, PgPool, Row, query, query_scalar, raw_sql};
 use tokio::time::{Instant, timeout};
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::postgres::{CONNECT_WITHIN, parsed};
 use error::failed;
@@ -47,6 +49,8 @@ pub struct ZoneDatabase {
     writer: Writer,
     readers: PgPool,
     address: Arc<PgConnectOptions>,
+    /// By the names of zones, what ends the stores that were answered last.
+    open: Arc<Mutex<HashMap<String, DropGuard>>>,
 }
 
 impl ZoneDatabase {
@@ -78,6 +82,7 @@ impl ZoneDatabase {
             writer: Writer::start(session),
             readers: readers.connect_lazy_with(address.clone()),
             address: Arc::new(address),
+            open: Arc::default(),
         }))
     }
 
@@ -93,7 +98,7 @@ impl ZoneDatabase {
         Ok(began.elapsed())
     }
 
-    /// The stores of a zone, which are empty at first. Those that were answered for it before must not be used any more.
+    /// The stores of a zone, which are empty at first. Those that were answered for it before change nothing from now on.
     ///
     /// # Errors
     ///
@@ -103,16 +108,40 @@ impl ZoneDatabase {
             (SELECT FROM nexus_store_zones WHERE name = $1) RETURNING *) \
             SELECT zone, revision, restoring, note, (SELECT key FROM nexus_store_rows r WHERE r.zone = z.zone ORDER BY key DESC LIMIT 1) \
             FROM (TABLE new UNION ALL SELECT * FROM nexus_store_zones WHERE name = $1) z";
+        let mut database = self.clone();
+        database.writer.superseded = CancellationToken::new();
+        self.open.lock().insert(
+            name.to_owned(),
+            database.writer.superseded.clone().drop_guard(),
+        );
         let found = self.writer.run(query(ZONE).bind(name.to_owned())).await?;
         let found = found.ok_or_else(error::other_tables)?;
         let blobs = blobs::Blobs {
-            database: self.clone(),
+            database: database.clone(),
             zone: found.try_get(0).map_err(failed)?,
         };
         Ok((
-            Arc::new(rows::Rows::new(self.clone(), &found).map_err(failed)?),
+            Arc::new(rows::Rows::new(database, &found).map_err(failed)?),
             Arc::new(blobs),
         ))
+    }
+
+    /// Whether [`zone`](Self::zone) has made it.
+    ///
+    /// # Errors
+    ///
+    /// As that.
+    pub async fn has_zone(&self, name: &str) -> Result<bool> {
+        Ok(self.number_of(name).await?.is_some())
+    }
+
+    async fn number_of(&self, name: &str) -> Result<Option<i32>> {
+        let find = query("SELECT zone FROM nexus_store_zones WHERE name = $1").bind(name);
+        let found = self.writer.run(find).await?;
+        found
+            .map(|found| found.try_get(0))
+            .transpose()
+            .map_err(failed)
     }
 
     /// Removes all of a zone. Cut short, it goes on when it is asked again.
@@ -121,15 +150,13 @@ impl ZoneDatabase {
     ///
     /// As [`zone`](Self::zone).
     pub async fn erase(&self, name: &str) -> Result<()> {
-        const SOME_BLOBS: &str = "DELETE FROM nexus_store_blobs WHERE zone = $1 AND key IN \
-            (SELECT key FROM nexus_store_blobs WHERE zone = $1 LIMIT 16) RETURNING 1";
+        const SOME_BLOBS: &str = "DELETE FROM nexus_store_blobs WHERE ctid = ANY (ARRAY \
+            (SELECT ctid FROM nexus_store_blobs WHERE zone = $1 LIMIT 16)) RETURNING 1";
         const THE_REST: &str = "WITH ids AS (DELETE FROM nexus_store_ids WHERE zone = $1) DELETE FROM nexus_store_zones WHERE zone = $1";
-        let find =
-            query("SELECT zone FROM nexus_store_zones WHERE name = $1").bind(name.to_owned());
-        let Some(found) = self.writer.run(find).await? else {
+        self.open.lock().remove(name);
+        let Some(zone) = self.number_of(name).await? else {
             return Ok(());
         };
-        let zone: i32 = found.try_get(0).map_err(failed)?;
         while self
             .writer
             .run(query(SOME_BLOBS).bind(zone))
@@ -140,10 +167,10 @@ impl ZoneDatabase {
         self.writer.run(query(THE_REST).bind(zone)).await.map(drop)
     }
 
-    /// In steps, between which other zones commit.
+    /// In steps, between which other zones commit. By `key IN`, the subquery would run for each row of a zone that is not analysed yet.
     async fn erase_rows(&self, zone: i32) -> Result<()> {
-        const SOME: &str = "DELETE FROM nexus_store_rows WHERE zone = $1 AND key IN \
-            (SELECT key FROM nexus_store_rows WHERE zone = $1 LIMIT 5000) RETURNING 1";
+        const SOME: &str = "DELETE FROM nexus_store_rows WHERE ctid = ANY (ARRAY \
+            (SELECT ctid FROM nexus_store_rows WHERE zone = $1 LIMIT 5000)) RETURNING 1";
         while self.writer.run(query(SOME).bind(zone)).await?.is_some() {}
         Ok(())
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use nexus_api::ROOT_ZONE;
 use nexus_fs::{Imported, Zone};
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Result, Revision};
 use nexus_service_api::{Clock, SystemClock};
 use nexus_services::zones::{ListedZone, SERVICE};
 use tokio::fs::File;
@@ -64,7 +64,43 @@ impl Node {
         }
         let archive = open(&import.archive).await?;
         let folder = DataFolder::open(&config.data)?;
-        let drivers = Box::pin(stores_of(config, folder.path(), zone)).await?;
+        let (database, clock) = (
+            database::take(config).await?,
+            Arc::new(SystemClock) as Arc<dyn Clock>,
+        );
+        let among = database.as_ref().map(|database| &*database.zones);
+        let from = Opening {
+            config,
+            folder: folder.path(),
+            clock: &clock,
+        };
+        let (mut drivers, _) = database::open_stores(among, "", ROOT_ZONE, &from).await?;
+        let mut beside = None;
+        if zone != ROOT_ZONE {
+            let id = listed_id(drivers, zone).await?;
+            let (config, folder) = (
+                &zones::config_of(config, &id, None)?,
+                from.folder.join(zones::FOLDER).join(&id),
+            );
+            let is_new = !folder.exists();
+            zones::make_folder(Some(folder.clone())).await?;
+            if let Some(among) = among {
+                among.found(&id).await?;
+            }
+            drivers = database::open_stores(
+                among,
+                &id,
+                zone,
+                &Opening {
+                    config,
+                    folder: &folder,
+                    ..from
+                },
+            )
+            .await?
+            .0;
+            beside = is_new.then_some((id, folder));
+        }
         let stores = &drivers.stores;
         let imported = async {
             if import.anew && stores.metastore.restoring().await?.is_some() {
@@ -73,61 +109,41 @@ impl Node {
             Zone::import(stores, archive, |_, progress| watch(progress.bytes)).await
         };
         let imported = imported.await;
+        let is_blank = matches!(stores.metastore.sync().await, Ok(Revision::ZERO));
         let closed = drivers.close().await;
+        // A node would take it for an empty zone, and no archive could follow.
+        match (beside.filter(|_| is_blank), among) {
+            (Some((id, _)), Some(among)) => among.erase(&id).await?,
+            (Some((_, folder)), None) => zones::remove_folder(folder).await?,
+            (None, _) => {}
+        }
         imported.and_then(|imported| closed.map(|()| imported))
     }
 }
 
-async fn stores_of(config: &Config, folder: &Path, name: &str) -> Result<Drivers> {
-    let (database, clock) = (
-        database::take(config).await?,
-        &(Arc::new(SystemClock) as Arc<dyn Clock>),
-    );
-    let among = database.as_ref().map(|database| &*database.zones);
-    let (root, _) = database::open_stores(
-        among,
-        "",
-        ROOT_ZONE,
-        &Opening {
-            config,
-            folder,
-            clock,
-        },
-    )
-    .await?;
-    if name == ROOT_ZONE {
-        return Ok(root);
-    }
-    let listed = nexus_fs::stored_service_rows(&*root.stores.metastore, SERVICE).await;
+/// Closes the root zone's stores.
+async fn listed_id(root: Drivers, name: &str) -> Result<String> {
+    let rows = nexus_fs::stored_service_rows(&*root.stores.metastore, SERVICE).await;
     root.close().await?;
-    let listed = listed?
+    let listed = rows?
         .iter()
         .map(ListedZone::read)
         .collect::<Result<Vec<_>>>()?;
-    let zone = listed.iter().find(|zone| zone.name == name && !zone.destroyed).ok_or_else(|| {
-        Error::not_found("the root zone lists no such zone; import its archive first, one that was exported with --secrets").with("zone", name.escape_debug())
-    })?;
-    if zone.bucket.is_some() {
-        let message = "this zone is listed with a bucket, which another node may still use; import it as the root zone of a node of its own";
-        return Err(Error::unsupported(message).with("zone", name));
-    }
-    let (config, folder) = (
-        &zones::config_of(config, &zone.id, None)?,
-        &folder.join(zones::FOLDER).join(&zone.id),
-    );
-    zones::make_folder(Some(folder.clone())).await?;
-    Ok(database::open_stores(
-        among,
-        &zone.id,
-        name,
-        &Opening {
-            config,
-            folder,
-            clock,
-        },
-    )
-    .await?
-    .0)
+    let error = match listed
+        .into_iter()
+        .find(|zone| zone.name == name && !zone.destroyed)
+    {
+        Some(ListedZone {
+            id, bucket: None, ..
+        }) => return Ok(id),
+        Some(_) => Error::unsupported(
+            "this zone is listed with a bucket, which another node may still use; import it as the root zone of a node of its own",
+        ),
+        None => Error::not_found(
+            "the root zone lists no such zone; import its archive first, one that was exported with --secrets",
+        ),
+    };
+    Err(error.with("zone", name.escape_debug()))
 }
 
 async fn open(path: &Path) -> Result<BufReader<File>> {

@@ -21,6 +21,7 @@ use crate::credential;
 use crate::door::Door;
 use crate::gate::{as_member, turn_away};
 use crate::router::routes;
+use crate::zones::Doors;
 
 pub(crate) async fn dispatch(
     root: Shared,
@@ -64,6 +65,7 @@ async fn enter(
         Some((zones, name)) => zones.enter(root, &name, passage).await?,
         None => None,
     };
+    let _in_use = doors.as_ref().map(Doors::in_use);
     let (shared, router) = match &doors {
         Some(doors) => (
             &doors.shared,

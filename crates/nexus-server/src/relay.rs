@@ -6,12 +6,14 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use axum::BoxError;
-use futures::future::{BoxFuture, ok};
+use futures::FutureExt;
+use futures::future::{BoxFuture, ok, select};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use nexus_kernel::{Error, Result};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
 
 use crate::app::Limits;
 use crate::door::Door;
@@ -74,26 +76,33 @@ async fn take(
         return refuse(opened.stream, tls::required(), silence_max).await;
     }
     match to.follows().await {
-        Some(until) => {
-            let relay = Arc::clone(&to);
-            let leader = Upstream::new(move |stream| {
-                drop(tokio::spawn(pass_on(
-                    stream,
-                    Arc::clone(&relay),
-                    silence_max,
-                )));
-            });
-            following::serve(
-                opened.stream,
-                move || to.reader(),
-                leader,
-                until,
-                silence_max,
-            )
-            .await
-        }
+        Some(until) => follow(opened.stream, to, until, silence_max).await,
         None => pass_on(opened.stream, to, silence_max).await,
     }
+}
+
+/// A client that is refused is asked to connect anew, which brings it to another node if it knows any.
+async fn follow(
+    client: Box<dyn Stream>,
+    to: Arc<dyn Relay>,
+    until: BoxFuture<'static, ()>,
+    silence_max: Duration,
+) -> Result<(), BoxError> {
+    let (relay, refused) = (Arc::clone(&to), CancellationToken::new());
+    let until = select(until, Box::pin(refused.clone().cancelled_owned()))
+        .map(drop)
+        .boxed();
+    let leader = Upstream::new(move |stream| {
+        let (relay, refused) = (Arc::clone(&relay), refused.clone());
+        tokio::spawn(async move {
+            if let Err((stream, why)) = relay.pass_on(stream).await {
+                refused.cancel();
+                // The client is told whatever becomes of this connection.
+                drop(refuse(stream, why, silence_max).await);
+            }
+        });
+    });
+    following::serve(client, move || to.reader(), leader, until, silence_max).await
 }
 
 /// As bytes.

@@ -76,6 +76,13 @@ impl Sandboxes {
         own.cloned().collect()
     }
 
+    pub(crate) fn has_any_in(&self, zone: &str) -> bool {
+        self.all
+            .lock()
+            .values()
+            .any(|sandbox| sandbox.owner.zone == zone)
+    }
+
     pub(crate) fn find(&self, who: &Principal, id: &str) -> Result<Arc<Sandbox>> {
         let found = self.of(who).into_iter().find(|sandbox| sandbox.id == id);
         found.ok_or_else(|| {

@@ -22,7 +22,7 @@ use crate::gate::Passage;
 
 mod doors;
 
-use doors::Doors;
+pub(crate) use doors::Doors;
 
 /// Keeps the stores of zones, and closes those that are open once serving has ended.
 #[async_trait]

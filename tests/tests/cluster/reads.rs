@@ -4,8 +4,9 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::time::Instant;
 
+use nexus_client::{Client, WriteOptions};
 use nexus_tests::http::{Answer, file};
-use nexus_tests::{Cluster, Http, Random, WAIT_MAX, widened};
+use nexus_tests::{Cluster, Http, Random, WAIT_MAX, run, widened};
 use rustix::process::Signal;
 use serde_json::json;
 
@@ -150,5 +151,31 @@ fn a_websocket_leads_through_a_follower() {
     let (mut frames, mut bytes) = (Vec::new(), socket.bytes());
     while !frames.ends_with(b"/told") {
         frames.push(bytes.next().unwrap().unwrap());
+    }
+}
+
+#[test]
+fn a_client_leaves_a_follower_that_cannot_serve_it() {
+    let mut cluster = Cluster::of(3);
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    run(&mut cluster.command(0, &["transfer", &cluster.address(1)]));
+    let client = runtime
+        .block_on(Client::connect(&cluster.url(), cluster.key()))
+        .unwrap();
+    let write = || {
+        runtime
+            .block_on(client.write("/f", "text".into(), WriteOptions::default()))
+            .unwrap()
+    };
+    write();
+    // Whichever it is connected to is drained once, and then loses its way to the leader.
+    for (drained, leader) in [(0, 2), (2, 0)] {
+        run(&mut cluster.command(1, &["transfer", &cluster.address(1)]));
+        run(&mut cluster.command(1, &["drain", &cluster.address(drained)]));
+        run(&mut cluster.command(1, &["transfer", &cluster.address(leader)]));
+        write();
+        cluster.take(drained).kill();
+        cluster.start(drained);
+        cluster.wait_until_up_to_date(1, drained);
     }
 }

@@ -92,6 +92,13 @@ fn backups_of_zones_make_a_cluster_without_those_that_have_none() {
     assert!(String::from_utf8_lossy(&unlisted.stderr).contains("import its archive first"));
     run(&mut import("backup.nxz"));
     run(&mut import("saved.nxz --zone saved"));
+    assert!(
+        !import("/dev/null --zone other")
+            .output()
+            .unwrap()
+            .status
+            .success()
+    );
     assert!(run(&mut init).contains("the zone other is not in this backup"));
 
     cluster.start(new);

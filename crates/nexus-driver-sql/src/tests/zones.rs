@@ -86,6 +86,10 @@ async fn a_node_that_has_lost_its_session_changes_and_confirms_nothing() {
     assert_eq!(bytes(&rows, "a").await.unwrap(), "1");
     assert_eq!(write(&rows, [put("a", "2")]).await, revision.next());
     blobs.head(&key("b")).await.unwrap();
+    second.zone("z").await.unwrap();
+    rows.commit(txn([], [put("a", "of stores that were superseded")]))
+        .await
+        .unwrap_err();
     second.erase("z").await.unwrap();
     let left = "SELECT zone FROM nexus_store_rows UNION SELECT zone FROM nexus_store_blobs UNION SELECT zone FROM nexus_store_zones";
     assert_eq!(server.psql("boss", left), "");

@@ -23,7 +23,13 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(120);
 pub(super) type Statement = sqlx::query::Query<'static, Postgres, PgArguments>;
 /// The first row of a statement that is durable.
 type Answer = Result<Option<PgRow>>;
-type Job = (Statement, Box<dyn FnOnce(Answer) + Send>);
+type Tell = Box<dyn FnOnce(Answer) + Send>;
+
+struct Job {
+    statement: Statement,
+    tell: Tell,
+    superseded: CancellationToken,
+}
 
 #[derive(Clone)]
 pub(super) struct Writer {
@@ -33,6 +39,8 @@ pub(super) struct Writer {
     /// One asks at a time, and its answer serves all who have waited before.
     asking: Arc<Semaphore>,
     pub(super) lost: CancellationToken,
+    /// From then on no statement of this clone begins.
+    pub(super) superseded: CancellationToken,
 }
 
 impl Writer {
@@ -43,6 +51,7 @@ impl Writer {
             confirmed: Arc::default(),
             asking: Arc::new(Semaphore::new(1)),
             lost: CancellationToken::new(),
+            superseded: CancellationToken::new(),
         };
         let (confirmed, ended) = (
             Arc::clone(&writer.confirmed),
@@ -70,7 +79,11 @@ impl Writer {
         let (reply, answer) = oneshot::channel();
         let tell = Box::new(move |row: Answer| drop(reply.send(row.and_then(then))));
         self.jobs
-            .send((statement, tell))
+            .send(Job {
+                statement,
+                tell,
+                superseded: self.superseded.clone(),
+            })
             .await
             .map_err(|_| lost())?;
         answer
@@ -84,14 +97,13 @@ impl Writer {
             return Ok(());
         }
         let _turn = self.asking.acquire().await;
-        match is_confirmed() {
-            true => Ok(()),
-            false => self
-                .run(query("SELECT"))
-                .await
-                .map(drop)
-                .map_err(|_| lost()),
+        // What it shares a transaction with may fail, and the session goes on.
+        while !is_confirmed() {
+            if self.run(query("SELECT")).await.is_err() && self.jobs.is_closed() {
+                return Err(lost());
+            }
         }
+        Ok(())
     }
 }
 
@@ -102,14 +114,27 @@ async fn write(
     confirmed: &Mutex<Option<Instant>>,
 ) -> Result<()> {
     loop {
-        let mut jobs = Vec::new();
+        let (mut jobs, mut statements, mut tells) = (Vec::new(), Vec::new(), Vec::<Tell>::new());
         match timeout(PING_EVERY, waiting.recv_many(&mut jobs, AT_ONCE)).await {
             Ok(0) => return Ok(()),
             Ok(_) => {}
-            Err(_) => jobs.push((query("SELECT"), Box::new(drop))),
+            Err(_) => statements.push(query("SELECT")),
         }
-        let (began, (statements, tells)): (_, (Vec<_>, Vec<_>)) =
-            (Instant::now(), jobs.into_iter().unzip());
+        for job in jobs {
+            if job.superseded.is_cancelled() {
+                (job.tell)(Err(Error::unavailable(
+                    "this zone was closed meanwhile; ask again",
+                )));
+            } else {
+                statements.push(job.statement);
+                tells.push(job.tell);
+            }
+        }
+        // No message would show nothing.
+        if statements.is_empty() {
+            continue;
+        }
+        let began = Instant::now();
         match in_time(together(&mut session, statements)).await {
             Ok(rows) => {
                 *confirmed.lock() = Some(began);
@@ -123,6 +148,7 @@ async fn write(
                 in_time(session.execute("ROLLBACK"))
                     .await
                     .map_err(|_| lost().with("cause", &error))?;
+                *confirmed.lock() = Some(began);
                 let same = || {
                     Error::new(error.kind(), error.message().to_owned())
                         .with("cause", error.fact("cause").unwrap_or_default())

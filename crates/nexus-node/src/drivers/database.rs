@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use nexus_driver_sql::ZoneDatabase;
 use nexus_fs::Stores;
-use nexus_kernel::Result;
+use nexus_kernel::{Error, Result};
 use nexus_server::Gate;
 use tokio::time::Instant;
 
@@ -43,9 +43,8 @@ pub(crate) async fn probe(config: &Config) -> Result<Duration> {
 
 #[async_trait]
 impl Replicated for Taken {
-    /// It comes to be when it is opened.
-    async fn found(&self, _: &str) -> Result<()> {
-        Ok(())
+    async fn found(&self, id: &str) -> Result<()> {
+        self.database.zone(id).await.map(drop)
     }
 
     async fn open(
@@ -54,6 +53,10 @@ impl Replicated for Taken {
         _: &str,
         from: &Opening<'_>,
     ) -> Result<(Drivers, Arc<dyn Gate>)> {
+        if !id.is_empty() && !self.database.has_zone(id).await? {
+            let message = "this zone is listed, and is not in the database; import its archive with --zone, or destroy it";
+            return Err(Error::unavailable(message).with("id", id));
+        }
         zones::make_folder(Some(from.folder.to_owned()).filter(|folder| !folder.exists())).await?;
         let (metastore, objects) = self.database.zone(id).await?;
         Ok((

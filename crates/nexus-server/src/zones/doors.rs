@@ -53,6 +53,14 @@ impl Doors {
         }
     }
 
+    /// For a request that is given up before it has an answer.
+    pub(crate) fn in_use(&self) -> impl Send + use<> {
+        Use {
+            until: Arc::clone(&self.used_until),
+            outlasts_by: Duration::ZERO,
+        }
+    }
+
     /// Until the answer has been sent. A session of MCP lives on between its requests.
     pub(crate) fn keep_open_for(self, door: Door, answer: Response) -> Response {
         let has_session = door == Door::Mcp && answer.status().is_success();
@@ -73,7 +81,12 @@ impl Doors {
     }
 
     pub(super) fn is_idle_for(&self, time: Duration) -> bool {
+        let sandboxes = self
+            .shared
+            .root()
+            .and_then(|root| root.services.sandboxes.clone());
         Arc::strong_count(&self.used_until) == 1
+            && sandboxes.is_none_or(|sandboxes| !sandboxes.has_any_in(&self.shared.app.zone_id))
             && self.used_until.lock().elapsed() >= time
             && self.shared.handles.is_unused()
             && self.shared.app.zone.stats().feeds == 0
