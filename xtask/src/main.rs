@@ -73,7 +73,7 @@ enum Command {
         #[arg(default_value = "100..5000")]
         seeds: String,
     },
-    /// More of the random work that `ci` cuts short: fsx on a mount, and faults of real nodes in a cluster.
+    /// More of the random work that `ci` cuts short: the reference model, fsx on a mount, and faults of real nodes in a cluster.
     Wide {
         /// So many times as much.
         #[arg(default_value_t = 10)]

@@ -38,7 +38,7 @@ type Failure = String;
 
 #[test]
 fn every_answer_and_every_tree_agree_with_the_model() {
-    for seed in 0..100 {
+    for seed in 0..widened(40) {
         let ops = sequence(seed, 120, Mix::default());
         check(seed, &ops, CLOSE, memory_stores);
     }
@@ -76,7 +76,14 @@ fn a_zone_with_forks_agrees_with_the_model() {
 
 /// Where to begin, and how many; another choice by hand for a longer search.
 fn seeds() -> (u64, u64) {
-    (3000, 40)
+    (3000, widened(16))
+}
+
+/// So many seeds in `ci`, and a multiple by `cargo xtask wide`.
+#[expect(clippy::disallowed_methods, reason = "a wide run is asked for by hand")]
+fn widened(seeds: u64) -> u64 {
+    let times = std::env::var("NEXUS_WIDE");
+    seeds * times.map_or(1, |times| times.parse().expect("NEXUS_WIDE is a number"))
 }
 
 #[test]
