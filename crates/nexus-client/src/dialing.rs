@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use http::Uri;
 use hyper_util::rt::TokioIo;
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Kind, Result};
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep};
 use tokio_rustls::TlsConnector;
 use tonic::transport::Channel;
 
@@ -43,6 +44,9 @@ impl Trust {
     }
 }
 
+/// Of several nodes that take turns, none listens for a moment.
+const TAKEOVER_WITHIN: Duration = Duration::from_secs(5);
+
 /// A channel that checks the node again whenever it connects anew, and then begins with the next of several.
 pub(crate) async fn channel(url: &str, trust: Trust) -> Result<Channel> {
     let dialer = Arc::new(Dialer::new(url, trust)?);
@@ -55,12 +59,25 @@ pub(crate) async fn channel(url: &str, trust: Trust) -> Result<Channel> {
             .http2_keep_alive_interval(MISSED_AFTER / 4)
             .keep_alive_timeout(MISSED_AFTER);
     }
+    let until = Instant::now()
+        + if dialer.nodes.len() > 1 {
+            TAKEOVER_WITHIN
+        } else {
+            Duration::ZERO
+        };
     let connector = tower::service_fn(move |_: Uri| {
         let dialer = Arc::clone(&dialer);
         async move { dialer.dial().await.map(TokioIo::new) }
     });
-    let channel = Box::pin(endpoint.connect_with_connector(connector)).await;
-    channel.map_err(|error| failed(url, error))
+    loop {
+        let channel = Box::pin(endpoint.connect_with_connector(connector.clone())).await;
+        match channel.map_err(|error| failed(url, error)) {
+            Err(error) if error.kind() == Kind::Unavailable && Instant::now() < until => {
+                sleep(TAKEOVER_WITHIN / 50).await;
+            }
+            channel => return channel,
+        }
+    }
 }
 
 trait Connection: AsyncRead + AsyncWrite + Send + Unpin {}

@@ -109,8 +109,8 @@ impl Cluster {
         self.host.follow(id).await
     }
 
-    /// Whether this node can [follow](Self::follow) for a new client. During an election that takes up to a second to tell.
-    pub async fn follows(&self) -> bool {
+    /// Whether this node can [follow](Self::follow) for a new client. An election is waited for, if so long will do.
+    pub async fn follows(&self, patience: Duration) -> bool {
         if self.host.is_witness || self.doors.is_drained() {
             return false;
         }
@@ -118,7 +118,7 @@ impl Cluster {
         // Else it is cut off, and may still answer who allows it to be behind.
         drop(
             tokio::time::timeout(
-                HAND_OVER_WITHIN,
+                patience,
                 role.wait_for(|role| !matches!(role, Role::Nobody)),
             )
             .await,

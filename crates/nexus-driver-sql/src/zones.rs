@@ -86,13 +86,17 @@ impl ZoneDatabase {
         }))
     }
 
-    /// How long a round trip to the server takes. It takes nothing, and makes nothing.
+    /// How long a round trip to the server takes, if the role may make tables there. It takes nothing, and leaves nothing.
     ///
     /// # Errors
     ///
     /// As [`take`](Self::take).
     pub async fn probe(address: &str) -> Result<Duration> {
+        const WRITES: &str = "BEGIN; CREATE TABLE nexus_store_probe (); ROLLBACK";
         let mut session = connect(&parsed(address)?.options(WRITER_SETTINGS)).await?;
+        sqlx::Executor::execute(&mut session, WRITES)
+            .await
+            .map_err(failed)?;
         let began = Instant::now();
         session.ping().await.map_err(failed)?;
         Ok(began.elapsed())

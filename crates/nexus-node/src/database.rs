@@ -1,5 +1,6 @@
 //! Nodes that take turns at serving the zones in a database.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,6 +25,31 @@ pub(crate) async fn take(config: &Config) -> Result<Option<Database>> {
         )
         .with("store", &config.stores.metastore)
     })
+}
+
+/// A data folder stays with the kind of stores that it began with. With the other, its node would start empty.
+pub(crate) fn check_folder(config: &Config, folder: &Path) -> Result<()> {
+    let (mark, is_database) = (
+        folder.join("zones-are-in-a-database"),
+        drivers::is_database(&config.stores.metastore),
+    );
+    let refusal = match is_database {
+        true if folder.join("metastore.redb").exists() => Error::invalid(
+            "this data folder has zones of its own; name a new one with --data, and move them by archives",
+        ),
+        true => match std::fs::write(mark, "") {
+            Ok(()) => return Ok(()),
+            Err(error) => {
+                Error::unavailable("the data folder cannot be written to; check its disk")
+                    .with("cause", error)
+            }
+        },
+        false if mark.exists() => Error::invalid(
+            "this data folder's node has its zones in PostgreSQL; set `metastore` as before, or name a new folder with --data",
+        ),
+        false => return Ok(()),
+    };
+    Err(refusal.with("folder", folder.display()))
 }
 
 /// Until this node has it.

@@ -4,12 +4,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use nexus_api::ROOT_ZONE;
+use nexus_archive::Reader;
 use nexus_fs::{Imported, Zone};
-use nexus_kernel::{Error, Result, Revision};
+use nexus_kernel::{Error, Result};
 use nexus_service_api::{Clock, SystemClock};
 use nexus_services::zones::{ListedZone, SERVICE};
 use tokio::fs::File;
-use tokio::io::BufReader;
+use tokio::io::{AsyncBufReadExt, BufReader};
 
 use crate::config::Config;
 use crate::data_folder::DataFolder;
@@ -62,7 +63,10 @@ impl Node {
                 "these stores forget what they hold when the import ends; name others",
             ));
         }
-        let archive = open(&import.archive).await?;
+        let mut archive = open(&import.archive).await?;
+        if zone != ROOT_ZONE {
+            check_zone(&mut archive, zone).await?;
+        }
         let folder = DataFolder::open(&config.data)?;
         let (database, clock) = (
             database::take(config).await?,
@@ -75,14 +79,12 @@ impl Node {
             clock: &clock,
         };
         let (mut drivers, _) = database::open_stores(among, "", ROOT_ZONE, &from).await?;
-        let mut beside = None;
         if zone != ROOT_ZONE {
             let id = listed_id(drivers, zone).await?;
             let (config, folder) = (
                 &zones::config_of(config, &id, None)?,
                 from.folder.join(zones::FOLDER).join(&id),
             );
-            let is_new = !folder.exists();
             zones::make_folder(Some(folder.clone())).await?;
             if let Some(among) = among {
                 among.found(&id).await?;
@@ -99,7 +101,6 @@ impl Node {
             )
             .await?
             .0;
-            beside = is_new.then_some((id, folder));
         }
         let stores = &drivers.stores;
         let imported = async {
@@ -109,15 +110,22 @@ impl Node {
             Zone::import(stores, archive, |_, progress| watch(progress.bytes)).await
         };
         let imported = imported.await;
-        let is_blank = matches!(stores.metastore.sync().await, Ok(Revision::ZERO));
         let closed = drivers.close().await;
-        // A node would take it for an empty zone, and no archive could follow.
-        match (beside.filter(|_| is_blank), among) {
-            (Some((id, _)), Some(among)) => among.erase(&id).await?,
-            (Some((_, folder)), None) => zones::remove_folder(folder).await?,
-            (None, _) => {}
-        }
         imported.and_then(|imported| closed.map(|()| imported))
+    }
+}
+
+/// By its header, which stays to be read. Before a place is made, which a node would take for an empty zone.
+async fn check_zone(archive: &mut BufReader<File>, name: &str) -> Result<()> {
+    let beginning = archive.fill_buf().await.map_err(|error| {
+        Error::invalid("the archive cannot be read; name a file").with("cause", error)
+    })?;
+    match &Reader::begin(beginning).await?.header().zone {
+        own if own == name => Ok(()),
+        own => Err(
+            Error::invalid("this is the archive of another zone; name that one")
+                .with("zone", own.escape_debug()),
+        ),
     }
 }
 

@@ -376,6 +376,9 @@ impl Parts {
             false => None,
         };
         let place = folder.as_ref().map(DataFolder::path);
+        place
+            .map(|folder| database::check_folder(config, folder))
+            .transpose()?;
         let from = Opening {
             config,
             folder: place.unwrap_or(Path::new("")),

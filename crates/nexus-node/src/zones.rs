@@ -65,6 +65,14 @@ impl ZoneStores {
     ) -> Result<(App, Services)> {
         let (app, mut services) = root.start_services(&self.environment).await?;
         let list = ZoneList::open(root.parts.clone()).await?;
+        for zone in self
+            .root
+            .member
+            .zones_with_own_copies()
+            .filter(|zone| list.find(zone).is_err())
+        {
+            tracing::warn!(zone, "`cluster.copies` names a zone that is not there");
+        }
         services.zones = Some(Arc::new(Zones::new(
             list,
             self.clone(),

@@ -46,6 +46,11 @@ fn a_node_that_stands_by_takes_over_all_zones() {
     let second = standby(&homes[1]);
     first.kill();
     assert!(http(&second).read("/large").ok().body == content);
+    let without_settings = homes[0].launch(&[]).wait_for_last_words(WAIT_MAX);
+    assert!(
+        without_settings.contains("PostgreSQL"),
+        "{without_settings}"
+    );
 
     // One that stands still loses its turn, and wakes up to answer nothing from before.
     let third = standby(&homes[2]);

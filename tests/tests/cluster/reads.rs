@@ -2,6 +2,7 @@
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
+use std::process::Command;
 use std::time::Instant;
 
 use nexus_client::{Client, WriteOptions};
@@ -178,4 +179,39 @@ fn a_client_leaves_a_follower_that_cannot_serve_it() {
         cluster.start(drained);
         cluster.wait_until_up_to_date(1, drained);
     }
+}
+
+#[test]
+fn an_upload_that_the_leader_refuses_is_refused_so_by_a_follower() {
+    let cluster = Cluster::of(2);
+    write(&cluster, 0, "/f", b"");
+    let large = cluster.home(0).folder().join("large");
+    std::fs::write(&large, Random::new(1).content(3 << 20)).unwrap();
+    let follower = cluster.doors(1 - cluster.leader(0));
+    let upload = |path: &str| {
+        let mut curl = Command::new("curl");
+        curl.args([
+            "-so",
+            "/dev/null",
+            "-w",
+            "%{http_code} %{size_upload}",
+            "--expect100-timeout",
+            "60",
+            "--oauth2-bearer",
+            cluster.key(),
+            "-T",
+        ]);
+        run(curl
+            .arg(&large)
+            .arg(format!("http://{follower}{}", file(path))))
+    };
+    // Unless the leader has really changed.
+    let answered = |path| {
+        (0..5)
+            .map(|_| upload(path))
+            .find(|answer| !answer.starts_with("503"))
+            .unwrap()
+    };
+    assert_eq!(answered("/nowhere/f"), "404 0");
+    assert_eq!(answered("/f"), "200 3145728");
 }

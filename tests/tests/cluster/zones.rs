@@ -93,7 +93,7 @@ fn backups_of_zones_make_a_cluster_without_those_that_have_none() {
     run(&mut import("backup.nxz"));
     run(&mut import("saved.nxz --zone saved"));
     assert!(
-        !import("/dev/null --zone other")
+        !import("saved.nxz --zone other")
             .output()
             .unwrap()
             .status

@@ -4,11 +4,15 @@
 //! connection can still go elsewhere.
 
 use std::io;
+use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use nexus_kernel::{Error, Result};
-use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional_with_sizes};
+use tokio::io::{
+    AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, copy, sink,
+    split,
+};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -83,7 +87,7 @@ impl Doors {
         Ok(())
     }
 
-    pub(crate) async fn pass_on<C: Connection>(&self, mut client: C) -> Result<(), (C, Error)> {
+    pub(crate) async fn pass_on<C: Connection>(&self, client: C) -> Result<(), (C, Error)> {
         if self.is_drained() {
             return Err((
                 client,
@@ -98,10 +102,10 @@ impl Doors {
                     dialed = tokio::time::timeout_at(end, self.tunnel_to(&leader)) => dialed.ok(),
                     () = self.leads_no_longer(&leader) => None,
                 };
-                if let Some(Ok(mut tunnel)) = dialing {
+                if let Some(Ok(tunnel)) = dialing {
                     // A leader that stands still would keep its clients waiting.
                     tokio::select! {
-                        _ = copy_bidirectional_with_sizes(&mut client, &mut tunnel, BUFFER_BYTES, BUFFER_BYTES) => {}
+                        () = join(client, tunnel) => {}
                         () = async { self.leads_no_longer(&leader).await; sleep(GRACE).await } => {}
                     }
                     return Ok(());
@@ -131,4 +135,32 @@ impl Doors {
         // An error says that the replica has stopped, which is the same.
         drop(self.role.clone().wait_for(is_other).await);
     }
+}
+
+/// Until the leader has said all. It may answer and close while the client still sends, so that direction ends nothing: what it
+/// cannot deliver is let pass by.
+async fn join(client: impl Connection, tunnel: impl Connection) {
+    let ((mut asks, hears), (answers, takes)) = (split(client), split(tunnel));
+    let mut up = pin!(async {
+        pour(&mut asks, takes).await;
+        drop(copy(&mut asks, &mut sink()).await);
+    });
+    let mut down = pin!(pour(answers, hears));
+    tokio::select! {
+        () = &mut up => down.await,
+        () = &mut down => drop(timeout(GRACE, up).await),
+    }
+}
+
+/// An error is an end like any other, and each side learns of it so.
+async fn pour(from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin) {
+    let mut from = BufReader::with_capacity(BUFFER_BYTES, from);
+    while let Ok(piece @ [_, ..]) = from.fill_buf().await {
+        let bytes = piece.len();
+        if to.write_all(piece).await.is_err() || to.flush().await.is_err() {
+            break;
+        }
+        from.consume(bytes);
+    }
+    drop(to.shutdown().await);
 }

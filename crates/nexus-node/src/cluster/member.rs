@@ -32,6 +32,7 @@ use crate::zones::ZoneStores;
 const LAST_ANSWERS_WITHIN: Duration = Duration::from_millis(500);
 /// How long they have when the node stops. Meanwhile it leads, and the whole cluster takes no new ones.
 const FINISH_WITHIN: Duration = Duration::from_secs(1);
+const ELECTION_WITHIN: Duration = Duration::from_secs(1);
 
 struct Member {
     config: Config,
@@ -204,7 +205,13 @@ impl Relay for ToTheLeader {
 
     async fn follows(&self) -> Option<BoxFuture<'static, ()>> {
         let cluster = Arc::clone(&self.cluster);
-        let follows = self.reading.is_some() && cluster.follows().await;
+        // Waiting spares a client a second connection if this node comes to lead, and would hold up those who need no leader.
+        let patience = if self.reading.as_ref()?.is_open() {
+            Duration::ZERO
+        } else {
+            ELECTION_WITHIN
+        };
+        let follows = cluster.follows(patience).await;
         follows.then(|| async move { drop(cluster.leadership().await) }.boxed())
     }
 

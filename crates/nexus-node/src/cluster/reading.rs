@@ -33,6 +33,10 @@ pub(super) struct Reading {
 }
 
 impl Reading {
+    pub(super) fn is_open(&self) -> bool {
+        self.open.borrow().is_some()
+    }
+
     pub(super) fn reader(&self) -> Option<Reader> {
         let open = self.open.borrow().clone();
         if open.is_none() {

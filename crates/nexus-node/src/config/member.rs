@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use nexus_api::ROOT_ZONE;
 use nexus_kernel::Result;
 
 use super::values::{self, Parsed};
@@ -32,6 +33,12 @@ impl MemberConfig {
         })
     }
 
+    pub(crate) fn zones_with_own_copies(&self) -> impl Iterator<Item = &String> {
+        self.on_all
+            .keys()
+            .filter(|zone| !["", ROOT_ZONE].contains(&zone.as_str()))
+    }
+
     /// Whether a content of this zone has to be on all members before it is acknowledged.
     #[must_use]
     pub fn waits_for_all(&self, zone: &str) -> bool {
@@ -55,5 +62,9 @@ fn copies(text: &str) -> Parsed<BTreeMap<String, bool>> {
         };
         Ok((zone.trim().to_owned(), on_all))
     };
-    rules.map(read).collect()
+    let rules: Vec<_> = rules.map(read).collect::<Parsed<_>>()?;
+    let (count, by_zone) = (rules.len(), BTreeMap::from_iter(rules));
+    (by_zone.len() == count)
+        .then_some(by_zone)
+        .ok_or("say it once for each zone, and once for all others")
 }

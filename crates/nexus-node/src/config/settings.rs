@@ -59,7 +59,7 @@ settings! {
     /// as in quorum,legal=all.
     CLUSTER_COPIES: "cluster.copies" = "quorum";
     /// After how long a member closes a zone that nobody uses, from 1s to 24h.
-    CLUSTER_ZONE_IDLE: "cluster.zone_idle" = "60s";
+    CLUSTER_ZONE_IDLE: "cluster.zone_idle" = "30s";
     /// Where names, attributes, history and small contents are kept: redb:FILE (without a
     /// file, in the data folder), postgresql://ROLE:PASSWORD@HOST:PORT/DATABASE (in builds that have it;
     /// nodes with the same take turns) or memory: (gone when the node stops).

@@ -1,15 +1,17 @@
 //! The way of one client's requests to the leader: a connection of the client's own version of HTTP, made when it is needed.
 
-use axum::body::Body;
+use axum::body::{Body, HttpBody};
 use axum::extract::Request;
 use axum::response::Response;
+use futures::{StreamExt, stream};
+use http::header::EXPECT;
 use http::{StatusCode, Version};
 use hyper::body::Incoming;
 use hyper::client::conn::{http1, http2};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::io::{DuplexStream, copy_bidirectional, duplex};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 
 use crate::asked::Asked;
 use crate::door::Door;
@@ -71,6 +73,12 @@ impl Upstream {
             }
         };
         let client = hyper::upgrade::on(&mut request);
+        if request.headers().contains_key(EXPECT)
+            && request.version() == Version::HTTP_11
+            && !request.body().is_end_stream()
+        {
+            hold_body_back(&mut request);
+        }
         let mut answer = open.insert(sender).send_request(request).await?;
         if answer.status() == StatusCode::SWITCHING_PROTOCOLS {
             tokio::spawn(join(client, hyper::upgrade::on(&mut answer)));
@@ -100,6 +108,22 @@ impl Upstream {
         }
         answer
     }
+}
+
+/// The client is asked for it when it is first read, which is to be when the leader asks.
+fn hold_body_back(request: &mut Request) {
+    let (asks, mut is_asked) = watch::channel(false);
+    hyper::ext::on_informational(request, move |_| _ = asks.send_replace(true));
+    let body = std::mem::take(request.body_mut()).into_data_stream();
+    let held = async move {
+        let is_asked = is_asked.wait_for(|is_asked| *is_asked).await.is_ok();
+        match is_asked {
+            true => body,
+            // The leader has answered without it, and closes.
+            false => std::future::pending().await,
+        }
+    };
+    *request.body_mut() = Body::from_stream(stream::once(held).flatten());
 }
 
 /// The two halves of a WebSocket.
