@@ -46,8 +46,9 @@ pub(crate) fn wide(cargo: Cargo, times: u32) -> Result<()> {
     set_up_and_build(&mut steps, cargo);
     let tests = "a_file_holds_what_random_operations_left_in_it after_kills_and_restarts_under_load \
          while_nodes_come_and_go what_a_cluster_of as_the_leader_after_every_change every_tree_agree with_forks_agrees";
-    let line =
-        format!("NEXUS_WIDE={times} cargo test --workspace --test main --test model {BY_CLIPPY} -- {tests}");
+    let line = format!(
+        "NEXUS_WIDE={times} cargo test --workspace --test main --test model {BY_CLIPPY} -- {tests}"
+    );
     steps.step("wide", || crate::shell::run("env", line.split(' ')));
     steps.finish()
 }

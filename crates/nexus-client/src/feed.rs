@@ -13,6 +13,7 @@ use crate::convert;
 use crate::error::from_status;
 use crate::options::{WatchQuery, WatchStart};
 use crate::reads::{Page, items, pages};
+use crate::retrying::Again;
 
 /// Cursors asked for at once.
 const CURSORS_PAGE: usize = 500;
@@ -45,7 +46,15 @@ impl Client {
             durable: query.durable,
             in_parts: false,
         };
-        let answer = self.files().watch(request).await.map_err(from_status)?;
+        let request = &request;
+        let begin = |client: Self| async move {
+            client
+                .files()
+                .watch(request.clone())
+                .await
+                .map_err(from_status)
+        };
+        let answer = Box::pin(self.retrying(Again::Harmless, || true, begin)).await?;
         Ok(items(answer.into_inner(), convert::record))
     }
 

@@ -73,20 +73,7 @@ pub(crate) struct OpenZone {
 }
 
 impl OpenZone {
-    /// Stores without a place of their own lie in `folder`.
-    pub(crate) async fn open(
-        name: &str,
-        quota: Option<Quota>,
-        config: &Config,
-        folder: Option<&Path>,
-        environment: &Environment,
-    ) -> Result<Self> {
-        let drivers =
-            drivers::open(config, folder.unwrap_or(Path::new("")), &environment.clock).await?;
-        Box::pin(Self::on(drivers, name, quota, config, folder, environment)).await
-    }
-
-    /// The same on stores that are open.
+    /// The trail of refusals lies in `folder`.
     pub(crate) async fn on(
         drivers: Drivers,
         name: &str,

@@ -189,7 +189,9 @@ async fn init(
         let message = "nothing was restored to this data folder; run `nexus-node import-zone` first, or leave out --restored";
         return Err(Error::invalid(message).with("folder", config.data.display()));
     }
-    let zone = Box::pin(OpenZone::open(
+    let stores = drivers::open(config, folder.path(), &environment.clock).await?;
+    let zone = Box::pin(OpenZone::on(
+        stores,
         ROOT_ZONE,
         None,
         config,
