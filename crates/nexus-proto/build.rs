@@ -28,6 +28,11 @@ const FILES: &[&str] = &[
     "nexus/v1/audit.proto",
     "nexus/v1/workspaces.proto",
     "nexus/v1/undo.proto",
+    "nexus/v1/finding.proto",
+    "nexus/v1/memories.proto",
+    "nexus/v1/learning.proto",
+    "nexus/v1/skills.proto",
+    "nexus/v1/contexts.proto",
 ];
 
 fn main() -> Result<(), Box<dyn Error>> {

@@ -11,6 +11,9 @@ use crate::shell::{Cargo, run as command};
 pub(crate) fn run(cargo: Cargo, arguments: &[String]) -> Result<()> {
     cargo.run("build --release -p nexus-node -p nexus-cli -p nexus-bench --features nexus-node/driver-raft,nexus-node/driver-postgres")?;
     let group = arguments.first().filter(|first| !first.starts_with('-'));
+    if group.is_none_or(|group| group.contains("knowledge")) {
+        crate::setup::models()?;
+    }
     let only = group.map(|_| "--only".to_owned());
     command("target/release/nexus-bench", only.iter().chain(arguments))?;
     if arguments == ["permissions"] {

@@ -40,6 +40,7 @@ pub(crate) fn install() -> Result<()> {
         .with_context(|| format!("{PYTHON_CLIENT} is missing: the JSON-RPC test drives it"))?;
     ripgrep(&tools).context("ripgrep is missing: the tests of grep compare with it")?;
     installed_program("curl").context("the tests of released routes call them with it")?;
+    models().context("search by meaning is tested with them")?;
     redis().context("nexus-driver-redis is tested on it")?;
     postgres().context("nexus-driver-sql is tested on it")?;
     npm_package(&tools, "azurite", AZURITE).with_context(|| {
@@ -57,6 +58,23 @@ pub(crate) fn install() -> Result<()> {
         mount_tools(&tools).context("the tests of the mount need it")?;
     }
     Ok(())
+}
+
+/// Into `.tools/models`.
+pub(crate) fn models() -> Result<()> {
+    let (tools, script) = (root().join(".tools"), root().join("deploy/fetch-model.sh"));
+    let python = tools.join("python/bin/python");
+    if !python.exists() {
+        create_venv(&tools.join("python"))?;
+    }
+    ["minilm", "wordllama"].into_iter().try_for_each(|model| {
+        let folder = tools.join("models").join(model);
+        let python = format!("PYTHON={}", python.display());
+        run(
+            "env",
+            [python.as_ref(), script.as_path(), model.as_ref(), &folder],
+        )
+    })
 }
 
 fn python_package(venv: &Path, package: &str) -> Result<()> {

@@ -136,6 +136,15 @@ impl Row {
         }
     }
 
+    /// The same, changing nothing although it has a body.
+    #[must_use]
+    pub const fn reading(self) -> Self {
+        Self {
+            right: Right::Read,
+            ..self
+        }
+    }
+
     /// The same, with all fields after the question mark.
     #[must_use]
     pub const fn with_query(self) -> Self {

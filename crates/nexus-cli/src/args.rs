@@ -5,10 +5,11 @@ use nexus_client::Result;
 
 use crate::app::App;
 use crate::commands::{
-    agents, archive, care, cluster, completions, copy, credentials, cursors, delegate, diff, edit,
-    grep, history, keys, lineage, links, list, lock, log, mcp, metadata, mount, mount_store, names,
-    profile, read, records, refusals, relations, retention, runs, search, sharing, snapshot, sql,
-    undo, users, watch, workspace, write, zone,
+    agents, archive, care, cluster, completions, context, copy, credentials, cursors, delegate,
+    diff, edit, grep, history, keys, lineage, links, list, lock, log, mcp, memories, metadata,
+    mount, mount_store, names, passages, playbooks, profile, read, records, refusals, relations,
+    retention, runs, search, sharing, skills, snapshot, sql, trajectories, undo, users, watch,
+    workspace, write, zone,
 };
 use crate::connection::Connection;
 use crate::exit::Exit;
@@ -109,6 +110,28 @@ commands! {
     Glob(search::Glob),
     /// Find lines by regular expression
     Grep(grep::Grep),
+    /// Find the passages that answer a question, in texts and documents
+    Search(passages::Search),
+    /// Keep something for later tasks
+    Remember(memories::RememberCommand),
+    /// Find the memories that bear on a question
+    Recall(memories::RecallCommand),
+    /// Erase memories, with their history
+    Forget(memories::ForgetCommand),
+    /// Memories: approve, hold, pin, unpin, weigh, graph, register, unregister, directories
+    #[command(alias = "memory")]
+    Memories(memories::Memories),
+    /// What agents did: start, step, end, feedback, relearn, reflect, show, list
+    #[command(alias = "trajectory")]
+    Trajectories(trajectories::Trajectories),
+    /// Advice by entries: list, show, add, update, merge, delete, helpful, harmful
+    #[command(alias = "playbook")]
+    Playbooks(playbooks::Playbooks),
+    /// Skills: list, search, validate, install, import, export, publish, proposals, approve, reject
+    #[command(alias = "skill")]
+    Skills(skills::Skills),
+    /// Put together what a model is to read, within a budget: build
+    Context(context::Context),
     /// Find paths by name, tag or metadata
     Find(search::Find),
     /// Find files with the same content

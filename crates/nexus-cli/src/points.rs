@@ -87,6 +87,20 @@ pub(crate) fn moment(text: &str, now: Timestamp) -> Result<Timestamp> {
     Ok(now.plus_nanos(nanos))
 }
 
+/// A moment as people write it, where an hour without a day and a while are those that have passed.
+pub(crate) fn past_moment(text: &str, now: Timestamp) -> Result<Timestamp> {
+    let exact = nexus_api::time::parse_rfc3339(text);
+    if let Some(time) = exact.or_else(|| written(text, now, Nearest::Past)?.begin()) {
+        return Ok(time);
+    }
+    let age = duration(if text == "yesterday" {
+        "1d"
+    } else {
+        text.trim_end_matches(" ago")
+    })?;
+    Ok(now.plus_nanos(-i64::try_from(age.as_nanos()).map_err(|_| bad_duration(text))?))
+}
+
 /// A length of time, like 90s or 12h.
 pub(crate) fn length(text: &str) -> Result<Duration> {
     Duration::try_from(duration(text)?).map_err(|_| bad_duration(text))

@@ -62,3 +62,23 @@ pub(crate) fn mode(text: &str) -> Result<u32, String> {
         .filter(|&bits| bits <= 0o7777);
     bits.ok_or_else(|| "permission bits are octal digits like 644 or 0755".to_owned())
 }
+
+/// A value of an enumeration, as JSON names it.
+pub(crate) fn named<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, String> {
+    serde_json::from_value(text.to_lowercase().into())
+        .map_err(|why| why.to_string().replace("variant", "value"))
+}
+
+/// How long the index of search is waited for.
+#[derive(Args, Clone, Copy, Debug)]
+pub(crate) struct WaitArgument {
+    /// Wait until all that was written before is in the index; up to an hour
+    #[arg(long)]
+    wait: bool,
+}
+
+impl WaitArgument {
+    pub(crate) fn milliseconds(self) -> Option<u64> {
+        self.wait.then_some(u64::MAX)
+    }
+}

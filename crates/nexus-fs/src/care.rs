@@ -74,7 +74,7 @@ impl Session {
     /// Removes one blob if nothing refers to it and nobody is about to. Once begun this goes on
     /// though nobody waits for it any more: a removal that lands after its lock was given up would
     /// take what has come into use again.
-    async fn collect(&self, etag: Etag, dry_run: bool) -> Result<bool> {
+    pub(crate) async fn collect(&self, etag: Etag, dry_run: bool) -> Result<bool> {
         let session = self.clone();
         let removal = tokio::spawn(async move { session.collect_locked(&etag, dry_run).await });
         removal.await.map_err(|why| {
@@ -107,7 +107,7 @@ impl Session {
     }
 
     /// Removes the manifests that nothing refers to, and their references to chunks.
-    async fn release_manifests(&self) -> Result<()> {
+    pub(crate) async fn release_manifests(&self) -> Result<()> {
         let view = self.zone.view(At::Latest).await?;
         let mut range = keys::all_manifest_references();
         while let Some((entries, next)) = page(&view, &range).await? {

@@ -65,6 +65,7 @@ mod diff_tree;
 pub mod edit;
 mod edits;
 mod encoding;
+mod erase;
 mod feed;
 mod file_diff;
 mod file_locks;
@@ -116,6 +117,7 @@ pub use diff_tree::{
     TreeDiff, TreeDiffPage, TreeDiffQuery,
 };
 pub use edits::{EditOptions, Edited};
+pub use erase::Erased;
 pub use etag::{Etag, HashAlgorithm, Hasher};
 pub use feed::{
     CURSOR_NAME_BYTES_MAX, CURSORS_LIMIT_MAX, CURSORS_MAX, CursorName, CursorOwner, CursorPage,
@@ -148,6 +150,7 @@ pub use nexus_tree::quota::Meter;
 pub use nexus_tree::receipts::RECEIPTS_LAST;
 pub use path::{DEPTH_MAX, NAME_BYTES_MAX, PATH_BYTES_MAX};
 pub use pattern::PathPattern;
+pub use projection::{NameChange, NameChanges, NamedFile};
 pub use read::READ_WHOLE_BYTES_MAX;
 pub use retention::{
     CompactReport, RETENTION_AGE_MAX, RETENTION_AGE_MIN, RETENTION_DEFAULT, RETENTION_POLICIES_MAX,

@@ -22,11 +22,13 @@ use crate::snapshots::SnapshotRecord;
 use crate::tree::Tree;
 use crate::types::{At, Ino};
 
+mod names;
 mod paths;
 mod rows;
 mod services;
 mod touched;
 
+pub use names::{NameChange, NameChanges, NamedFile};
 use touched::Touched;
 
 /// An update takes no further commit once it has so many changes.

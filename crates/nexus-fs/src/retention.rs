@@ -49,6 +49,8 @@ mod plan;
 mod rows;
 mod step;
 
+pub(crate) use contents::Released;
+
 pub(crate) use collector::{Manner, run, run_once};
 pub use nexus_api::{CompactReport, RetentionLimits, RetentionPolicy};
 pub(crate) use nexus_tree::floor::collected;

@@ -77,6 +77,15 @@ impl Session {
         self.zone.revision().await
     }
 
+    /// Refuses who may not administer the zone.
+    ///
+    /// # Errors
+    ///
+    /// `PermissionDenied`.
+    pub async fn check_administers(&self) -> Result<()> {
+        self.caller.administer().await
+    }
+
     /// Makes everything written so far durable, `Relaxed` writes too; answers the newest
     /// revision that is.
     ///

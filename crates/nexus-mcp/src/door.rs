@@ -6,11 +6,11 @@ use http::request::Parts;
 use nexus_fs::{Session, Zone};
 use nexus_service_api::Context;
 use rmcp::model::{
-    CallToolRequestParams, CallToolResponse, GetPromptRequestParams, GetPromptResponse,
-    Implementation, ListPromptsRequestMethod, ListPromptsResult, ListResourceTemplatesResult,
-    ListToolsResult, PaginatedRequestParams, ReadResourceRequestParams, ReadResourceResponse,
-    ServerCapabilities, ServerConfig, SubscribeRequestParams, SubscriptionFilter, Tool,
-    UnsubscribeRequestParams,
+    CallToolRequestParams, CallToolResponse, CustomRequest, CustomResult, ErrorCode,
+    GetPromptRequestParams, GetPromptResponse, Implementation, ListPromptsRequestMethod,
+    ListPromptsResult, ListResourceTemplatesResult, ListToolsResult, PaginatedRequestParams,
+    ReadResourceRequestParams, ReadResourceResponse, ServerCapabilities, ServerConfig,
+    SubscribeRequestParams, SubscriptionFilter, Tool, UnsubscribeRequestParams,
 };
 use rmcp::service::{RequestContext, SubscriptionContext};
 use rmcp::{ErrorData, RoleServer, ServerHandler};
@@ -21,7 +21,7 @@ use crate::profile::Profile;
 use crate::seen::Seen;
 use crate::tools::Call;
 use crate::watching::{self, WATCHED_MAX, Watched};
-use crate::{prompts, resources};
+use crate::{prompts, resources, skills};
 
 /// One session of a client; of a protocol without sessions, one request.
 pub struct Door {
@@ -51,6 +51,14 @@ impl Door {
         }
     }
 
+    fn call(&self, request: &RequestContext<RoleServer>) -> Result<Call<'_>, ErrorData> {
+        Ok(Call {
+            files: self.files(request)?,
+            seen: &self.seen,
+            operations: self.operations.as_deref(),
+        })
+    }
+
     /// The files as the caller of this request sees them.
     fn files(&self, request: &RequestContext<RoleServer>) -> Result<Session, ErrorData> {
         let parts = request.extensions.get::<Parts>();
@@ -69,10 +77,14 @@ impl ServerHandler for Door {
             .enable_resources()
             .enable_resources_subscribe();
         // They speak of tools that the other profiles lack.
-        let capabilities = match self.profile {
+        let mut capabilities = match self.profile {
             Profile::Files => capabilities.enable_prompts().build(),
             _ => capabilities.build(),
         };
+        if self.profile == Profile::Files && self.operations.is_some() {
+            capabilities.extensions =
+                Some([(skills::EXTENSION.to_owned(), Default::default())].into());
+        }
         let name = Implementation::new("nexus", env!("CARGO_PKG_VERSION")).with_title("Nexus");
         ServerConfig::new(capabilities)
             .with_server_info(name)
@@ -101,11 +113,7 @@ impl ServerHandler for Door {
             let message = format!("there is no tool {}; see tools/list", request.name);
             return Err(ErrorData::invalid_params(message, None));
         };
-        let call = Call {
-            files: self.files(&context)?,
-            seen: &self.seen,
-            operations: self.operations.as_deref(),
-        };
+        let call = self.call(&context)?;
         let arguments = request.arguments.unwrap_or_default();
         // Who cancels a call, or goes away, wants no more done for it.
         let answer = context.ct.run_until_cancelled(run(&call, arguments));
@@ -163,8 +171,31 @@ impl ServerHandler for Door {
         request: ReadResourceRequestParams,
         context: RequestContext<RoleServer>,
     ) -> Result<ReadResourceResponse, ErrorData> {
-        let files = self.files(&context)?;
-        resources::read(&files, &request.uri).await.map(Into::into)
+        let (call, uri) = (self.call(&context)?, &request.uri);
+        // A skill is bounded as a whole.
+        let (path, bytes_max) = match uri.starts_with(skills::SCHEME) {
+            true => (skills::path(&call, uri).await, u64::MAX),
+            false => (resources::path(uri), resources::BYTES_MAX),
+        };
+        resources::read(&call.files, uri, &path.map_err(resources::told)?, bytes_max)
+            .await
+            .map(Into::into)
+    }
+
+    async fn on_custom_request(
+        &self,
+        request: CustomRequest,
+        context: RequestContext<RoleServer>,
+    ) -> Result<CustomResult, ErrorData> {
+        let params = request.params.unwrap_or_default();
+        match skills::answer(&self.call(&context)?, &request.method, &params).await {
+            Some(answer) => answer.map(CustomResult).map_err(resources::told),
+            None => Err(ErrorData::new(
+                ErrorCode::METHOD_NOT_FOUND,
+                request.method,
+                None,
+            )),
+        }
     }
 
     async fn subscribe(

@@ -27,6 +27,7 @@ mod prompts;
 mod resources;
 mod rewrite;
 mod seen;
+mod skills;
 mod tools;
 mod watching;
 

@@ -120,6 +120,32 @@ pub(crate) async fn call(call: &Call<'_>, ask: Named) -> Result<Answer> {
     Ok(Answer::Text(format!("{}\n{note}", &answer[..end])))
 }
 
+/// Does an operation for one of the tools.
+pub(crate) async fn ask(call: &Call<'_>, name: &str, request: Value) -> Result<Value> {
+    let Value::Object(mut request) = request else {
+        unreachable!("a request is an object")
+    };
+    request.retain(|_, value| !value.is_null());
+    let answer = offered(call)?
+        .call(call.files.context(), name, request)
+        .await?;
+    serde_json::from_slice(&answer)
+        .map_err(|why| Error::corrupt("an operation answered with no JSON").because(why))
+}
+
+/// Those in a field of an answer.
+pub(crate) fn each<'v>(
+    answer: &'v Value,
+    field: &str,
+) -> impl Iterator<Item = &'v Value> + use<'v> {
+    answer[field].as_array().into_iter().flatten()
+}
+
+/// The text in a field of an answer.
+pub(crate) fn text<'v>(answer: &'v Value, field: &str) -> &'v str {
+    answer[field].as_str().unwrap_or_default()
+}
+
 fn offered<'c>(call: &Call<'c>) -> Result<&'c dyn Operations> {
     let none = || Error::unsupported("this server offers no operations besides its tools");
     call.operations.ok_or_else(none)

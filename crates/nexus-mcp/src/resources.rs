@@ -10,14 +10,14 @@ use rmcp::model::{ReadResourceResult, ResourceContents, ResourceTemplate};
 
 const FILES: &str = "nexus://files";
 /// What is written as it is in an address.
-const NOT_PLAIN: &AsciiSet = &NON_ALPHANUMERIC
+pub(crate) const NOT_PLAIN: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'/')
     .remove(b'-')
     .remove(b'.')
     .remove(b'_')
     .remove(b'~');
 /// Largest file that is sent as a resource, which has no way to ask for a part.
-const BYTES_MAX: u64 = 4 << 20;
+pub(crate) const BYTES_MAX: u64 = 4 << 20;
 
 pub(crate) fn files() -> ResourceTemplate {
     ResourceTemplate::new(format!("{FILES}/{{+path}}"), "files")
@@ -55,14 +55,15 @@ pub(crate) fn told(error: Error) -> ErrorData {
 pub(crate) async fn read(
     files: &Session,
     uri: &str,
+    path: &str,
+    bytes_max: u64,
 ) -> std::result::Result<ReadResourceResult, ErrorData> {
-    let path = path(uri).map_err(told)?;
-    let stat = files.stat(&path, At::Latest).await.map_err(told)?;
-    if stat.size > BYTES_MAX {
+    let stat = files.stat(path, At::Latest).await.map_err(told)?;
+    if stat.size > bytes_max {
         let message = "the file is too large for a resource; use the tool `read`, or grep";
         return Err(ErrorData::invalid_params(message, None));
     }
-    let file = files.read(&path, At::Latest).await.map_err(told)?;
+    let file = files.read(path, At::Latest).await.map_err(told)?;
     let contents = match std::str::from_utf8(&file.bytes) {
         Ok(text) => ResourceContents::text(text, uri),
         Err(_) => ResourceContents::blob(STANDARD.encode(&file.bytes), uri),

@@ -17,6 +17,7 @@ use crate::seen::Seen;
 mod change;
 mod find;
 pub(crate) mod history;
+mod knowledge;
 pub(crate) mod read;
 mod undo;
 
@@ -74,7 +75,7 @@ macro_rules! tools {
 
 tools! {
     read, Reads, read::read, read::Read:
-        "Read a file: text with line numbers, or an image. Long files come in parts; the last line says how \
+        "Read a file: text or a document with line numbers, or an image. Long files come in parts; the last line says how \
          to go on.";
     write, Replaces, change::write, change::Write:
         "Write a whole file. Over one that exists only after reading it; what others have changed since is \
@@ -84,6 +85,12 @@ tools! {
     list, Reads, find::list, find::List: "List a directory; directories end with /.";
     glob, Reads, find::glob, find::Glob: "Find files by name, the newest first.";
     grep, Reads, find::grep, find::Grep: "Find lines by a regular expression, as path:line: text.";
+    search, Reads, knowledge::search, knowledge::Search:
+        "Find the passages that answer a question, in texts, code, PDFs and documents of Office.";
+    recall, Reads, knowledge::recall, knowledge::Recall:
+        "Recall what you and others have learned that bears on a question. Do so before a task.";
+    remember, Adds, knowledge::remember, knowledge::Remember:
+        "Remember one thing that will be of use in later tasks. What is known is not stored twice.";
     r#move, Adds, change::rename, change::Move:
         "Move or rename a file or directory. What is at the new path is never replaced.";
     delete, Replaces, change::delete, change::Delete:

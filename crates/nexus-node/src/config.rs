@@ -21,6 +21,7 @@ pub(crate) use values::some_time;
 mod key_source;
 mod member;
 mod raw;
+mod search;
 mod settings;
 mod show;
 mod store_uri;
@@ -30,6 +31,7 @@ mod values;
 mod tests;
 
 pub use member::MemberConfig;
+pub(crate) use search::{EmbedderConfig, EndpointConfig, SearchConfig};
 use settings as set;
 
 /// A configuration that can be started: every value is checked.
@@ -60,6 +62,8 @@ pub struct Config {
     pub record_store: Option<StoreUri>,
     /// The same database for a role that can only read.
     pub record_reader: Option<StoreUri>,
+    /// How search works.
+    pub(crate) search: SearchConfig,
     /// What may be forgotten.
     pub cache_store: StoreUri,
     /// What the addresses of stores begin with that may be mounted.
@@ -265,6 +269,7 @@ impl Config {
             object_cache: cache(raw)?,
             record_store: raw.read(&set::RECORD_STORE, values::record_store)?,
             record_reader: raw.read(&set::RECORD_READER, values::maybe_store)?,
+            search: SearchConfig::read(raw)?,
             cache_store: raw.read(&set::CACHE_STORE, values::cache_store)?,
             mountable: raw.read(&set::MOUNTABLE, values::words)?,
             master_key: KeySource::of(raw, &set::MASTER_KEY)?,

@@ -31,6 +31,7 @@ mod database;
 mod folder;
 #[cfg(feature = "driver-gcs")]
 mod gcs;
+pub(crate) mod knowledge;
 mod known;
 #[cfg(any(feature = "driver-s3", feature = "driver-azure"))]
 mod lent;

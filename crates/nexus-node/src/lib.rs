@@ -24,6 +24,7 @@ mod import;
 mod node;
 mod open_zone;
 mod probe;
+mod programs;
 mod sandboxes;
 mod zones;
 

@@ -18,6 +18,7 @@ mod cli;
 mod descriptors;
 mod importing;
 mod logging;
+mod parsing;
 mod signals;
 mod welcome;
 
@@ -25,6 +26,9 @@ mod welcome;
 const THREADS_END_WITHIN: Duration = Duration::from_secs(1);
 
 fn main() -> ExitCode {
+    if let Some(ended) = parsing::if_asked() {
+        return ended;
+    }
     // Whatever a driver makes is its owner's alone.
     umask(Mode::RWXG | Mode::RWXO);
     match run(Cli::parse()) {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use nexus_api::{Quota, ROOT_ZONE};
 use nexus_fs::{Zone, ZoneConfig};
 use nexus_kernel::Result;
+use nexus_knowledge::{Knowledge, Means};
 use nexus_server::{App, Limits, Services};
 use nexus_service_api::{Clock, Entropy, IdentityProvider, SystemClock, SystemEntropy};
 use nexus_services::audit::Audit;
@@ -29,6 +30,7 @@ pub(crate) struct Environment {
     /// None until the root zone has opened the cache store.
     pub rates: Option<Arc<Rates>>,
     masters: MasterKeys,
+    means: Option<Means>,
     provider: Option<Arc<dyn IdentityProvider>>,
     public_url: Option<String>,
     origins: Vec<String>,
@@ -46,8 +48,10 @@ impl Environment {
             .provider
             .as_ref()
             .map(|given| drivers::provider(given, &clock));
+        let entropy: Arc<dyn Entropy> = Arc::new(SystemEntropy);
         Ok(Self {
-            entropy: Arc::new(SystemEntropy),
+            means: drivers::knowledge::means(config, Arc::clone(&entropy))?,
+            entropy,
             rates: None,
             masters: masters.transpose()?.unwrap_or_default(),
             provider: provider.transpose()?,
@@ -60,6 +64,8 @@ impl Environment {
 
 /// Dropped in this order.
 pub(crate) struct OpenZone {
+    knowledge: Option<Arc<Knowledge>>,
+    indexes_at_start: bool,
     shares: Arc<Shares>,
     vault: Arc<Vault>,
     pub keys: Keys,
@@ -119,7 +125,13 @@ impl OpenZone {
             clock,
         );
         let folder = folder.filter(|_| !drivers.are_followed).map(Path::to_owned);
+        let store = folder
+            .as_deref()
+            .and_then(|folder| drivers::knowledge::derived_store(config, folder));
+        let means = environment.means.clone().filter(|_| !drivers.are_followed);
         Ok(Self {
+            knowledge: means.map(|means| Arc::new(Knowledge::new(&zone, means, store))),
+            indexes_at_start: config.search.at_start && name == ROOT_ZONE,
             shares: shares.await?,
             vault,
             keys,
@@ -143,6 +155,10 @@ impl OpenZone {
             Links::open(people.clone(), Arc::clone(&self.shares)).await?,
         ));
         services.people = Some(people);
+        services.knowledge.clone_from(&self.knowledge);
+        if let Some(knowledge) = self.knowledge.as_ref().filter(|_| self.indexes_at_start) {
+            knowledge.start()?;
+        }
         services.shares = Some(Arc::clone(&self.shares));
         services.vault = Some(Arc::clone(&self.vault));
         services.audit = self
@@ -172,6 +188,9 @@ impl OpenZone {
 
     /// Everything is closed, whatever fails on the way; the first error is returned.
     pub(crate) async fn close(self) -> Result<()> {
+        if let Some(knowledge) = self.knowledge {
+            knowledge.close().await;
+        }
         let closed = self.zone.close().await;
         drop((
             self.shares,

@@ -66,7 +66,12 @@ fn own_places(config: &Config) -> Vec<PathBuf> {
         }
     }
     let of_provider = config.provider.iter().flat_map(|it| &it.client_secret);
-    for secret in config.master_key.iter().chain(of_provider) {
+    for secret in config
+        .master_key
+        .iter()
+        .chain(of_provider)
+        .chain(config.search.keys())
+    {
         if let KeySource::File(file) = secret {
             places.push(file.clone());
         }
@@ -81,14 +86,8 @@ fn whole(path: &Path) -> Option<PathBuf> {
     std::path::absolute(path).ok()
 }
 
-/// Beside this program, or on the PATH.
 fn program() -> Result<PathBuf> {
-    let own = std::env::current_exe().ok();
-    let beside = own.map(|own| own.with_file_name(PROGRAM));
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let on_path = std::env::split_paths(&path).map(|folder| folder.join(PROGRAM));
-    let found = beside.into_iter().chain(on_path).find(|it| it.is_file());
-    found.as_deref().and_then(whole).ok_or_else(|| {
+    crate::programs::find(PROGRAM).ok_or_else(|| {
         Error::invalid("sandboxes are run by `nexus`, which is neither beside this program nor on the PATH; install it, or take `sandboxes.for` out")
     })
 }

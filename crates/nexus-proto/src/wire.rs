@@ -8,15 +8,20 @@ use prost::Message;
 
 mod audit;
 mod changes;
+mod contexts;
 mod credentials;
 mod files;
+mod finding;
 mod history;
 mod keeping;
+mod learning;
 mod links;
 mod locks;
+mod memories;
 mod people;
 mod records;
 mod sharing;
+mod skills;
 mod stores;
 mod undo;
 mod zones;
@@ -100,6 +105,19 @@ impl Field<i64> for Timestamp {
 
     fn take(field: i64) -> Result<Self> {
         Ok(Self(field))
+    }
+}
+
+/// Anything, as JSON.
+impl Field<String> for serde_json::Value {
+    fn give(self) -> String {
+        self.to_string()
+    }
+
+    fn take(field: String) -> Result<Self> {
+        field
+            .parse()
+            .map_err(|why| Error::invalid("this field takes JSON").with("problem", why))
     }
 }
 

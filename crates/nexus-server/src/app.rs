@@ -8,6 +8,7 @@ use std::time::Duration;
 use nexus_api::Refusal;
 use nexus_fs::{Session, Zone};
 use nexus_kernel::{Error, Result};
+use nexus_knowledge::{Asker, Knowledge};
 use nexus_service_api::{Clock, Context, Entropy, KeyService, Principal};
 use nexus_services::audit::Audit;
 use nexus_services::identity::People;
@@ -52,6 +53,8 @@ pub struct App {
 pub struct Services {
     /// Questions in SQL.
     pub records: Option<Arc<Records>>,
+    /// Search, memories and contexts.
+    pub knowledge: Option<Arc<Knowledge>>,
     /// Roles, groups and relations.
     pub shares: Option<Arc<Shares>>,
     /// Users, agents and sessions.
@@ -81,6 +84,13 @@ impl Services {
         offered(
             self.shares.as_deref(),
             "this server goes by keys alone; nothing can be shared",
+        )
+    }
+
+    pub(crate) fn knowledge(&self) -> Result<&Knowledge> {
+        offered(
+            self.knowledge.as_deref(),
+            "this server has no index for search and memories; give it room by its setting `search.memory`",
         )
     }
 
@@ -254,6 +264,15 @@ impl Shared {
     /// The files as `context`'s principal sees them.
     pub(crate) fn files(&self, context: Context) -> Session {
         self.app.zone.session(context)
+    }
+
+    /// The same, with the user who is behind the caller.
+    pub(crate) fn asker(&self, files: &Session) -> Asker {
+        let people = self.services.people.as_ref();
+        Asker {
+            files: files.clone(),
+            user: people.and_then(|people| people.user_behind(&files.context().principal)),
+        }
     }
 
     /// Waits for something that may take long, until the node stops.

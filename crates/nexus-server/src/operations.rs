@@ -29,6 +29,7 @@ mod feed;
 mod files;
 mod history;
 mod keys;
+mod knowledge;
 mod locks;
 mod metadata;
 mod people;
@@ -119,6 +120,7 @@ pub(crate) static TABLE: LazyLock<Vec<Arc<Served>>> = LazyLock::new(|| {
     care::serve(&mut table);
     people::serve(&mut table);
     zones::serve(&mut table);
+    knowledge::serve(&mut table);
     table.0.into_iter().map(Arc::new).collect()
 });
 

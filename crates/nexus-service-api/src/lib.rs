@@ -7,6 +7,7 @@
 //! * [`Settings`]: small values kept with the zone they belong to.
 //! * [`ServiceRows`]: what services keep there, with history and in the log.
 //! * [`KeyService`]: the credentials callers come with.
+//! * [`Embedder`] and [`LanguageModel`]: models that services ask.
 //! * [`Clock`] and [`Entropy`]: time and randomness as parameters.
 //! * [`wrong_json`]: what doors say of JSON that they cannot use.
 #![deny(missing_docs)]
@@ -17,6 +18,7 @@ mod context;
 mod env;
 mod fence;
 mod keys;
+mod models;
 mod places;
 mod prefixes;
 mod provider;
@@ -32,6 +34,7 @@ pub use fence::{FENCES_MAX, Fence};
 pub use keys::{
     CreatedKey, Delegation, KeyInfo, KeyPage, KeyService, KeyUpdate, NewKey, RETRY_AFTER_MS, Rate,
 };
+pub use models::{Embedder, LanguageModel};
 pub use places::{Place, Places};
 pub use prefixes::{join_prefixes, split_prefixes};
 pub use provider::{IdentityProvider, SignInAttempt, Vouched};

@@ -3,12 +3,14 @@
 //! * [`ExternalStore`]: a bucket or a folder that others use, too, mounted in its own layout.
 //! * [`RecordStore`]: [tables] about a zone for questions in SQL, made from a [`RecordSource`].
 //! * [`CacheStore`]: what may be forgotten: counters, copies, wake-ups.
+//! * [`DerivedStore`]: texts, indexes and vectors that were worked out of contents.
 //! * [`Listeners`] and [`Turns`]: for drivers; the latter so that changes of one object arrive in the order they were made.
 //! * [`list_blobs`] and [`check_blob_prefix`]: for drivers that keep blobs in a bucket.
 #![deny(missing_docs)]
 
 mod buckets;
 mod cache;
+mod derived;
 mod external;
 mod listeners;
 mod records;
@@ -18,6 +20,7 @@ pub use buckets::{check_blob_prefix, list_blobs};
 pub use cache::{
     CACHE_KEY_BYTES_MAX, CACHE_VALUE_BYTES_MAX, CacheStore, Heard, cache_fits, lifetime_ms,
 };
+pub use derived::DerivedStore;
 pub use external::{
     Changed, Condition, ExternalBlob, ExternalCapabilities, ExternalObject, ExternalStore,
     KEY_BYTES_MAX, ListRequest, Listing, OpenExternal, check_key,

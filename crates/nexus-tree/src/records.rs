@@ -343,6 +343,18 @@ impl Replaced {
 }
 
 impl InodeRecord {
+    /// The same state of a file, with nothing in it.
+    #[must_use]
+    pub fn emptied(&self, algorithm: HashAlgorithm) -> Self {
+        Self {
+            size: 0,
+            etag: Bytes::copy_from_slice(&Etag::of(algorithm, b"").to_bytes()),
+            place: place::INLINE,
+            inline: Bytes::new(),
+            ..self.clone()
+        }
+    }
+
     /// Lets it be the next version after that of another.
     pub fn follow(&mut self, replaced: Replaced) {
         self.renumber(self.version.max(replaced.version + 1));

@@ -22,6 +22,7 @@ use crate::hooks::Removal;
 use crate::keys;
 use crate::metadata::KEYS_MAX;
 use crate::moments::Moment;
+use crate::quota::Load;
 use crate::records::{
     ChangeRecord, DentryRecord, InodeRecord, ManifestPage, ServiceRowRecord, place, unreadable,
 };
@@ -32,6 +33,7 @@ use crate::view::{Child, Overlay, View};
 mod assemble;
 mod commit;
 mod contents;
+mod erasing;
 mod external;
 mod forked;
 mod lineage;
@@ -143,6 +145,10 @@ pub struct Tx<'a> {
     removals: Vec<Removal>,
     /// Inodes that lose their last name and are open.
     orphans: Vec<u64>,
+    /// Inodes of which no state keeps its content.
+    erased: BTreeSet<u64>,
+    /// What that takes off the quota.
+    erased_load: Load,
     /// What contents come from, by inode.
     derived: BTreeMap<u64, Derived>,
     ops: Vec<Op>,
@@ -200,6 +206,8 @@ impl<'a> Tx<'a> {
             pinned: Vec::new(),
             removals: Vec::new(),
             orphans: Vec::new(),
+            erased: BTreeSet::new(),
+            erased_load: Load::default(),
             receipt: None,
             derived: BTreeMap::new(),
             ops: Vec::new(),

@@ -16,6 +16,7 @@ mod fork;
 mod grep;
 mod history;
 mod http;
+mod knowledge;
 mod lock;
 mod mount;
 mod permissions;
@@ -45,7 +46,7 @@ use report::Report;
 struct Args {
     /// Only these groups: create, read, stream, archive, grep, http, feed, lock, scale, history,
     /// start, diff, undo, fork, stores, records, permissions, revocations, zones, cluster, cluster-zones,
-    /// cluster-snapshot, database, mount, run.
+    /// cluster-snapshot, database, knowledge, mount, run.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Files in the groups `scale`, `history`, `start`, `diff` and `run`; also the number of `revocations`.
@@ -55,7 +56,8 @@ struct Args {
     #[arg(long, default_value_t = 1024)]
     stream_mib: usize,
     /// Only these rows of the group `mount`: create, fsync, stat, read, medium, list, git, copy,
-    /// stream, build, remote. Or of the group `run`: small, unchanged, keep, build, large.
+    /// stream, build, remote. Or of the group `run`: small, unchanged, keep, build, large. Or of the group
+    /// `knowledge`: index, recall, writers, locomo.
     #[arg(long, value_delimiter = ',')]
     rows: Vec<String>,
     /// How often each row of the group `mount` is measured; the long ones half as often.
@@ -64,6 +66,9 @@ struct Args {
     /// The release build of the node, for the groups `http`, `feed`, `start` and `mount`.
     #[arg(long, default_value = "target/release/nexus-node")]
     node: PathBuf,
+    /// A file of the LoCoMo data set, with which the group `knowledge` measures what is found too.
+    #[arg(long)]
+    locomo: Option<PathBuf>,
     /// Serve the baseline of the group `http`.
     #[arg(long, hide = true)]
     echo: bool,
@@ -177,6 +182,9 @@ async fn measure_the_rest(args: &Args, report: &mut Report) -> Result<()> {
     }
     if wanted("records") {
         records::run(report, args.files).await?;
+    }
+    if wanted("knowledge") {
+        knowledge::run(report, args.locomo.as_deref(), &args.rows).await?;
     }
     if wanted("permissions") {
         permissions::run(report).await?;

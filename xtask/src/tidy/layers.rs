@@ -9,6 +9,8 @@ const API: &str = "nexus-api";
 const STORE_API: &str = "nexus-store-api";
 const ARCHIVE: &str = "nexus-archive";
 const TEXT: &str = "nexus-text";
+const DOCUMENTS: &str = "nexus-documents";
+const RANKING: &str = "nexus-ranking";
 const TESTKIT: &str = "nexus-testkit";
 const TEST_S3: &str = "nexus-test-s3";
 const DRIVER: &str = "nexus-driver-";
@@ -18,9 +20,9 @@ pub(super) const REFERENCE_DRIVER: &str = "nexus-driver-memory";
 fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
     Ok(Some(match package {
         "nexus-node" | "nexus-tests" | TEST_S3 | "nexus-bench" | "xtask" => return Ok(None),
-        KERNEL | TEXT | "nexus-nemesis" => &[],
+        KERNEL | TEXT | RANKING | "nexus-nemesis" => &[],
         "nexus-run" => &[KERNEL, TEXT],
-        API | ARCHIVE | STORE_API | "nexus-relations" => &[KERNEL],
+        API | ARCHIVE | DOCUMENTS | STORE_API | "nexus-relations" => &[KERNEL],
         SERVICE_API => &[KERNEL, API],
         "nexus-proto" => &[KERNEL, API],
         "nexus-tree" => &[KERNEL, API, SERVICE_API],
@@ -34,6 +36,15 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
             "nexus-tree",
         ],
         "nexus-services" => &[KERNEL, API, SERVICE_API, STORE_API, "nexus-relations"],
+        "nexus-knowledge" => &[
+            KERNEL,
+            API,
+            SERVICE_API,
+            STORE_API,
+            DOCUMENTS,
+            RANKING,
+            "nexus-fs",
+        ],
         TESTKIT => &[KERNEL, SERVICE_API, STORE_API, "nexus-fs"],
         "nexus-fuse" | "nexus-mcp" => &[KERNEL, SERVICE_API, "nexus-fs"],
         "nexus-server" => &[
@@ -42,6 +53,7 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
             SERVICE_API,
             ARCHIVE,
             "nexus-fs",
+            "nexus-knowledge",
             "nexus-services",
             "nexus-mcp",
             "nexus-proto",

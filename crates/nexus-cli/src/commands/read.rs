@@ -4,7 +4,8 @@ use std::ops::Range;
 
 use clap::Args;
 use futures::TryStreamExt;
-use nexus_client::{ByteStream, ReadOptions, Result};
+use nexus_api::{ReadText, ask};
+use nexus_client::{ByteStream, Error, ReadOptions, Result};
 
 use crate::app::App;
 use crate::format::{self, printable};
@@ -23,6 +24,7 @@ Examples:
   nexus cat '/a.txt@{2h}' '/a.txt@{r42^}'   Two hours ago, and just before revision 42
   nexus cat \"$path@{latest}\"           Whatever $path ends in, it is no point
   nexus cat /a.txt --version 2          Its second content
+  nexus cat /report.pdf --as text       What a document says
   nexus cat /data.bin --range 0..512    The first 512 bytes
 
 With --json a file comes as lines of {\"path\", \"data\"}, data in pieces: text, or base64.")]
@@ -36,12 +38,27 @@ pub struct Cat {
     /// This version instead of the newest
     #[arg(long, value_name = "VERSION", value_parser = points::version, conflicts_with = "at")]
     version: Option<u64>,
+    /// The text of a document: PDF, Word, Excel, PowerPoint, HTML, e-mail, a notebook, or text in any
+    /// encoding; also written --as text
+    #[arg(long)]
+    text: bool,
     #[command(flatten)]
     at: AtArgument,
 }
 
 impl Cat {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+        // The global `--as` names a principal, and this is none.
+        let is_form = app.on_behalf_of() == Some("text");
+        if is_form {
+            app.act_for_nobody();
+        }
+        let as_text = self.text || is_form;
+        if as_text && (self.range.is_some() || self.version.is_some()) {
+            return Err(Error::invalid(
+                "a text is read whole; leave out --range, and name a version by --at",
+            ));
+        }
         let client = app.client().await?;
         let range = self.range.clone().unwrap_or(0..u64::MAX);
         for text in &self.paths {
@@ -50,8 +67,25 @@ impl Cat {
                 continue;
             }
             let Ok(mut path) = text.parse::<PastPath>();
+            let at = self.at.of(&mut path, app).await?;
+            if as_text {
+                let text = client
+                    .call(ask!(ReadText {
+                        path: path.as_str().to_owned(),
+                        at
+                    }))
+                    .await?
+                    .text;
+                print(
+                    app,
+                    path.as_str(),
+                    Box::pin(futures::stream::iter([Ok(text.into())])),
+                )
+                .await?;
+                continue;
+            }
             let options = ReadOptions {
-                at: self.at.of(&mut path, app).await?,
+                at,
                 offset: range.start,
                 length: (range.end != u64::MAX).then(|| range.end - range.start),
                 version: self.version,

@@ -26,19 +26,20 @@ const METADATA_BYTES_MAX: usize = 4 << 20;
 /// Makes these tables anew.
 pub(super) fn all(tree: Arc<Tree>, at: Revision) -> Edits {
     let inserted = async move {
-        let root = tree
-            .view(At::Revision(at))
-            .await?
-            .inode(Ino::ROOT.0)
-            .await?;
-        let root = Place {
-            found: Some(Ino::ROOT.0).zip(root),
-            with_all_below: true,
-        };
-        Ok(inserted(tree, at, [("/".to_owned(), root)].into()))
+        let root = everywhere(tree.view(At::Revision(at)).await?).await?;
+        Ok(inserted(tree, at, root))
     };
     let cleared = stream::iter(TABLES.map(Edit::Clear)).map(Ok);
     cleared.chain(inserted.try_flatten_stream()).boxed()
+}
+
+/// The root, with all below it.
+pub(super) async fn everywhere(view: View<'_>) -> Result<BTreeMap<String, Place>> {
+    let root = Place {
+        found: Some(Ino::ROOT.0).zip(view.inode(Ino::ROOT.0).await?),
+        with_all_below: true,
+    };
+    Ok([("/".to_owned(), root)].into())
 }
 
 /// Makes the rows of some paths anew.
@@ -63,11 +64,7 @@ pub(super) fn refreshed(tree: Arc<Tree>, at: Revision, places: BTreeMap<String, 
 
 fn inserted(tree: Arc<Tree>, at: Revision, places: BTreeMap<String, Place>) -> Edits {
     Box::pin(try_stream! {
-        let mut walk = Walk {
-            view: tree.view(At::Revision(at)).await?,
-            places: places.into_iter().rev().collect(),
-            directories: Vec::new(),
-        };
+        let mut walk = Walk::over(tree.view(At::Revision(at)).await?, places);
         let mut gathered = Gathered::default();
         while let Some((path, ino, inode)) = walk.next().await? {
             gathered.add(walk.view, path, ino, &inode.record).await?;
@@ -84,7 +81,7 @@ fn inserted(tree: Arc<Tree>, at: Revision, places: BTreeMap<String, Place>) -> E
 }
 
 /// Goes over places, and over what is below them, with a page of names in mind for each level.
-struct Walk<'v> {
+pub(super) struct Walk<'v> {
     view: View<'v>,
     /// The next is the last.
     places: Vec<(String, Place)>,
@@ -92,8 +89,16 @@ struct Walk<'v> {
     directories: Vec<(String, u64, Option<String>)>,
 }
 
-impl Walk<'_> {
-    async fn next(&mut self) -> Result<Option<(String, u64, Arc<CachedInode>)>> {
+impl<'v> Walk<'v> {
+    pub(super) fn over(view: View<'v>, places: BTreeMap<String, Place>) -> Self {
+        Self {
+            view,
+            places: places.into_iter().rev().collect(),
+            directories: Vec::new(),
+        }
+    }
+
+    pub(super) async fn next(&mut self) -> Result<Option<(String, u64, Arc<CachedInode>)>> {
         loop {
             tokio::task::coop::consume_budget().await;
             if let Some((path, place)) = self.places.pop() {

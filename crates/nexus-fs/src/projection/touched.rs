@@ -32,10 +32,18 @@ pub(super) struct Place {
 impl Touched {
     pub(super) fn by(records: &[Record]) -> Self {
         let mut touched = Self::default();
-        for change in records.iter().flat_map(|record| &record.changes) {
-            touched.add(change);
-        }
+        touched.add_all(records);
         touched
+    }
+
+    pub(super) fn add_all(&mut self, records: &[Record]) {
+        for change in records.iter().flat_map(|record| &record.changes) {
+            self.add(change);
+        }
+    }
+
+    pub(super) fn names(&self) -> usize {
+        self.names.len()
     }
 
     fn add(&mut self, change: &Change) {

@@ -20,7 +20,7 @@ const RELEASE_SHARE: usize = 4;
 
 /// By how much counts of contents fall, by their keys.
 #[derive(Default)]
-pub(super) struct Released(BTreeMap<Bytes, i64>);
+pub(crate) struct Released(BTreeMap<Bytes, i64>);
 
 /// What the counts of a step become in its transaction.
 #[derive(Default)]
@@ -47,7 +47,7 @@ impl Blobs {
 
 impl Released {
     /// A version that had this record goes with its last state.
-    pub(super) fn version(&mut self, record: &InodeRecord) -> Result<()> {
+    pub(crate) fn version(&mut self, record: &InodeRecord) -> Result<()> {
         if let Some(etag) = record.stored_content()? {
             let key = match record.place {
                 place::CHUNKS => keys::manifest_references(&etag),
@@ -62,6 +62,11 @@ impl Released {
         for (key, count) in other.0 {
             *self.0.entry(key).or_default() += count;
         }
+    }
+
+    /// Lowers the counts, and no more.
+    pub(crate) fn into_ops(self) -> impl Iterator<Item = Op> {
+        self.0.into_iter().map(|(key, count)| Op::Add(key, -count))
     }
 
     pub(super) fn len(&self) -> usize {

@@ -1,12 +1,14 @@
 //! Reading a file as an agent does: by lines, with their numbers.
 
 use nexus_fs::At;
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Kind, Result, Revision};
 use schemars::JsonSchema;
 use serde::Deserialize;
+use serde_json::{Value, json};
 
 use super::Call;
 use crate::answer::{Answer, Lines};
+use crate::operations;
 
 /// Lines that are read if no number is given.
 const LINES: usize = 2_000;
@@ -48,12 +50,13 @@ pub(crate) async fn read(call: &Call<'_>, ask: Read) -> Result<Answer> {
             }
         };
     }
-    let Ok(text) = std::str::from_utf8(&file.bytes) else {
-        return Err(
-            Error::unsupported("the file is neither UTF-8 text nor an image")
-                .with("path", &ask.path)
-                .with("size", file.bytes.len()),
-        );
+    let document;
+    let text = match std::str::from_utf8(&file.bytes) {
+        Ok(text) if !text.starts_with("%PDF-") => text,
+        _ => {
+            document = text_of(call, &ask, file.stat.revision).await?;
+            operations::text(&document, "text")
+        }
     };
     let first = ask.offset.unwrap_or(1).max(1);
     let all = text.lines().count();
@@ -81,6 +84,21 @@ pub(crate) async fn read(call: &Call<'_>, ask: Read) -> Result<Answer> {
         false => format!("[{etag}; end of file]"),
     };
     Ok(lines.and(&note))
+}
+
+/// Of a document, or of a text in another encoding.
+async fn text_of(call: &Call<'_>, ask: &Read, revision: Revision) -> Result<Value> {
+    let no_text = || {
+        Error::unsupported("the file is neither UTF-8 text nor an image, and no document")
+            .with("path", &ask.path)
+    };
+    let at = ask.version.map(|_| revision.to_string());
+    match operations::ask(call, "read_text", json!({"path": ask.path, "at": at})).await {
+        Err(error) if matches!(error.kind(), Kind::WrongType | Kind::Unsupported) => {
+            Err(no_text().because(error))
+        }
+        text => text,
+    }
 }
 
 /// The kind of an image by its first bytes.

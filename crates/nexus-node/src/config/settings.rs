@@ -87,6 +87,27 @@ settings! {
     /// With PostgreSQL: the address of the same database for a role without rights, which asks the
     /// questions. The node lets it read the tables.
     RECORD_READER: "record_reader" = "";
+    /// Most memory for the indexes of search, of all zones together. With 0 there are no search,
+    /// memories and skills.
+    SEARCH_MEMORY: "search.memory" = "1GiB";
+    /// Names of directories that search leaves out, separated by commas.
+    SEARCH_SKIP: "search.skip" = ".git,node_modules,.venv,__pycache__";
+    /// Whether the root zone is indexed when the node starts, and not from the first search on.
+    SEARCH_AT_START: "search.at_start" = "false";
+    /// What lets search go by meaning too: the folder of a model, or an address with the interface of
+    /// OpenAI like http://localhost:11434/v1 (in builds that have it), which is sent every text. None if empty.
+    SEARCH_EMBEDDER: "search.embedder" = "";
+    /// With an address: which of its models.
+    SEARCH_MODEL: "search.model" = "";
+    /// Where its key is: file:PATH, env:VARIABLE or command:LINE. None if empty.
+    SEARCH_KEY: "search.key" = "";
+    /// The address of a language model that reflects on trajectories, with the interface of OpenAI (in
+    /// builds that have it). None if empty.
+    MODEL_URL: "model.url" = "";
+    /// Which of its models.
+    MODEL_NAME: "model.name" = "";
+    /// Where its key is: file:PATH, env:VARIABLE or command:LINE. None if empty.
+    MODEL_KEY: "model.key" = "";
     /// Where nodes keep what they count together and may forget: memory (of this node), none, or a
     /// server of Redis, Valkey or Dragonfly, redis://USER:PASSWORD@HOST:PORT/DATABASE (in builds that
     /// have it).

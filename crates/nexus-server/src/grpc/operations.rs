@@ -60,8 +60,8 @@ async fn answer(shared: Shared, served: Arc<Served>, request: http::Request<Body
 /// Largest message that a method takes: more is refused before it is read.
 fn bytes_max(served: &Served) -> usize {
     match served.row.method.split_once('/') {
-        Some(("Files", _)) => usize::MAX,
-        Some(("Undo", _)) => MANY_NAMES_BYTES_MAX,
+        Some(("Files", _) | ("Skills", "Import")) => usize::MAX,
+        Some(("Undo" | "Search" | "Memories" | "Learning" | "Contexts", _)) => MANY_NAMES_BYTES_MAX,
         _ => FEW_NAMES_BYTES_MAX,
     }
 }

@@ -3,6 +3,7 @@
 use http::HeaderMap;
 use nexus_fs::{At, Etag, Precondition, Session};
 use nexus_kernel::Error;
+use nexus_knowledge::{Asker, Knowledge};
 use nexus_service_api::Context;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -33,6 +34,14 @@ impl Call {
             files,
             headers,
         }
+    }
+
+    pub(super) fn knowledge(&self) -> Result<&Knowledge, Error> {
+        self.shared.services.knowledge()
+    }
+
+    pub(super) fn asker(&self) -> Asker {
+        self.shared.asker(&self.files)
     }
 
     /// What the parameters of a write ask of the file. `force` overrides the rest.
@@ -129,4 +138,12 @@ impl Reply {
 /// The parameters, typed. What is null counts as absent.
 pub(super) fn parse<P: DeserializeOwned>(params: &str) -> Result<P, RpcError> {
     serde_json::from_str(params).map_err(|error| RpcError::bad_params(in_words(&error)))
+}
+
+/// These clients are told `null` or `false` of what is not there.
+pub(super) fn if_found<T>(found: Result<T, Error>) -> Result<Option<T>, Error> {
+    match found {
+        Err(error) if error.kind() == nexus_kernel::Kind::NotFound => Ok(None),
+        found => found.map(Some),
+    }
 }

@@ -105,6 +105,18 @@ impl People {
         Some(self.told(name, &*self.their_agent(who, name).ok()?))
     }
 
+    /// The user who is behind a caller: they themselves, who delegated to them, or whose registered agent they are.
+    #[must_use]
+    pub fn user_behind(&self, who: &Principal) -> Option<String> {
+        let table = self.keys.store.table.load();
+        let first = super::delegation::chain(&table, table.get(who.key_id.as_ref()?)?).last()?;
+        match self.roster.agent_of(&table, first) {
+            Some((_, agent)) => Some(agent.owner.clone()),
+            None => Some(first.record.info.id.clone())
+                .filter(|id| super::roster::is_of_user(&first.record.info, id)),
+        }
+    }
+
     /// Notes that the caller lives; `NotFound` if it is no registered agent.
     pub fn heartbeat(&self, who: &Principal, busy: bool) -> Result<Agent> {
         let table = self.keys.store.table.load();

@@ -101,7 +101,8 @@ impl Tx<'_> {
             if slot.base.is_some() || slot.now.is_some() || slot.row.is_some() {
                 txn.guards.push(slot.guard(key.clone()));
             }
-            if !slot.is_changed() {
+            let is_erased = slot.row.is_some() && slot.now.is_some() && self.erased.contains(ino);
+            if !slot.is_changed() && !is_erased {
                 continue;
             }
             if let Some((record, since)) = &slot.base {

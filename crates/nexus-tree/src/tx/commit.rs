@@ -67,7 +67,7 @@ impl Tx<'_> {
         let Some(meter) = &self.tree().meter else {
             return Ok(None);
         };
-        let (mut stored, mut shown) = (Load::default(), Load::default());
+        let (mut stored, mut shown) = (Load::default() - self.erased_load, Load::default());
         let mut fetched = Load::default();
         for slot in self.inodes.values().filter(|slot| slot.is_changed()) {
             let before = slot.base.as_ref().map(|(record, _)| record);
@@ -143,6 +143,7 @@ impl Tx<'_> {
             detaches: self.detaches,
             pinned: self.pinned,
             orphans: self.orphans,
+            erased: self.erased,
             _removals: self.removals,
         }
     }
@@ -214,6 +215,7 @@ struct Effect {
     pinned: Vec<Arc<Pinned>>,
     /// Inodes that lose their last name and were open when this was decided.
     orphans: Vec<u64>,
+    erased: BTreeSet<u64>,
     /// Keep those that are removed from being opened until there is an answer.
     _removals: Vec<Removal>,
 }
@@ -225,13 +227,18 @@ impl Effect {
         for (parent, name) in changed(&self.dentries) {
             cache.change_dentry(&mut changing, *parent, name);
         }
-        for ino in changed(&self.inodes) {
+        for ino in self.changed_inodes() {
             cache.change_inode(&mut changing, *ino);
         }
         for dir in &self.touched {
             cache.change_time(&mut changing, *dir);
         }
         changing
+    }
+
+    fn changed_inodes(&self) -> impl Iterator<Item = &u64> {
+        let others = changed(&self.inodes).filter(|ino| !self.erased.contains(ino));
+        others.chain(&self.erased)
     }
 
     fn settle(&mut self, tree: &Arc<Tree>, changing: Changing, answer: &Result<Commit>) {
@@ -263,8 +270,12 @@ impl Effect {
             let now = self.dentries[&(*parent, name.clone())].now;
             tree.cache.changed_dentry(revision, *parent, name, now);
         }
-        for ino in changed(&self.inodes) {
-            let now = self.inodes[ino].now.clone();
+        for ino in self.changed_inodes() {
+            // What a fork shows is worked out again, with the revision of the fork.
+            let now = self.inodes[ino]
+                .now
+                .clone()
+                .filter(|_| !self.erased.contains(ino));
             tree.cache.changed_inode(revision, *ino, now);
         }
         for dir in &self.touched {

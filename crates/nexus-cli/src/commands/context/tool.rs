@@ -1,0 +1,93 @@
+//! One call of a tool, on a server of MCP that is started for it.
+
+use std::process::Stdio;
+use std::time::Duration;
+
+use nexus_client::{Error, Result};
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::process::Command;
+
+const WITHIN: Duration = Duration::from_secs(60);
+const SAID_BYTES_MAX: u64 = 4 << 20;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Tool {
+    /// The program and its arguments.
+    command: Vec<String>,
+    pub tool: String,
+    #[serde(default)]
+    arguments: Map<String, Value>,
+}
+
+impl Tool {
+    /// The text that it answers.
+    pub(super) async fn call(&self) -> Result<String> {
+        let called = tokio::time::timeout(WITHIN, self.exchange())
+            .await
+            .unwrap_or_else(|_| Err("it did not answer within 60 seconds".to_owned()));
+        called.map_err(|why| {
+            Error::unavailable("a tool that the manifest names has failed")
+                .with("tool", &self.tool)
+                .with("cause", why.escape_debug())
+        })
+    }
+
+    async fn exchange(&self) -> Result<String, String> {
+        let (program, arguments) = self.command.split_first().ok_or("`command` is empty")?;
+        let server = Command::new(program)
+            .args(arguments)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .kill_on_drop(true)
+            .spawn();
+        let mut server = server.map_err(|why| format!("{program}: {why}"))?;
+        let (mut input, output) = server
+            .stdin
+            .take()
+            .zip(server.stdout.take())
+            .expect("both are pipes");
+        let mut lines = BufReader::new(output.take(SAID_BYTES_MAX)).lines();
+        let client = json!({"protocolVersion": "2025-11-25", "capabilities": {}, "clientInfo": {"name": "nexus", "version": env!("CARGO_PKG_VERSION")}});
+        let messages = [
+            json!({"jsonrpc": "2.0", "id": 1, "method": "initialize", "params": client}),
+            json!({"jsonrpc": "2.0", "method": "notifications/initialized"}),
+            json!({"jsonrpc": "2.0", "id": 2, "method": "tools/call", "params": {"name": self.tool, "arguments": self.arguments}}),
+        ];
+        let mut answer = Value::Null;
+        for message in messages {
+            input
+                .write_all(format!("{message}\n").as_bytes())
+                .await
+                .map_err(|why| why.to_string())?;
+            while message
+                .get("id")
+                .is_some_and(|id| answer["id"] != *id || answer.get("method").is_some())
+            {
+                let line = lines
+                    .next_line()
+                    .await
+                    .ok()
+                    .flatten()
+                    .ok_or("it ended without an answer, or said more than 4 MiB")?;
+                answer = serde_json::from_str(&line).unwrap_or_default();
+            }
+            if let Some(refusal) = answer.get("error") {
+                return Err(refusal["message"].to_string());
+            }
+        }
+        let texts = answer["result"]["content"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(|part| part["text"].as_str());
+        let text = texts.collect::<Vec<_>>().join("\n");
+        if answer["result"]["isError"] == true {
+            Err(text)
+        } else {
+            Ok(text)
+        }
+    }
+}

@@ -1,0 +1,463 @@
+//! `remember`, `recall`, `forget`, `memories`.
+
+use std::path::Path;
+
+use clap::{Args, Subcommand};
+use nexus_api::{
+    Forget, GetMemoryGraph, ListMemoryDirectories, MemoryDirectories, MemoryRelation, MemoryScope,
+    MemoryState, Recall, RegisterMemories, Remember, RememberOutcome, UnregisterMemories,
+    UpdateMemory, ask,
+};
+use nexus_client::Result;
+
+use crate::app::App;
+use crate::exit::Exit;
+use crate::format::{count, printable};
+use crate::io::{STANDARD, read_text};
+use crate::location::RemotePath;
+use crate::shared_args::{WaitArgument, named};
+use crate::{json, points, report};
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+A memory is a file below /memories: edit it, grep it, undo it. What is known already is not stored twice.
+
+Examples:
+  nexus remember 'Billing listens on port 8443' --scope zone
+  nexus remember 'Billing listens on port 9443' --scope zone --supersedes /memories/zone/4f2a91c07be3.md
+  nexus remember 'The staging password is in the vault' --ttl 7d
+  nexus remember 'Ada leads billing' --relation Ada,leads,billing")]
+pub struct RememberCommand {
+    /// What; - is standard input
+    #[arg(required = true, value_name = "TEXT")]
+    words: Vec<String>,
+    /// For whom: agent, user, zone or global; who asks unless given
+    #[arg(long, value_parser = named::<MemoryScope>)]
+    scope: Option<MemoryScope>,
+    /// Among the memories of this registered directory
+    #[arg(long = "in", value_name = "DIRECTORY")]
+    directory: Option<RemotePath>,
+    /// Under this name, in place of what had it
+    #[arg(long)]
+    name: Option<String>,
+    /// Like fact, preference or lesson
+    #[arg(long)]
+    kind: Option<String>,
+    /// From 0 to 1; it halves in 90 days
+    #[arg(long, value_name = "NUMBER")]
+    importance: Option<f64>,
+    /// Its importance does not fade
+    #[arg(long)]
+    pin: bool,
+    /// It is not recalled until it is approved
+    #[arg(long)]
+    pending: bool,
+    /// When it is forgotten: after a while like 7d, or at a time
+    #[arg(long, visible_alias = "until", value_name = "WHEN")]
+    ttl: Option<String>,
+    /// Since when it holds: a time, or a while ago
+    #[arg(long, value_name = "WHEN")]
+    since: Option<String>,
+    /// The memory that ceases to hold by this one
+    #[arg(long, value_name = "PATH")]
+    supersedes: Option<RemotePath>,
+    /// Where you have it from
+    #[arg(long)]
+    source: Option<String>,
+    /// May be given more than once, as may the next two
+    #[arg(long = "tag", value_name = "TAG")]
+    tags: Vec<String>,
+    /// What it is about
+    #[arg(long = "entity", value_name = "NAME")]
+    entities: Vec<String>,
+    /// That one thing has to do with another
+    #[arg(long = "relation", value_name = "SUBJECT,RELATION,OBJECT", value_parser = relation)]
+    relations: Vec<MemoryRelation>,
+}
+
+fn relation(text: &str) -> Result<MemoryRelation, String> {
+    match text
+        .split(',')
+        .map(str::trim)
+        .filter(|part| !part.is_empty())
+        .collect::<Vec<_>>()[..]
+    {
+        [subject, relation, object] => Ok(MemoryRelation {
+            subject: subject.into(),
+            relation: relation.into(),
+            object: object.into(),
+        }),
+        _ => Err("a relation has three parts, like Ada,leads,billing".to_owned()),
+    }
+}
+
+fn text_of(path: Option<RemotePath>) -> Option<String> {
+    path.map(|path| path.to_string())
+}
+
+impl RememberCommand {
+    pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+        let text = if self.words == [STANDARD] {
+            read_text(Path::new(STANDARD)).await?
+        } else {
+            self.words.join(" ")
+        };
+        let forget_after = match &self.ttl {
+            Some(when) => Some(app.moment(when).await?),
+            None => None,
+        };
+        let valid_from = self
+            .since
+            .map(|when| points::past_moment(&when, app.now))
+            .transpose()?;
+        let Self {
+            name,
+            kind,
+            importance,
+            pending,
+            source,
+            tags,
+            entities,
+            relations,
+            ..
+        } = self;
+        let (scope, directory, supersedes) = (
+            self.scope.unwrap_or_default(),
+            text_of(self.directory),
+            text_of(self.supersedes),
+        );
+        let new = ask!(Remember {
+            text,
+            scope,
+            directory,
+            name,
+            kind,
+            importance,
+            pending,
+            source,
+            tags,
+            entities,
+            relations,
+            supersedes,
+            valid_from,
+            forget_after,
+            pinned: self.pin
+        });
+        let done = app.client().await?.call(new).await?;
+        match done.outcome {
+            RememberOutcome::Merged => report::note("this was known already"),
+            RememberOutcome::Recalled => {
+                report::note("this is what was recalled; nothing is stored");
+            }
+            RememberOutcome::Stored | RememberOutcome::Replaced => {}
+        }
+        app.out
+            .show_each(&[done], |done, _| done.memory.path.clone())
+    }
+}
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Each line is a memory, with its path at the end. The status is 1 if there is none.
+
+Examples:
+  nexus recall which port does billing use
+  nexus recall billing port --at 2026-03-01    What held then
+  nexus recall                                 Those that are pinned, then the newest
+  nexus recall --pending                       What waits for approval")]
+pub struct RecallCommand {
+    /// A question, or some words
+    words: Vec<String>,
+    /// Only agent, user, zone or global; or all, which has those of other agents and users too
+    #[arg(long, value_parser = named::<MemoryScope>)]
+    scope: Option<MemoryScope>,
+    /// Only below this directory
+    #[arg(long = "in", value_name = "DIRECTORY")]
+    directory: Option<RemotePath>,
+    /// Only of this kind
+    #[arg(long)]
+    kind: Option<String>,
+    /// Only with this tag; may be given more than once
+    #[arg(long = "tag", value_name = "TAG")]
+    tags: Vec<String>,
+    /// Only about this
+    #[arg(long, value_name = "NAME")]
+    entity: Option<String>,
+    /// Those that wait for approval
+    #[arg(long)]
+    pending: bool,
+    /// Those that held at a time, or a while ago
+    #[arg(long, value_name = "WHEN")]
+    at: Option<String>,
+    /// Most memories: 10 unless given
+    #[arg(long, short = 'n', value_name = "COUNT")]
+    limit: Option<usize>,
+    /// Most tokens: 2000 unless given
+    #[arg(long, value_name = "COUNT")]
+    tokens: Option<usize>,
+    #[command(flatten)]
+    wait: WaitArgument,
+}
+
+impl RecallCommand {
+    pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+        let at = self
+            .at
+            .map(|when| points::past_moment(&when, app.now))
+            .transpose()?;
+        let state = if self.pending {
+            MemoryState::Pending
+        } else {
+            MemoryState::Active
+        };
+        let Self {
+            kind,
+            tags,
+            entity,
+            limit,
+            tokens,
+            ..
+        } = self;
+        let (query, scope, directory) = (
+            Some(self.words.join(" ")),
+            self.scope.unwrap_or_default(),
+            text_of(self.directory),
+        );
+        let recall = ask!(Recall {
+            query,
+            scope,
+            directory,
+            kind,
+            tags,
+            entity,
+            state,
+            at,
+            limit,
+            tokens,
+            wait_ms: self.wait.milliseconds()
+        });
+        let found = app.client().await?.call(recall).await?;
+        found
+            .missing
+            .iter()
+            .for_each(|missing| report::warn(&printable(missing)));
+        if found.left_out > 0 {
+            report::warn(&format!(
+                "there was no room for {} more; raise --tokens",
+                found.left_out
+            ));
+        }
+        if found.memories.is_empty() {
+            app.exit = Exit::Failure;
+        }
+        app.out.show(
+            || json::of(&found),
+            |_| {
+                found
+                    .memories
+                    .iter()
+                    .map(|memory| printable(&memory.cited()))
+                    .collect::<Vec<_>>()
+                    .join("\n")
+            },
+        )
+    }
+}
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+What it said is gone from history, snapshots, forks and the index, and no undo brings it back. `nexus rm`
+removes a memory and keeps its history.
+
+Examples:
+  nexus forget /memories/users/ada/4f2a91c07be3.md")]
+pub struct ForgetCommand {
+    /// As `recall` shows them
+    #[arg(required = true)]
+    paths: Vec<RemotePath>,
+}
+
+impl ForgetCommand {
+    pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+        let client = app.client().await?;
+        for path in self.paths {
+            let gone = client
+                .call(ask!(Forget {
+                    path: path.to_string()
+                }))
+                .await?;
+            app.out.show_each(&[gone], |gone, _| {
+                format!(
+                    "forgot {} and erased {}",
+                    gone.path,
+                    count(gone.versions.into(), "version")
+                )
+            })?;
+        }
+        Ok(())
+    }
+}
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  nexus memories approve /memories/agents/coder/4f2a91c07be3.md
+  nexus memories graph billing
+  nexus memories register /projects/billing/notes")]
+pub struct Memories {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Args, Debug)]
+struct Paths {
+    /// As `recall` shows them
+    #[arg(required = true)]
+    paths: Vec<RemotePath>,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Let memories be recalled that waited for that
+    Approve(Paths),
+    /// Let memories wait for approval
+    Hold(Paths),
+    /// Keep the importance of memories from fading
+    Pin(Paths),
+    /// Let it fade again
+    Unpin(Paths),
+    /// Set the importance of memories
+    Weigh {
+        /// From 0 to 1
+        importance: f64,
+        #[command(flatten)]
+        paths: Paths,
+    },
+    /// Show the relations that memories tell of
+    Graph {
+        /// Only what is near this
+        entity: Option<String>,
+        /// How many relations away: 2 unless given
+        #[arg(long)]
+        depth: Option<usize>,
+    },
+    /// Let the files below a directory be memories; for administrators
+    Register {
+        /// It is made if it is missing
+        path: RemotePath,
+        /// What is kept there
+        #[arg(long)]
+        description: Option<String>,
+    },
+    /// Let them be plain files again
+    Unregister {
+        /// The directory
+        path: RemotePath,
+    },
+    /// List the registered directories
+    Directories,
+}
+
+impl Memories {
+    pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+        let client = app.client().await?;
+        let (Paths { paths }, change) = match self.action {
+            Action::Approve(paths) => (
+                paths,
+                ask!(UpdateMemory {
+                    state: Some(MemoryState::Active)
+                }),
+            ),
+            Action::Hold(paths) => (
+                paths,
+                ask!(UpdateMemory {
+                    state: Some(MemoryState::Pending)
+                }),
+            ),
+            Action::Pin(paths) => (paths, ask!(UpdateMemory { pinned: Some(true) })),
+            Action::Unpin(paths) => (
+                paths,
+                ask!(UpdateMemory {
+                    pinned: Some(false)
+                }),
+            ),
+            Action::Weigh { importance, paths } => (
+                paths,
+                ask!(UpdateMemory {
+                    importance: Some(importance)
+                }),
+            ),
+            Action::Graph { entity, depth } => {
+                return graph(app, ask!(GetMemoryGraph { entity, depth })).await;
+            }
+            Action::Register { path, description } => {
+                return list(
+                    app,
+                    &client
+                        .call(ask!(RegisterMemories {
+                            path: path.to_string(),
+                            description
+                        }))
+                        .await?,
+                );
+            }
+            Action::Unregister { path } => {
+                return list(
+                    app,
+                    &client
+                        .call(ask!(UnregisterMemories {
+                            path: path.to_string()
+                        }))
+                        .await?,
+                );
+            }
+            Action::Directories => {
+                return list(app, &client.call(ListMemoryDirectories::default()).await?);
+            }
+        };
+        for path in paths {
+            let mut change = change.clone();
+            change.path = path.to_string();
+            app.out
+                .show_each(&[client.call(change).await?], |memory, _| memory.cited())?;
+        }
+        Ok(())
+    }
+}
+
+fn list(app: &mut App, all: &MemoryDirectories) -> Result<()> {
+    app.out.show_each(&all.directories, |one, _| {
+        format!(
+            "{}  {}",
+            one.path,
+            one.description.as_deref().unwrap_or_default()
+        )
+    })
+}
+
+async fn graph(app: &mut App, ask: GetMemoryGraph) -> Result<()> {
+    let graph = app.client().await?.call(ask).await?;
+    if graph.truncated {
+        report::warn("there is more; name an entity");
+    }
+    let entities = graph
+        .entities
+        .iter()
+        .map(|entity| format!("{} [{}]", entity.name, entity.memories.join(", ")));
+    let relations = graph.relations.iter().map(|told| {
+        format!(
+            "{} --{}--> {} [{}]",
+            told.relation.subject, told.relation.relation, told.relation.object, told.memory
+        )
+    });
+    app.out.show(
+        || json::of(&graph),
+        |_| {
+            entities
+                .chain(relations)
+                .map(|line| printable(&line))
+                .collect::<Vec<_>>()
+                .join("\n")
+        },
+    )
+}

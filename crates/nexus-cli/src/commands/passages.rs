@@ -1,0 +1,199 @@
+//! `search`.
+
+use clap::{Args, Subcommand};
+use nexus_api::{GetSearchStatus, Hit, SearchMode, SearchPassages, SearchStatus, ask};
+use nexus_client::Result;
+
+use crate::app::App;
+use crate::exit::Exit;
+use crate::format::{count, printable};
+use crate::location::{PastPath, RemotePath};
+use crate::shared_args::{AtArgument, WaitArgument, named};
+use crate::style::{Paint, Style};
+use crate::{json, report};
+
+#[derive(Args, Debug)]
+#[command(
+    args_conflicts_with_subcommands = true,
+    subcommand_negates_reqs = true,
+    disable_help_subcommand = true,
+    after_help = "\
+Words are found in any form and order. Meaning counts too where the node has a model. The status is 1 if
+nothing is found.
+
+Examples:
+  nexus search 'how do we rotate keys' /docs
+  nexus search invoice 2026 --include '*.pdf' --files
+  nexus search 'old port' --at yesterday
+  nexus search status --wait                 Index everything, and list what cannot be read
+  nexus search -- status                     Look for that word"
+)]
+pub struct Search {
+    #[command(subcommand)]
+    action: Option<Action>,
+    /// A question or some words; after them, a path that begins with / is where to look
+    #[arg(required = true, value_name = "WORDS")]
+    words: Vec<String>,
+    /// Only files that match this glob; may be given more than once
+    #[arg(long, short = 'g', value_name = "GLOB")]
+    include: Vec<String>,
+    /// Most passages; neighbours among them are shown as one
+    #[arg(long, short = 'n', value_name = "COUNT", default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..))]
+    limit: u16,
+    /// Only the best passage of each file
+    #[arg(long, short = 'l')]
+    files: bool,
+    /// What to go by: words, meaning or both
+    #[arg(long, default_value = "both", value_parser = named::<SearchMode>)]
+    by: SearchMode,
+    #[command(flatten)]
+    wait: WaitArgument,
+    #[command(flatten)]
+    at: AtArgument,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Show how far the index is, and the files that cannot be read
+    Status {
+        /// Of this directory
+        path: Option<RemotePath>,
+        #[command(flatten)]
+        wait: WaitArgument,
+    },
+}
+
+impl Search {
+    pub(crate) async fn run(mut self, app: &mut App) -> Result<()> {
+        let client = app.client().await?;
+        if let Some(Action::Status { path, wait }) = self.action {
+            let status = client
+                .call(ask!(GetSearchStatus {
+                    path: path.map(|path| path.to_string()),
+                    wait_ms: wait.milliseconds()
+                }))
+                .await?;
+            return app.out.show(|| json::of(&status), |_| told(&status));
+        }
+        let has_more = self.words.len() > 1;
+        // After a question in quotes, whatever follows is a path.
+        let is_quoted = self.words.len() == 2 && self.words[0].contains(' ');
+        let place = self.words.pop_if(|last| {
+            has_more && (is_quoted || ["/", "./", "nx:"].iter().any(|mark| last.starts_with(mark)))
+        });
+        let Ok(mut path) = place.as_deref().unwrap_or("/").parse::<PastPath>();
+        let (at, query, limit) = (
+            self.at.of(&mut path, app).await?,
+            self.words.join(" "),
+            Some(self.limit.into()),
+        );
+        let (path, wait_ms) = (Some(path.as_str().to_owned()), self.wait.milliseconds());
+        let found = client
+            .call(ask!(SearchPassages {
+                query,
+                path,
+                at,
+                limit,
+                wait_ms,
+                include: self.include,
+                one_per_file: self.files,
+                mode: self.by
+            }))
+            .await?;
+        found
+            .missing
+            .iter()
+            .for_each(|missing| report::warn(&printable(missing)));
+        if found.hits.is_empty() {
+            app.exit = Exit::Failure;
+        }
+        app.out.show(
+            || json::of(&found),
+            |style| {
+                found
+                    .hits
+                    .iter()
+                    .map(|hit| shown(hit, style))
+                    .collect::<Vec<_>>()
+                    .join("\n\n")
+            },
+        )
+    }
+}
+
+fn shown(hit: &Hit, style: Style) -> String {
+    let place = [
+        hit.page.map(|page| format!("page {page}")),
+        hit.heading.clone(),
+    ];
+    let words = (!hit.words.is_empty()).then(|| hit.words.join(", "));
+    let why = [
+        words,
+        hit.similarity.map(|near| format!("meaning {near:.2}")),
+        (!hit.copies.is_empty()).then(|| format!("also at {}", hit.copies.join(", "))),
+    ];
+    let why = why
+        .into_iter()
+        .flatten()
+        .reduce(|all, next| format!("{all}; {next}"))
+        .unwrap_or_else(|| "near other words".to_owned());
+    let head = format!(
+        "{}:{}-{}  {}{}",
+        style.paint(Paint::Path, &printable(&hit.path)),
+        hit.first_line,
+        hit.last_line,
+        place
+            .iter()
+            .flatten()
+            .map(|part| printable(&part.replace('\t', " ")) + "  ")
+            .collect::<String>(),
+        style.paint(Paint::Faint, &printable(&format!("({why})")))
+    );
+    let lines = hit.text.lines().filter(|line| !line.trim().is_empty());
+    lines.fold(head, |all, line| {
+        format!("{all}\n    {}", printable(&line.replace('\t', "    ")))
+    })
+}
+
+fn told(status: &SearchStatus) -> String {
+    let model = status
+        .model
+        .as_ref()
+        .zip(status.dimension)
+        .map(|(model, dimension)| format!("{model}, {dimension} dimensions"));
+    let mut lines = vec![
+        format!(
+            "indexed   {} with {}, as of revision {} of {}",
+            count(status.files, "file"),
+            count(status.passages, "passage"),
+            status.revision,
+            status.newest
+        ),
+        format!(
+            "waiting   {} to be read, {} for vectors",
+            status.waiting, status.without_vectors
+        ),
+        format!("no text   {}", count(status.without_text, "file")),
+        format!(
+            "model     {}",
+            model.as_deref().unwrap_or("none, so search goes by words")
+        ),
+    ];
+    lines.extend(
+        status
+            .missing
+            .iter()
+            .map(|missing| format!("missing   {missing}")),
+    );
+    lines.extend(
+        status
+            .unreadable
+            .iter()
+            .map(|file| format!("{}: {}", file.path, file.why)),
+    );
+    lines
+        .iter()
+        .map(|line| printable(line))
+        .collect::<Vec<_>>()
+        .join("\n")
+}

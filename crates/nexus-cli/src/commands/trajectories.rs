@@ -1,0 +1,176 @@
+//! `trajectories`.
+
+use clap::{Args, Subcommand};
+use nexus_api::{
+    AddToTrajectory, GetTrajectory, ListTrajectories, Reflect, StartTrajectory, Trajectory,
+    TrajectoryEvent, TrajectoryEventKind as Happened, ask,
+};
+use nexus_client::Result;
+
+use crate::app::App;
+use crate::format::printable;
+use crate::json;
+use crate::style::Style;
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  id=$(nexus trajectories start 'Fix the flaky login test')
+  nexus trajectories step $id 'Ran it 50 times; it fails at midnight'
+  nexus trajectories end $id --label success --score 0.9
+  nexus trajectories reflect $id")]
+pub struct Trajectories {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Args, Debug)]
+struct Event {
+    /// Of the trajectory
+    id: String,
+    /// What there is to say
+    text: Option<String>,
+    /// A word: the kind of step, how it ended, who judges
+    #[arg(long)]
+    label: Option<String>,
+    /// From 0 to 1
+    #[arg(long)]
+    score: Option<f64>,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Begin one, and print its id
+    Start {
+        /// What is to be done
+        task: String,
+        /// Of the task
+        #[arg(long)]
+        kind: Option<String>,
+    },
+    /// Add what was done, decided or seen
+    Step(Event),
+    /// End one
+    End(Event),
+    /// Judge one, at any time
+    Feedback(Event),
+    /// Mark one whose lessons are to be drawn again
+    Relearn(Event),
+    /// Have the node's language model draw lessons, as memories that wait for approval
+    Reflect {
+        /// Of the trajectory
+        id: String,
+    },
+    /// Show one with its events
+    Show {
+        /// Of the trajectory
+        id: String,
+    },
+    /// List the newest
+    #[command(alias = "ls")]
+    List {
+        /// Only with this, like in_progress
+        #[arg(long)]
+        status: Option<String>,
+        /// Only those that are marked
+        #[arg(long)]
+        relearn: bool,
+        /// Most: 50 unless given
+        #[arg(long, short = 'n', value_name = "COUNT")]
+        limit: Option<usize>,
+    },
+}
+
+impl Trajectories {
+    pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+        let client = app.client().await?;
+        let (
+            kind,
+            Event {
+                id,
+                text,
+                label,
+                score,
+            },
+        ) = match self.action {
+            Action::Step(event) => (Happened::Step, event),
+            Action::End(event) => (Happened::End, event),
+            Action::Feedback(event) => (Happened::Feedback, event),
+            Action::Relearn(event) => (Happened::Relearn, event),
+            Action::Start { task, kind } => {
+                return app.out.show_each(
+                    &[client.call(ask!(StartTrajectory { task, kind })).await?],
+                    |new, _| new.id.clone(),
+                );
+            }
+            Action::Reflect { id } => {
+                return app.out.show_each(
+                    &client.call(ask!(Reflect { id })).await?.memories,
+                    |lesson, _| lesson.cited(),
+                );
+            }
+            Action::List {
+                status,
+                relearn,
+                limit,
+            } => {
+                let found = client
+                    .call(ask!(ListTrajectories {
+                        status,
+                        limit,
+                        needs_relearning: relearn
+                    }))
+                    .await?;
+                return app.out.show_each(&found.trajectories, line);
+            }
+            Action::Show { id } => {
+                let one = client.call(ask!(GetTrajectory { id })).await?;
+                return app.out.show(
+                    || json::of(&one),
+                    |style| {
+                        one.events
+                            .iter()
+                            .map(|event| happened(event, style))
+                            .collect::<Vec<_>>()
+                            .join("\n")
+                    },
+                );
+            }
+        };
+        let event = TrajectoryEvent {
+            kind,
+            label,
+            text,
+            score,
+            ..TrajectoryEvent::default()
+        };
+        app.out.show_each(
+            &[client.call(ask!(AddToTrajectory { id, event })).await?],
+            line,
+        )
+    }
+}
+
+fn line(one: &Trajectory, _: Style) -> String {
+    let score = one
+        .score
+        .map(|score| format!(" {score}"))
+        .unwrap_or_default();
+    format!(
+        "{}  {}{score}  {}  {}",
+        one.id, one.status, one.by, one.task
+    )
+}
+
+fn happened(event: &TrajectoryEvent, style: Style) -> String {
+    let kind = Some(format!("{:?}", event.kind).to_lowercase());
+    let parts = [
+        event.time.map(|time| style.time(time)),
+        event.by.clone(),
+        kind,
+        event.label.clone(),
+        event.score.map(|score| score.to_string()),
+        event.text.clone(),
+    ];
+    printable(&parts.into_iter().flatten().collect::<Vec<_>>().join("  "))
+}

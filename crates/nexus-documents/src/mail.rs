@@ -1,0 +1,53 @@
+//! Messages of e-mail: who wrote to whom, the body, and the names of attachments.
+
+use mail_parser::{Address, MessageParser, MimeHeaders, PartType};
+use nexus_kernel::Result;
+
+use crate::{broken, end_paragraph};
+
+pub(crate) fn text(bytes: &[u8]) -> Result<String> {
+    let message = MessageParser::default().parse(bytes);
+    let message = message.ok_or_else(|| broken("e-mail", "it has no header"))?;
+    let mut text = format!("# {}\n\n", message.subject().unwrap_or("No subject"));
+    let attached: Vec<_> = message
+        .attachments()
+        .filter_map(MimeHeaders::attachment_name)
+        .collect();
+    let facts = [
+        ("From", people(message.from())),
+        ("To", people(message.to())),
+        ("Cc", people(message.cc())),
+        (
+            "Date",
+            message
+                .date()
+                .map(mail_parser::DateTime::to_rfc3339)
+                .unwrap_or_default(),
+        ),
+        ("Attached", attached.join(", ")),
+    ];
+    for (name, value) in facts.iter().filter(|(_, value)| !value.is_empty()) {
+        text += &format!("{name}: {value}\n");
+    }
+    for part in message.text_bodies() {
+        end_paragraph(&mut text);
+        match &part.body {
+            PartType::Text(body) => text += body,
+            PartType::Html(body) => text += &crate::html::text(body),
+            _ => {}
+        }
+    }
+    Ok(text)
+}
+
+fn people(addresses: Option<&Address<'_>>) -> String {
+    let people = addresses.into_iter().flat_map(Address::iter);
+    let people = people.map(|one| {
+        [one.name(), one.address()]
+            .into_iter()
+            .flatten()
+            .collect::<Vec<_>>()
+            .join(" ")
+    });
+    people.collect::<Vec<_>>().join(", ")
+}

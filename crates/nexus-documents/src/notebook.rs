@@ -1,0 +1,38 @@
+//! Notebooks of Jupyter, format 4: cells, and what they printed.
+
+use nexus_kernel::Result;
+use serde_json::Value;
+
+use crate::{broken, end_paragraph};
+
+pub(crate) fn text(json: &str) -> Result<String> {
+    let notebook: Value = serde_json::from_str(json).map_err(|why| broken("notebook", why))?;
+    let cells = notebook["cells"]
+        .as_array()
+        .ok_or_else(|| broken("notebook", "it has no cells"))?;
+    let mut text = String::new();
+    for cell in cells {
+        let source = joined(&cell["source"]);
+        if cell["cell_type"] == "markdown" {
+            text += &source;
+        } else {
+            let outputs = cell["outputs"].as_array().into_iter().flatten();
+            let printed: String = outputs
+                .map(|output| {
+                    joined(&output["text"]) + &joined(&output["data"]["text/plain"]) + "\n"
+                })
+                .collect();
+            text += &format!("```\n{source}\n{printed}```");
+        }
+        end_paragraph(&mut text);
+    }
+    Ok(text)
+}
+
+/// A text is one string, or a list of its lines.
+fn joined(lines: &Value) -> String {
+    match lines {
+        Value::Array(lines) => lines.iter().filter_map(Value::as_str).collect(),
+        text => text.as_str().unwrap_or_default().to_owned(),
+    }
+}

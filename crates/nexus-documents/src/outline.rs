@@ -1,0 +1,238 @@
+//! A text as passages: paragraphs, definitions or rows, each with its lines, page and heading.
+
+use std::ops::Range;
+
+use crate::Layout;
+
+/// Longest passage: about what small models read of a text.
+pub const PASSAGE_BYTES_MAX: usize = 1_000;
+const HEADING_BYTES_MAX: usize = 200;
+/// Longest front matter.
+const FRONT_BYTES_MAX: usize = 64 << 10;
+
+const DEFINES: &str = "class def defmodule enum fn fun func function impl interface macro_rules! message mod module object service struct trait type";
+const MODIFIES: &str = "abstract async const data default export extern final internal open override private protected pub pub(crate) pub(super) public sealed static unsafe";
+
+/// The parts of a text.
+#[derive(Debug, Default)]
+pub struct Outline {
+    /// In order.
+    pub passages: Vec<Passage>,
+    /// For each section, the headings that lead to it, like `Keys > Rotation`, or its definition. The first is empty.
+    pub headings: Vec<String>,
+}
+
+/// What is found as one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Passage {
+    /// Where it is in the text.
+    pub bytes: Range<usize>,
+    /// From 1.
+    pub first_line: u32,
+    /// Included.
+    pub last_line: u32,
+    /// From 1, in a text that has pages.
+    pub page: Option<u32>,
+    /// Among the [`Outline::headings`].
+    pub section: usize,
+}
+
+/// The YAML between two lines of dashes at the beginning of a text, and what follows.
+#[must_use]
+pub fn front_matter(text: &str) -> Option<(&str, &str)> {
+    let mut lines = text.split_inclusive('\n');
+    let start = lines.next().filter(|line| line.trim_end() == "---")?.len();
+    let mut end = start;
+    for line in lines {
+        if line.trim_end() == "---" {
+            return Some((&text[start..end], &text[end + line.len()..]));
+        }
+        end += line.len();
+        if end > FRONT_BYTES_MAX {
+            break;
+        }
+    }
+    None
+}
+
+/// Cuts a text. Front matter is in no passage.
+#[must_use]
+pub fn outline(text: &str, layout: Layout) -> Outline {
+    let front = front_matter(text).filter(|_| layout == Layout::Markdown);
+    let body = front.map_or(0, |(_, body)| text.len() - body.len());
+    let mut cutter = Cutter {
+        outline: Outline {
+            passages: Vec::new(),
+            headings: vec![String::new()],
+        },
+        layout,
+        open: None,
+        has_body: false,
+        page: (layout != Layout::Code && text.contains('\u{c}')).then_some(1),
+        trail: Vec::new(),
+        is_fenced: false,
+    };
+    let mut at = 0;
+    for (number, line) in (1..).zip(text.split_inclusive('\n')) {
+        if at >= body {
+            cutter.take(line, at, number);
+        }
+        at += line.len();
+    }
+    cutter.close();
+    cutter.outline
+}
+
+struct Cutter<'t> {
+    outline: Outline,
+    layout: Layout,
+    open: Option<Passage>,
+    /// Whether the open passage has more than headings.
+    has_body: bool,
+    page: Option<u32>,
+    /// The headings above, each with its level.
+    trail: Vec<(usize, &'t str)>,
+    is_fenced: bool,
+}
+
+impl<'t> Cutter<'t> {
+    fn take(&mut self, line: &'t str, at: usize, number: u32) {
+        if let Some(page) = self.page.filter(|_| line.contains('\u{c}')) {
+            self.close();
+            self.page = Some(page + 1);
+        }
+        let words = line.trim();
+        if words.is_empty() {
+            // A blank line ends what says something by itself.
+            let enough = if self.layout == Layout::Code || self.is_fenced {
+                240
+            } else {
+                24
+            };
+            if self.has_body
+                && self
+                    .open
+                    .as_ref()
+                    .is_some_and(|open| open.bytes.len() >= enough)
+            {
+                self.close();
+            }
+            return;
+        }
+        let heading = self.heading(line);
+        if let Some((level, title)) = heading {
+            self.begin_section(level, title);
+        }
+        self.add(line.trim_end(), at, number);
+        self.has_body |= heading.is_none();
+    }
+
+    fn heading(&mut self, line: &'t str) -> Option<(usize, &'t str)> {
+        let words = line.trim();
+        match self.layout {
+            Layout::Prose => None,
+            Layout::Table => self.trail.is_empty().then_some((0, words)),
+            Layout::Code => is_definition(line).then(|| {
+                (
+                    line.len() - line.trim_start().len(),
+                    words.trim_end_matches(['{', ':', '(', ' ']),
+                )
+            }),
+            Layout::Markdown => {
+                self.is_fenced ^= words.starts_with("```") || words.starts_with("~~~");
+                let title = line.trim_start_matches('#');
+                let level = line.len() - title.len();
+                (!self.is_fenced && (1..=6).contains(&level) && title.starts_with(' '))
+                    .then(|| (level, title.trim()))
+            }
+        }
+    }
+
+    fn begin_section(&mut self, level: usize, title: &'t str) {
+        // Comments and attributes right above a definition are its own.
+        if self.has_body && self.layout != Layout::Code {
+            self.close();
+        }
+        self.trail.retain(|(above, _)| *above < level);
+        self.trail.push((level, title));
+        let trail: Vec<&str> = self
+            .trail
+            .iter()
+            .map(|(_, title)| &title[..title.floor_char_boundary(HEADING_BYTES_MAX)])
+            .collect();
+        let trail = trail[trail.len().saturating_sub(3)..].join(" > ");
+        let section = self.outline.headings.len();
+        self.outline.headings.push(trail);
+        if let Some(open) = &mut self.open {
+            open.section = section;
+        }
+    }
+
+    fn add(&mut self, mut line: &str, mut at: usize, number: u32) {
+        let most = if self.layout == Layout::Table {
+            PASSAGE_BYTES_MAX / 4
+        } else {
+            PASSAGE_BYTES_MAX
+        };
+        while !line.is_empty() {
+            let piece = first_piece(line);
+            let end = at + piece.len();
+            if self
+                .open
+                .as_ref()
+                .is_some_and(|open| end - open.bytes.start > most)
+            {
+                self.close();
+            }
+            let open = self.open.get_or_insert(Passage {
+                bytes: at..end,
+                first_line: number,
+                last_line: number,
+                page: self.page,
+                section: self.outline.headings.len() - 1,
+            });
+            (open.bytes.end, open.last_line) = (end, number);
+            (line, at) = (&line[piece.len()..], end);
+        }
+    }
+
+    fn close(&mut self) {
+        self.outline.passages.extend(self.open.take());
+        self.has_body = false;
+    }
+}
+
+/// As much of a line as a passage holds: whole sentences if that can be, else whole words.
+fn first_piece(line: &str) -> &str {
+    if line.len() <= PASSAGE_BYTES_MAX {
+        return line;
+    }
+    let most = &line[..line.floor_char_boundary(PASSAGE_BYTES_MAX)];
+    let late = |end: &usize| *end > PASSAGE_BYTES_MAX / 2;
+    let after = |mark: &str| most.rfind(mark).map(|at| at + mark.len()).filter(late);
+    &most[..[". ", "。", " ", ","]
+        .into_iter()
+        .find_map(after)
+        .unwrap_or(most.len())]
+}
+
+/// By the words that most languages have for it; in those like C, by a signature at the margin.
+fn is_definition(line: &str) -> bool {
+    let is_among = |all: &str, word: &str| all.split(' ').any(|one| one == word);
+    let words = line.split([' ', '\t', '<']).filter(|word| !word.is_empty());
+    let (mut modifiers, end) = (0, line.trim_end());
+    for word in words {
+        if is_among(DEFINES, word) {
+            return !end.ends_with([';', ',']) && !end.contains(" = ");
+        }
+        if !is_among(MODIFIES, word) {
+            break;
+        }
+        modifiers += 1;
+    }
+    let before = end.split_once('(').map_or("", |(before, _)| before);
+    let is_typed = before.trim().contains(' ') && !before.contains(['=', '.', '"']);
+    is_typed
+        && end.ends_with(['{', ')'])
+        && (modifiers > 0 || line.starts_with(|first: char| first.is_ascii_alphabetic()))
+}

@@ -1,0 +1,142 @@
+use proptest::prelude::*;
+
+use super::*;
+
+fn read(name: &str, bytes: &[u8]) -> String {
+    text(Format::of(Format::by_name(name), bytes).unwrap(), bytes).unwrap()
+}
+
+fn places(text: &str, layout: Layout) -> Vec<String> {
+    let Outline { passages, headings } = outline(text, layout);
+    let place = |it: &Passage| {
+        format!(
+            "{}-{} {:?} {}",
+            it.first_line, it.last_line, it.page, headings[it.section]
+        )
+    };
+    passages.iter().map(place).collect()
+}
+
+#[test]
+fn text_is_read_in_the_encoding_it_was_saved_in() {
+    let german = "Die Schlüssel werden jährlich geändert, größtenteils im März.\n";
+    let japanese = "鍵は毎年三月に交換します。手順は運用の文書に書いてあります。\n";
+    let wide: Vec<u8> = german.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let latin = encoding_rs::WINDOWS_1252.encode(german).0;
+    for bytes in [
+        &wide,
+        &[&[0xff, 0xfe], &wide[..]].concat(),
+        &latin.to_vec(),
+        &format!("\u{feff}{german}").into_bytes(),
+    ] {
+        assert_eq!(read("a.txt", bytes), german);
+    }
+    assert_eq!(
+        read("a.txt", &encoding_rs::SHIFT_JIS.encode(japanese).0),
+        japanese
+    );
+    assert_eq!(
+        read("a.log", &[german.as_bytes(), &latin].concat()),
+        german.repeat(2)
+    );
+    assert_eq!(
+        read("a.json", br#"{"a": "caf\u00e9\nau \ud83d\ude00 \\n \x"}"#),
+        r#"{"a": "café au 😀 \n \x"}"#
+    );
+}
+
+#[test]
+fn the_content_counts_more_than_the_name() {
+    let of = |name, head: &[u8]| Format::of(Format::by_name(name), head);
+    assert_eq!(of("a.txt", b"%PDF-1.7\n"), Some(Format::Pdf));
+    assert_eq!(of("a.PDF", b"just words"), Some(Format::Plain));
+    assert_eq!(of("export.xls", b"\n<HTML><table>"), Some(Format::Html));
+    assert_eq!(of("a.md", b"\x89PNG\r\n\x1a\n\0\0\0"), None);
+    assert_eq!(of("a.zip", b"PK\x03\x04\0\0photo.jpg"), None);
+    assert_eq!(
+        of("a.zip", b"PK\x03\x04\0\0[Content_Types].xml"),
+        Some(Format::Office)
+    );
+}
+
+#[test]
+fn a_page_is_what_a_browser_shows_of_it() {
+    let page = "<style>p{}</style><h2>Keys &amp; <b>locks</b></h2><script>if (a<b) steal('<p>')</script>\
+                <p>One\n  two<ul><li>a<li>b</ul><table><tr><td>x</td><td>y</td></table>";
+    assert_eq!(
+        read("a.html", page.as_bytes()),
+        "## Keys & locks\n\nOne two\n\n\n- a\n- b\n\n\nx\ty\n\n"
+    );
+    assert_eq!(
+        read("a.html", ("<div>".repeat(50_000) + "deep").as_bytes()),
+        "deep\n\n"
+    );
+}
+
+#[test]
+fn mail_and_notebooks_are_read() {
+    let mail = b"From: Ada <ada@example.org>\r\nSubject: =?ISO-8859-1?Q?Schl=FCssel?=\r\n\
+                 Content-Type: text/html; charset=utf-8\r\nContent-Transfer-Encoding: base64\r\n\r\nPHA+SGVsbG88L3A+\r\n";
+    assert_eq!(
+        read("a.eml", mail),
+        "# Schlüssel\n\nFrom: Ada ada@example.org\n\nHello\n\n"
+    );
+    let cells = br##"{"cells": [{"cell_type": "markdown", "source": ["# Plan"]},
+        {"cell_type": "code", "source": "1 + 1", "outputs": [{"data": {"text/plain": ["2"], "image/png": "AAAA"}}]}]}"##;
+    assert_eq!(read("a.ipynb", cells), "# Plan\n\n```\n1 + 1\n2\n```\n\n");
+}
+
+#[test]
+fn passages_know_their_place() {
+    let markdown = "---\ntitle: x\n---\n# Keys\n\n## Rotation\n\nKeys are rotated each March.\n\n```sh\n# no heading\n```\n## End\nBye\n";
+    assert_eq!(
+        places(markdown, Layout::Markdown),
+        [
+            "4-8 None Keys > Rotation",
+            "10-12 None Keys > Rotation",
+            "13-14 None Keys > End"
+        ]
+    );
+    assert_eq!(
+        places("one\n\u{c}\n\u{c}\nthree\n", Layout::Prose),
+        ["1-1 Some(1) ", "4-4 Some(3) "]
+    );
+    let code = format!(
+        "class Vault:\n    def open(self):\n{}\n    # Shuts it.\n    def close(self):\n        pass\n",
+        "        step()\n".repeat(20)
+    );
+    assert_eq!(
+        places(&code, Layout::Code),
+        [
+            "1-22 None class Vault > def open(self)",
+            "24-26 None class Vault > def close(self)"
+        ]
+    );
+    let table = format!("name;city\n{}", "Ada Lovelace;London\n".repeat(20));
+    assert_eq!(
+        places(&table, Layout::Table),
+        ["1-13 None name;city", "14-21 None name;city"]
+    );
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(18), cases: 64, failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn passages_are_bounded_and_hold_every_word_once(text in "(\\PC{0,700}[\n\u{c}]{1,2}(# |fn |```)?){0,6}", layout in 0..4_usize) {
+        let layout = [Layout::Prose, Layout::Markdown, Layout::Code, Layout::Table][layout];
+        let passages = outline(&text, layout).passages;
+        prop_assert!(passages.iter().all(|passage| passage.bytes.len() <= PASSAGE_BYTES_MAX));
+        let held: String = passages.iter().flat_map(|passage| text[passage.bytes.clone()].split_whitespace()).collect();
+        prop_assert_eq!(held, text.split_whitespace().collect::<String>());
+    }
+
+    #[test]
+    fn any_bytes_are_read_or_refused(bytes: Vec<u8>) {
+        for name in ["a.txt", "a.json", "a.html", "a.eml", "a.ipynb", "a.pdf", "a.docx"] {
+            if let Err(refusal) = text(Format::by_name(name), &bytes) {
+                prop_assert!(refusal.message().contains("damaged"), "{}", refusal);
+            }
+        }
+    }
+}

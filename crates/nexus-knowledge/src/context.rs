@@ -1,0 +1,261 @@
+//! A context: what several sources have, in their order, for as long as there is room.
+
+use std::collections::HashSet;
+
+use futures::{StreamExt, TryStreamExt};
+use nexus_api::{
+    BuildContext, BuiltContext, ContextPart, ContextSource, Recall, Recollection, SearchAnswer,
+    SearchPassages, ask,
+};
+use nexus_fs::{At, FileKind, GlobQuery};
+use nexus_kernel::{Error, Kind, Result, Revision};
+
+use crate::files::point;
+use crate::memories::TOKENS_MAX;
+use crate::search::LIMIT_MAX;
+use crate::texts;
+use crate::tokens::tokens;
+use crate::{Asker, Knowledge, bounded, why};
+
+const SOURCES_MAX: usize = 100;
+/// An answer that depended on how far the index is would not be the same twice.
+const INDEXED_WITHIN_MS: u64 = 60_000;
+const NO_ROOM: &str = "there was no room for it";
+const REPEATED: &str = "it is there already";
+
+struct Builder {
+    built: BuiltContext,
+    /// Tokens that are left of the budget, and of that of the source at hand.
+    room: usize,
+    room_of_source: usize,
+    source: String,
+    /// The paths of what is in it, of passages with their lines.
+    there: HashSet<String>,
+}
+
+impl Builder {
+    fn room(&self) -> usize {
+        self.room.min(self.room_of_source)
+    }
+
+    /// Whole or not at all.
+    fn add(&mut self, element: &str, path: Option<String>, text: &str) {
+        let quoted = |text: &str| {
+            text.replace('&', "&amp;")
+                .replace('"', "&quot;")
+                .replace('<', "&lt;")
+                .replace('\n', " ")
+        };
+        let from = path.as_deref().map_or_else(
+            || format!("name=\"{}\"", quoted(&self.source)),
+            |path| format!("path=\"{}\"", quoted(path)),
+        );
+        // No text ends its element, and poses as another source.
+        let text = text
+            .trim_end()
+            .replace(&format!("</{element}"), &format!("<\\/{element}"));
+        let part = format!("<{element} {from}>\n{text}\n</{element}>\n");
+        let cost = tokens(&part);
+        if path.as_ref().is_some_and(|path| self.there.contains(path)) {
+            return self.leave_out(path, cost, REPEATED.to_owned());
+        }
+        if cost > self.room() {
+            return self.leave_out(path, cost, NO_ROOM.to_owned());
+        }
+        (self.room, self.room_of_source) = (self.room - cost, self.room_of_source - cost);
+        self.there.extend(path.clone());
+        self.built.text += &part;
+        self.built.tokens += cost as u32;
+        self.built.included.push(ContextPart {
+            source: self.source.clone(),
+            path,
+            tokens: cost as u32,
+            why: None,
+        });
+    }
+
+    /// Answers what the search lacked.
+    fn add_hits(&mut self, found: SearchAnswer) -> Vec<String> {
+        for hit in found.hits {
+            let lines = Some(format!("{}:{}-{}", hit.path, hit.first_line, hit.last_line));
+            match self.there.contains(&hit.path) {
+                true => self.leave_out(lines, tokens(&hit.text), REPEATED.to_owned()),
+                false => self.add("passage", lines, &hit.text),
+            }
+        }
+        found.missing
+    }
+
+    fn add_memories(&mut self, found: Recollection) -> Vec<String> {
+        for memory in found.memories {
+            self.add("memory", Some(memory.path), &memory.text);
+        }
+        found.missing
+    }
+
+    fn leave_out(&mut self, path: Option<String>, cost: usize, why: String) {
+        self.built.left_out.push(ContextPart {
+            source: self.source.clone(),
+            path,
+            tokens: cost as u32,
+            why: Some(why),
+        });
+    }
+}
+
+impl Knowledge {
+    /// See [`BuildContext`].
+    ///
+    /// # Errors
+    ///
+    /// What a source answers, with its name; `InvalidArgument` for one that is not of exactly one kind.
+    pub async fn build_context(&self, asker: &Asker, ask: BuildContext) -> Result<BuiltContext> {
+        bounded("sources", Some(ask.sources.len()), 1, SOURCES_MAX)?;
+        let room = bounded("tokens", ask.tokens, 8_000, TOKENS_MAX)?;
+        let revision = asker.files.revision_at(&point(&ask.at)?).await?;
+        let built = BuiltContext {
+            text: String::new(),
+            tokens: 0,
+            revision,
+            included: Vec::new(),
+            left_out: Vec::new(),
+        };
+        let mut builder = Builder {
+            built,
+            room,
+            room_of_source: 0,
+            source: String::new(),
+            there: HashSet::new(),
+        };
+        for (number, mut source) in (1..).zip(ask.sources) {
+            builder.source = source.name.take().unwrap_or_else(|| format!("{number}"));
+            builder.room_of_source = source.tokens.unwrap_or(room);
+            if source.at.as_str().is_empty() {
+                source.at = ask.at.clone();
+            }
+            let before = builder.built.included.len() + builder.built.left_out.len();
+            self.add_source(asker, source, revision, &mut builder)
+                .await
+                .map_err(|error| error.with("source", &builder.source))?;
+            if builder.built.included.len() + builder.built.left_out.len() == before {
+                builder.leave_out(None, 0, "it found nothing".to_owned());
+            }
+        }
+        Ok(builder.built)
+    }
+
+    async fn add_source(
+        &self,
+        asker: &Asker,
+        source: ContextSource,
+        revision: Revision,
+        builder: &mut Builder,
+    ) -> Result<()> {
+        let ContextSource {
+            glob,
+            search,
+            memories,
+            text,
+            path,
+            at,
+            limit,
+            ..
+        } = source;
+        let wait_ms = Some(INDEXED_WITHIN_MS);
+        let missing = match (glob, search, memories, text) {
+            (Some(pattern), None, None, None) => {
+                let at = if at.as_str().is_empty() {
+                    At::Revision(revision)
+                } else {
+                    point(&at)?
+                };
+                let query = GlobQuery {
+                    pattern,
+                    path: path.unwrap_or_else(|| "/".to_owned()),
+                    at,
+                    ..GlobQuery::default()
+                };
+                return self
+                    .add_files(
+                        asker,
+                        query,
+                        bounded("limit", limit, LIMIT_MAX, LIMIT_MAX)?,
+                        builder,
+                    )
+                    .await;
+            }
+            (None, Some(query), None, None) => {
+                let search = ask!(SearchPassages {
+                    query,
+                    path,
+                    at,
+                    limit,
+                    wait_ms
+                });
+                builder.add_hits(self.search(&asker.files, search).await?)
+            }
+            (None, None, query @ Some(_), None) => {
+                let (directory, tokens) = (path, Some(TOKENS_MAX));
+                let recall = ask!(Recall {
+                    query,
+                    directory,
+                    limit,
+                    tokens,
+                    wait_ms
+                });
+                builder.add_memories(self.recall(asker, recall).await?)
+            }
+            (None, None, None, Some(text)) => {
+                builder.add("text", None, &text);
+                return Ok(());
+            }
+            _ => {
+                return Err(Error::invalid(
+                    "a source has exactly one of `glob`, `search`, `memories` and `text`",
+                ));
+            }
+        };
+        missing
+            .into_iter()
+            .for_each(|why| builder.leave_out(None, 0, why));
+        Ok(())
+    }
+
+    async fn add_files(
+        &self,
+        asker: &Asker,
+        query: GlobQuery,
+        limit: usize,
+        builder: &mut Builder,
+    ) -> Result<()> {
+        /// No text has more bytes for a token.
+        const BYTES_A_TOKEN: u64 = 8;
+        let (files, at) = (&asker.files, query.at.clone());
+        let found = files
+            .glob(query)
+            .try_filter(|entry| std::future::ready(entry.kind == FileKind::File));
+        let mut found: Vec<_> = found.take(limit + 1).try_collect().await?;
+        if found.len() > limit {
+            builder.leave_out(
+                found.pop().map(|entry| entry.path),
+                0,
+                format!("it and all later ones are beyond the limit of {limit} files"),
+            );
+        }
+        for entry in found {
+            let file = texts::open(files, &entry.path, at.clone()).await?;
+            if file.format.is_some_and(|format| !format.needs_parser())
+                && file.stat.size > builder.room() as u64 * BYTES_A_TOKEN
+            {
+                builder.leave_out(Some(entry.path), 0, NO_ROOM.to_owned());
+                continue;
+            }
+            match self.index.texts.of(files, file).await {
+                Ok(text) => builder.add("file", Some(entry.path), &text.text),
+                Err(error) if error.kind() == Kind::Unavailable => return Err(error),
+                Err(error) => builder.leave_out(Some(entry.path), 0, why(&error)),
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,133 @@
+//! What is known of one content, wherever it is.
+
+use std::sync::{Arc, OnceLock};
+
+use nexus_documents::{Format, Outline, outline};
+use nexus_fs::Etag;
+use nexus_kernel::{Result, Revision};
+use nexus_ranking::{Analyzer, Digest, DigestBuilder, Vectors};
+
+use crate::note::{self, Facts};
+use crate::room::{Room, Taken};
+use crate::texts::Text;
+
+/// What of front matter finds a text.
+const KEYWORDS: [&str; 4] = ["title", "description", "tags", "entities"];
+
+/// Filled in by the workers, once.
+pub(crate) struct Content {
+    pub reading: OnceLock<Reading>,
+    /// Or why it gets none.
+    pub(super) vectors: OnceLock<Result<(Vectors, Taken), Box<str>>>,
+    pub etag: Etag,
+    pub(super) named: Format,
+    pub(super) size: u64,
+    /// Where it was first seen.
+    pub(super) origin: (Box<str>, Revision),
+    _room: Taken,
+}
+
+pub(crate) enum Reading {
+    Text(Read),
+    NoText,
+    Failed(Box<str>),
+}
+
+pub(crate) struct Read {
+    pub digest: Digest,
+    /// As a memory; or what is wrong with it as one.
+    pub facts: Result<Facts, Box<str>>,
+    _room: Taken,
+}
+
+impl Content {
+    pub(super) fn new(
+        (etag, named): (Etag, Format),
+        size: u64,
+        origin: (Box<str>, Revision),
+        room: &Arc<Room>,
+    ) -> Result<Self> {
+        let room = room.take(size_of::<Self>() * 3 / 2 + origin.0.len())?;
+        Ok(Self {
+            reading: OnceLock::new(),
+            vectors: OnceLock::new(),
+            etag,
+            named,
+            size,
+            origin,
+            _room: room,
+        })
+    }
+
+    pub(crate) fn read(&self) -> Option<&Read> {
+        match self.reading.get()? {
+            Reading::Text(read) => Some(read),
+            Reading::NoText | Reading::Failed(_) => None,
+        }
+    }
+
+    pub(crate) fn vectors(&self) -> Option<&Vectors> {
+        self.vectors
+            .get()?
+            .as_ref()
+            .ok()
+            .map(|(vectors, _)| vectors)
+    }
+
+    /// Why it is not searched, or not by meaning.
+    pub(crate) fn problem(&self) -> Option<String> {
+        match (self.reading.get()?, self.vectors.get()) {
+            (Reading::Failed(why), _) => Some(why.to_string()),
+            (_, Some(Err(why))) => Some(format!("it is found by words only: {why}")),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn is_finished(&self, with_vectors: bool) -> bool {
+        match self.reading.get() {
+            Some(Reading::Text(_)) => !with_vectors || self.vectors.get().is_some(),
+            other => other.is_some(),
+        }
+    }
+}
+
+impl Read {
+    pub(super) fn of(
+        Text { text, format }: &Text,
+        analyzer: &mut Analyzer,
+        room: &Arc<Room>,
+    ) -> Result<Self> {
+        let front = (*format == Format::Markdown)
+            .then(|| note::front_of(text))
+            .flatten()
+            .transpose();
+        let given = front
+            .iter()
+            .flatten()
+            .flat_map(|front| KEYWORDS.map(|name| note::words(front.get(name))));
+        let mut keywords = given.flatten().collect::<Vec<_>>().join(" ");
+        let facts = front.and_then(|front| {
+            front.map_or_else(|| Ok(Facts::default()), |front| Facts::of(&front))
+        });
+        let Outline { passages, headings } = outline(text, format.layout());
+        let mut digest = DigestBuilder::default();
+        for passage in passages {
+            digest.passage(
+                analyzer,
+                passage.section,
+                &[
+                    &text[passage.bytes],
+                    &headings[passage.section],
+                    &std::mem::take(&mut keywords),
+                ],
+            );
+        }
+        let digest = digest.finish();
+        let labels = nexus_documents::front_matter(text).map_or(0, |(yaml, _)| yaml.len());
+        Ok(Self {
+            _room: room.take(digest.bytes() + labels)?,
+            digest,
+            facts: facts.map_err(|error| crate::why(&error).into()),
+        })
+    }
+}

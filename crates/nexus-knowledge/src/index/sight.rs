@@ -1,0 +1,282 @@
+//! The part of the catalog that one caller may read.
+
+use std::sync::Arc;
+
+use nexus_fs::{At, FileKind, ListOptions, NamedFile, Session, Stat};
+use nexus_kernel::{Result, Revision};
+use nexus_ranking::Candidate;
+use nexus_service_api::Target;
+use tokio::sync::{OwnedRwLockReadGuard, RwLock};
+
+use super::catalog::{Catalog, Directory, Edit, File, Files};
+use super::{Content, Index, Read};
+use crate::files::{below, if_there};
+
+/// The catalog does not change while there is one.
+pub(crate) struct Sight {
+    /// Dropped before the catalog is let go of.
+    pub shelves: Vec<Shelf>,
+    /// What any answer from it lacks.
+    pub missing: Vec<String>,
+    catalog: OwnedRwLockReadGuard<Catalog>,
+}
+
+/// The files of one directory.
+pub(crate) struct Shelf {
+    files: Arc<Files>,
+    /// For each, whether it is seen; none if all are.
+    seen: Option<Vec<bool>>,
+}
+
+/// A file on a shelf.
+#[derive(Clone, Copy)]
+pub(crate) struct Seen<'s> {
+    pub shelf: &'s Shelf,
+    pub name: &'s str,
+    pub file: &'s File,
+}
+
+impl Sight {
+    pub(crate) fn revision(&self) -> Revision {
+        self.catalog.revision
+    }
+
+    pub(crate) fn files(&self) -> impl Iterator<Item = Seen<'_>> {
+        self.shelves.iter().flat_map(Shelf::files)
+    }
+
+    pub(super) fn unfinished(&self, with_vectors: bool) -> Vec<Arc<Content>> {
+        let contents = self.files().map(|seen| &seen.file.content);
+        contents
+            .filter(|content| !content.is_finished(with_vectors))
+            .cloned()
+            .collect()
+    }
+}
+
+impl Shelf {
+    /// Empty for the root.
+    pub(crate) fn directory(&self) -> &str {
+        &self.files.directory
+    }
+
+    /// No fewer than are seen.
+    pub(crate) fn len(&self) -> usize {
+        self.files.by_name.len()
+    }
+
+    pub(crate) fn files(&self) -> impl Iterator<Item = Seen<'_>> {
+        let all = self.files.by_name.iter().enumerate();
+        let seen = all.filter(|(number, _)| self.seen.as_ref().is_none_or(|seen| seen[*number]));
+        seen.map(|(_, (name, file))| Seen {
+            shelf: self,
+            name,
+            file,
+        })
+    }
+}
+
+impl<'s> Seen<'s> {
+    pub(crate) fn path(&self) -> String {
+        format!("{}/{}", self.shelf.directory(), self.name)
+    }
+
+    pub(crate) fn candidate(&self, read: &'s Read, weight: f32) -> Candidate<'s> {
+        Candidate {
+            digest: &read.digest,
+            vectors: self.file.content.vectors(),
+            name: &self.file.name,
+            weight,
+        }
+    }
+}
+
+impl Index {
+    /// The catalog may be a moment behind, but the rights are those of now. What is not there is left out.
+    pub(super) async fn sight(&self, files: &Session, paths: &[String]) -> Result<Sight> {
+        let mut places = Vec::new();
+        for path in paths {
+            places.extend(if_there(files.locate(path, At::Latest).await)?);
+        }
+        let catalog = Arc::clone(&self.catalog).read_owned().await;
+        let mut missing = Vec::from_iter(catalog.lack.clone());
+        missing.extend(
+            self.progress
+                .borrow()
+                .problem
+                .as_ref()
+                .map(|why| format!("the index is behind: {why}")),
+        );
+        missing.extend(
+            (catalog.root.ino == 0)
+                .then(|| "the index is still being made; ask again, or wait for it".to_owned()),
+        );
+        missing.extend(
+            places
+                .iter()
+                .filter(|(path, _)| self.skips(path))
+                .map(|(path, _)| {
+                    format!("{path} is left out by the setting `search.skip`; use grep")
+                }),
+        );
+        let mut sight = Sight {
+            shelves: Vec::new(),
+            missing,
+            catalog,
+        };
+        let tops: Vec<String> = places.iter().map(|(path, _)| path.clone()).collect();
+        for (number, (path, inodes)) in places.into_iter().enumerate() {
+            // Links may lead to one place twice.
+            let covers = |(other, top): (usize, &String)| {
+                below(&path, top).is_some_and(|rest| other < number || !rest.is_empty())
+            };
+            if !tops.iter().enumerate().any(covers) {
+                shelve(files, &sight.catalog, &path, inodes, &mut sight.shelves).await?;
+            }
+        }
+        Ok(sight)
+    }
+
+    /// With a catalog of its own, from what the caller can list as of then.
+    pub(super) async fn sight_of_the_past(
+        &self,
+        files: &Session,
+        paths: &[String],
+        revision: Revision,
+    ) -> Result<Sight> {
+        let (at, mut catalog) = (
+            At::Revision(revision),
+            Catalog {
+                revision,
+                ..Catalog::default()
+            },
+        );
+        let mut add = |path: String, stat: &Stat| -> Result<()> {
+            if let Some(etag) = stat
+                .etag
+                .filter(|_| stat.kind == FileKind::File && !self.skips(&path))
+            {
+                let file = self.file(
+                    &path,
+                    revision,
+                    NamedFile {
+                        ino: stat.ino,
+                        etag,
+                        size: stat.size,
+                        modified: stat.modified,
+                    },
+                )?;
+                catalog.apply(Edit::File(path, file));
+            }
+            Ok(())
+        };
+        for path in paths {
+            let ((path, _), stat) = (
+                files.locate(path, at.clone()).await?,
+                files.stat(path, at.clone()).await?,
+            );
+            let mut options = stat.is_dir().then(|| ListOptions {
+                at: at.clone(),
+                recursive: true,
+                details: true,
+                ..ListOptions::default()
+            });
+            while let Some(asked) = options {
+                let page = files.list(&path, asked.clone()).await?;
+                for entry in page.entries {
+                    entry.stat.map_or(Ok(()), |stat| add(entry.path, &stat))?;
+                }
+                options = page.next.map(|next| ListOptions {
+                    cursor: Some(next),
+                    ..asked
+                });
+            }
+            add(path, &stat)?;
+        }
+        let mut shelves = Vec::new();
+        shelve_all(&catalog.root, &mut shelves);
+        Ok(Sight {
+            shelves,
+            missing: Vec::new(),
+            catalog: Arc::new(RwLock::new(catalog)).read_owned().await,
+        })
+    }
+}
+
+/// Enters no directory that is hidden.
+async fn shelve(
+    files: &Session,
+    catalog: &Catalog,
+    path: &str,
+    inodes: Vec<u64>,
+    shelves: &mut Vec<Shelf>,
+) -> Result<()> {
+    let is_there = |ino: u64| inodes.last() == Some(&ino);
+    let Some(top) = catalog.directory(path).filter(|top| is_there(top.ino)) else {
+        let (above, name) = path.rsplit_once('/').unwrap_or_default();
+        shelves.extend(catalog.directory(above).map(|above| {
+            Shelf {
+                seen: Some(
+                    above
+                        .files
+                        .by_name
+                        .iter()
+                        .map(|(other, file)| **other == *name && is_there(file.ino.0))
+                        .collect(),
+                ),
+                files: Arc::clone(&above.files),
+            }
+        }));
+        return Ok(());
+    };
+    let mut open = vec![(top, inodes)];
+    while let Some((directory, inodes)) = open.pop() {
+        let above = &*directory.files.directory;
+        let target = Target {
+            path: if above.is_empty() { "/" } else { above },
+            inodes: &inodes,
+        };
+        if files.sees_all_below(target).await {
+            shelve_all(directory, shelves);
+            continue;
+        }
+        let inner = directory
+            .directories
+            .iter()
+            .map(|(name, inner)| (&**name, inner.ino));
+        let entries: Vec<_> = directory
+            .files
+            .by_name
+            .iter()
+            .map(|(name, file)| (&**name, file.ino.0))
+            .chain(inner)
+            .collect();
+        let mut seen = files.sees_entries(target, &entries).await?;
+        let entered = seen
+            .split_off(directory.files.by_name.len())
+            .into_iter()
+            .zip(directory.directories.values());
+        open.extend(
+            entered
+                .filter(|(is_seen, _)| *is_seen)
+                .rev()
+                .map(|(_, inner)| (inner, [&inodes[..], &[inner.ino]].concat())),
+        );
+        shelves.push(Shelf {
+            files: Arc::clone(&directory.files),
+            seen: Some(seen),
+        });
+    }
+    Ok(())
+}
+
+fn shelve_all(top: &Directory, shelves: &mut Vec<Shelf>) {
+    let mut open = vec![top];
+    while let Some(directory) = open.pop() {
+        shelves.push(Shelf {
+            files: Arc::clone(&directory.files),
+            seen: None,
+        });
+        open.extend(directory.directories.values().rev());
+    }
+}

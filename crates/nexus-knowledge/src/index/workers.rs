@@ -1,0 +1,309 @@
+//! Those who read what is new in the catalog.
+
+use std::sync::{Arc, Weak};
+
+use nexus_documents::{Outline, outline};
+use nexus_fs::At;
+use nexus_kernel::{Error, Kind, Result};
+use nexus_ranking::{Analyzer, Vectors};
+use nexus_service_api::Embedder;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use super::{Content, Index, Read, Reading};
+use crate::meanings::{Meanings, TRY_AGAIN};
+use crate::texts::{self, Opened, Text};
+use crate::{computed, why};
+
+pub(super) const TEXTS: usize = 0;
+const DOCUMENTS: usize = 1;
+const VECTORS: usize = 2;
+
+/// Most files in one piece of work, and the bytes after which it takes no more.
+const FILES_AT_ONCE: usize = 256;
+const BYTES_AT_ONCE: u64 = 1 << 20;
+/// Most texts in one call of a quick model, and of another.
+const QUICK_AT_ONCE: usize = 1_024;
+const SLOW_AT_ONCE: usize = 16;
+
+/// What waits for a worker. The newest is first, and what no file has any more drops out.
+#[derive(Default)]
+pub(super) struct Lane {
+    waiting: Mutex<Vec<Weak<Content>>>,
+    filled: Notify,
+}
+
+impl Lane {
+    pub(super) fn push(&self, content: &Arc<Content>) {
+        let mut waiting = self.waiting.lock();
+        if waiting.len() == waiting.capacity() {
+            waiting.retain(|content| content.strong_count() > 0);
+            let alive = waiting.len();
+            waiting.reserve(alive);
+        }
+        waiting.push(Arc::downgrade(content));
+        self.filled.notify_one();
+    }
+
+    async fn take(&self, most: usize) -> Vec<Arc<Content>> {
+        loop {
+            let (mut taken, mut bytes) = (Vec::new(), 0);
+            while taken.len() < most && bytes < BYTES_AT_ONCE {
+                let Some(next) = self.waiting.lock().pop() else {
+                    break;
+                };
+                taken.extend(next.upgrade().inspect(|content| bytes += content.size));
+            }
+            if !taken.is_empty() {
+                taken.reverse();
+                return taken;
+            }
+            self.filled.notified().await;
+        }
+    }
+
+    /// They come again, after all others.
+    async fn retry(&self, contents: &[Arc<Content>]) {
+        if !contents.is_empty() {
+            self.waiting
+                .lock()
+                .splice(..0, contents.iter().map(Arc::downgrade));
+            sleep(TRY_AGAIN / 10).await;
+        }
+    }
+}
+
+pub(super) fn spawn_on(index: &Arc<Index>, tasks: &mut JoinSet<()>) {
+    for (lane, at_once) in [(TEXTS, FILES_AT_ONCE), (DOCUMENTS, 1)] {
+        let index = Arc::clone(index);
+        tasks.spawn(async move {
+            let analyzer = Arc::default();
+            loop {
+                let contents = index.lanes[lane].take(at_once).await;
+                let again = index.paced(index.read(lane, contents, &analyzer)).await;
+                index.lanes[lane].retry(&again).await;
+            }
+        });
+    }
+    if let Some(model) = index.means.meanings.clone() {
+        let index = Arc::clone(index);
+        tasks.spawn(async move {
+            loop {
+                if let Err(error) = index.embed_next(&model).await {
+                    tracing::debug!(%error, "no vectors are made for now");
+                    index.progress.send_modify(|_| {});
+                    sleep(TRY_AGAIN).await;
+                }
+            }
+        });
+    }
+}
+
+impl Index {
+    /// Answers those whose store is away.
+    async fn read(
+        self: &Arc<Self>,
+        lane: usize,
+        contents: Vec<Arc<Content>>,
+        analyzer: &Arc<Mutex<Analyzer>>,
+    ) -> Vec<Arc<Content>> {
+        let (mut texts, mut again) = (Vec::new(), Vec::new());
+        for content in contents {
+            let text = match self.open(&content).await {
+                Ok(Opened { format: None, .. }) => Err(None),
+                Ok(Opened {
+                    format: Some(format),
+                    ..
+                }) if format.needs_parser() && lane == TEXTS => {
+                    self.lanes[DOCUMENTS].push(&content);
+                    continue;
+                }
+                Ok(file) => self.texts.of(&self.files, file).await.map_err(Some),
+                Err(error) => Err(Some(error)),
+            };
+            match text {
+                Ok(text) => texts.push((content, text)),
+                Err(Some(error)) if error.kind() == Kind::Unavailable => again.push(content),
+                Err(error) => {
+                    _ = content.reading.set(
+                        error.map_or(Reading::NoText, |error| Reading::Failed(why(&error).into())),
+                    );
+                }
+            }
+        }
+        let (index, analyzer) = (Arc::clone(self), Arc::clone(analyzer));
+        let all: Vec<_> = texts
+            .iter()
+            .map(|(content, _)| Arc::clone(content))
+            .collect();
+        if let Err(error) = computed(move || index.digest(texts, &mut analyzer.lock())).await {
+            all.iter()
+                .for_each(|content| _ = content.reading.set(Reading::Failed(why(&error).into())));
+        }
+        again
+    }
+
+    fn digest(&self, texts: Vec<(Arc<Content>, Text)>, analyzer: &mut Analyzer) {
+        for (content, text) in texts {
+            let read = Read::of(&text, analyzer, &self.means.room);
+            let _ = content
+                .reading
+                .set(read.map_or_else(|full| Reading::Failed(why(&full).into()), Reading::Text));
+            if self.means.meanings.is_some() && content.read().is_some() {
+                self.lanes[VECTORS].push(&content);
+            }
+        }
+    }
+
+    /// Where it was first seen; if history has let go of that, where it is.
+    async fn open(&self, content: &Arc<Content>) -> Result<Opened> {
+        let gone = || Error::not_found("its content is not kept any more");
+        let same = |file: Opened| {
+            if file.etag == content.etag {
+                Ok(file)
+            } else {
+                Err(gone())
+            }
+        };
+        let (path, revision) = &content.origin;
+        match texts::open(&self.files, path, At::Revision(*revision))
+            .await
+            .and_then(same)
+        {
+            Err(error) if error.kind() == Kind::NotFound => {
+                let catalog = self.catalog.read().await;
+                let (path, revision) = (catalog.path_of(content).ok_or(error)?, catalog.revision);
+                drop(catalog);
+                same(texts::open(&self.files, &path, At::Revision(revision)).await?)
+            }
+            opened => opened,
+        }
+    }
+
+    async fn embed_next(&self, model: &Meanings) -> Result<()> {
+        let embedder = &**model.embedder().await?;
+        self.progress.send_modify(|_| {});
+        let mut contents = self.lanes[VECTORS]
+            .take(if embedder.is_quick() {
+                FILES_AT_ONCE
+            } else {
+                SLOW_AT_ONCE
+            })
+            .await;
+        let mut done = self.paced(self.embed(model, embedder, &contents)).await;
+        if done
+            .as_ref()
+            .is_err_and(|error| error.kind() != Kind::Unavailable)
+        {
+            // One of them is refused: which?
+            done = Ok(());
+            for content in contents.iter().filter(|content| !content.is_finished(true)) {
+                match self
+                    .paced(self.embed(model, embedder, std::slice::from_ref(content)))
+                    .await
+                {
+                    Err(error) if error.kind() != Kind::Unavailable => {
+                        _ = content.vectors.set(Err(why(&error).into()));
+                    }
+                    other => done = done.and(other),
+                }
+            }
+            self.progress.send_modify(|_| {});
+        }
+        contents.retain(|content| !content.is_finished(true));
+        self.lanes[VECTORS].retry(&contents).await;
+        done
+    }
+
+    async fn embed(
+        &self,
+        model: &Meanings,
+        embedder: &dyn Embedder,
+        contents: &[Arc<Content>],
+    ) -> Result<()> {
+        let (is_stored, dimension) = (!embedder.is_quick(), embedder.dimension());
+        let kind = |content: &Content| {
+            format!(
+                "{} {} {} {dimension}",
+                texts::VECTORS,
+                content.named.as_str(),
+                embedder.model()
+            )
+        };
+        let vectors_of = |content: &Content, bytes: Vec<u8>| {
+            Vectors::from_bytes(&bytes, content.read()?.digest.passages(), dimension)
+        };
+        let (mut new, mut texts) = (Vec::new(), Vec::new());
+        for content in contents {
+            let kept = if is_stored {
+                self.texts.kept(content.etag, &kind(content)).await
+            } else {
+                None
+            };
+            match kept.and_then(|bytes| vectors_of(content, bytes)) {
+                Some(vectors) => self.hold(content, vectors),
+                None => {
+                    texts.push(
+                        self.texts
+                            .of(&self.files, self.open(content).await?)
+                            .await?,
+                    );
+                    new.push((content, Vec::new()));
+                }
+            }
+        }
+        let mut passages = computed(move || passages_of(&texts))
+            .await?
+            .into_iter()
+            .peekable();
+        while passages.peek().is_some() {
+            let some = passages.by_ref().take(if is_stored {
+                SLOW_AT_ONCE
+            } else {
+                QUICK_AT_ONCE
+            });
+            let (owners, some): (Vec<usize>, Vec<String>) = some.unzip();
+            for (owner, vector) in owners.into_iter().zip(model.embed(some).await?) {
+                Vectors::append(&mut new[owner].1, &vector);
+            }
+        }
+        for (content, bytes) in new {
+            if is_stored {
+                self.texts
+                    .keep(content.etag, &kind(content), bytes.clone())
+                    .await;
+            }
+            self.hold(
+                content,
+                vectors_of(content, bytes)
+                    .ok_or_else(|| Error::invalid("the model gave no vector for each passage"))?,
+            );
+        }
+        Ok(())
+    }
+
+    fn hold(&self, content: &Content, vectors: Vectors) {
+        let room = self.means.room.take(vectors.bytes());
+        let _ = content.vectors.set(
+            room.map(|room| (vectors, room))
+                .map_err(|full| why(&full).into()),
+        );
+    }
+}
+
+/// Each below its heading, with the number of its text.
+fn passages_of(texts: &[Text]) -> Vec<(usize, String)> {
+    let mut all = Vec::new();
+    for (number, Text { text, format }) in texts.iter().enumerate() {
+        let Outline { passages, headings } = outline(text, format.layout());
+        all.extend(passages.into_iter().map(|passage| {
+            (
+                number,
+                format!("{}\n{}", headings[passage.section], &text[passage.bytes]),
+            )
+        }));
+    }
+    all
+}

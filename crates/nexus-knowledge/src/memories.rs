@@ -1,0 +1,369 @@
+//! Memories: the files below `/memories` and below registered directories.
+//!
+//! The first directories below those say for whom a memory is: `agents/ID`, `users/ID`, `zone` or `global`.
+
+use nexus_api::{
+    Memory, MemoryDirectories, MemoryDirectory, MemoryScope, MemorySource, RegisterMemories,
+    UpdateMemory,
+};
+use nexus_fs::{At, MkdirOptions, Session, Stat};
+use nexus_kernel::{Error, Result, Timestamp};
+use nexus_service_api::{Expect, PrincipalKind, RowChange, Service, ServiceRows};
+use serde_json::{Value, json};
+
+use crate::files::{self, at_home, below, if_there};
+use crate::note::{self, Facts, Note};
+use crate::search::rounded;
+use crate::{Asker, Knowledge, check_share};
+
+mod forget;
+mod graph;
+mod recall;
+mod remember;
+
+pub(crate) use forget::forget_what_expires;
+pub(crate) use recall::TOKENS_MAX;
+
+/// Its rows are the registered directories, by path.
+pub(crate) const SERVICE: Service = Service {
+    name: "memories",
+    secret: false,
+};
+const NAME: &str = "memories";
+const DIRECTORIES_MAX: usize = 1_000;
+const ABOUT_BYTES_MAX: usize = 4_096;
+
+/// The directories whose files are memories for one caller; the first is where theirs go.
+pub(crate) struct Roots(Vec<String>);
+
+impl Roots {
+    async fn of(files: &Session, registered: &dyn ServiceRows) -> Result<Self> {
+        let registered = registered
+            .list(None, DIRECTORIES_MAX)
+            .await?
+            .into_iter()
+            .map(|row| row.name);
+        Ok(Self(
+            [at_home(files, NAME), format!("/{NAME}")]
+                .into_iter()
+                .chain(registered)
+                .collect(),
+        ))
+    }
+
+    /// What follows the nearest of them in a path.
+    fn within<'p>(&self, path: &'p str) -> Option<&'p str> {
+        self.0
+            .iter()
+            .filter_map(|root| below(path, root))
+            .min_by_key(|rest| rest.len())
+    }
+
+    fn check<'p>(&self, path: &'p str) -> Result<&'p str> {
+        self.within(path).ok_or_else(|| {
+            Error::invalid("this is not among memories; name a path below /memories, or have an administrator register its directory").with("path", path.escape_debug())
+        })
+    }
+}
+
+/// For whom the memories are that lie there, below a root.
+fn scope_at(within: &str) -> (MemoryScope, &str) {
+    let mut names = within.split('/');
+    match (names.next(), names.next()) {
+        (Some("agents"), Some(id)) => (MemoryScope::Agent, id),
+        (Some("users"), Some(id)) => (MemoryScope::User, id),
+        (Some("global"), _) => (MemoryScope::Global, ""),
+        _ => (MemoryScope::Zone, ""),
+    }
+}
+
+/// The names of a caller's own directories.
+struct Own {
+    /// A user who asks for the scope of an agent has one too.
+    agent: String,
+    user: Option<String>,
+    is_agent: bool,
+}
+
+impl Own {
+    fn of(asker: &Asker) -> Self {
+        let who = &asker.files.context().principal;
+        let name = |id: &str| {
+            id.replace('%', "%25")
+                .replace('/', "%2F")
+                .replace("..", "%2E%2E")
+        };
+        let is_agent = who.kind == PrincipalKind::Agent;
+        Self {
+            agent: name(&if is_agent {
+                who.id.clone()
+            } else {
+                who.actor()
+            }),
+            user: asker.user.as_deref().map(name),
+            is_agent,
+        }
+    }
+
+    /// Whether a scope that is asked for takes in what lies there.
+    fn covers(&self, asked: MemoryScope, within: &str) -> bool {
+        let (scope, id) = scope_at(within);
+        let is_own = match scope {
+            MemoryScope::Agent => id == self.agent,
+            MemoryScope::User => Some(id) == self.user.as_deref(),
+            _ => true,
+        };
+        asked == MemoryScope::All || is_own && (asked == MemoryScope::Mine || asked == scope)
+    }
+
+    fn directory(&self, scope: MemoryScope) -> Result<String> {
+        match (scope, &self.user) {
+            (MemoryScope::Mine | MemoryScope::User, Some(user))
+                if scope == MemoryScope::User || !self.is_agent =>
+            {
+                Ok(format!("users/{user}"))
+            }
+            (MemoryScope::Mine | MemoryScope::Agent, _) => Ok(format!("agents/{}", self.agent)),
+            (MemoryScope::Zone, _) => Ok("zone".to_owned()),
+            (MemoryScope::Global, _) => Ok("global".to_owned()),
+            (MemoryScope::User, _) => Err(Error::invalid(
+                "this agent is no user's; remember it for the scope agent or zone",
+            )),
+            (MemoryScope::All, _) => Err(Error::invalid(
+                "`all` is for recalling; remember it for the scope zone",
+            )),
+        }
+    }
+}
+
+fn memory(
+    roots: &Roots,
+    path: &str,
+    note: &Note,
+    now: Timestamp,
+    written: Timestamp,
+) -> Result<Memory> {
+    let facts = Facts::of(&note.front).map_err(|error| error.with("path", path))?;
+    let text = |value: &Value| value.as_str().map(str::to_owned);
+    let source = |one: &Value| {
+        Some(MemorySource {
+            by: text(&one["by"])?,
+            time: note::time(&one["time"])?,
+            source: text(&one["source"]),
+            wording: text(&one["wording"]),
+        })
+    };
+    let labels = facts.labels().clone();
+    Ok(Memory {
+        path: path.to_owned(),
+        text: note.body.clone(),
+        scope: scope_at(roots.check(path)?.rsplit_once('/').unwrap_or_default().0).0,
+        kind: facts.kind().to_owned(),
+        state: facts.state,
+        importance: rounded(facts.importance),
+        weight: rounded(facts.weight(now, written)),
+        pinned: facts.pinned,
+        tags: labels.tags,
+        entities: labels.entities,
+        relations: labels.relations,
+        sources: note.list("sources").iter().filter_map(source).collect(),
+        valid_from: facts.valid_from(written),
+        valid_until: facts.valid_until(),
+        superseded_by: note.front.get("superseded_by").and_then(text),
+        forget_after: facts.forget_after(),
+        score: None,
+    })
+}
+
+/// A memory whose time is not over.
+async fn read(files: &Session, path: &str) -> Result<(Note, Stat)> {
+    let (text, stat) = files::read(files, path).await?;
+    Ok((
+        living(Some(&text), files.now()).map_err(|error| error.with("path", path))?,
+        stat,
+    ))
+}
+
+fn living(text: Option<&str>, now: Timestamp) -> Result<Note> {
+    match text.map(Note::parse).transpose()? {
+        Some(note) if !Facts::of(&note.front)?.has_expired(now) => Ok(note),
+        _ => Err(Error::not_found(
+            "there is no such memory; `recall` tells their paths",
+        )),
+    }
+}
+
+impl Knowledge {
+    async fn roots(&self, files: &Session) -> Result<Roots> {
+        Roots::of(files, &*self.directories).await
+    }
+
+    /// The memory at a path.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound`; `InvalidArgument` for a path elsewhere, or front matter that cannot be read.
+    pub async fn memory(&self, files: &Session, path: &str) -> Result<Memory> {
+        let (note, stat) = read(files, path).await?;
+        memory(
+            &self.roots(files).await?,
+            path,
+            &note,
+            files.now(),
+            stat.modified,
+        )
+    }
+
+    /// Where the caller's memory of a scope and a name is, or would be.
+    ///
+    /// # Errors
+    ///
+    /// `InvalidArgument` for a name that leads elsewhere, or a scope that the caller has not.
+    pub fn place_of_memory(
+        asker: &Asker,
+        scope: MemoryScope,
+        directory: Option<&str>,
+        name: &str,
+    ) -> Result<String> {
+        name.split('/')
+            .try_for_each(|name| files::check_name("name", name))?;
+        let root = directory.map_or_else(|| at_home(&asker.files, NAME), str::to_owned);
+        Ok(files::join(
+            &root,
+            &format!(
+                "{}/{}.md",
+                Own::of(asker).directory(scope)?,
+                name.trim_end_matches(".md")
+            ),
+        ))
+    }
+
+    /// See [`UpdateMemory`].
+    ///
+    /// # Errors
+    ///
+    /// As [`memory`](Self::memory), and as a write.
+    pub async fn update_memory(&self, files: &Session, ask: UpdateMemory) -> Result<Memory> {
+        check_share("importance", ask.importance)?;
+        let roots = self.roots(files).await?;
+        roots.check(&ask.path)?;
+        let change = |text: Option<&str>| {
+            let mut note = living(text, files.now())?;
+            let given = [
+                ("state", json!(ask.state)),
+                ("pinned", json!(ask.pinned)),
+                ("importance", json!(ask.importance)),
+            ];
+            given
+                .into_iter()
+                .filter(|(_, value)| !value.is_null())
+                .for_each(|(name, value)| note.set(name, value));
+            Ok(note.written())
+        };
+        let (text, stat) = files::rewrite(files, &ask.path, &change).await?;
+        memory(
+            &roots,
+            &ask.path,
+            &Note::parse(&text)?,
+            files.now(),
+            stat.modified,
+        )
+    }
+
+    /// See [`RegisterMemories`].
+    ///
+    /// # Errors
+    ///
+    /// `PermissionDenied` but for administrators, `LimitExceeded` for more than 1,000.
+    pub async fn register_memories(
+        &self,
+        files: &Session,
+        ask: RegisterMemories,
+    ) -> Result<MemoryDirectories> {
+        files.check_administers().await?;
+        let about = json!({"name": ask.name, "description": ask.description}).to_string();
+        if about.len() > ABOUT_BYTES_MAX
+            || self.directories.list(None, DIRECTORIES_MAX).await?.len() == DIRECTORIES_MAX
+        {
+            return Err(Error::limit(
+                "a zone has up to 1000 directories of memories, each with 4096 bytes of name and description",
+            ));
+        }
+        files
+            .mkdir(
+                &ask.path,
+                MkdirOptions {
+                    parents: true,
+                    exist_ok: true,
+                    ..MkdirOptions::default()
+                },
+            )
+            .await?;
+        let (path, _) = files.locate(&ask.path, At::Latest).await?;
+        if path == "/" {
+            return Err(Error::invalid(
+                "then every file could be erased for good; name a directory below the root",
+            ));
+        }
+        self.set_directory(files, path, Some(about)).await
+    }
+
+    /// See [`nexus_api::UnregisterMemories`].
+    ///
+    /// # Errors
+    ///
+    /// `PermissionDenied` but for administrators, `NotFound`.
+    pub async fn unregister_memories(
+        &self,
+        files: &Session,
+        path: &str,
+    ) -> Result<MemoryDirectories> {
+        files.check_administers().await?;
+        let path = path.trim_end_matches('/');
+        if self.directories.get(path).await?.is_none() {
+            return Err(
+                Error::not_found("this directory is not registered for memories")
+                    .with("path", path.escape_debug()),
+            );
+        }
+        self.set_directory(files, path.to_owned(), None).await
+    }
+
+    async fn set_directory(
+        &self,
+        files: &Session,
+        name: String,
+        about: Option<String>,
+    ) -> Result<MemoryDirectories> {
+        let change = RowChange {
+            name,
+            value: about.map(Into::into),
+            expect: Expect::Any,
+        };
+        self.directories.commit(files.context(), &[change]).await?;
+        self.memory_directories(files).await
+    }
+
+    /// See [`nexus_api::ListMemoryDirectories`].
+    ///
+    /// # Errors
+    ///
+    /// Whatever the zone answers.
+    pub async fn memory_directories(&self, files: &Session) -> Result<MemoryDirectories> {
+        let mut directories = Vec::new();
+        let sees_all = files.check_administers().await.is_ok();
+        for row in self.directories.list(None, DIRECTORIES_MAX).await? {
+            if sees_all || if_there(files.stat(&row.name, At::Latest).await)?.is_some() {
+                let about: Value = serde_json::from_slice(&row.value).unwrap_or_default();
+                let [name, description] =
+                    ["name", "description"].map(|field| about[field].as_str().map(str::to_owned));
+                directories.push(MemoryDirectory {
+                    path: row.name,
+                    name,
+                    description,
+                });
+            }
+        }
+        Ok(MemoryDirectories { directories })
+    }
+}

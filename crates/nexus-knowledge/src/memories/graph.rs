@@ -1,0 +1,90 @@
+//! What memories are about, as a graph. It is worked out when it is asked for, so it knows nothing that they do not.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use nexus_api::{GetMemoryGraph, MemoryEntity, MemoryGraph, Recall, ToldRelation, ask};
+use nexus_kernel::Result;
+
+use crate::index::Patience;
+use crate::search::LIMIT_MAX;
+use crate::{Asker, Knowledge, bounded, computed};
+
+const MEMORIES_MAX: usize = 20;
+const DEPTH_MAX: usize = 10;
+
+impl Knowledge {
+    /// See [`GetMemoryGraph`].
+    ///
+    /// # Errors
+    ///
+    /// `InvalidArgument` for a depth beyond 10.
+    pub async fn memory_graph(&self, asker: &Asker, ask: GetMemoryGraph) -> Result<MemoryGraph> {
+        let depth = bounded("depth", ask.depth, 2, DEPTH_MAX)?;
+        let choice = self
+            .choice(
+                asker,
+                ask!(Recall {
+                    scope: ask.scope,
+                    at: ask.at
+                }),
+            )
+            .await?;
+        let sight = self.sight_for(asker, &choice, Patience::Usual).await?;
+        computed(move || {
+            let (mut entities, mut relations) = (BTreeMap::new(), Vec::new());
+            choice.each(&sight, |seen, _, facts| {
+                for name in facts.labels().all_entities() {
+                    let entity =
+                        entities
+                            .entry(name.to_lowercase())
+                            .or_insert_with(|| MemoryEntity {
+                                name: name.clone(),
+                                memories: Vec::new(),
+                            });
+                    if entity.memories.len() < MEMORIES_MAX
+                        && entity.memories.last() != Some(&seen.path())
+                    {
+                        entity.memories.push(seen.path());
+                    }
+                }
+                relations.extend(facts.labels().relations.iter().map(|it| ToldRelation {
+                    relation: it.clone(),
+                    memory: seen.path(),
+                }));
+            });
+            if let Some(entity) = ask.entity {
+                let near = near(entity.to_lowercase(), depth, &relations);
+                entities.retain(|name, _| near.contains(name));
+                relations.retain(|told| ends(told).iter().all(|end| near.contains(end)));
+            }
+            relations.sort_by_cached_key(ends);
+            let truncated = entities.len().max(relations.len()) > LIMIT_MAX;
+            relations.truncate(LIMIT_MAX);
+            MemoryGraph {
+                entities: entities.into_values().take(LIMIT_MAX).collect(),
+                relations,
+                truncated,
+            }
+        })
+        .await
+    }
+}
+
+fn ends(told: &ToldRelation) -> [String; 2] {
+    [&told.relation.subject, &told.relation.object].map(|name| name.to_lowercase())
+}
+
+/// Along relations either way.
+fn near(entity: String, depth: usize, relations: &[ToldRelation]) -> BTreeSet<String> {
+    let mut near = BTreeSet::from([entity]);
+    for _ in 0..depth {
+        let next: Vec<_> = relations
+            .iter()
+            .map(ends)
+            .filter(|ends| ends.iter().any(|end| near.contains(end)))
+            .flatten()
+            .collect();
+        near.extend(next);
+    }
+    near
+}

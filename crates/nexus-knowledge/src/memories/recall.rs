@@ -1,0 +1,290 @@
+//! Finding memories.
+
+use std::cmp::Reverse;
+
+use nexus_api::{MemoryScope, MemoryState, Recall, Recollection};
+use nexus_documents::outline;
+use nexus_fs::{At, Etag};
+use nexus_kernel::{Result, Revision, Timestamp};
+use nexus_ranking::{Wanted, rank};
+
+use super::{Own, Roots, memory};
+use crate::index::{Patience, Read, Seen, Shelf, Sight};
+use crate::note::{Facts, Note};
+use crate::search::{LIMIT_MAX, Lack, rounded};
+use crate::texts::Text;
+use crate::tokens::tokens;
+use crate::{Asker, Knowledge, bounded, computed};
+
+const TOKENS: usize = 2_000;
+pub(crate) const TOKENS_MAX: usize = 2_000_000;
+/// Of a longer memory only a passage is recalled.
+const WHOLE_BYTES_MAX: usize = 2_000;
+
+/// Which memories count.
+pub(super) struct Choice {
+    pub roots: Roots,
+    pub own: Own,
+    pub now: Timestamp,
+    pub ask: Recall,
+    /// Also those that wait for approval.
+    pub in_any_state: bool,
+}
+
+/// What was met besides.
+#[derive(Default)]
+pub(super) struct Met {
+    lack: Lack,
+    /// How many have front matter that cannot be read, and the first.
+    wrong: Option<(u64, String)>,
+    has_expired: bool,
+}
+
+pub(super) struct Chosen {
+    pub path: String,
+    etag: Etag,
+    written: Timestamp,
+    passage: usize,
+    score: Option<f32>,
+}
+
+impl Choice {
+    pub(super) fn each<'s>(
+        &self,
+        sight: &'s Sight,
+        mut take: impl FnMut(Seen<'s>, &'s Read, &'s Facts),
+    ) -> Met {
+        let is_covered = |directory| {
+            self.roots
+                .within(directory)
+                .is_some_and(|within| self.own.covers(self.ask.scope, within))
+        };
+        let mut met = Met::default();
+        for seen in sight
+            .shelves
+            .iter()
+            .filter(|shelf| is_covered(shelf.directory()))
+            .flat_map(Shelf::files)
+        {
+            met.lack.count(&seen.file.content);
+            let Some(read) = seen.file.content.read() else {
+                continue;
+            };
+            match &read.facts {
+                Err(why) => {
+                    met.wrong
+                        .get_or_insert_with(|| (0, format!("{}: {why}", seen.path())))
+                        .0 += 1;
+                }
+                Ok(facts) if facts.has_expired(self.now) => met.has_expired = true,
+                Ok(facts) if self.takes(facts, seen.file.modified) => take(seen, read, facts),
+                Ok(_) => {}
+            }
+        }
+        met
+    }
+
+    fn takes(&self, facts: &Facts, written: Timestamp) -> bool {
+        let Recall {
+            kind,
+            tags,
+            entity,
+            state,
+            at,
+            ..
+        } = &self.ask;
+        (self.in_any_state || facts.state == *state)
+            && (facts.holds(*at, self.now, written) || *state == MemoryState::Pending)
+            && kind.as_ref().is_none_or(|kind| kind == facts.kind())
+            && tags.iter().all(|tag| facts.labels().tags.contains(tag))
+            && entity.as_ref().is_none_or(|entity| {
+                facts
+                    .labels()
+                    .all_entities()
+                    .any(|other| other.to_lowercase() == entity.to_lowercase())
+            })
+    }
+
+    /// Without a question, the newest.
+    fn best(&self, sight: &Sight, wanted: Option<&Wanted>, limit: usize) -> (Vec<Chosen>, Met) {
+        let count = sight.shelves.iter().map(Shelf::len).sum();
+        let (mut all, mut candidates) = (
+            Vec::with_capacity(count),
+            Vec::with_capacity(wanted.map_or(0, |_| count)),
+        );
+        let met = self.each(sight, |seen, read, facts| {
+            all.push((seen, facts));
+            // Importance decides between memories that fit about equally, and lifts none that does not.
+            candidates.extend(wanted.map(|_| {
+                seen.candidate(
+                    read,
+                    0.85 + 0.3 * facts.weight(self.now, seen.file.modified),
+                )
+            }));
+        });
+        let chosen = |seen: &Seen<'_>, passage, score| Chosen {
+            path: seen.path(),
+            etag: seen.file.content.etag,
+            written: seen.file.modified,
+            passage,
+            score,
+        };
+        let Some(wanted) = wanted else {
+            all.sort_by_cached_key(|(seen, facts)| {
+                Reverse((facts.pinned, facts.valid_from(seen.file.modified)))
+            });
+            return (
+                all.iter()
+                    .take(limit)
+                    .map(|(seen, _)| chosen(seen, 0, None))
+                    .collect(),
+                met,
+            );
+        };
+        (
+            rank(&candidates, wanted)
+                .iter()
+                .map(|one| chosen(&all[one.candidate].0, one.passage, Some(one.score)))
+                .collect(),
+            met,
+        )
+    }
+}
+
+impl Knowledge {
+    pub(super) async fn choice(&self, asker: &Asker, ask: Recall) -> Result<Choice> {
+        let roots = self.roots(&asker.files).await?;
+        ask.directory
+            .as_deref()
+            .map(|directory| roots.check(directory))
+            .transpose()?;
+        self.start()?;
+        Ok(Choice {
+            roots,
+            own: Own::of(asker),
+            now: asker.files.now(),
+            ask,
+            in_any_state: false,
+        })
+    }
+
+    pub(super) async fn sight_for(
+        &self,
+        asker: &Asker,
+        choice: &Choice,
+        patience: Patience,
+    ) -> Result<Sight> {
+        let paths = choice
+            .ask
+            .directory
+            .as_ref()
+            .map_or(&choice.roots.0[..], std::slice::from_ref);
+        self.index
+            .look(&asker.files, paths, &At::Latest, patience)
+            .await
+    }
+
+    /// Answers also as of which revision, what is missing, and the choice.
+    pub(super) async fn choose(
+        &self,
+        sight: Sight,
+        choice: Choice,
+        wanted: Option<Wanted>,
+        limit: usize,
+    ) -> Result<(Vec<Chosen>, Revision, Vec<String>, Choice)> {
+        let (revision, mut missing) = (sight.revision(), sight.missing.clone());
+        let by_meaning = wanted
+            .as_ref()
+            .is_some_and(|wanted| wanted.meaning.is_some());
+        let ((chosen, met), choice) =
+            computed(move || (choice.best(&sight, wanted.as_ref(), limit), choice)).await?;
+        if met.has_expired {
+            self.index.has_expired.notify_one();
+        }
+        missing.extend(met.lack.told(by_meaning));
+        missing.extend(
+            met.wrong
+                .map(|(count, first)| format!("{count} left out for a mistake, like {first}")),
+        );
+        Ok((chosen, revision, missing, choice))
+    }
+
+    /// See [`Recall`].
+    ///
+    /// # Errors
+    ///
+    /// As [`search`](Self::search); `InvalidArgument` for a directory that has no memories.
+    pub async fn recall(&self, asker: &Asker, mut ask: Recall) -> Result<Recollection> {
+        let (limit, budget) = (
+            bounded("limit", ask.limit, 10, LIMIT_MAX)?,
+            bounded("tokens", ask.tokens, TOKENS, TOKENS_MAX)?,
+        );
+        let (wanted, mut missing) = match ask
+            .query
+            .as_deref()
+            .filter(|query| !query.trim().is_empty())
+        {
+            Some(query) => self
+                .wanted(query, ask.mode, limit)
+                .await
+                .map(|(wanted, _, missing)| (Some(wanted), missing))?,
+            None => (None, Vec::new()),
+        };
+        // Who approves them is not who wrote them.
+        if ask.state == MemoryState::Pending && ask.scope == MemoryScope::Mine {
+            ask.scope = MemoryScope::All;
+        }
+        let patience = Patience::of(ask.wait_ms);
+        let choice = self.choice(asker, ask).await?;
+        let sight = self.sight_for(asker, &choice, patience).await?;
+        let (chosen, revision, lacking, choice) = self.choose(sight, choice, wanted, limit).await?;
+        missing.extend(lacking);
+        let (mut memories, mut spent, mut left_out) = (Vec::new(), 0, 0);
+        for one in chosen {
+            let Some(text) = self
+                .text_as_indexed(&asker.files, &one.path, one.etag, revision)
+                .await?
+            else {
+                continue;
+            };
+            let mut memory = memory(
+                &choice.roots,
+                &one.path,
+                &excerpt(text, one.passage)?,
+                choice.now,
+                one.written,
+            )?;
+            memory.score = one.score.map(rounded);
+            match spent + tokens(&memory.cited()) {
+                more if more <= budget => {
+                    spent = more;
+                    memories.push(memory);
+                }
+                _ => left_out += 1,
+            }
+        }
+        Ok(Recollection {
+            memories,
+            tokens: spent as u32,
+            left_out,
+            revision,
+            missing,
+        })
+    }
+}
+
+fn excerpt(Text { text, format }: Text, passage: usize) -> Result<Note> {
+    let mut note = match format {
+        nexus_documents::Format::Markdown => Note::parse(&text)?,
+        _ => Note {
+            body: text.trim().to_owned(),
+            ..Note::default()
+        },
+    };
+    if note.body.len() > WHOLE_BYTES_MAX
+        && let Some(passage) = outline(&text, format.layout()).passages.get(passage)
+    {
+        note.body = format!("{} […]", &text[passage.bytes.clone()]);
+    }
+    Ok(note)
+}

@@ -1,0 +1,422 @@
+//! Writing memories, each thing once.
+
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use nexus_api::{
+    Memory, MemoryScope, MemoryState, Recall, Remember, RememberOutcome, Remembered, ask,
+};
+use nexus_fs::time::format_rfc3339;
+use nexus_fs::{At, BatchStep, Session, Stat};
+use nexus_kernel::{Durability, Error, Kind, Result, Timestamp};
+use nexus_ranking::{Query, Term, Wanted, terms_of};
+use serde_json::{Value, json};
+
+use super::{Roots, memory, read, scope_at};
+use crate::files::{if_there, lost_race, over};
+use crate::index::Patience;
+use crate::note::{self, Facts, Note};
+use crate::{Asker, Knowledge, check_share};
+
+const TEXT_BYTES_MAX: usize = 32 << 10;
+const FRONT_BYTES_MAX: usize = 24 << 10;
+const SOURCES_MAX: usize = 20;
+const WORDING_BYTES_MAX: usize = 1_000;
+/// So many of the most similar memories are compared with a new one.
+const COMPARED: usize = 8;
+const INDEXED_WITHIN: Patience = Patience::Words(Duration::from_secs(10));
+const ATTEMPTS_MAX: usize = 16;
+
+/// Words whose absence changes nothing of what is said.
+static IDLE: LazyLock<Vec<Term>> = LazyLock::new(|| {
+    terms_of("a an the that very really just also actually currently note remember please")
+});
+
+/// Whether two texts differ in nothing but case, punctuation, endings and idle words. A likeness by numbers would also
+/// join "on port 80" with "on port 81", and "likes" with "never likes". Signs that carry meaning count.
+fn says_the_same(one: &str, other: &str) -> bool {
+    let gist = |text: &str| {
+        let spaced = text
+            .match_indices('-')
+            .filter(|(at, _)| text[at + 1..].starts_with(|next: char| next.is_ascii_digit()));
+        let signs: String = text
+            .chars()
+            .filter(|it| "+#<>=%$€£¥@/*&|".contains(*it))
+            .chain(spaced.map(|_| '-'))
+            .collect();
+        // `A` and `B` are plans or drives, unless they begin the sentence.
+        let names = text
+            .split_whitespace()
+            .skip(1)
+            .filter(|word| word.trim_end_matches(['.', ',']) == "A")
+            .count();
+        (
+            terms_of(text)
+                .into_iter()
+                .filter(|term| !IDLE.contains(term))
+                .collect::<Vec<_>>(),
+            signs,
+            names,
+        )
+    };
+    gist(one) == gist(other)
+}
+
+/// A file as it is, and as it is to be.
+struct Draft {
+    path: String,
+    before: Option<Stat>,
+    note: Note,
+}
+
+impl Knowledge {
+    /// See [`Remember`].
+    ///
+    /// # Errors
+    ///
+    /// `InvalidArgument` for a text without a word, `LimitExceeded` for a long one; as a write.
+    pub async fn remember(&self, asker: &Asker, mut ask: Remember) -> Result<Remembered> {
+        let files = &asker.files;
+        check(&ask, files)?;
+        let roots = self.roots(files).await?;
+        let (text, recalled) = without_recalled(files, &roots, &ask.text).await?;
+        let Some(query) = Query::new(&text) else {
+            let recalled = recalled.map(|memory| Remembered {
+                memory,
+                outcome: RememberOutcome::Recalled,
+            });
+            return recalled
+                .ok_or_else(|| Error::invalid("there is no word in what is to be remembered"));
+        };
+        ask.text = text;
+        let name = ask
+            .name
+            .clone()
+            .unwrap_or_else(|| format!("{:012x}", self.index.means.entropy.id() >> 80));
+        let path = Self::place_of_memory(asker, ask.scope, ask.directory.as_deref(), &name)?;
+        roots.check(&path)?;
+        let _alone = self.remembering.lock().await;
+        for _ in 0..ATTEMPTS_MAX {
+            let (draft, outcome) = match &ask.name {
+                Some(_) => named(files, &path).await?,
+                None => self.unnamed(asker, &ask, &path, query.clone()).await?,
+            };
+            match write(files, &roots, &ask, draft, outcome).await {
+                Err(error) if lost_race(&error) => {}
+                written => return written.map(|memory| Remembered { memory, outcome }),
+            }
+        }
+        Err(Error::conflict(
+            "others kept changing the same memory first; try again",
+        ))
+    }
+
+    /// The memory that says it already, for the same readers or more; else a new one.
+    async fn unnamed(
+        &self,
+        asker: &Asker,
+        ask: &Remember,
+        path: &str,
+        query: Query,
+    ) -> Result<(Draft, RememberOutcome)> {
+        let mut choice = self
+            .choice(
+                asker,
+                ask!(Recall {
+                    directory: ask.directory.clone()
+                }),
+            )
+            .await?;
+        choice.in_any_state = true;
+        let sight = self.sight_for(asker, &choice, INDEXED_WITHIN).await?;
+        let wanted = Wanted {
+            words: Some(query),
+            meaning: None,
+            limit: COMPARED,
+            one_per_file: true,
+        };
+        let (similar, _, _, choice) = self.choose(sight, choice, Some(wanted), COMPARED).await?;
+        let reach = |path: &str| match scope_at(choice.roots.within(path).unwrap_or_default()).0 {
+            MemoryScope::Agent => 0,
+            MemoryScope::User => 1,
+            MemoryScope::Zone => 2,
+            _ => 3,
+        };
+        let is_fit = |other: &str| {
+            other.ends_with(".md")
+                && reach(other) >= reach(path)
+                && Some(other) != ask.supersedes.as_deref()
+        };
+        for other in similar.into_iter().filter(|other| is_fit(&other.path)) {
+            let found = if_there(read(&asker.files, &other.path).await)?;
+            // Who merges into a draft of a wider scope would approve it for all.
+            let is_open = |note: &Note| {
+                reach(&other.path) == reach(path)
+                    || Facts::of(&note.front).is_ok_and(|facts| facts.state == MemoryState::Active)
+            };
+            if let Some((note, stat)) =
+                found.filter(|(note, _)| says_the_same(&note.body, &ask.text) && is_open(note))
+            {
+                return Ok((
+                    Draft {
+                        path: other.path,
+                        before: Some(stat),
+                        note,
+                    },
+                    RememberOutcome::Merged,
+                ));
+            }
+        }
+        Ok((
+            Draft {
+                path: path.to_owned(),
+                before: None,
+                note: Note::default(),
+            },
+            RememberOutcome::Stored,
+        ))
+    }
+}
+
+fn check(ask: &Remember, files: &Session) -> Result<()> {
+    check_share("importance", ask.importance)?;
+    if ask.text.len() > TEXT_BYTES_MAX {
+        return Err(Error::limit(
+            "a memory has at most 32 KiB; write the rest to a file, and remember where it is",
+        )
+        .with("bytes", ask.text.len()));
+    }
+    match ask.forget_after.is_some_and(|end| end <= files.now()) {
+        true => Err(Error::invalid(
+            "the time at which it is to be forgotten has passed",
+        )),
+        false => Ok(()),
+    }
+}
+
+/// Takes out lines as [`Memory::cited`] makes them, and answers the memory of one.
+async fn without_recalled(
+    files: &Session,
+    roots: &Roots,
+    text: &str,
+) -> Result<(String, Option<Memory>)> {
+    let (mut rest, mut recalled) = (String::new(), None);
+    for line in text.split_inclusive('\n') {
+        let cited = line
+            .trim_end()
+            .strip_suffix(']')
+            .and_then(|line| line.rsplit_once(" [/"));
+        if let Some((said, path)) = cited.map(|(said, path)| (terms_of(said), format!("/{path}")))
+            && roots.within(&path).is_some()
+            && let Ok((note, stat)) = read(files, &path).await
+            && let known = terms_of(&note.body)
+            && said.iter().all(|term| known.contains(term))
+        {
+            recalled = Some(memory(roots, &path, &note, files.now(), stat.modified)?);
+        } else {
+            rest += line;
+        }
+    }
+    Ok((rest.trim().to_owned(), recalled))
+}
+
+async fn named(files: &Session, path: &str) -> Result<(Draft, RememberOutcome)> {
+    let before = if_there(files.stat(path, At::Latest).await)?;
+    let outcome = if before.is_some() {
+        RememberOutcome::Replaced
+    } else {
+        RememberOutcome::Stored
+    };
+    Ok((
+        Draft {
+            path: path.to_owned(),
+            before,
+            note: Note::default(),
+        },
+        outcome,
+    ))
+}
+
+/// With the end of what it supersedes, in one commit.
+async fn write(
+    files: &Session,
+    roots: &Roots,
+    ask: &Remember,
+    mut draft: Draft,
+    outcome: RememberOutcome,
+) -> Result<Memory> {
+    let (now, was) = (files.now(), draft.note.front.clone());
+    if outcome != RememberOutcome::Merged {
+        draft.note.body.clone_from(&ask.text);
+        draft
+            .note
+            .set_time("valid_from", Some(ask.valid_from.unwrap_or(now)));
+        draft.note.set("kind", ask.kind.clone());
+        draft.note.set("state", ask.pending.then_some("pending"));
+        draft.note.set_time("forget_after", ask.forget_after);
+    }
+    add(&mut draft.note, ask, files)?;
+    let mut drafts = Vec::new();
+    if let Some(path) = &ask.supersedes {
+        drafts.push(superseded(files, roots, path, ask, &mut draft, now).await?);
+    }
+    let step = |draft: &Draft| BatchStep::Write {
+        path: draft.path.clone(),
+        content: draft.note.written().into(),
+        options: over(draft.before.as_ref()),
+    };
+    let steps: Vec<_> = drafts
+        .iter()
+        .chain(Some(&draft).filter(|draft| draft.note.front != was))
+        .map(step)
+        .collect();
+    if Value::from(draft.note.front.clone()).to_string().len() > FRONT_BYTES_MAX {
+        return Err(Error::limit(
+            "tags, entities, relations and sources of a memory have at most 24 KiB together",
+        ));
+    }
+    match files.batch(steps, Durability::Sync).await {
+        // It is known, though not this caller's to add to.
+        Err(error)
+            if error.kind() == Kind::PermissionDenied
+                && outcome == RememberOutcome::Merged
+                && drafts.is_empty() =>
+        {
+            draft.note.front = was;
+        }
+        written => drop(written?),
+    }
+    memory(
+        roots,
+        &draft.path,
+        &draft.note,
+        now,
+        draft.before.map_or(now, |stat| stat.modified),
+    )
+}
+
+/// What a telling adds. The same teller again adds no source, so that a loop keeps nothing fresh.
+fn add(note: &mut Note, ask: &Remember, files: &Session) -> Result<()> {
+    let facts = Facts::of(&note.front)?;
+    let relations = ask
+        .relations
+        .iter()
+        .map(|it| json!([it.subject, it.relation, it.object]))
+        .collect();
+    let words = |words: &[String]| words.iter().map(|word| json!(word)).collect::<Vec<_>>();
+    for (name, more) in [
+        ("tags", words(&ask.tags)),
+        ("entities", words(&ask.entities)),
+        ("relations", relations),
+    ] {
+        let mut all = if name == "relations" {
+            note.list(name).to_vec()
+        } else {
+            words(&note::words(note.front.get(name)))
+        };
+        for one in more {
+            all.extend((!all.contains(&one)).then_some(one));
+        }
+        note.set(name, all);
+    }
+    let importance = note.front.get("importance").and_then(Value::as_f64);
+    note.set(
+        "importance",
+        [importance, ask.importance]
+            .into_iter()
+            .flatten()
+            .reduce(f64::max),
+    );
+    note.set("pinned", facts.pinned || ask.pinned);
+    note.set_time(
+        "forget_after",
+        facts
+            .forget_after()
+            .zip(ask.forget_after)
+            .map(|(one, other)| one.max(other)),
+    );
+    if !ask.pending {
+        note.set("state", Value::Null);
+    }
+    let mut sources = note.list("sources").to_vec();
+    let by = files.context().principal.actor();
+    if !sources
+        .iter()
+        .any(|known| known["by"] == by && known["source"].as_str() == ask.source.as_deref())
+    {
+        let wording =
+            Some(&ask.text).filter(|text| **text != note.body && text.len() <= WORDING_BYTES_MAX);
+        let mut source = Note::default();
+        [
+            ("by", Some(&by)),
+            ("source", ask.source.as_ref()),
+            ("wording", wording),
+        ]
+        .into_iter()
+        .for_each(|(name, value)| source.set(name, value.cloned()));
+        source.set("time", format_rfc3339(files.now()));
+        sources.push(source.front.into());
+        sources.drain(1..sources.len().saturating_sub(SOURCES_MAX - 1).max(1));
+        note.set("sources", sources);
+    }
+    Ok(())
+}
+
+async fn superseded(
+    files: &Session,
+    roots: &Roots,
+    path: &str,
+    ask: &Remember,
+    new: &mut Draft,
+    now: Timestamp,
+) -> Result<Draft> {
+    roots.check(path)?;
+    let (mut note, stat) = read(files, path).await?;
+    let (facts, end) = (Facts::of(&note.front)?, ask.valid_from.unwrap_or(now));
+    let refusal = match note.front.get("superseded_by") {
+        Some(other) => Error::conflict("it is superseded already; supersede the later one")
+            .with("by", other.as_str().unwrap_or_default()),
+        None if path == new.path || ask.pending => {
+            Error::invalid("only another memory, and one that needs no approval, can supersede it")
+        }
+        None if end < facts.valid_from(stat.modified) => {
+            Error::invalid("it would cease to hold before it began to; name a later time")
+        }
+        None => {
+            note.set_time("valid_from", Some(facts.valid_from(stat.modified)));
+            note.set_time("valid_until", Some(end));
+            note.set("superseded_by", new.path.clone());
+            new.note.set("supersedes", path);
+            return Ok(Draft {
+                path: path.to_owned(),
+                before: Some(stat),
+                note,
+            });
+        }
+    };
+    Err(refusal.with("path", path))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::says_the_same;
+
+    #[test]
+    fn only_what_says_nothing_new_is_the_same() {
+        assert!(says_the_same(
+            "The user prefers tabs.",
+            "note that user really prefer TABS"
+        ));
+        for (one, other) in [
+            ("port 8080", "port 8081"),
+            ("Ada likes tea", "Ada never likes tea"),
+            ("Ada owes Bob", "Bob owes Ada"),
+            ("written in C", "written in C++"),
+            ("keep it at 5", "keep it at -5"),
+            ("size < 10", "size > 10"),
+            ("use plan A", "use the plan"),
+        ] {
+            assert!(!says_the_same(one, other), "{one}");
+        }
+    }
+}

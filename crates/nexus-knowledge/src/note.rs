@@ -1,0 +1,329 @@
+//! Markdown with front matter, as programs and people write it.
+
+use nexus_api::{MemoryRelation, MemoryState};
+use nexus_fs::time::{format_rfc3339, parse_rfc3339};
+use nexus_kernel::{Error, Result, Timestamp};
+use serde_json::{Map, Value};
+
+/// Importance halves in so many nanoseconds: 90 days.
+const HALF_LIFE: f32 = 90.0 * 86_400e9;
+const NEVER: Timestamp = Timestamp(i64::MAX);
+
+#[derive(Default)]
+pub(crate) struct Note {
+    /// What Nexus does not know of it stays.
+    pub front: Map<String, Value>,
+    pub body: String,
+}
+
+/// What recalling goes by. It is in memory for every file, so it is small.
+#[derive(Clone)]
+pub(crate) struct Facts {
+    pub state: MemoryState,
+    pub pinned: bool,
+    pub importance: f32,
+    /// When it was last told, and since when it holds: when its file was written, unless it says.
+    told: Option<Timestamp>,
+    valid_from: Option<Timestamp>,
+    valid_until: Timestamp,
+    forget_after: Timestamp,
+    labels: Option<Box<Labels>>,
+}
+
+#[derive(Clone, Default, PartialEq)]
+pub(crate) struct Labels {
+    kind: Option<String>,
+    pub tags: Vec<String>,
+    pub entities: Vec<String>,
+    pub relations: Vec<MemoryRelation>,
+}
+
+/// None for a text without any.
+pub(crate) fn front_of(text: &str) -> Option<Result<Map<String, Value>>> {
+    let (yaml, _) = nexus_documents::front_matter(text)?;
+    // Else the country `no` is false.
+    let options = serde_saphyr::options! { strict_booleans: true, with_snippet: false };
+    let front = serde_saphyr::from_str_with_options::<Option<_>>(yaml, options);
+    Some(front.map(Option::unwrap_or_default).map_err(|problem| {
+        Error::invalid("its front matter is not YAML of names and values; put quotes around a value with a colon").with("problem", problem)
+    }))
+}
+
+impl Note {
+    pub(crate) fn parse(text: &str) -> Result<Self> {
+        let body = nexus_documents::front_matter(text).map_or(text, |(_, body)| body);
+        Ok(Self {
+            front: front_of(text).transpose()?.unwrap_or_default(),
+            body: body.trim().to_owned(),
+        })
+    }
+
+    pub(crate) fn written(&self) -> String {
+        let yaml = serde_saphyr::to_string(&self.front).expect("JSON is YAML");
+        format!("---\n{}\n---\n{}\n", yaml.trim_end(), self.body)
+    }
+
+    /// What says nothing is left out.
+    pub(crate) fn set(&mut self, name: &str, value: impl Into<Value>) {
+        match value.into() {
+            Value::Null | Value::Bool(false) => self.front.remove(name),
+            Value::Array(list) if list.is_empty() => self.front.remove(name),
+            value => self.front.insert(name.to_owned(), value),
+        };
+    }
+
+    pub(crate) fn set_time(&mut self, name: &str, time: Option<Timestamp>) {
+        self.set(name, time.map(format_rfc3339));
+    }
+
+    pub(crate) fn list(&self, name: &str) -> &[Value] {
+        self.front
+            .get(name)
+            .and_then(Value::as_array)
+            .map_or(&[], Vec::as_slice)
+    }
+}
+
+/// A list, or words with commas between them.
+pub(crate) fn words(value: Option<&Value>) -> Vec<String> {
+    match value {
+        Some(Value::Array(list)) => list
+            .iter()
+            .map(|one| one.as_str().map_or_else(|| one.to_string(), str::to_owned))
+            .collect(),
+        Some(Value::String(text)) => text
+            .split(',')
+            .map(str::trim)
+            .filter(|word| !word.is_empty())
+            .map(str::to_owned)
+            .collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// A time, or the beginning of a day in UTC.
+pub(crate) fn time(value: &Value) -> Option<Timestamp> {
+    let text = value.as_str()?;
+    ["", "Z", "T00:00:00Z"]
+        .iter()
+        .find_map(|rest| parse_rfc3339(&format!("{text}{rest}")))
+}
+
+/// None if it is not given; `is` says what it has to be.
+fn field<T>(
+    front: &Map<String, Value>,
+    name: &str,
+    is: &str,
+    read: impl Fn(&Value) -> Option<T>,
+) -> Result<Option<T>> {
+    let wrong = || Error::invalid(format!("`{name}` in its front matter must be {is}"));
+    let given = front.get(name).filter(|value| !value.is_null());
+    given.map(|value| read(value).ok_or_else(wrong)).transpose()
+}
+
+impl Default for Facts {
+    fn default() -> Self {
+        Self {
+            state: MemoryState::Active,
+            pinned: false,
+            importance: 0.5,
+            told: None,
+            valid_from: None,
+            valid_until: NEVER,
+            forget_after: NEVER,
+            labels: None,
+        }
+    }
+}
+
+impl Facts {
+    pub(crate) fn of(front: &Map<String, Value>) -> Result<Self> {
+        let when = |name| {
+            field(
+                front,
+                name,
+                "a time like 2026-01-31 or 2026-01-31T12:00:00Z",
+                time,
+            )
+        };
+        let relations = field(
+            front,
+            "relations",
+            "a list of [subject, relation, object]",
+            |list| {
+                let triples: Vec<[String; 3]> = serde_json::from_value(list.clone()).ok()?;
+                Some(
+                    triples
+                        .into_iter()
+                        .map(|[subject, relation, object]| MemoryRelation {
+                            subject,
+                            relation,
+                            object,
+                        })
+                        .collect(),
+                )
+            },
+        );
+        let labels = Labels {
+            kind: field(front, "kind", "a word", |kind| {
+                kind.as_str().map(str::to_owned)
+            })?,
+            tags: words(front.get("tags")),
+            entities: words(front.get("entities")),
+            relations: relations?.unwrap_or_default(),
+        };
+        let state = field(front, "state", "active or pending", |state| {
+            serde_json::from_value(state.as_str()?.to_lowercase().into()).ok()
+        });
+        let importance = field(front, "importance", "from 0 to 1", |number| {
+            number.as_f64().filter(|it| (0.0..=1.0).contains(it))
+        });
+        let pinned = field(front, "pinned", "true or false", Value::as_bool);
+        let sources = front
+            .get("sources")
+            .and_then(Value::as_array)
+            .into_iter()
+            .flatten();
+        Ok(Self {
+            state: state?.unwrap_or_default(),
+            pinned: pinned?.unwrap_or_default(),
+            importance: importance?.unwrap_or(0.5) as f32,
+            told: sources.filter_map(|source| time(&source["time"])).max(),
+            valid_from: when("valid_from")?,
+            valid_until: when("valid_until")?.unwrap_or(NEVER),
+            forget_after: when("forget_after")?.unwrap_or(NEVER),
+            labels: (labels != Labels::default()).then(|| labels.into()),
+        })
+    }
+
+    pub(crate) fn labels(&self) -> &Labels {
+        static NONE: Labels = Labels {
+            kind: None,
+            tags: Vec::new(),
+            entities: Vec::new(),
+            relations: Vec::new(),
+        };
+        self.labels.as_deref().unwrap_or(&NONE)
+    }
+
+    pub(crate) fn kind(&self) -> &str {
+        self.labels().kind.as_deref().unwrap_or("fact")
+    }
+
+    pub(crate) fn valid_from(&self, written: Timestamp) -> Timestamp {
+        self.valid_from.unwrap_or(written)
+    }
+
+    pub(crate) fn valid_until(&self) -> Option<Timestamp> {
+        Some(self.valid_until).filter(|end| *end != NEVER)
+    }
+
+    pub(crate) fn forget_after(&self) -> Option<Timestamp> {
+        Some(self.forget_after).filter(|end| *end != NEVER)
+    }
+
+    pub(crate) fn has_expired(&self, now: Timestamp) -> bool {
+        self.forget_after <= now
+    }
+
+    /// A file that says no beginning holds now, even if its own time is ahead.
+    pub(crate) fn holds(
+        &self,
+        then: Option<Timestamp>,
+        now: Timestamp,
+        written: Timestamp,
+    ) -> bool {
+        (self.valid_from(written.min(now))..self.valid_until).contains(&then.unwrap_or(now))
+    }
+
+    /// What is left of its importance.
+    pub(crate) fn weight(&self, now: Timestamp, written: Timestamp) -> f32 {
+        let age = if self.pinned {
+            0
+        } else {
+            now.0.saturating_sub(self.told.unwrap_or(written).0).max(0)
+        };
+        self.importance * (-(age as f32) / HALF_LIFE).exp2()
+    }
+}
+
+impl Labels {
+    /// Those that it names, and those of its relations.
+    pub(crate) fn all_entities(&self) -> impl Iterator<Item = &String> {
+        self.entities.iter().chain(
+            self.relations
+                .iter()
+                .flat_map(|it| [&it.subject, &it.object]),
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DAY: i64 = 86_400_000_000_000;
+
+    fn facts(yaml: &str) -> Result<Facts> {
+        Facts::of(&Note::parse(&format!("---\r\n{yaml}\r\n---\r\ntext"))?.front)
+    }
+
+    #[test]
+    fn fading_and_expiring_are_two_things() {
+        let (fading, pinned) = (
+            facts("importance: 0.8").unwrap(),
+            facts("pinned: true\nforget_after: 1970-01-03").unwrap(),
+        );
+        let weight =
+            |facts: &Facts, days: i64| facts.weight(Timestamp(days * DAY), Timestamp::EPOCH);
+        assert!((weight(&fading, 180) - 0.2).abs() < 1e-4);
+        assert!(!fading.has_expired(Timestamp(i64::MAX - 1)));
+        assert_eq!(weight(&pinned, 9_000), 0.5);
+        assert_eq!(
+            [2 * DAY - 1, 2 * DAY].map(|now| pinned.has_expired(Timestamp(now))),
+            [false, true]
+        );
+    }
+
+    #[test]
+    fn front_matter_by_hand_is_read_or_its_mistake_named() {
+        assert_eq!(
+            facts("tags: no, 2026").unwrap().labels().tags,
+            ["no", "2026"]
+        );
+        assert_eq!(facts("").unwrap().kind(), "fact");
+        for (yaml, said) in [
+            ("state: aproved", "active or pending"),
+            ("forget_after: soon", "a time like"),
+            ("a: b: c", "not YAML"),
+        ] {
+            assert!(
+                facts(yaml).err().unwrap().message().contains(said),
+                "{yaml}"
+            );
+        }
+    }
+
+    #[test]
+    fn what_is_written_is_read_back_whatever_it_says() {
+        for text in [
+            "---",
+            "a\n---\nstate: pending\n",
+            "no",
+            "1e3",
+            "null",
+            "a: b # c",
+            " x\r\n\ty\u{85}",
+            "",
+        ] {
+            let mut note = Note {
+                body: "---\nbody".into(),
+                ..Note::default()
+            };
+            note.set("tags", vec![text]);
+            note.set("zone", text);
+            let read = Note::parse(&note.written()).unwrap();
+            assert_eq!((read.front, read.body), (note.front, note.body));
+        }
+    }
+}

@@ -1,0 +1,38 @@
+//! The memory that indexes may take.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use nexus_kernel::{Error, Result};
+
+/// Bytes that are free.
+pub(crate) struct Room(AtomicU64);
+
+/// Some of them, until it is dropped.
+pub(crate) struct Taken(Arc<Room>, u64);
+
+impl Room {
+    pub(crate) fn new(bytes: u64) -> Self {
+        Self(bytes.into())
+    }
+
+    pub(crate) fn take(self: &Arc<Self>, bytes: usize) -> Result<Taken> {
+        let bytes = bytes as u64;
+        match self
+            .0
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |free| {
+                free.checked_sub(bytes)
+            }) {
+            Ok(_) => Ok(Taken(Arc::clone(self), bytes)),
+            Err(_) => Err(Error::limit(
+                "the index is full; raise the setting `search.memory` or add to `search.skip`, and restart the node",
+            )),
+        }
+    }
+}
+
+impl Drop for Taken {
+    fn drop(&mut self) {
+        self.0.0.fetch_add(self.1, Ordering::Relaxed);
+    }
+}

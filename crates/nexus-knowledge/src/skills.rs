@@ -1,0 +1,340 @@
+//! Skills: directories with a `SKILL.md`, in three tiers.
+
+use std::collections::BTreeMap;
+
+use nexus_api::{
+    ExportSkill, GetSkill, ImportSkills, InstallSkill, ListSkills, Skill, SkillArchive, SkillList,
+    SkillTier,
+};
+use nexus_fs::{At, BatchStep, FileKind, Session};
+use nexus_kernel::{Durability, Error, Result};
+use nexus_ranking::{Analyzer, Candidate, DigestBuilder, Name, Query, Wanted, rank};
+
+use crate::computed;
+use crate::files::{self, at_home, if_there, join};
+use crate::search::LIMIT_MAX;
+
+mod archive;
+mod format;
+mod package;
+mod proposals;
+
+pub use proposals::{decide, proposals, publish};
+
+use package::{MAIN, Package};
+
+const OF_WORKSPACE: &str = ".agents/skills";
+const SHARED: &str = "/skills/shared";
+/// Most skills that one needs, with those that they need.
+const NEEDED_MAX: usize = 64;
+
+/// The tiers, as one caller has them.
+struct Tiers<'f> {
+    files: &'f Session,
+    workspace: String,
+}
+
+impl<'f> Tiers<'f> {
+    const ALL: [SkillTier; 3] = [SkillTier::Workspace, SkillTier::Shared, SkillTier::System];
+
+    fn of(files: &'f Session, workspace: Option<&str>) -> Self {
+        Self {
+            files,
+            workspace: workspace.map_or_else(
+                || at_home(files, OF_WORKSPACE),
+                |workspace| join(workspace, OF_WORKSPACE),
+            ),
+        }
+    }
+
+    fn directory(&self, tier: SkillTier) -> &str {
+        match tier {
+            SkillTier::Workspace => &self.workspace,
+            SkillTier::Shared => SHARED,
+            SkillTier::System => "/skills/system",
+        }
+    }
+
+    fn tier_of(&self, path: &str) -> Option<SkillTier> {
+        Self::ALL.into_iter().find(|tier| {
+            path.rsplit_once('/')
+                .is_some_and(|(above, _)| above == self.directory(*tier))
+        })
+    }
+
+    /// The directory of a skill in the first of these that has one of its name.
+    async fn find_in(&self, name: &str, directories: Vec<&str>) -> Result<Option<String>> {
+        files::check_name("skill", name)?;
+        for path in directories.iter().map(|directory| join(directory, name)) {
+            if if_there(self.files.stat(&join(&path, MAIN), At::Latest).await)?.is_some() {
+                return Ok(Some(path));
+            }
+        }
+        Ok(None)
+    }
+
+    fn directories(&self, only: Option<SkillTier>) -> Vec<&str> {
+        Self::ALL
+            .into_iter()
+            .filter(|tier| only.is_none_or(|only| only == *tier))
+            .map(|tier| self.directory(tier))
+            .collect()
+    }
+
+    async fn read(&self, name: &str, tier: Option<SkillTier>) -> Result<Package> {
+        let path = match name.starts_with('/') {
+            true => Some(name.trim_end_matches(MAIN).trim_end_matches('/').to_owned()),
+            false => self.find_in(name, self.directories(tier)).await?,
+        };
+        let path = path.ok_or_else(|| {
+            Error::not_found("there is no such skill; list them, or give the path of its directory")
+                .with("skill", name)
+        })?;
+        Package::read(self.files, path).await
+    }
+
+    /// Adds those that they need: from beside them, else from the tiers. What `there` has is left out.
+    async fn complete(&self, packages: &mut Vec<Package>, there: &[&str]) -> Result<()> {
+        let (mut next, given) = (0, packages.len());
+        while let Some(package) = packages.get(next) {
+            let (skill, beside) = (
+                package.described(None),
+                package
+                    .path
+                    .rsplit_once('/')
+                    .map(|(above, _)| above.to_owned()),
+            );
+            for name in &skill.dependencies {
+                if packages.iter().any(|other| other.name() == name)
+                    || self.find_in(name, there.to_vec()).await?.is_some()
+                {
+                    continue;
+                }
+                let found = self
+                    .find_in(
+                        name,
+                        beside
+                            .as_deref()
+                            .into_iter()
+                            .chain(self.directories(None))
+                            .collect::<Vec<_>>(),
+                    )
+                    .await?;
+                let missing = || {
+                    Error::not_found("a skill that it needs is nowhere; install that first")
+                        .with("skill", &skill.name)
+                        .with("needs", name)
+                };
+                packages.push(Package::read(self.files, found.ok_or_else(missing)?).await?);
+                if packages.len() > given + NEEDED_MAX {
+                    return Err(Error::limit("it needs more than 64 other skills")
+                        .with("skill", &skill.name));
+                }
+            }
+            next += 1;
+        }
+        Ok(())
+    }
+
+    /// What puts them into a tier, with what they need, and what they are then.
+    async fn placing(
+        &self,
+        mut packages: Vec<Package>,
+        tier: SkillTier,
+        replace: bool,
+    ) -> Result<(Vec<BatchStep>, SkillList)> {
+        let reachable = Self::ALL
+            .into_iter()
+            .skip_while(|other| *other != tier)
+            .map(|tier| self.directory(tier));
+        self.complete(&mut packages, &reachable.collect::<Vec<_>>())
+            .await?;
+        let (mut steps, mut skills) = (Vec::new(), Vec::new());
+        for mut package in packages {
+            package.check()?;
+            package.path = join(self.directory(tier), package.name());
+            if self.files.exists(&package.path, At::Latest).await? {
+                if !replace {
+                    return Err(Error::already_exists("a skill of this name is there; replace it, or give the new one another name").with("path", &package.path));
+                }
+                steps.push(BatchStep::Remove {
+                    path: package.path.clone(),
+                    recursive: true,
+                    if_match: None,
+                });
+            }
+            steps.extend(package.writes());
+            skills.push(package.described(Some(tier)));
+        }
+        Ok((steps, SkillList { skills }))
+    }
+
+    async fn install(
+        &self,
+        packages: Vec<Package>,
+        tier: SkillTier,
+        replace: bool,
+    ) -> Result<SkillList> {
+        if tier != SkillTier::Workspace {
+            let others = |_| {
+                Error::denied(
+                    "only an administrator installs for everybody; publish the skill, and have it approved",
+                )
+            };
+            self.files.check_administers().await.map_err(others)?;
+        }
+        let (steps, skills) = self.placing(packages, tier, replace).await?;
+        self.files.batch(steps, Durability::Sync).await?;
+        Ok(skills)
+    }
+}
+
+/// See [`ListSkills`].
+///
+/// # Errors
+///
+/// Whatever the zone answers.
+pub async fn list(files: &Session, ask: ListSkills) -> Result<SkillList> {
+    let (tiers, mut skills) = (Tiers::of(files, ask.workspace.as_deref()), BTreeMap::new());
+    for directory in tiers.directories(ask.tier) {
+        let entries = files::entries(files, directory).await?;
+        for entry in entries
+            .into_iter()
+            .filter(|entry| entry.kind != FileKind::File)
+            .take(LIMIT_MAX)
+        {
+            if let Some(main) = if_there(Package::read_main(files, &entry.path).await)? {
+                let skill = Skill {
+                    files: Vec::new(),
+                    ..main.described(tiers.tier_of(&entry.path))
+                };
+                skills.entry(skill.name.clone()).or_insert(skill);
+            }
+        }
+    }
+    let skills: Vec<Skill> = skills.into_values().collect();
+    let Some(words) = ask.query.as_deref().and_then(Query::new) else {
+        return Ok(SkillList { skills });
+    };
+    let mut analyzer = Analyzer::default();
+    let indexed = skills.iter().map(|skill| {
+        let mut digest = DigestBuilder::default();
+        digest.passage(&mut analyzer, 0, &[&skill.description]);
+        (digest.finish(), Name::of(&skill.name))
+    });
+    let indexed: Vec<_> = indexed.collect();
+    let candidates: Vec<_> = indexed
+        .iter()
+        .map(|(digest, name)| Candidate {
+            digest,
+            vectors: None,
+            name,
+            weight: 1.0,
+        })
+        .collect();
+    let found = rank(
+        &candidates,
+        &Wanted {
+            words: Some(words),
+            meaning: None,
+            limit: LIMIT_MAX,
+            one_per_file: true,
+        },
+    );
+    Ok(SkillList {
+        skills: found
+            .iter()
+            .map(|one| skills[one.candidate].clone())
+            .collect(),
+    })
+}
+
+/// See [`GetSkill`].
+///
+/// # Errors
+///
+/// `NotFound`; `LimitExceeded` for more than 512 files or 16 MiB.
+pub async fn get(files: &Session, ask: GetSkill) -> Result<Skill> {
+    let tiers = Tiers::of(files, ask.workspace.as_deref());
+    let package = tiers.read(&ask.name, ask.tier).await?;
+    Ok(package.described(tiers.tier_of(&package.path)))
+}
+
+/// See [`InstallSkill`].
+///
+/// # Errors
+///
+/// `InvalidArgument` for one that is not valid, `NotFound` for one that it needs, `AlreadyExists`; as a write.
+pub async fn install(files: &Session, ask: InstallSkill) -> Result<SkillList> {
+    let tiers = Tiers::of(files, ask.workspace.as_deref());
+    let mut package = tiers.read(&ask.name, None).await?;
+    ask.rename.map(|name| package.rename(&name)).transpose()?;
+    tiers.install(vec![package], ask.tier, ask.replace).await
+}
+
+/// Installs a new skill of one file.
+///
+/// # Errors
+///
+/// As [`install`].
+pub async fn create(
+    files: &Session,
+    front: serde_json::Map<String, serde_json::Value>,
+    body: String,
+    tier: SkillTier,
+) -> Result<SkillList> {
+    let name = front
+        .get("name")
+        .and_then(|name| name.as_str())
+        .unwrap_or_default()
+        .to_owned();
+    files::check_name("name", &name)?;
+    Tiers::of(files, None)
+        .install(
+            vec![Package::of_main(
+                name,
+                crate::note::Note { front, body }.written().into(),
+            )],
+            tier,
+            false,
+        )
+        .await
+}
+
+/// See [`ImportSkills`].
+///
+/// # Errors
+///
+/// As [`install`]; `InvalidArgument` for what is no archive of skills.
+pub async fn import(files: &Session, ask: ImportSkills) -> Result<SkillList> {
+    let packages = computed(move || archive::unpack(&ask.zip)).await??;
+    match ask.dry_run {
+        true => Ok(SkillList {
+            skills: packages
+                .iter()
+                .map(|package| package.described(None))
+                .collect(),
+        }),
+        false => {
+            Tiers::of(files, ask.workspace.as_deref())
+                .install(packages, ask.tier, ask.replace)
+                .await
+        }
+    }
+}
+
+/// See [`ExportSkill`].
+///
+/// # Errors
+///
+/// As [`get`].
+pub async fn export(files: &Session, ask: ExportSkill) -> Result<SkillArchive> {
+    let tiers = Tiers::of(files, ask.workspace.as_deref());
+    let mut packages = vec![tiers.read(&ask.name, None).await?];
+    if ask.dependencies {
+        tiers.complete(&mut packages, &[]).await?;
+    }
+    Ok(SkillArchive {
+        zip: computed(move || archive::pack(&packages)).await??.into(),
+    })
+}

@@ -1,0 +1,134 @@
+//! Skills in a zip archive: each a directory, or one at its top.
+
+use std::collections::BTreeMap;
+use std::io::{Cursor, Read, Write};
+
+use bytes::Bytes;
+use nexus_kernel::{Error, Result};
+use zip::write::SimpleFileOptions;
+use zip::{ZipArchive, ZipWriter};
+
+use super::package::{BYTES_MAX, FILES_MAX, MAIN, Package, too_large};
+use crate::files::check_name;
+
+pub(super) fn pack(packages: &[Package]) -> Result<Vec<u8>> {
+    let all = || {
+        packages.iter().flat_map(|package| {
+            package
+                .files
+                .iter()
+                .map(move |(name, file)| (package.name(), name, file))
+        })
+    };
+    if all().count() > FILES_MAX
+        || all()
+            .map(|(_, _, (bytes, _))| bytes.len() as u64)
+            .sum::<u64>()
+            > BYTES_MAX
+    {
+        return Err(too_large());
+    }
+    let mut zip = ZipWriter::new(Cursor::new(Vec::new()));
+    for (skill, name, (bytes, runs)) in all() {
+        let options =
+            SimpleFileOptions::default().unix_permissions(if *runs { 0o755 } else { 0o644 });
+        zip.start_file(format!("{skill}/{name}"), options)
+            .map_err(damaged)?;
+        zip.write_all(bytes).map_err(damaged)?;
+    }
+    Ok(zip.finish().map_err(damaged)?.into_inner())
+}
+
+pub(super) fn unpack(bytes: &[u8]) -> Result<Vec<Package>> {
+    let mut files = files_in(bytes)?;
+    let mut tops: Vec<String> = files
+        .keys()
+        .filter_map(|path| path.strip_suffix(MAIN))
+        .filter(|top| top.is_empty() || top.ends_with('/'))
+        .map(Into::into)
+        .collect();
+    tops.sort_by_key(String::len);
+    let mut packages: Vec<Package> = Vec::new();
+    for top in tops {
+        let own = files
+            .extract_if(.., |path, _| path.starts_with(&top))
+            .map(|(path, file)| (path[top.len()..].to_owned(), file));
+        let mut package = Package {
+            path: top
+                .trim_end_matches('/')
+                .rsplit('/')
+                .next()
+                .unwrap_or_default()
+                .to_owned(),
+            files: own.collect(),
+        };
+        // One within another is a part of that.
+        if package.files.is_empty() {
+            continue;
+        }
+        // The archive of a repository has a directory like `name-main`, or none.
+        let named = package
+            .note()
+            .ok()
+            .and_then(|note| note.front.get("name")?.as_str().map(str::to_owned));
+        package.path = named
+            .filter(|name| check_name("name", name).is_ok())
+            .unwrap_or(package.path);
+        if packages.iter().any(|other| other.path == package.path) {
+            return Err(Error::invalid("the archive has two skills of one name")
+                .with("skill", package.path));
+        }
+        packages.push(package);
+    }
+    match packages.is_empty() {
+        true => Err(Error::invalid("the archive has no SKILL.md")),
+        false => Ok(packages),
+    }
+}
+
+fn files_in(bytes: &[u8]) -> Result<BTreeMap<String, (Bytes, bool)>> {
+    let mut zip = ZipArchive::new(Cursor::new(bytes)).map_err(damaged)?;
+    let (mut files, mut room) = (BTreeMap::new(), BYTES_MAX);
+    for number in 0..zip.len() {
+        let entry = zip.by_index(number).map_err(damaged)?;
+        // As Windows and macOS make them.
+        let name = entry
+            .name()
+            .map_err(damaged)?
+            .replace('\\', "/")
+            .trim_start_matches("./")
+            .to_owned();
+        if name.is_empty()
+            || name.ends_with('/')
+            || name.starts_with("__MACOSX/")
+            || name.ends_with(".DS_Store")
+        {
+            continue;
+        }
+        if entry.is_symlink() || name.split('/').any(|part| ["", ".", ".."].contains(&part)) {
+            return Err(
+                Error::invalid("an entry of the archive is a link, or leads out of it")
+                    .with("entry", name.escape_debug()),
+            );
+        }
+        let (runs, mut content) = (
+            entry.unix_mode().is_some_and(|mode| mode & 0o100 != 0),
+            Vec::new(),
+        );
+        entry
+            .take(room + 1)
+            .read_to_end(&mut content)
+            .map_err(damaged)?;
+        room = room
+            .checked_sub(content.len() as u64)
+            .filter(|_| files.len() < FILES_MAX)
+            .ok_or_else(too_large)?;
+        files.insert(name, (content.into(), runs));
+    }
+    Ok(files)
+}
+
+fn damaged(cause: impl std::fmt::Display) -> Error {
+    Error::invalid("this is no zip archive that opens without a password; make it anew")
+        .with("cause", cause)
+}

@@ -1,0 +1,190 @@
+//! The files of one skill, in memory.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use nexus_api::{Skill, SkillFile, SkillTier};
+use nexus_documents::Format;
+use nexus_fs::{At, BatchStep, FileKind, ListOptions, Session, WriteOptions};
+use nexus_kernel::{Error, Result};
+use sha2::{Digest, Sha256};
+
+use super::format;
+use crate::files::{self, below, join};
+use crate::note::Note;
+
+pub(super) const MAIN: &str = "SKILL.md";
+/// What every program has to load, by the skills extension of MCP.
+pub(super) const FILES_MAX: usize = 512;
+pub(super) const BYTES_MAX: u64 = 16 << 20;
+/// So much of `SKILL.md` holds its front matter.
+const HEAD_BYTES: u64 = 80 << 10;
+
+pub(super) struct Package {
+    /// Its directory.
+    pub path: String,
+    /// By their paths in it, each with whether it can be run.
+    pub files: BTreeMap<String, (Bytes, bool)>,
+}
+
+pub(super) fn too_large() -> Error {
+    Error::limit("a skill, and an archive of skills, has at most 512 files and 16 MiB")
+}
+
+impl Package {
+    pub(super) fn of_main(path: String, main: Bytes) -> Self {
+        Self {
+            path,
+            files: [(MAIN.to_owned(), (main, false))].into(),
+        }
+    }
+
+    /// Enough to describe it.
+    pub(super) async fn read_main(files: &Session, path: &str) -> Result<Self> {
+        Ok(Self::of_main(
+            path.to_owned(),
+            files
+                .read_range(&join(path, MAIN), At::Latest, 0..HEAD_BYTES)
+                .await?
+                .bytes,
+        ))
+    }
+
+    /// As of one revision. Links in it are left out, since they lead to what is not the skill's.
+    pub(super) async fn read(files: &Session, path: String) -> Result<Self> {
+        let at = At::Revision(files.revision().await?);
+        let (real, _) = files.locate(&path, at.clone()).await?;
+        let options = ListOptions {
+            at: at.clone(),
+            recursive: true,
+            details: true,
+            limit: 4 * FILES_MAX,
+            cursor: None,
+        };
+        let page = files.list(&real, options).await?;
+        let found = page
+            .entries
+            .iter()
+            .filter(|entry| entry.kind == FileKind::File);
+        let found: Vec<_> = found
+            .filter_map(|entry| Some((entry, entry.stat.as_ref()?)))
+            .collect();
+        if page.next.is_some()
+            || found.len() > FILES_MAX
+            || found.iter().map(|(_, stat)| stat.size).sum::<u64>() > BYTES_MAX
+        {
+            return Err(too_large().with("path", path));
+        }
+        let mut package = Self {
+            path,
+            files: BTreeMap::new(),
+        };
+        for (entry, stat) in found {
+            let name = below(&entry.path, &real).unwrap_or_default().to_owned();
+            package.files.insert(
+                name,
+                (
+                    files.read(&entry.path, at.clone()).await?.bytes,
+                    stat.mode & 0o100 != 0,
+                ),
+            );
+        }
+        Ok(package)
+    }
+
+    pub(super) fn name(&self) -> &str {
+        self.path.rsplit('/').next().unwrap_or_default()
+    }
+
+    pub(super) fn note(&self) -> Result<Note> {
+        let (main, _) = self
+            .files
+            .get(MAIN)
+            .ok_or_else(|| Error::invalid("it has no SKILL.md"))?;
+        match nexus_documents::text(Format::Plain, main)? {
+            text if nexus_documents::front_matter(&text).is_some() => Note::parse(&text),
+            _ => Err(Error::invalid(
+                "SKILL.md must begin with front matter between two lines of ---",
+            )),
+        }
+    }
+
+    pub(super) fn described(&self, tier: Option<SkillTier>) -> Skill {
+        let (front, mut problems) = match self.note() {
+            Ok(Note { front, .. }) => (front.clone(), format::problems(&front, self.name())),
+            Err(error) => (Default::default(), vec![crate::why(&error)]),
+        };
+        let is_other_encoding = |(main, _): &(Bytes, bool)| {
+            str::from_utf8(main).is_err_and(|why| why.error_len().is_some())
+        };
+        problems.extend(
+            self.files
+                .get(MAIN)
+                .is_some_and(is_other_encoding)
+                .then(|| "SKILL.md must be saved as UTF-8".to_owned()),
+        );
+        let file = |(path, (bytes, _)): (&String, &(Bytes, bool))| SkillFile {
+            path: path.clone(),
+            size: bytes.len() as u64,
+            sha256: hex::encode(Sha256::digest(bytes)),
+        };
+        Skill {
+            name: self.name().to_owned(),
+            description: front
+                .get("description")
+                .and_then(|text| text.as_str())
+                .unwrap_or_default()
+                .to_owned(),
+            tier,
+            path: self.path.clone(),
+            dependencies: format::dependencies(&front),
+            front_matter: front.into(),
+            files: self.files.iter().map(file).collect(),
+            problems,
+        }
+    }
+
+    pub(super) fn check(&self) -> Result<()> {
+        match self.described(None).problems.join("; ").as_str() {
+            "" => Ok(()),
+            problems => Err(
+                Error::invalid(format!("this skill is not valid: {problems}"))
+                    .with("skill", self.name()),
+            ),
+        }
+    }
+
+    pub(super) fn rename(&mut self, name: &str) -> Result<()> {
+        files::check_name("rename", name)?;
+        let mut note = self.note()?;
+        note.set("name", name);
+        self.files
+            .insert(MAIN.to_owned(), (note.written().into(), false));
+        self.path
+            .replace_range(self.path.len() - self.name().len().., name);
+        Ok(())
+    }
+
+    /// Of the names and contents of its files.
+    pub(super) fn hash(&self) -> String {
+        let mut hash = blake3::Hasher::new();
+        for (path, (bytes, runs)) in &self.files {
+            hash.update(format!("{path}\0{runs}\0{}\0", bytes.len()).as_bytes())
+                .update(bytes);
+        }
+        hash.finalize().to_hex()[..24].to_owned()
+    }
+
+    pub(super) fn writes(&self) -> impl Iterator<Item = BatchStep> {
+        self.files
+            .iter()
+            .map(|(name, (bytes, runs))| BatchStep::Write {
+                path: join(&self.path, name),
+                content: bytes.clone(),
+                options: WriteOptions {
+                    mode: runs.then_some(0o755),
+                    ..files::over(None)
+                },
+            })
+    }
+}

@@ -1,0 +1,195 @@
+//! The text of a file, and the store that spares making it twice.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use nexus_documents::{Format, HEAD_BYTES, TEXT_BYTES_MAX};
+use nexus_fs::{At, Etag, FileBytes, Session, Stat};
+use nexus_kernel::{Error, Result};
+use nexus_store_api::DerivedStore;
+use tokio::sync::RwLock;
+
+use crate::computed;
+use crate::parser::{Parsed, Parser};
+
+/// The first read of a file takes so much: most are whole then, and of a film little is fetched.
+const FIRST_BYTES: u64 = 16 * HEAD_BYTES as u64;
+/// Kinds in the store. The number rises when parsers or passages change.
+const TEXT: &str = "text-1";
+pub(crate) const VECTORS: &str = "vectors-1";
+const CONTENTS_PAGE: usize = 1_000;
+
+pub(crate) struct Texts {
+    parser: Arc<Parser>,
+    store: Option<Arc<dyn DerivedStore>>,
+    /// Nothing of these is stored again by who has read them before.
+    forgotten: RwLock<HashSet<Etag>>,
+}
+
+/// A file of which the beginning has been read.
+pub(crate) struct Opened {
+    path: String,
+    at: At,
+    pub stat: Stat,
+    pub etag: Etag,
+    first: Bytes,
+    /// None if it has no text.
+    pub format: Option<Format>,
+}
+
+pub(crate) struct Text {
+    pub text: String,
+    pub format: Format,
+}
+
+/// Whatever is known of a content, only who may read it gets past this.
+pub(crate) async fn open(files: &Session, path: &str, at: At) -> Result<Opened> {
+    let FileBytes { stat, bytes } = files.read_range(path, at.clone(), 0..FIRST_BYTES).await?;
+    let etag = stat
+        .etag
+        .ok_or_else(|| Error::wrong_type("this is no file").with("path", path))?;
+    let format = Format::of(Format::by_name(path), &bytes);
+    Ok(Opened {
+        path: path.to_owned(),
+        at,
+        stat,
+        etag,
+        first: bytes,
+        format,
+    })
+}
+
+impl Opened {
+    async fn whole(self, files: &Session) -> Result<Bytes> {
+        if self.stat.size <= FIRST_BYTES {
+            return Ok(self.first);
+        }
+        let file = files.read(&self.path, self.at).await?;
+        match file.stat.etag == Some(self.etag) {
+            true => Ok(file.bytes),
+            false => Err(Error::conflict(
+                "the file changed while it was read; ask again",
+            )),
+        }
+    }
+}
+
+impl Texts {
+    pub(crate) fn new(parser: Arc<Parser>, store: Option<Arc<dyn DerivedStore>>) -> Self {
+        Self {
+            parser,
+            store,
+            forgotten: RwLock::default(),
+        }
+    }
+
+    pub(crate) async fn read(&self, files: &Session, path: &str, at: At) -> Result<Text> {
+        let text = self.of(files, open(files, path, at).await?).await;
+        text.map_err(|error| {
+            if error.fact("path").is_some() {
+                error
+            } else {
+                error.with("path", path)
+            }
+        })
+    }
+
+    pub(crate) async fn of(&self, files: &Session, file: Opened) -> Result<Text> {
+        let format = file.format.ok_or_else(|| {
+            Error::wrong_type("it has no text: it is a picture, a program, an archive or the like")
+        })?;
+        let text = match (format.needs_parser(), file.stat.size) {
+            (true, ..=nexus_fs::READ_WHOLE_BYTES_MAX) => self
+                .parsed(files, file, format)
+                .await?
+                .map_err(Error::invalid)?,
+            (true, _) => {
+                return Err(Error::limit(
+                    "a document of more than 64 MiB is not parsed; split it",
+                ));
+            }
+            (false, ..=FIRST_BYTES) => nexus_documents::text(format, &file.first)?,
+            (false, size) if size <= TEXT_BYTES_MAX as u64 => {
+                let bytes = file.whole(files).await?;
+                computed(move || nexus_documents::text(format, &bytes)).await??
+            }
+            (false, _) => {
+                return Err(Error::limit(
+                    "it has more than 16 MiB of text; split it, or use grep",
+                ));
+            }
+        };
+        Ok(Text { text, format })
+    }
+
+    async fn parsed(&self, files: &Session, file: Opened, format: Format) -> Result<Parsed> {
+        let (etag, kind) = (file.etag, format!("{TEXT} {}", format.as_str()));
+        let kept = self.kept(etag, &kind).await;
+        if let Some(parsed) = kept.and_then(|kept| serde_json::from_slice(&kept).ok()) {
+            return Ok(parsed);
+        }
+        let parsed = self.parser.parse(format, file.whole(files).await?).await?;
+        self.keep(
+            etag,
+            &kind,
+            serde_json::to_vec(&parsed).expect("it is a text"),
+        )
+        .await;
+        Ok(parsed)
+    }
+
+    /// Without the store all goes on, more slowly.
+    pub(crate) async fn kept(&self, etag: Etag, kind: &str) -> Option<Vec<u8>> {
+        let kept = self
+            .store
+            .as_ref()
+            .filter(|store| store.is_in_use())?
+            .get(&etag.to_string(), kind)
+            .await;
+        kept.inspect_err(
+            |error| tracing::warn!(%error, "what search has worked out cannot be read"),
+        )
+        .ok()?
+    }
+
+    pub(crate) async fn keep(&self, etag: Etag, kind: &str, value: Vec<u8>) {
+        let forgotten = self.forgotten.read().await;
+        if let Some(store) = self.store.as_ref().filter(|_| !forgotten.contains(&etag))
+            && let Err(error) = store.put(&etag.to_string(), kind, value).await
+        {
+            tracing::warn!(%error, "what search has worked out cannot be kept");
+        }
+    }
+
+    pub(crate) async fn forget(&self, contents: &[Etag]) -> Result<()> {
+        self.forgotten.write().await.extend(contents);
+        match self.store.as_ref().filter(|store| store.is_in_use()) {
+            Some(store) => {
+                store
+                    .erase(contents.iter().map(Etag::to_string).collect())
+                    .await
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Removes what was made of contents that are not in use.
+    pub(crate) async fn sweep(&self, is_in_use: impl Fn(Etag) -> bool) -> Result<()> {
+        let Some(store) = self.store.as_ref().filter(|store| store.is_in_use()) else {
+            return Ok(());
+        };
+        let mut after = String::new();
+        loop {
+            let mut contents = store.contents(&after, CONTENTS_PAGE).await?;
+            let Some(last) = contents.last() else {
+                return Ok(());
+            };
+            after.clone_from(last);
+            contents.retain(|content| !content.parse().is_ok_and(&is_in_use));
+            if !contents.is_empty() {
+                store.erase(contents).await?;
+            }
+        }
+    }
+}

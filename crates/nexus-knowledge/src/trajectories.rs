@@ -1,0 +1,201 @@
+//! Trajectories: `trajectories/ID.jsonl`, an event on each line.
+
+use nexus_api::{
+    AddToTrajectory, ListTrajectories, StartTrajectory, Trajectories, Trajectory, TrajectoryEvent,
+    TrajectoryEventKind as Happened,
+};
+use nexus_fs::Session;
+use nexus_fs::time::format_rfc3339;
+use nexus_kernel::{Error, Kind, Result, Timestamp};
+
+use crate::files::{self, at_home, check_name, if_there};
+use crate::search::LIMIT_MAX;
+use crate::{Knowledge, bounded, check_share};
+
+const DIRECTORY: &str = "trajectories";
+const EXTENSION: &str = ".jsonl";
+const IN_PROGRESS: &str = "in_progress";
+const EVENT_BYTES_MAX: usize = 256 << 10;
+/// A listing looks at so many of the newest.
+const LOOKED_AT_MAX: usize = 10_000;
+
+fn path_of(files: &Session, id: &str) -> Result<String> {
+    check_name("id", id)?;
+    Ok(at_home(files, &format!("{DIRECTORY}/{id}{EXTENSION}")))
+}
+
+fn line(files: &Session, event: TrajectoryEvent) -> Result<String> {
+    check_share("score", event.score)?;
+    let event = TrajectoryEvent {
+        by: Some(files.context().principal.actor()),
+        time: Some(files.now()),
+        ..event
+    };
+    let line = serde_json::to_string(&event).expect("it is plain data") + "\n";
+    match line.len() {
+        ..=EVENT_BYTES_MAX => Ok(line),
+        bytes => Err(
+            Error::limit("an event has at most 256 KiB; write the rest to a file")
+                .with("bytes", bytes),
+        ),
+    }
+}
+
+fn parse(id: &str, path: &str, text: &str) -> Result<Trajectory> {
+    let lines = (1..)
+        .zip(text.lines())
+        .filter(|(_, line)| !line.trim().is_empty());
+    let event = |(number, line): (usize, &str)| {
+        serde_json::from_str(line).map_err(|why| {
+            Error::invalid("a line of this trajectory is no event; mend or remove it")
+                .with("path", path)
+                .with("line", number)
+                .with("problem", why)
+        })
+    };
+    let events: Vec<TrajectoryEvent> = lines.map(event).collect::<Result<_>>()?;
+    let last = |kind| events.iter().rposition(|event| event.kind == kind);
+    let start = events.first().cloned().unwrap_or_default();
+    let mut judged = events
+        .iter()
+        .rev()
+        .filter(|event| matches!(event.kind, Happened::End | Happened::Feedback));
+    Ok(Trajectory {
+        id: id.to_owned(),
+        path: path.to_owned(),
+        task: start.text.unwrap_or_default(),
+        kind: start.label,
+        by: start.by.unwrap_or_default(),
+        status: last(Happened::End)
+            .map_or(IN_PROGRESS, |end| {
+                events[end].label.as_deref().unwrap_or("done")
+            })
+            .to_owned(),
+        score: judged.find_map(|event| event.score),
+        needs_relearning: last(Happened::Relearn) > last(Happened::Reflected),
+        events,
+    })
+}
+
+impl Knowledge {
+    /// See [`StartTrajectory`].
+    ///
+    /// # Errors
+    ///
+    /// As a write.
+    pub async fn start_trajectory(
+        &self,
+        files: &Session,
+        ask: StartTrajectory,
+    ) -> Result<Trajectory> {
+        const SECOND: i64 = 1_000_000_000;
+        let now = files.now().0;
+        let second = format_rfc3339(Timestamp(now - now % SECOND)).replace(['-', ':'], "");
+        let id = format!(
+            "{}-{:06}-{:04x}",
+            &second[..15],
+            now % SECOND / 1_000,
+            self.index.means.entropy.id() as u16
+        );
+        let start = TrajectoryEvent {
+            kind: Happened::Start,
+            label: ask.kind,
+            text: Some(ask.task),
+            ..TrajectoryEvent::default()
+        };
+        let (path, text) = (path_of(files, &id)?, line(files, start)?);
+        files
+            .write(&path, text.clone().into(), files::over(None))
+            .await?;
+        parse(&id, &path, &text)
+    }
+
+    /// See [`AddToTrajectory`]. The answer has only the new event.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound`; `Conflict` for a step after its end; as a write.
+    pub async fn add_to_trajectory(
+        &self,
+        files: &Session,
+        ask: AddToTrajectory,
+    ) -> Result<Trajectory> {
+        let (path, kind) = (path_of(files, &ask.id)?, ask.event.kind);
+        let line = line(files, ask.event)?;
+        let add = |text: Option<&str>| {
+            let text = text.ok_or_else(|| Error::not_found("there is no such trajectory"))?;
+            let has_ended = parse(&ask.id, &path, text)?
+                .events
+                .iter()
+                .any(|event| event.kind == Happened::End);
+            match kind {
+                Happened::Start => Err(Error::invalid("a trajectory has one start; begin another")),
+                Happened::Step | Happened::End if has_ended => Err(Error::conflict(
+                    "this trajectory has ended; give feedback, or begin another",
+                )),
+                _ => Ok(format!("{}\n{line}", text.trim_end())),
+            }
+        };
+        let mut trajectory = parse(&ask.id, &path, &files::rewrite(files, &path, &add).await?.0)?;
+        trajectory.events.drain(..trajectory.events.len() - 1);
+        Ok(trajectory)
+    }
+
+    /// See [`nexus_api::GetTrajectory`].
+    ///
+    /// # Errors
+    ///
+    /// As a read; `InvalidArgument` for a line that is no event.
+    pub async fn trajectory(&self, files: &Session, id: &str) -> Result<Trajectory> {
+        let path = path_of(files, id)?;
+        parse(id, &path, &files::read(files, &path).await?.0)
+    }
+
+    /// See [`ListTrajectories`].
+    ///
+    /// # Errors
+    ///
+    /// Whatever the zone answers.
+    pub async fn trajectories(
+        &self,
+        files: &Session,
+        ask: ListTrajectories,
+    ) -> Result<Trajectories> {
+        let (limit, mut trajectories) = (bounded("limit", ask.limit, 50, LIMIT_MAX)?, Vec::new());
+        let entries = files::entries(files, &at_home(files, DIRECTORY)).await?;
+        for id in entries
+            .iter()
+            .rev()
+            .filter_map(|entry| entry.name().strip_suffix(EXTENSION))
+            .take(LOOKED_AT_MAX)
+        {
+            let found = match self.trajectory(files, id).await {
+                // Asking for that one says why.
+                Err(error)
+                    if matches!(error.kind(), Kind::InvalidArgument | Kind::LimitExceeded) =>
+                {
+                    None
+                }
+                found => if_there(found)?,
+            };
+            let is_chosen = |one: &Trajectory| {
+                ask.status
+                    .as_ref()
+                    .is_none_or(|status| *status == one.status)
+                    && (ask.kind.is_none() || ask.kind == one.kind)
+                    && ask.by.as_ref().is_none_or(|by| {
+                        one.by == *by || one.by.split_once(':').is_some_and(|(_, id)| id == by)
+                    })
+                    && (one.needs_relearning || !ask.needs_relearning)
+            };
+            if let Some(mut one) = found.filter(is_chosen) {
+                one.events.retain(|event| event.kind != Happened::Step);
+                trajectories.push(one);
+            }
+            if trajectories.len() == limit {
+                break;
+            }
+        }
+        Ok(Trajectories { trajectories })
+    }
+}

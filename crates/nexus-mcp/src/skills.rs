@@ -1,0 +1,95 @@
+//! The extension `io.modelcontextprotocol/skills`: skills as `skill://TIER/NAME/SKILL.md`.
+//!
+//! See <https://github.com/modelcontextprotocol/ext-skills>. Only valid ones are served, as it demands.
+
+use nexus_kernel::{Error, Kind, Result};
+use percent_encoding::{percent_decode_str, utf8_percent_encode};
+use serde_json::{Value, json};
+
+use crate::operations::{ask, each, text};
+use crate::resources::NOT_PLAIN;
+use crate::tools::Call;
+
+pub(crate) const EXTENSION: &str = "io.modelcontextprotocol/skills";
+pub(crate) const SCHEME: &str = "skill://";
+const MAIN: &str = "SKILL.md";
+/// An entry has the hash of every file, so all of them are read for it.
+const PAGE: usize = 50;
+
+/// None for a method of something else.
+pub(crate) async fn answer(call: &Call<'_>, method: &str, params: &Value) -> Option<Result<Value>> {
+    let answer = match method {
+        "skills/list" => list(call, text(params, "cursor")).await,
+        "skills/get" => match find(call, text(params, "uri")).await {
+            Ok((skill, file)) if file == MAIN => Ok(json!({"skill": entry(&skill)})),
+            other => Err(other.err().unwrap_or_else(|| unknown(text(params, "uri")))),
+        },
+        _ => return None,
+    };
+    Some(answer.map(|mut answer| {
+        // They differ from caller to caller, and change at any time.
+        (answer["resultType"], answer["ttlMs"], answer["cacheScope"]) =
+            (json!("complete"), json!(0), json!("private"));
+        answer
+    }))
+}
+
+async fn list(call: &Call<'_>, after: &str) -> Result<Value> {
+    let all = ask(call, "list_skills", json!({})).await?;
+    let rest: Vec<_> = each(&all, "skills")
+        .filter(|skill| is_valid(skill) && text(skill, "name") > after)
+        .collect();
+    let mut skills = Vec::new();
+    for skill in rest.iter().take(PAGE) {
+        match find(call, &uri(skill, MAIN)).await {
+            Err(error) if error.kind() == Kind::InvalidArgument => {}
+            found => skills.push(entry(&found?.0)),
+        }
+    }
+    let mut page = json!({"skills": skills});
+    if rest.len() > PAGE {
+        page["nextCursor"] = rest[PAGE - 1]["name"].clone();
+    }
+    Ok(page)
+}
+
+/// Where the file of a skill is.
+pub(crate) async fn path(call: &Call<'_>, uri: &str) -> Result<String> {
+    let (skill, file) = find(call, uri).await?;
+    Ok(format!("{}/{file}", text(&skill, "path")))
+}
+
+/// The skill, and which of its files.
+async fn find(call: &Call<'_>, uri: &str) -> Result<(Value, String)> {
+    let place =
+        percent_decode_str(uri.strip_prefix(SCHEME).unwrap_or_default()).decode_utf8_lossy();
+    let [tier, name, file] = place.splitn(3, '/').collect::<Vec<_>>()[..] else {
+        return Err(unknown(uri));
+    };
+    match ask(call, "skill", json!({"name": name, "tier": tier})).await {
+        Ok(skill) if is_valid(&skill) && each(&skill, "files").any(|one| one["path"] == file) => {
+            Ok((skill, file.to_owned()))
+        }
+        Err(error) if matches!(error.kind(), Kind::Unavailable | Kind::Corrupt) => Err(error),
+        _ => Err(unknown(uri)),
+    }
+}
+
+fn unknown(uri: &str) -> Error {
+    Error::invalid("this is no file of a valid skill; see skills/list")
+        .with("uri", uri.escape_debug())
+}
+
+fn is_valid(skill: &Value) -> bool {
+    each(skill, "problems").next().is_none()
+}
+
+fn uri(skill: &Value, file: &str) -> String {
+    let place = format!("{}/{}/{file}", text(skill, "tier"), text(skill, "name"));
+    format!("{SCHEME}{}", utf8_percent_encode(&place, NOT_PLAIN))
+}
+
+fn entry(skill: &Value) -> Value {
+    let file = |file: &Value| json!({"uri": uri(skill, text(file, "path")), "digest": format!("sha256:{}", text(file, "sha256")), "size": file["size"]});
+    json!({"uri": uri(skill, MAIN), "frontmatter": skill["front_matter"], "resources": each(skill, "files").map(file).collect::<Vec<_>>()})
+}

@@ -1,0 +1,105 @@
+//! Tools that search by words and meaning, and that keep memories.
+
+use nexus_kernel::Result;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::Call;
+use crate::answer::{Answer, Lines};
+use crate::operations::{ask, each, text};
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Search {
+    /// A question, or some words.
+    query: String,
+    /// The directory to look in; everywhere if not given.
+    path: Option<String>,
+    /// Most passages.
+    limit: Option<usize>,
+}
+
+pub(crate) async fn search(call: &Call<'_>, asked: Search) -> Result<Answer> {
+    let found = ask(
+        call,
+        "search",
+        json!({"query": asked.query, "path": asked.path, "limit": asked.limit}),
+    )
+    .await?;
+    let mut lines = Lines::default();
+    for hit in each(&found, "hits") {
+        let page = hit["page"]
+            .as_u64()
+            .map(|page| format!(" page {page}"))
+            .unwrap_or_default();
+        let place = format!(
+            "{}:{}-{}{page} {}",
+            text(hit, "path"),
+            hit["first_line"],
+            hit["last_line"],
+            text(hit, "heading")
+        );
+        if !(lines.add(place.trim_end())
+            && text(hit, "text")
+                .lines()
+                .all(|line| lines.add(&format!("  {line}"))))
+        {
+            break;
+        }
+    }
+    Ok(with_notes(lines, &found))
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Recall {
+    /// A question; without one, the newest are recalled.
+    query: Option<String>,
+}
+
+pub(crate) async fn recall(call: &Call<'_>, asked: Recall) -> Result<Answer> {
+    let found = ask(call, "recall", json!(asked)).await?;
+    let mut lines = Lines::default();
+    each(&found, "memories").for_each(|memory| _ = lines.add(&cited(memory)));
+    Ok(with_notes(lines, &found))
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Remember {
+    /// A sentence or a few that stand by themselves.
+    text: String,
+    /// For whom: `agent` (you, if not given), `user` or `zone` (all here).
+    scope: Option<String>,
+    /// The path of a memory that is no longer true because of this.
+    supersedes: Option<String>,
+}
+
+pub(crate) async fn remember(call: &Call<'_>, asked: Remember) -> Result<Answer> {
+    let done = ask(call, "remember", json!(asked)).await?;
+    Ok(Answer::Text(format!(
+        "{}: {}",
+        text(&done, "outcome"),
+        text(&done["memory"], "path")
+    )))
+}
+
+/// As the node knows a recalled line again.
+fn cited(memory: &Value) -> String {
+    let words: Vec<&str> = text(memory, "text").split_whitespace().collect();
+    format!("{} [{}]", words.join(" "), text(memory, "path"))
+}
+
+fn with_notes(lines: Lines, found: &Value) -> Answer {
+    let nothing = (lines.count == 0).then_some("nothing is found");
+    let notes = nothing
+        .into_iter()
+        .chain(each(found, "missing").filter_map(Value::as_str));
+    lines.and(
+        &notes
+            .map(|note| format!("[{note}]"))
+            .collect::<Vec<_>>()
+            .join("\n"),
+    )
+}

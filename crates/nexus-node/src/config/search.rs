@@ -1,0 +1,80 @@
+//! The settings of search, and of the models that it and reflection ask.
+
+use std::path::PathBuf;
+
+use nexus_kernel::{Error, Result};
+
+use super::settings::{self as set, Setting};
+use super::{KeySource, RawConfig, values};
+
+/// How search works.
+#[derive(Clone, Debug)]
+pub(crate) struct SearchConfig {
+    /// None at all with 0.
+    pub memory_bytes: u64,
+    pub skipped: Vec<String>,
+    pub at_start: bool,
+    pub embedder: Option<EmbedderConfig>,
+    pub language_model: Option<EndpointConfig>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum EmbedderConfig {
+    Folder(PathBuf),
+    Endpoint(EndpointConfig),
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct EndpointConfig {
+    pub url: String,
+    pub model: String,
+    pub key: Option<KeySource>,
+}
+
+impl SearchConfig {
+    pub(super) fn read(raw: &RawConfig) -> Result<Self> {
+        let embedder = match raw.text(&set::SEARCH_EMBEDDER).0.contains("://") {
+            true => endpoint(
+                raw,
+                [&set::SEARCH_EMBEDDER, &set::SEARCH_MODEL, &set::SEARCH_KEY],
+            )?
+            .map(EmbedderConfig::Endpoint),
+            false => raw
+                .read(&set::SEARCH_EMBEDDER, values::maybe_path)?
+                .map(EmbedderConfig::Folder),
+        };
+        Ok(Self {
+            memory_bytes: raw.read(&set::SEARCH_MEMORY, values::bytes)?,
+            skipped: raw.read(&set::SEARCH_SKIP, values::words)?,
+            at_start: raw.read(&set::SEARCH_AT_START, values::boolean)?,
+            embedder,
+            language_model: endpoint(raw, [&set::MODEL_URL, &set::MODEL_NAME, &set::MODEL_KEY])?,
+        })
+    }
+
+    /// Where the keys of the models are.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &KeySource> {
+        let of_embedder = self.embedder.iter().filter_map(|embedder| match embedder {
+            EmbedderConfig::Endpoint(endpoint) => Some(endpoint),
+            EmbedderConfig::Folder(_) => None,
+        });
+        of_embedder
+            .chain(&self.language_model)
+            .flat_map(|endpoint| &endpoint.key)
+    }
+}
+
+fn endpoint(raw: &RawConfig, [url, model, key]: [&Setting; 3]) -> Result<Option<EndpointConfig>> {
+    match (raw.text(url).0, raw.text(model).0) {
+        ("", "") => Ok(None),
+        ("", _) | (_, "") => Err(Error::invalid(format!(
+            "a model at an address takes two settings; give {} and {}",
+            url.name, model.name
+        ))),
+        (url, model) => Ok(Some(EndpointConfig {
+            url: url.to_owned(),
+            model: model.to_owned(),
+            key: KeySource::of(raw, key)?,
+        })),
+    }
+}

@@ -1,0 +1,13 @@
+//! What a model is given to read, put together within a budget.
+
+use super::{messages, requests};
+
+messages! {
+    ContextSource = ContextSource { name, glob, search, memories, text, path, at, limit, tokens, }
+    BuiltContext = BuiltContext { text, tokens, revision, included, left_out, }
+    ContextPart = ContextPart { source, path, tokens, why, }
+}
+
+requests! {
+    BuildContext = BuildContextRequest { sources, tokens, at, }
+}

@@ -1,0 +1,26 @@
+//! Passages by their words and by what they mean, and the text of documents.
+
+use nexus_api::SearchMode;
+
+use super::{enumerations, messages, requests};
+
+messages! {
+    SearchAnswer = SearchAnswer { hits, revision, missing, }
+    Hit = Hit { path, first_line, last_line, page, heading, text, score, words, similarity, copies, }
+    SearchStatus = SearchStatus {
+        revision, newest, files, passages, without_text, waiting, without_vectors, model, dimension,
+        unreadable, missing,
+    }
+    Unreadable = Unreadable { path, why, }
+    FileText = FileText { text, format, }
+}
+
+requests! {
+    SearchPassages = SearchPassagesRequest { query, path, at, include, limit, one_per_file, mode, wait_ms, }
+    GetSearchStatus = GetSearchStatusRequest { path, wait_ms, }
+    ReadText = ReadTextRequest { path, at, }
+}
+
+enumerations! {
+    SearchMode = SearchMode { Both, Words, Meaning } or Both;
+}

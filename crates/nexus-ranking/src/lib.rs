@@ -1,0 +1,22 @@
+//! Which passages answer a question.
+//!
+//! Each text has an index of its own, a [`Digest`] and maybe [`Vectors`], which never changes. A question is put to the
+//! [`Candidate`]s that its asker may see, and all statistics are of those. An index of all texts together, as FTS5 or
+//! Lucene have, would let the others count in every score and in the time that an answer takes. The price is a look at
+//! each candidate, which comparing vectors takes anyway.
+#![deny(missing_docs)]
+
+mod digest;
+mod query;
+mod rank;
+mod terms;
+mod vectors;
+
+#[cfg(test)]
+mod tests;
+
+pub use digest::{Digest, DigestBuilder, Name};
+pub use query::Query;
+pub use rank::{Candidate, Ranked, Wanted, rank};
+pub use terms::{Analyzer, Term, terms_of, words};
+pub use vectors::{Meaning, Vectors};

@@ -1,0 +1,63 @@
+//! A question as the words that matter in it.
+
+use crate::terms::{Term, term, terms_of, words};
+
+/// Most words that count; the first ones do.
+const WORDS_MAX: usize = 64;
+/// What English questions are made of, whatever they are about. In other languages being common makes a word count little.
+const FILLERS: &str = "a about an and are as at be been being but by can could did do does for from had has have he her him his how i in is it \
+                       its me my of on or our s she should t that the their them these they this those to us was we were what when where which \
+                       who whom why will with would you your";
+
+/// What is looked for.
+#[derive(Clone, Debug)]
+pub struct Query {
+    pub(crate) terms: Vec<Term>,
+    /// Each as it was typed.
+    words: Vec<String>,
+}
+
+impl Query {
+    /// None if it has no word.
+    #[must_use]
+    pub fn new(text: &str) -> Option<Self> {
+        let mut all = Vec::new();
+        words(text, |word| all.push(word));
+        // `IT` and `US` are no fillers.
+        let is_filler = |word: &&str| {
+            let is_short_form =
+                word.len() > 1 && word.bytes().all(|byte| byte.is_ascii_uppercase());
+            !is_short_form
+                && FILLERS
+                    .split(' ')
+                    .any(|filler| filler.eq_ignore_ascii_case(word))
+        };
+        if !all.iter().all(is_filler) {
+            all.retain(|word| !is_filler(word));
+        }
+        let mut query = Self {
+            terms: Vec::new(),
+            words: Vec::new(),
+        };
+        for word in all {
+            let term = term(word);
+            if query.terms.len() < WORDS_MAX && !query.terms.contains(&term) {
+                query.terms.push(term);
+                query.words.push(word.to_owned());
+            }
+        }
+        (!query.terms.is_empty()).then_some(query)
+    }
+
+    /// Those of its words that one of these texts has, in whichever form.
+    #[must_use]
+    pub fn found_in(&self, texts: &[&str]) -> Vec<String> {
+        let there: Vec<Term> = texts.iter().flat_map(|text| terms_of(text)).collect();
+        let found = self
+            .terms
+            .iter()
+            .zip(&self.words)
+            .filter(|(term, _)| there.contains(term));
+        found.map(|(_, word)| word.clone()).collect()
+    }
+}

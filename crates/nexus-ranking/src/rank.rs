@@ -1,0 +1,321 @@
+//! Scores: BM25 of a passage, of its surroundings and of its file, and the cosine of the first two.
+//!
+//! A passage often answers what only its neighbours name, as a reply does. Each kind of evidence is scaled by the best of
+//! its kind and then added, which keeps a weak kind from outvoting a strong one as a fusion of ranks would.
+
+use crate::digest::{Digest, Name, unpacked};
+use crate::query::Query;
+use crate::vectors::{Meaning, Vectors};
+
+/// The parameters of BM25, as Anserini has them.
+const SATURATION: f32 = 0.9;
+const BY_LENGTH: f32 = 0.4;
+/// How much the passage before counts; the passage, its surroundings, its file and both cosines count 1.
+const BEFORE: f32 = 0.3;
+/// So many times a word of the name counts, as if it were in the first passage.
+const NAMED: f32 = 2.0;
+/// Without a word in common, a passage is found from this cosine on.
+const SIMILAR: f32 = 0.25;
+
+/// A file that may be found.
+#[derive(Clone, Copy)]
+pub struct Candidate<'c> {
+    /// Its words.
+    pub digest: &'c Digest,
+    /// What its passages mean, once that is known.
+    pub vectors: Option<&'c Vectors>,
+    /// What it is called.
+    pub name: &'c Name,
+    /// Its scores are multiplied by this.
+    pub weight: f32,
+}
+
+/// What is asked for.
+#[derive(Clone, Debug)]
+pub struct Wanted {
+    /// None to go by meaning alone.
+    pub words: Option<Query>,
+    /// None to go by words alone.
+    pub meaning: Option<Meaning>,
+    /// Most passages.
+    pub limit: usize,
+    /// Only the best of each file.
+    pub one_per_file: bool,
+}
+
+/// A passage that was found.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Ranked {
+    /// Which of the candidates.
+    pub candidate: usize,
+    /// Which of its passages.
+    pub passage: usize,
+    /// Only its order among the others means something.
+    pub score: f32,
+    /// Its cosine to the question.
+    pub similarity: Option<f32>,
+}
+
+/// The best passages, the best first; of equal ones, the earlier.
+#[must_use]
+pub fn rank(candidates: &[Candidate<'_>], wanted: &Wanted) -> Vec<Ranked> {
+    let passages = candidates
+        .iter()
+        .map(|candidate| candidate.digest.passages())
+        .sum();
+    let mut evidence = Evidence {
+        passages: vec![OfPassage::default(); passages],
+        files: vec![0.0; candidates.len()],
+    };
+    if let Some(query) = &wanted.words {
+        evidence.by_words(candidates, query);
+    }
+    let cosines = wanted
+        .meaning
+        .as_ref()
+        .and_then(|meaning| evidence.by_meaning(candidates, meaning));
+    let scales = Scales::of(&evidence, cosines);
+    let mut best = Best {
+        found: Vec::new(),
+        limit: wanted.limit,
+        bar: 0.0,
+    };
+    let mut rest = &evidence.passages[..];
+    for (number, (candidate, file)) in candidates.iter().zip(&evidence.files).enumerate() {
+        let own;
+        (own, rest) = rest.split_at(candidate.digest.passages());
+        let has_vectors = cosines.is_some() && candidate.vectors.is_some();
+        let is_found = |at: &usize| own[*at].around > 0.0 || own[*at].cosine >= SIMILAR;
+        let found = (0..own.len()).filter(is_found).map(|passage| Ranked {
+            candidate: number,
+            passage,
+            score: scales.score(candidate, own, passage, *file) * candidate.weight,
+            similarity: has_vectors.then_some(own[passage].cosine),
+        });
+        match wanted.one_per_file {
+            true => found
+                .reduce(|best, next| if next.score > best.score { next } else { best })
+                .into_iter()
+                .for_each(|one| best.offer(one)),
+            false => found.for_each(|one| best.offer(one)),
+        }
+    }
+    best.cut();
+    best.found
+}
+
+#[derive(Clone, Copy, Default)]
+struct OfPassage {
+    own: f32,
+    around: f32,
+    cosine: f32,
+}
+
+/// For all passages of all candidates, in order.
+struct Evidence {
+    passages: Vec<OfPassage>,
+    files: Vec<f32>,
+}
+
+/// A term in a candidate.
+struct Match<'c> {
+    candidate: usize,
+    /// Where its passages begin among all.
+    start: usize,
+    postings: &'c [u64],
+    is_named: bool,
+}
+
+impl Match<'_> {
+    /// Passages in order, each with how often it has the term.
+    fn counts(&self) -> impl Iterator<Item = (usize, f32)> {
+        let mut counts = self.postings.iter().copied().map(unpacked).peekable();
+        let first = self.is_named.then(|| {
+            (
+                0,
+                NAMED
+                    + counts
+                        .next_if(|(passage, _)| *passage == 0)
+                        .map_or(0.0, |(_, count)| count),
+            )
+        });
+        first.into_iter().chain(counts)
+    }
+}
+
+impl Evidence {
+    fn by_words(&mut self, candidates: &[Candidate<'_>], query: &Query) {
+        let mut matches: Vec<Vec<Match<'_>>> = query.terms.iter().map(|_| Vec::new()).collect();
+        let (mut start, mut length) = (0, 0_u64);
+        for (number, candidate) in candidates
+            .iter()
+            .enumerate()
+            .filter(|(_, it)| it.digest.passages() > 0)
+        {
+            for (term, matches) in query.terms.iter().zip(&mut matches) {
+                let (postings, is_named) =
+                    (candidate.digest.postings(*term), candidate.name.has(*term));
+                if is_named || !postings.is_empty() {
+                    matches.push(Match {
+                        candidate: number,
+                        start,
+                        postings,
+                        is_named,
+                    });
+                }
+            }
+            start += candidate.digest.passages();
+            length += u64::from(candidate.digest.length);
+        }
+        let length = length.max(1) as f32;
+        let (of_passage, of_file) = (length / start as f32, length / candidates.len() as f32);
+        let mut around = Vec::new();
+        for matches in &matches {
+            let rarity_in_files = rarity(matches.len(), candidates.len());
+            let rarity = rarity(
+                matches.iter().map(|it| it.postings.len().max(1)).sum(),
+                start,
+            );
+            for found in matches {
+                let (digest, mut in_file) = (candidates[found.candidate].digest, 0.0);
+                let own = &mut self.passages[found.start..];
+                for (passage, count) in found.counts() {
+                    let shape = digest.shape(passage);
+                    own[passage].own +=
+                        rarity * saturated(count, f32::from(shape.length) / of_passage);
+                    shape
+                        .around(passage)
+                        .for_each(|near| count_near(&mut around, near, count));
+                    in_file += count;
+                }
+                for (passage, count) in around.drain(..) {
+                    own[passage].around += rarity
+                        * saturated(
+                            count,
+                            f32::from(digest.shape(passage).length_around) / of_passage,
+                        );
+                }
+                self.files[found.candidate] +=
+                    rarity_in_files * saturated(in_file, digest.length as f32 / of_file);
+            }
+        }
+    }
+
+    /// Answers the least and the greatest cosine, if there is any.
+    fn by_meaning(
+        &mut self,
+        candidates: &[Candidate<'_>],
+        meaning: &Meaning,
+    ) -> Option<(f32, f32)> {
+        let (mut start, mut least, mut most) = (0, f32::MAX, f32::MIN);
+        for candidate in candidates {
+            let own = &mut self.passages[start..][..candidate.digest.passages()];
+            start += own.len();
+            let Some(vectors) = candidate.vectors else {
+                continue;
+            };
+            for (passage, cosine) in own.iter_mut().zip(meaning.similarities(vectors)) {
+                passage.cosine = cosine;
+                (least, most) = (least.min(cosine), most.max(cosine));
+            }
+        }
+        (least <= most).then_some((least, most))
+    }
+}
+
+/// Passages come nearly in order, so one that is there already is among the last.
+fn count_near(counts: &mut Vec<(usize, f32)>, passage: usize, count: f32) {
+    let mut latest = counts
+        .iter_mut()
+        .rev()
+        .take_while(|(other, _)| *other >= passage);
+    match latest.find(|(other, _)| *other == passage) {
+        Some((_, sum)) => *sum += count,
+        None => counts.push((passage, count)),
+    }
+}
+
+fn rarity(having: usize, all: usize) -> f32 {
+    ((all as f32 + 1.0) / (having as f32 + 0.5)).ln()
+}
+
+/// `length` is 1 for an average one.
+fn saturated(count: f32, length: f32) -> f32 {
+    count / (count + SATURATION * (1.0 - BY_LENGTH + BY_LENGTH * length))
+}
+
+/// What makes the best of each kind of evidence 1.
+struct Scales {
+    own: f32,
+    around: f32,
+    file: f32,
+    /// What is taken off a cosine first, and the factor. Some models give any two texts 0.7.
+    cosine: Option<(f32, f32)>,
+}
+
+impl Scales {
+    fn of(evidence: &Evidence, cosines: Option<(f32, f32)>) -> Self {
+        const TINY: f32 = 1e-6;
+        let most =
+            |(own, around): (f32, f32), it: &OfPassage| (own.max(it.own), around.max(it.around));
+        let (own, around) = evidence.passages.iter().fold((TINY, TINY), most);
+        let cosine = cosines.map(|(least, most)| {
+            let least = least.min(most - SIMILAR);
+            (least, (most - least).recip())
+        });
+        Self {
+            own: own.recip(),
+            around: around.recip(),
+            file: evidence.files.iter().copied().fold(TINY, f32::max).recip(),
+            cosine,
+        }
+    }
+
+    fn score(&self, candidate: &Candidate<'_>, own: &[OfPassage], at: usize, file: f32) -> f32 {
+        // Most memories are one passage, and their digests need not be fetched again.
+        let around = if own.len() == 1 {
+            0..1
+        } else {
+            candidate.digest.shape(at).around(at)
+        };
+        let before = if around.start < at {
+            own[at - 1].own
+        } else {
+            0.0
+        };
+        let by_words = (own[at].own + BEFORE * before) * self.own
+            + own[at].around * self.around
+            + file * self.file;
+        let Some((least, scale)) = self.cosine.filter(|_| candidate.vectors.is_some()) else {
+            return by_words;
+        };
+        let near =
+            own[around.clone()].iter().map(|it| it.cosine).sum::<f32>() / around.len() as f32;
+        by_words + (own[at].cosine + near - 2.0 * least) * scale
+    }
+}
+
+/// Keeps the best of what it is offered.
+struct Best {
+    found: Vec<Ranked>,
+    limit: usize,
+    /// What is no better than this is not among them.
+    bar: f32,
+}
+
+impl Best {
+    fn offer(&mut self, one: Ranked) {
+        if one.score > self.bar {
+            self.found.push(one);
+            if self.found.len() > 2 * self.limit + 64 {
+                self.cut();
+                self.bar = self.found.last().map_or(f32::MAX, |last| last.score);
+            }
+        }
+    }
+
+    fn cut(&mut self) {
+        self.found.sort_by(|a, b| b.score.total_cmp(&a.score));
+        self.found.truncate(self.limit);
+    }
+}

@@ -1,0 +1,147 @@
+//! Words as they are compared: without case, accents and English endings.
+
+use rust_stemmers::{Algorithm, Stemmer};
+use unicode_normalization::UnicodeNormalization;
+use unicode_normalization::char::is_combining_mark;
+
+/// Longer words are data, and count as they stand.
+const WORD_BYTES_MAX: usize = 64;
+const REMEMBERED: usize = 1 << 16;
+
+/// A word by 40 bits of its hash.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Term(pub(crate) u64);
+
+impl Term {
+    pub(crate) const BITS: u32 = 40;
+
+    fn of(word: &str) -> Self {
+        Self(hash(word) >> (64 - Self::BITS))
+    }
+}
+
+/// FNV-1a, and a last mix for its high bits.
+fn hash(word: &str) -> u64 {
+    let hash = word.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
+        (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
+    });
+    (hash ^ hash >> 32).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+}
+
+/// Finds the terms of many texts. It remembers those of common words, by their hashes alone.
+pub struct Analyzer(Box<[(u64, Term)]>);
+
+impl Default for Analyzer {
+    fn default() -> Self {
+        Self(vec![Default::default(); REMEMBERED].into())
+    }
+}
+
+impl Analyzer {
+    pub(crate) fn terms(&mut self, text: &str, mut take: impl FnMut(Term)) {
+        words(text, |word| {
+            let hash = hash(word);
+            let known = &mut self.0[(hash >> 32) as usize % REMEMBERED];
+            if known.0 != hash {
+                *known = (hash, term(word));
+            }
+            take(known.1);
+        });
+    }
+}
+
+/// The terms of a text, in order.
+#[must_use]
+pub fn terms_of(text: &str) -> Vec<Term> {
+    let mut terms = Vec::new();
+    words(text, |word| terms.push(term(word)));
+    terms
+}
+
+pub(crate) fn term(word: &str) -> Term {
+    if word.len() > WORD_BYTES_MAX {
+        return Term::of(word);
+    }
+    let is_accent = |character: &char| ('\u{300}'..='\u{36f}').contains(character);
+    let mut plain = String::with_capacity(word.len());
+    for character in word
+        .nfkd()
+        .filter(|it| !is_accent(it))
+        .flat_map(char::to_lowercase)
+    {
+        match character {
+            'ß' => plain.push_str("ss"),
+            'ς' => plain.push('σ'),
+            'ı' => plain.push('i'),
+            other => plain.push(other),
+        }
+    }
+    Term::of(&Stemmer::create(Algorithm::English).stem(&plain))
+}
+
+/// The words of a text. `rotateKeys` is itself and its two parts. Scripts without spaces give each character, and each
+/// pair of neighbours.
+pub fn words<'t>(text: &'t str, mut take: impl FnMut(&'t str)) {
+    let (bytes, mut at) = (text.as_bytes(), 0);
+    while at < bytes.len() {
+        let start = at;
+        let mut has_humps = false;
+        while bytes.get(at).is_some_and(u8::is_ascii_alphanumeric) {
+            has_humps |= at > start && bytes[at].is_ascii_uppercase();
+            at += 1;
+        }
+        if bytes.get(at).is_some_and(|byte| !byte.is_ascii()) {
+            let is_spaced_letter =
+                |it: char| (it.is_alphanumeric() || is_combining_mark(it)) && !is_unspaced(it);
+            at += text[at..]
+                .find(|it| !is_spaced_letter(it))
+                .unwrap_or(bytes.len() - at);
+        }
+        if at > start {
+            take(&text[start..at]);
+            if has_humps && at - start <= WORD_BYTES_MAX {
+                humps(&text[start..at], &mut take);
+            }
+        } else if bytes[at].is_ascii() {
+            at += 1;
+        } else {
+            at += unspaced(&text[at..], &mut take);
+        }
+    }
+}
+
+fn humps<'t>(word: &'t str, take: &mut impl FnMut(&'t str)) {
+    let (bytes, mut start) = (word.as_bytes(), 0);
+    for at in 1..bytes.len() {
+        // The second is for `HTTPServer`, and not for `URLs`.
+        let begins_word = bytes
+            .get(at + 1..at + 3)
+            .is_some_and(|next| next.iter().all(u8::is_ascii_lowercase));
+        if bytes[at].is_ascii_uppercase() && (bytes[at - 1].is_ascii_lowercase() || begins_word) {
+            take(&word[start..at]);
+            start = at;
+        }
+    }
+    if start > 0 {
+        take(&word[start..]);
+    }
+}
+
+/// Takes the first character, and says how long it is.
+fn unspaced<'t>(text: &'t str, take: &mut impl FnMut(&'t str)) -> usize {
+    let mut characters = text.chars();
+    let first = characters.next().unwrap_or_default();
+    let length = first.len_utf8();
+    if is_unspaced(first) {
+        take(&text[..length]);
+        if let Some(next) = characters.next().filter(|next| is_unspaced(*next)) {
+            take(&text[..length + next.len_utf8()]);
+        }
+    }
+    length
+}
+
+/// Thai, Lao, Myanmar, Khmer, kana, Han; and Hangul, whose words carry their particles.
+const fn is_unspaced(character: char) -> bool {
+    matches!(character as u32, 0xe00..=0xeff | 0x1000..=0x109f | 0x1780..=0x17ff | 0x3041..=0x30fa | 0x30fc..=0x30ff | 0x3400..=0x9fff | 0xac00..=0xd7af | 0xf900..=0xfaff | 0xff66..=0xff9f | 0x2_0000..=0x3_ffff)
+}

@@ -1,0 +1,86 @@
+//! What passages mean, with a byte for each dimension.
+
+/// Each vector begins with the factor that gives it a length of 1.
+const FACTOR_BYTES: usize = size_of::<f32>();
+
+/// A vector for each passage of a text.
+#[derive(Debug)]
+pub struct Vectors(Box<[u8]>);
+
+impl Vectors {
+    /// Adds a vector of any length to the bytes that such are made from, and stored as.
+    pub fn append(bytes: &mut Vec<u8>, vector: &[f32]) {
+        let (factor, rounded) = rounded(vector);
+        bytes.extend(factor.to_le_bytes());
+        bytes.extend(rounded.into_iter().map(|number| number as u8));
+    }
+
+    /// How much memory they take.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.0.len()
+    }
+
+    /// None unless these are so many vectors of that dimension.
+    #[must_use]
+    pub fn from_bytes(bytes: &[u8], count: usize, dimension: usize) -> Option<Self> {
+        (bytes.len() == count * (FACTOR_BYTES + dimension)).then(|| Self(bytes.into()))
+    }
+}
+
+/// The vector of a question.
+#[derive(Clone, Debug)]
+pub struct Meaning {
+    factor: f32,
+    numbers: Vec<i16>,
+}
+
+impl Meaning {
+    /// Of a vector of any length.
+    #[must_use]
+    pub fn new(vector: &[f32]) -> Self {
+        let (factor, numbers) = rounded(vector);
+        Self { factor, numbers }
+    }
+
+    /// The cosine to each.
+    pub(crate) fn similarities<'v>(
+        &'v self,
+        vectors: &'v Vectors,
+    ) -> impl Iterator<Item = f32> + 'v {
+        let rows = vectors.0.chunks_exact(FACTOR_BYTES + self.numbers.len());
+        rows.filter_map(<[u8]>::split_first_chunk)
+            .map(|(factor, numbers)| {
+                // In this shape the compiler multiplies and adds eight at a time.
+                let products = numbers
+                    .iter()
+                    .zip(&self.numbers)
+                    .map(|(a, b)| i32::from(i16::from(*a as i8)) * i32::from(*b));
+                products.sum::<i32>() as f32 * f32::from_le_bytes(*factor) * self.factor
+            })
+    }
+}
+
+/// Within 127 either way, and the factor to a length of 1.
+fn rounded(vector: &[f32]) -> (f32, Vec<i16>) {
+    let scale = 127.0
+        / vector
+            .iter()
+            .fold(f32::MIN_POSITIVE, |most, number| number.abs().max(most));
+    let numbers: Vec<i16> = vector
+        .iter()
+        .map(|number| (number * scale + 0.5_f32.copysign(*number)) as i16)
+        .collect();
+    let square: i32 = numbers
+        .iter()
+        .map(|number| i32::from(*number) * i32::from(*number))
+        .sum();
+    (
+        if square == 0 {
+            0.0
+        } else {
+            (square as f32).sqrt().recip()
+        },
+        numbers,
+    )
+}

@@ -1,0 +1,328 @@
+//! Trajectories and playbooks, under both names that these clients have for them. The id of a playbook is its name.
+
+use nexus_api::{
+    AddToTrajectory, DeltaKind, ListTrajectories, Playbook, PlaybookDelta, StartTrajectory,
+    Trajectory, TrajectoryEvent, TrajectoryEventKind as Happened, UpdatePlaybook, ask,
+};
+use nexus_kernel::Error;
+use nexus_knowledge::playbooks;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::Reply;
+use super::call::{Call, Outcome, if_found};
+use super::value::iso8601;
+
+const DEFAULT: &str = "default";
+/// Most trajectories that one call asks a model about.
+const REFLECTED_MAX: usize = 20;
+
+#[derive(Deserialize)]
+pub(super) struct Start {
+    task_description: String,
+    task_type: Option<String>,
+}
+
+pub(super) async fn start(call: &Call, ask: Start) -> Outcome {
+    let new = ask!(StartTrajectory {
+        task: ask.task_description,
+        kind: ask.task_type
+    });
+    Reply::of(
+        &json!({"trajectory_id": call.knowledge()?.start_trajectory(&call.files, new).await?.id}),
+    )
+}
+
+/// Each method has its own words for the same few things.
+#[derive(Deserialize)]
+pub(super) struct Event {
+    trajectory_id: String,
+    #[serde(alias = "step_type", alias = "status", alias = "feedback_type")]
+    label: Option<String>,
+    #[serde(
+        alias = "description",
+        alias = "error_message",
+        alias = "message",
+        alias = "reason"
+    )]
+    text: Option<String>,
+    #[serde(alias = "success_score")]
+    score: Option<f64>,
+    result: Option<Value>,
+    source: Option<String>,
+    metrics: Option<Value>,
+    priority: Option<u32>,
+}
+
+async fn add(call: &Call, ask: Event, kind: Happened) -> Outcome {
+    let data = match kind {
+        Happened::Feedback => Some(json!({"source": ask.source, "metrics": ask.metrics})),
+        Happened::Relearn => Some(json!({"priority": ask.priority})),
+        _ => ask.result,
+    };
+    let event = TrajectoryEvent {
+        kind,
+        label: ask.label,
+        text: ask.text,
+        score: ask.score,
+        data,
+        ..TrajectoryEvent::default()
+    };
+    let added = call
+        .knowledge()?
+        .add_to_trajectory(
+            &call.files,
+            ask!(AddToTrajectory {
+                id: ask.trajectory_id,
+                event
+            }),
+        )
+        .await?;
+    let feedback = added
+        .events
+        .last()
+        .filter(|_| kind == Happened::Feedback)
+        .map(|event| feedback_id(&added.id, event));
+    Reply::of(&json!({"success": true, "trajectory_id": added.id, "feedback_id": feedback}))
+}
+
+fn feedback_id(trajectory: &str, event: &TrajectoryEvent) -> String {
+    format!("{trajectory}/{}", event.time.unwrap_or_default().0)
+}
+
+pub(super) async fn step(call: &Call, ask: Event) -> Outcome {
+    add(call, ask, Happened::Step).await
+}
+
+pub(super) async fn complete(call: &Call, ask: Event) -> Outcome {
+    add(call, ask, Happened::End).await
+}
+
+pub(super) async fn add_feedback(call: &Call, ask: Event) -> Outcome {
+    add(call, ask, Happened::Feedback).await
+}
+
+pub(super) async fn mark(call: &Call, ask: Event) -> Outcome {
+    add(call, ask, Happened::Relearn).await
+}
+
+#[derive(Deserialize)]
+pub(super) struct Named {
+    trajectory_id: String,
+    strategy: Option<String>,
+}
+
+async fn feedback_on(call: &Call, id: &str) -> Result<(Vec<TrajectoryEvent>, Option<f64>), Error> {
+    let Trajectory {
+        mut events, score, ..
+    } = call.knowledge()?.trajectory(&call.files, id).await?;
+    events.retain(|event| event.kind == Happened::Feedback);
+    Ok((events, score))
+}
+
+pub(super) async fn feedback(call: &Call, ask: Named) -> Outcome {
+    let all = feedback_on(call, &ask.trajectory_id).await?.0.into_iter().map(|event| {
+        let data = event.data.clone().unwrap_or_default();
+        json!({
+            "feedback_id": feedback_id(&ask.trajectory_id, &event), "trajectory_id": ask.trajectory_id, "feedback_type": event.label,
+            "score": event.score, "revised_score": event.score, "message": event.text, "source": data["source"], "metrics": data["metrics"],
+            "created_at": event.time.map(iso8601),
+        })
+    });
+    Reply::of(&all.collect::<Vec<_>>())
+}
+
+/// `weighted` counts the n-th feedback n times.
+pub(super) async fn score(call: &Call, ask: Named) -> Outcome {
+    let (events, latest) = feedback_on(call, &ask.trajectory_id).await?;
+    let mean = |weight: fn(u32) -> f64| {
+        let scores = (1..)
+            .map(weight)
+            .zip(events.iter().filter_map(|event| event.score));
+        scores
+            .map(|(weight, score)| (weight, weight * score))
+            .reduce(|a, b| (a.0 + b.0, a.1 + b.1))
+            .map(|(weights, sum)| sum / weights)
+    };
+    let score = match ask.strategy.as_deref() {
+        None | Some("latest") => None,
+        Some("average") => mean(|_| 1.0),
+        Some("weighted") => mean(f64::from),
+        Some(_) => return Err(Error::invalid("a strategy is latest, average or weighted").into()),
+    };
+    Reply::of(&json!({"effective_score": score.or(latest)}))
+}
+
+#[derive(Deserialize)]
+pub(super) struct Query {
+    agent_id: Option<String>,
+    status: Option<String>,
+    task_type: Option<String>,
+    limit: Option<usize>,
+    since: Option<String>,
+    min_trajectories: Option<usize>,
+}
+
+async fn chosen(call: &Call, ask: Query, needs_relearning: bool) -> Result<Vec<Trajectory>, Error> {
+    let ask = ask!(ListTrajectories {
+        by: ask.agent_id,
+        status: ask.status,
+        kind: ask.task_type,
+        limit: ask.limit,
+        needs_relearning
+    });
+    Ok(call
+        .knowledge()?
+        .trajectories(&call.files, ask)
+        .await?
+        .trajectories)
+}
+
+fn summary(one: &Trajectory) -> Value {
+    json!({
+        "trajectory_id": one.id, "task_description": one.task, "task_type": one.kind, "status": one.status, "success_score": one.score,
+        "agent_id": one.by, "started_at": one.events.first().and_then(|start| start.time).map(iso8601), "needs_relearning": one.needs_relearning,
+    })
+}
+
+pub(super) async fn query(call: &Call, ask: Query) -> Outcome {
+    Reply::of(
+        &json!({"trajectories": chosen(call, ask, false).await?.iter().map(summary).collect::<Vec<_>>()}),
+    )
+}
+
+pub(super) async fn list(call: &Call, ask: Query) -> Outcome {
+    Reply::of(
+        &chosen(call, ask, false)
+            .await?
+            .iter()
+            .map(summary)
+            .collect::<Vec<_>>(),
+    )
+}
+
+async fn lessons_of(call: &Call, trajectory: &Trajectory) -> Result<Vec<String>, Error> {
+    let asker = call.asker();
+    let lessons = Box::pin(call.knowledge()?.reflect(&asker, &trajectory.id));
+    let lessons = call.shared.until_closing(lessons).await?;
+    Ok(lessons
+        .memories
+        .into_iter()
+        .map(|memory| memory.path)
+        .collect())
+}
+
+pub(super) async fn relearn(call: &Call, ask: Query) -> Outcome {
+    let (limit, mut results) = (Some(ask.limit.unwrap_or(10).min(REFLECTED_MAX)), Vec::new());
+    for one in chosen(call, Query { limit, ..ask }, true).await? {
+        results.push(json!({"trajectory_id": one.id, "success": true, "reflection_ids": lessons_of(call, &one).await?}));
+    }
+    Reply::of(&json!({"results": results}))
+}
+
+/// On those that have ended and were not reflected on, if they are enough.
+pub(super) async fn reflect(call: &Call, ask: Query) -> Outcome {
+    call.knowledge()?.language_model()?;
+    let since = ask.since.as_ref().map(|since| {
+        ["", "Z", "T00:00:00Z"]
+            .iter()
+            .find_map(|rest| nexus_api::time::parse_rfc3339(&format!("{since}{rest}")))
+    });
+    let since = since
+        .map(|since| {
+            since.ok_or_else(|| Error::invalid("`since` is a time like 2026-01-31T12:00:00Z"))
+        })
+        .transpose()?;
+    let least = ask.min_trajectories.unwrap_or(10);
+    let mut all = chosen(
+        call,
+        Query {
+            limit: Some(1_000),
+            ..ask
+        },
+        false,
+    )
+    .await?;
+    let has = |one: &Trajectory, kind| {
+        one.events
+            .iter()
+            .any(|event| event.kind == kind && event.time >= since)
+    };
+    all.retain(|one| has(one, Happened::End) && !has(one, Happened::Reflected));
+    all.truncate(if all.len() < least { 0 } else { REFLECTED_MAX });
+    let mut lessons = Vec::new();
+    for one in &all {
+        lessons.extend(lessons_of(call, one).await?);
+    }
+    Reply::of(&json!({"trajectories_analyzed": all.len(), "reflection_ids": lessons}))
+}
+
+#[derive(Deserialize)]
+pub(super) struct Book {
+    #[serde(alias = "playbook_name", alias = "playbook_id")]
+    name: Option<String>,
+    description: Option<String>,
+    reflection_memory_ids: Option<Vec<String>>,
+    limit: Option<usize>,
+}
+
+fn described(book: &Playbook) -> Value {
+    let strategies = book.entries.iter().map(|it| json!({"id": it.id, "type": it.section, "description": it.text, "helpful": it.helpful, "harmful": it.harmful}));
+    json!({"playbook_id": book.name, "name": book.name, "description": book.description, "version": book.version, "content": {"strategies": strategies.collect::<Vec<_>>()}})
+}
+
+pub(super) async fn playbook(call: &Call, ask: Book) -> Outcome {
+    Reply::of(
+        &if_found(playbooks::get(&call.files, ask.name.as_deref().unwrap_or(DEFAULT)).await)?
+            .as_ref()
+            .map(described),
+    )
+}
+
+async fn all_playbooks(call: &Call, ask: Book) -> Result<Vec<Value>, Error> {
+    Ok(playbooks::list(&call.files)
+        .await?
+        .playbooks
+        .iter()
+        .take(ask.limit.unwrap_or(50))
+        .map(described)
+        .collect())
+}
+
+pub(super) async fn query_playbooks(call: &Call, ask: Book) -> Outcome {
+    Reply::of(&json!({"playbooks": all_playbooks(call, ask).await?}))
+}
+
+pub(super) async fn list_playbooks(call: &Call, ask: Book) -> Outcome {
+    Reply::of(&all_playbooks(call, ask).await?)
+}
+
+pub(super) async fn create_playbook(call: &Call, ask: Book) -> Outcome {
+    let new = ask!(UpdatePlaybook {
+        name: ask.name.unwrap_or_else(|| DEFAULT.into()),
+        description: ask.description
+    });
+    Reply::of(&described(&playbooks::update(&call.files, new).await?))
+}
+
+/// Each memory becomes an entry, unless one says the same.
+pub(super) async fn curate(call: &Call, ask: Book) -> Outcome {
+    let (name, mut deltas) = (ask.name.unwrap_or_else(|| DEFAULT.into()), Vec::new());
+    for id in ask.reflection_memory_ids.unwrap_or_default() {
+        let text = Some(call.knowledge()?.memory(&call.files, &id).await?.text);
+        deltas.push(PlaybookDelta {
+            kind: DeltaKind::Add,
+            text,
+            ..PlaybookDelta::default()
+        });
+    }
+    let (given, before) = (
+        deltas.len(),
+        if_found(playbooks::get(&call.files, &name).await)?.map_or(0, |book| book.entries.len()),
+    );
+    let book = playbooks::update(&call.files, ask!(UpdatePlaybook { name, deltas })).await?;
+    let added = book.entries.len().saturating_sub(before).min(given);
+    Reply::of(
+        &json!({"playbook_id": book.name, "strategies_added": added, "strategies_merged": given - added, "strategies_total": book.entries.len()}),
+    )
+}

@@ -1,0 +1,104 @@
+//! Search.
+
+use nexus_api::{GetSearchStatus, SearchMode, SearchPassages, SearchStatus, ask};
+use nexus_kernel::Error;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::{Map, Value, json};
+
+use super::Reply;
+use super::call::{Call, Outcome};
+
+/// Shorter than these clients wait for an answer.
+const INDEXED_WITHIN_MS: u64 = 25_000;
+
+/// `semantic` is what these clients ask for unless told, so it is whatever the node does best.
+#[derive(Clone, Copy, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Mode {
+    Keyword,
+    Semantic,
+    Hybrid,
+}
+
+pub(super) fn mode(given: Option<Mode>) -> SearchMode {
+    match given {
+        Some(Mode::Keyword) => SearchMode::Words,
+        Some(Mode::Semantic | Mode::Hybrid) | None => SearchMode::Both,
+    }
+}
+
+#[derive(Deserialize)]
+pub(super) struct Initialize {
+    embedding_provider: Option<String>,
+    embedding_model: Option<String>,
+}
+
+pub(super) async fn initialize(call: &Call, ask: Initialize) -> Outcome {
+    if ask.embedding_provider.or(ask.embedding_model).is_some() {
+        return Err(Error::unsupported(
+            "the node chooses the model, by its setting `search.embedder`; name none here",
+        )
+        .into());
+    }
+    status(call, None, 0).await?;
+    Reply::of(&())
+}
+
+#[derive(Deserialize)]
+pub(super) struct Search {
+    query: String,
+    path: Option<String>,
+    limit: Option<usize>,
+    filters: Option<Map<String, Value>>,
+    search_mode: Option<Mode>,
+}
+
+pub(super) async fn search(call: &Call, ask: Search) -> Outcome {
+    if ask.filters.is_some_and(|filters| !filters.is_empty()) {
+        return Err(Error::unsupported("search takes no filters; name a narrower path").into());
+    }
+    let ask = ask!(SearchPassages {
+        query: ask.query,
+        path: ask.path,
+        limit: ask.limit,
+        mode: mode(ask.search_mode)
+    });
+    let hits = call.knowledge()?.search(&call.files, ask).await?.hits.into_iter().map(|hit| {
+        json!({
+            "path": hit.path, "chunk_text": hit.text, "score": hit.score, "vector_score": hit.similarity,
+            "line_start": hit.first_line, "line_end": hit.last_line, "heading": hit.heading, "page": hit.page,
+        })
+    });
+    Reply::of(&hits.collect::<Vec<_>>())
+}
+
+#[derive(Deserialize)]
+pub(super) struct Index {
+    path: Option<String>,
+}
+
+/// All is indexed anyway: this waits for it.
+pub(super) async fn index(call: &Call, ask: Index) -> Outcome {
+    let path = ask.path.unwrap_or_else(|| "/".to_owned());
+    let status = status(call, Some(path.clone()), INDEXED_WITHIN_MS).await?;
+    Reply::of(&json!({ path: status.passages }))
+}
+
+pub(super) async fn stats(call: &Call, _: IgnoredAny) -> Outcome {
+    let status = status(call, None, 1_000).await?;
+    Reply::of(
+        &json!({"indexed_files": status.files, "total_chunks": status.passages, "waiting_files": status.waiting, "embedding_model": status.model}),
+    )
+}
+
+async fn status(call: &Call, path: Option<String>, wait_ms: u64) -> Result<SearchStatus, Error> {
+    let status = call.knowledge()?.status(
+        &call.files,
+        ask!(GetSearchStatus {
+            path,
+            wait_ms: Some(wait_ms)
+        }),
+    );
+    call.shared.until_closing(status).await
+}

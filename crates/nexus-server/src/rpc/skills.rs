@@ -1,0 +1,325 @@
+//! Skills. Who submits and who reviews is told by the key, whatever a parameter says.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use nexus_api::{
+    DecideSkill, ExportSkill, GetSkill, ImportSkills, InstallSkill, ListSkills, PublishSkill,
+    Skill, SkillList, SkillProposal, SkillTier, ask,
+};
+use nexus_kernel::Error;
+use nexus_knowledge::skills;
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+
+use super::Reply;
+use super::call::{Call, Outcome};
+
+#[derive(Clone, Copy, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Tier {
+    #[serde(alias = "agent", alias = "user", alias = "personal")]
+    Workspace,
+    #[serde(alias = "tenant", alias = "zone")]
+    Shared,
+    System,
+}
+
+fn tier(given: Option<Tier>) -> Option<SkillTier> {
+    given.map(|tier| match tier {
+        Tier::Workspace => SkillTier::Workspace,
+        Tier::Shared => SkillTier::Shared,
+        Tier::System => SkillTier::System,
+    })
+}
+
+fn described(skill: &Skill) -> Value {
+    let tier = skill.tier.map(|tier| match tier {
+        SkillTier::Workspace => "agent",
+        SkillTier::Shared => "tenant",
+        SkillTier::System => "system",
+    });
+    let (metadata, file) = (
+        &skill.front_matter["metadata"],
+        format!("{}/SKILL.md", skill.path),
+    );
+    json!({
+        "name": skill.name, "skill_name": skill.name, "description": skill.description, "tier": tier, "file_path": file, "skill_path": file,
+        "version": metadata["version"], "author": metadata["author"], "requires": skill.dependencies, "problems": skill.problems,
+    })
+}
+
+fn first(installed: &SkillList) -> Outcome {
+    Reply::of(&installed.skills.first().map(described))
+}
+
+#[derive(Deserialize)]
+pub(super) struct Create {
+    name: String,
+    description: String,
+    content: Option<String>,
+    tier: Option<Tier>,
+    author: Option<String>,
+    source_url: Option<String>,
+    metadata: Option<Map<String, Value>>,
+}
+
+pub(super) async fn create(call: &Call, ask: Create) -> Outcome {
+    let given = ask.metadata.into_iter().flatten().map(|(name, value)| {
+        (
+            name,
+            value
+                .as_str()
+                .map_or_else(|| value.to_string(), str::to_owned),
+        )
+    });
+    let own = [("author", ask.author), ("source", ask.source_url)]
+        .into_iter()
+        .filter_map(|(name, value)| Some((name.to_owned(), value?)));
+    let metadata: Map<_, _> = given
+        .chain(own)
+        .map(|(name, value)| (name, value.into()))
+        .collect();
+    let body = ask
+        .content
+        .unwrap_or_else(|| format!("# {}\n\n{}", ask.name, ask.description));
+    let front = [
+        ("name", json!(ask.name)),
+        ("description", json!(ask.description)),
+    ]
+    .into_iter();
+    let front = front
+        .chain((!metadata.is_empty()).then(|| ("metadata", metadata.into())))
+        .map(|(name, value)| (name.to_owned(), value));
+    first(
+        &skills::create(
+            &call.files,
+            front.collect(),
+            body,
+            tier(ask.tier).unwrap_or_default(),
+        )
+        .await?,
+    )
+}
+
+pub(super) async fn create_from_file(_: &Call, _: serde::de::IgnoredAny) -> Outcome {
+    Err(Error::unsupported("the node fetches no addresses; write the document, read it with `cat --as text`, and give that to skills_create_from_content").into())
+}
+
+#[derive(Deserialize)]
+pub(super) struct List {
+    query: Option<String>,
+    tier: Option<Tier>,
+    limit: Option<usize>,
+}
+
+pub(super) async fn list(call: &Call, ask: List) -> Outcome {
+    let field = if ask.query.is_some() {
+        "results"
+    } else {
+        "skills"
+    };
+    let found = skills::list(
+        &call.files,
+        ask!(ListSkills {
+            query: ask.query,
+            tier: tier(ask.tier)
+        }),
+    )
+    .await?;
+    let found: Vec<_> = found
+        .skills
+        .iter()
+        .take(ask.limit.unwrap_or(usize::MAX))
+        .map(described)
+        .collect();
+    Reply::of(&json!({"count": found.len(), field: found}))
+}
+
+#[derive(Deserialize)]
+pub(super) struct Named {
+    #[serde(alias = "source_name")]
+    skill_name: String,
+    target_name: Option<String>,
+    #[serde(alias = "target_tier")]
+    tier: Option<Tier>,
+    source_tier: Option<Tier>,
+    comments: Option<String>,
+    include_dependencies: Option<bool>,
+}
+
+pub(super) async fn info(call: &Call, ask: Named) -> Outcome {
+    Reply::of(&described(
+        &skills::get(
+            &call.files,
+            ask!(GetSkill {
+                name: ask.skill_name
+            }),
+        )
+        .await?,
+    ))
+}
+
+pub(super) async fn fork(call: &Call, ask: Named) -> Outcome {
+    let copy = ask!(InstallSkill {
+        name: ask.skill_name,
+        rename: ask.target_name,
+        tier: tier(ask.tier).unwrap_or_default()
+    });
+    first(&skills::install(&call.files, copy).await?)
+}
+
+/// At once, as only an administrator may; others submit it.
+pub(super) async fn publish(call: &Call, ask: Named) -> Outcome {
+    let name = skills::get(
+        &call.files,
+        ask!(GetSkill {
+            name: ask.skill_name,
+            tier: tier(ask.source_tier)
+        }),
+    )
+    .await?
+    .path;
+    first(
+        &skills::install(
+            &call.files,
+            ask!(InstallSkill {
+                name,
+                tier: tier(ask.tier).unwrap_or(SkillTier::Shared),
+                replace: true
+            }),
+        )
+        .await?,
+    )
+}
+
+pub(super) async fn export(call: &Call, ask: Named) -> Outcome {
+    let wanted = ask!(ExportSkill {
+        name: ask.skill_name.clone(),
+        dependencies: ask.include_dependencies == Some(true)
+    });
+    let zip = skills::export(&call.files, wanted).await?.zip;
+    Reply::of(
+        &json!({"skill_name": ask.skill_name, "zip_data": STANDARD.encode(&zip), "size_bytes": zip.len(), "format": "generic"}),
+    )
+}
+
+fn approval(proposal: &SkillProposal) -> Value {
+    json!({
+        "approval_id": proposal.id, "skill_name": proposal.name, "status": proposal.status, "submitted_by": proposal.by,
+        "reviewed_by": proposal.decided_by, "comments": proposal.reason.as_ref().or(proposal.comment.as_ref()),
+    })
+}
+
+pub(super) async fn submit(call: &Call, ask: Named) -> Outcome {
+    Reply::of(&approval(
+        &skills::publish(
+            &call.asker(),
+            ask!(PublishSkill {
+                name: ask.skill_name,
+                comment: ask.comments
+            }),
+        )
+        .await?,
+    ))
+}
+
+#[derive(Deserialize)]
+pub(super) struct Review {
+    approval_id: String,
+    comments: Option<String>,
+}
+
+async fn decide(call: &Call, ask: Review, approve: bool) -> Outcome {
+    Reply::of(&approval(
+        &skills::decide(
+            &call.asker(),
+            ask!(DecideSkill {
+                id: ask.approval_id,
+                reason: ask.comments,
+                approve
+            }),
+        )
+        .await?,
+    ))
+}
+
+pub(super) async fn approve(call: &Call, ask: Review) -> Outcome {
+    decide(call, ask, true).await
+}
+
+pub(super) async fn reject(call: &Call, ask: Review) -> Outcome {
+    decide(call, ask, false).await
+}
+
+#[derive(Deserialize)]
+pub(super) struct Approvals {
+    status: Option<String>,
+    skill_name: Option<String>,
+}
+
+pub(super) async fn approvals(call: &Call, ask: Approvals) -> Outcome {
+    let mut all = skills::proposals(&call.files).await?.proposals;
+    all.retain(|one| {
+        ask.status
+            .as_ref()
+            .is_none_or(|status| *status == one.status)
+            && ask.skill_name.as_ref().is_none_or(|name| *name == one.name)
+    });
+    Reply::of(
+        &json!({"approvals": all.iter().map(approval).collect::<Vec<_>>(), "count": all.len()}),
+    )
+}
+
+#[derive(Deserialize)]
+pub(super) struct Import {
+    zip_data: String,
+    tier: Option<Tier>,
+    allow_overwrite: Option<bool>,
+}
+
+async fn unpacked(call: &Call, ask: Import, dry_run: bool) -> Result<Vec<Skill>, Error> {
+    let zip = Bytes::from(
+        STANDARD
+            .decode(ask.zip_data)
+            .map_err(|why| Error::invalid("`zip_data` is not base64").with("problem", why))?,
+    );
+    let import = ask!(ImportSkills {
+        zip,
+        dry_run,
+        tier: tier(ask.tier).unwrap_or_default(),
+        replace: ask.allow_overwrite == Some(true)
+    });
+    Ok(skills::import(&call.files, import).await?.skills)
+}
+
+pub(super) async fn import(call: &Call, ask: Import) -> Outcome {
+    let all: Vec<_> = unpacked(call, ask, false)
+        .await?
+        .iter()
+        .map(described)
+        .collect();
+    let each = |field: &str| {
+        all.iter()
+            .map(|skill| skill[field].clone())
+            .collect::<Vec<_>>()
+    };
+    Reply::of(
+        &json!({"imported_skills": each("name"), "skill_paths": each("skill_path"), "tier": each("tier").first()}),
+    )
+}
+
+pub(super) async fn validate(call: &Call, ask: Import) -> Outcome {
+    let (names, errors): (Vec<_>, Vec<_>) = match unpacked(call, ask, true).await {
+        Ok(all) => (
+            all.iter().map(|it| it.name.clone()).collect(),
+            all.iter()
+                .flat_map(|it| it.problems.iter().map(|why| format!("{}: {why}", it.name)))
+                .collect(),
+        ),
+        Err(error) => (Vec::new(), vec![error.to_string()]),
+    };
+    Reply::of(
+        &json!({"valid": errors.is_empty(), "skills_found": names, "errors": errors, "warnings": []}),
+    )
+}
