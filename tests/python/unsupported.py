@@ -18,10 +18,8 @@ def a_method_that_is_missing_says_so():
     for call in [
         lambda: blocking.get_rebac_option("max_depth"),
         lambda: blocking.list_mounts(),
-        lambda: blocking.skills_list(),
         lambda: blocking.mcp_list_mounts(),
         lambda: blocking.oauth_list_providers(),
-        lambda: blocking.memory.list(),
     ]:
         with raises(NexusError, "-32601", "there is no method"):
             call()

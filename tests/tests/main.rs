@@ -17,6 +17,7 @@ mod generated;
 mod habits;
 mod harness;
 mod keeping;
+mod knowledge;
 mod locks;
 mod mcp;
 mod mount;

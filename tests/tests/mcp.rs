@@ -10,14 +10,14 @@ use serde_json::{Value, json};
 mod reference;
 
 /// A program that has started the command and talks to it.
-struct Program {
+pub(crate) struct Program {
     child: Child,
     to: ChildStdin,
     from: BufReader<ChildStdout>,
 }
 
 impl Program {
-    fn start(cli: &Cli, options: &[&str]) -> Self {
+    pub(crate) fn start(cli: &Cli, options: &[&str]) -> Self {
         let mut command = cli.command(["mcp"]);
         command.args(options);
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
@@ -42,7 +42,7 @@ impl Program {
         writeln!(self.to, "{message}").unwrap();
     }
 
-    fn ask(&mut self, method: &str, params: &Value) -> Value {
+    pub(crate) fn ask(&mut self, method: &str, params: &Value) -> Value {
         self.say(&json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params }));
         self.hear()
     }

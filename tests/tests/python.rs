@@ -71,6 +71,11 @@ fn workspaces_are_registered_and_their_snapshots_restored() {
     passes("workspaces.py");
 }
 
+#[test]
+fn search_memories_trajectories_playbooks_and_skills_work() {
+    passes("knowledge.py");
+}
+
 /// The examples in the documents work as they stand there.
 #[test]
 fn the_examples_of_the_documents_work() {

@@ -6,7 +6,9 @@ use crate::Layout;
 
 /// Longest passage: about what small models read of a text.
 pub const PASSAGE_BYTES_MAX: usize = 1_000;
-const HEADING_BYTES_MAX: usize = 200;
+const HEADING_BYTES_MAX: usize = 120;
+/// After so many passages or headings only its length ends a passage, so that no text of tiny ones takes much memory.
+const CROWDED: usize = 30_000;
 /// Longest front matter.
 const FRONT_BYTES_MAX: usize = 64 << 10;
 
@@ -97,8 +99,11 @@ struct Cutter<'t> {
 
 impl<'t> Cutter<'t> {
     fn take(&mut self, line: &'t str, at: usize, number: u32) {
+        let is_crowded = self.outline.passages.len().max(self.outline.headings.len()) >= CROWDED;
         if let Some(page) = self.page.filter(|_| line.contains('\u{c}')) {
-            self.close();
+            if !is_crowded {
+                self.close();
+            }
             self.page = Some(page + 1);
         }
         let words = line.trim();
@@ -110,6 +115,7 @@ impl<'t> Cutter<'t> {
                 24
             };
             if self.has_body
+                && !is_crowded
                 && self
                     .open
                     .as_ref()
@@ -119,7 +125,7 @@ impl<'t> Cutter<'t> {
             }
             return;
         }
-        let heading = self.heading(line);
+        let heading = self.heading(line).filter(|_| !is_crowded);
         if let Some((level, title)) = heading {
             self.begin_section(level, title);
         }

@@ -119,6 +119,12 @@ fn passages_know_their_place() {
     );
 }
 
+#[test]
+fn a_text_of_tiny_sections_has_a_bounded_outline() {
+    let Outline { passages, headings } = outline(&"# a\nb\n".repeat(50_000), Layout::Markdown);
+    assert!(passages.len().max(headings.len()) < 31_000);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(18), cases: 64, failure_persistence: None, ..ProptestConfig::default() })]
 

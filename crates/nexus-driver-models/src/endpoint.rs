@@ -13,6 +13,8 @@ use serde_json::{Value, json};
 
 const EMBEDS_WITHIN: Duration = Duration::from_secs(60);
 const ANSWERS_WITHIN: Duration = Duration::from_secs(120);
+/// A text that every model takes.
+const PROBE: &str = "dimension";
 const ANSWER_BYTES_MAX: usize = 32 << 20;
 
 /// A model at an address.
@@ -63,7 +65,7 @@ impl Endpoint {
     ///
     /// `Unavailable` unless it answers with one.
     pub async fn into_embedder(self) -> Result<Arc<dyn Embedder>> {
-        let dimension = self.vectors(vec!["dimension".to_owned()]).await?[0].len();
+        let dimension = self.vectors(vec![PROBE.to_owned()]).await?[0].len();
         let name = format!("{}@{}", self.model, self.base.authority());
         Ok(Arc::new(Embedding {
             endpoint: self,
@@ -127,13 +129,12 @@ impl Endpoint {
             StatusCode::BAD_REQUEST
             | StatusCode::PAYLOAD_TOO_LARGE
             | StatusCode::UNPROCESSABLE_ENTITY => {
-                return Err(Error::invalid(
-                    "the model refuses this text, which may be too long for it",
-                )
-                .with("model", &self.model));
+                return Err(self.refuses());
             }
             status if !status.is_success() => {
-                return Err(self.failed(&format!("it answers {status}")));
+                return Err(self
+                    .failed("it answers with an error")
+                    .with("status", status.as_u16()));
             }
             _ => {}
         }
@@ -145,6 +146,11 @@ impl Endpoint {
             }
         }
         serde_json::from_slice(&bytes).map_err(|_| self.failed("its answer is no JSON"))
+    }
+
+    fn refuses(&self) -> Error {
+        Error::invalid("the model refuses this text, which may be too long for it")
+            .with("model", &self.model)
     }
 
     fn failed(&self, why: &str) -> Error {
@@ -190,7 +196,14 @@ impl Embedder for Embedding {
     }
 
     async fn embed(&self, texts: Vec<String>) -> Result<Vec<Vec<f32>>> {
-        let vectors = self.endpoint.vectors(texts).await?;
+        let vectors = match self.endpoint.vectors(texts).await {
+            // Some servers fail so at a text that they cannot take. It is the text if another one works.
+            Err(error) if error.fact("status") == Some("500") => {
+                self.endpoint.vectors(vec![PROBE.to_owned()]).await?;
+                return Err(self.endpoint.refuses());
+            }
+            vectors => vectors?,
+        };
         match vectors.iter().find(|vector| vector.len() != self.dimension) {
             None => Ok(vectors),
             Some(other) => Err(Error::unavailable("the model answers with vectors of another dimension than before; restart the node to use the new one")

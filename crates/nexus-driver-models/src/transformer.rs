@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use kitoken::{InsertionPosition, Kitoken};
+use kitoken::InsertionPosition::{SequenceEnd, SequenceStart, SubSequenceEnd, SubSequenceStart};
+use kitoken::Kitoken;
 use nexus_kernel::Result;
 use nexus_service_api::Embedder;
 use rten::{RunOptions, ThreadPool, Value};
@@ -32,16 +33,17 @@ struct Model {
 impl Transformer {
     pub(crate) fn new(files: Files) -> Result<Self> {
         let tokenizer = files.tokenizer;
+        // What ends each text of a pair, as `[SEP]` does, is a sub-sequence's to the library.
         let frame = [
-            InsertionPosition::SequenceStart,
-            InsertionPosition::SequenceEnd,
+            [SequenceStart, SubSequenceStart],
+            [SubSequenceEnd, SequenceEnd],
         ]
-        .map(|position| {
+        .map(|positions| {
             let there = tokenizer
                 .config()
                 .templates
                 .iter()
-                .filter(|template| template.position == position);
+                .filter(|template| positions.contains(&template.position));
             there
                 .flat_map(|template| {
                     tokenizer

@@ -5,14 +5,16 @@
 
 use std::collections::{BTreeSet, HashSet};
 
-use nexus_kernel::{Durability, Entry, Error, Freshness, KeyRange, Op, Result, Revision};
+use nexus_kernel::{Durability, Entry, Error, KeyRange, Op, Result, Revision};
 use nexus_service_api::Action;
 use nexus_tree::Compiled;
 
 use crate::care::chunks;
 use crate::etag::Etag;
 use crate::forks::{in_part, part_of};
-use crate::records::{self, Ended, InodeRecord, place};
+use crate::log::ChangeKind;
+use crate::records::{self, DentryRecord, Ended, InodeRecord, kind_of, place};
+use crate::resolve::not_found;
 use crate::retention::Released;
 use crate::session::Session;
 use crate::steps::{ATTEMPTS_MAX, Step, TORN_MAX};
@@ -21,13 +23,15 @@ use crate::types::{At, FileKind, Ino, RemoveOptions};
 use crate::view::{View, next_key};
 use crate::{keys, path};
 
+mod bounds;
+
 /// Rows read at a time.
 const PAGE: usize = 500;
 /// What the log calls it.
 const OPERATION: &str = "forget";
 
 /// What an erasure did.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Erased {
     /// Its commit.
     pub revision: Revision,
@@ -39,16 +43,16 @@ pub struct Erased {
 
 impl Session {
     /// Removes a file, and in the same commit empties every state of it: in history, snapshots and forks, whatever is
-    /// pinned. Then its contents leave the store, unless a copy has them. Of a file that was removed before, it is the last
-    /// one at that path.
+    /// pinned. So it does to those that had its name before and are gone, also where there is none now. Then their contents
+    /// leave the store, unless a copy has them.
     ///
-    /// This ends what history promises. So the file must have spent its whole life below `directories`, or in forks
-    /// of them. Only an administrator may name none.
+    /// This ends what history promises. So a file must have spent its whole life below `directories`, where the caller may
+    /// delete. Only an administrator may name none.
     ///
     /// # Errors
     ///
-    /// As [`remove`](Self::remove); `PermissionDenied` for a file that has been elsewhere, `Unsupported` in a mounted
-    /// store, `Conflict` while it is open.
+    /// As [`remove`](Self::remove); `PermissionDenied` for a file that has been elsewhere or that a fork has from its origin,
+    /// `Unsupported` in a mounted store, `Conflict` while it is open.
     pub fn erase<'a>(
         &'a self,
         path: &'a str,
@@ -66,7 +70,9 @@ impl Session {
                     erasure => erasure?,
                 };
                 if let Some(committed) = tx.commit(Durability::Sync).await? {
-                    self.drop_contents(&erasure.stored).await?;
+                    if let Err(error) = self.drop_contents(&erasure.stored).await {
+                        tracing::warn!(%error, "erased contents stay in the store until the next gc");
+                    }
                     let inodes = erasure.inodes.into_iter().map(Ino).collect();
                     return Ok(Erased {
                         revision: committed.revision,
@@ -89,34 +95,38 @@ impl Session {
         directories: Option<&[String]>,
     ) -> Result<Erasure> {
         let collecting = tx.collecting().await?;
-        let file = self.remove_for_good(tx, path).await?;
-        let mut parts = BTreeSet::from([0]);
-        parts.extend(
-            all(tx.view(), keys::all_parts())
-                .await?
-                .iter()
-                .map(|part| keys::last_number(&part.key)),
-        );
-        let (mut erasure, mut files) = (Erasure::default(), vec![file]);
-        while let Some(file) = files.pop() {
+        let mut files = self.remove_for_good(tx, path).await?;
+        let forks = all(tx.view(), keys::all_parts()).await?;
+        let parts: BTreeSet<u64> = forks
+            .iter()
+            .map(|part| keys::last_number(&part.key))
+            .chain([0])
+            .collect();
+        let (mut erasure, mut seen) = (Erasure::default(), HashSet::new());
+        let refused = |error: Error| error.with("path", path);
+        while let Some((file, is_named)) = files.pop() {
+            // An undo or a move has given it a life of its own.
+            if !seen.insert(file) || !is_named && tx.inode(file).await?.is_some() {
+                continue;
+            }
             for ino in parts.iter().map(|part| in_part(*part, file)) {
-                if !erasure.seen.insert(ino) {
-                    continue;
+                if self.zone.handles.is_open(ino) {
+                    return Err(refused(Error::conflict(
+                        "a program has this file open; close it first",
+                    )));
                 }
-                for (state, held) in erasure.empty(tx, ino).await? {
-                    if self.zone.handles.is_open(ino) {
-                        return Err(Error::conflict(
-                            "a program has this file open; close it first",
-                        )
-                        .with("path", path));
-                    }
-                    // A fork's part has a greater number than those that it is made from.
-                    if let Some(directories) = directories.filter(|_| part_of(ino) <= part_of(file))
-                        && !was_below(tx.view(), &state, held, directories).await?
-                    {
-                        return Err(Error::denied("this file has not always been a memory, so its history is for an administrator to erase; `rm` removes it and keeps that").with("path", path));
-                    }
-                    files.extend(state.follows.map(|earlier| earlier.ino));
+                let (states, earlier) = erasure.empty(tx, ino).await?;
+                // A fork's part has a greater number than those that it is made from.
+                if part_of(ino) < part_of(file) && !states.is_empty() {
+                    return Err(refused(Error::denied(
+                        "this fork has the file from elsewhere; forget it there, which reaches its forks",
+                    )));
+                }
+                if ino == file {
+                    files.extend(earlier.into_iter().map(|earlier| (earlier, false)));
+                    self.check_bounds(tx.view(), ino, &states, directories)
+                        .await
+                        .map_err(refused)?;
                 }
             }
         }
@@ -124,21 +134,46 @@ impl Session {
             .into_ops()
             .for_each(|op| tx.also(op));
         tx.before_collection_goes_on(collecting);
+        // Who has read a state and not committed yet, as an undo or a writer in a fork, reads again.
+        tx.moves_directory();
         tx.as_operation(OPERATION, Vec::new());
         tx.makes_room();
         Ok(erasure)
     }
 
-    /// Answers the file that is at the path, or was last.
-    async fn remove_for_good(&self, tx: &mut Tx<'_>, path: &str) -> Result<u64> {
+    /// Answers the files that have had the name, and last, with `true`, the one that has it now.
+    async fn remove_for_good(&self, tx: &mut Tx<'_>, path: &str) -> Result<Vec<(u64, bool)>> {
         let place = tx.resolve(path, false).await?;
         tx.permit(Action::Delete, &place).await?;
         if place.kind().is_some_and(|kind| kind != FileKind::File) {
             return Err(Error::wrong_type("only a file is forgotten; name each").with("path", path));
         }
-        let missing = match place.found() {
-            Err(missing) => missing,
-            Ok(dentry) => {
+        // The inodes of what is missing end with its nearest directory.
+        let parent = path::names(&place.path)
+            .count()
+            .checked_sub(1)
+            .and_then(|depth| place.chain.get(depth));
+        let (&parent, (_, name)) = parent
+            .zip(path::split(&place.path))
+            .ok_or_else(|| not_found(path))?;
+        let mut files = Vec::new();
+        for row in all(
+            tx.view(),
+            keys::dentry_history_after(parent, name, Revision::ZERO),
+        )
+        .await?
+        {
+            let was: DentryRecord =
+                records::decode(records::decode::<Ended>(row.value.bytes)?.into_known())?;
+            if was.ino != 0
+                && kind_of(was.kind)? == FileKind::File
+                && tx.inode(was.ino).await?.is_none()
+            {
+                files.push((was.ino, false));
+            }
+        }
+        match (place.found(), files.last()) {
+            (Ok(dentry), _) => {
                 Step::Remove {
                     path: path.to_owned(),
                     options: RemoveOptions::default(),
@@ -146,37 +181,14 @@ impl Session {
                 }
                 .apply(tx)
                 .await?;
-                return Ok(dentry.ino);
+                files.push((dentry.ino, true));
             }
-        };
-        let Some((parent, name)) = Tx::name_of(&place) else {
-            return Err(missing);
-        };
-        let ended = all(
-            tx.view(),
-            keys::dentry_history_after(parent, name, Revision::ZERO),
-        )
-        .await?;
-        let Some(before) = ended
-            .last()
-            .map(|row| Revision(keys::last_number(&row.key) - 1))
-        else {
-            return Err(missing);
-        };
-        // With the rights that go with the file, which may be fewer than those on its name.
-        let then = self
-            .seek(&tx.view().as_of(before), Action::Delete, path, false)
-            .await?;
-        if then.place.kind() != Some(FileKind::File) || tx.inode(then.ino).await?.is_some() {
-            return Err(missing);
+            (Err(_), Some((last, _))) => {
+                _ = tx.note(ChangeKind::FileDelete, &place.path, *last, parent);
+            }
+            (Err(missing), None) => return Err(missing),
         }
-        tx.note(
-            crate::log::ChangeKind::FileDelete,
-            &place.path,
-            then.ino,
-            parent,
-        );
-        Ok(then.ino)
+        Ok(files)
     }
 
     /// What stays for now, because a writer has it in hand, goes with the next `gc`.
@@ -209,7 +221,6 @@ type Held = (Revision, Revision);
 
 #[derive(Default)]
 struct Erasure {
-    seen: HashSet<u64>,
     inodes: BTreeSet<u64>,
     contents: HashSet<Etag>,
     /// Those of them that lie in the object store, and how.
@@ -218,10 +229,17 @@ struct Erasure {
 }
 
 impl Erasure {
-    /// Answers the states that were stored.
-    async fn empty(&mut self, tx: &mut Tx<'_>, ino: u64) -> Result<Vec<(InodeRecord, Held)>> {
+    /// Answers the states that were stored, and the files whose place it took.
+    async fn empty(
+        &mut self,
+        tx: &mut Tx<'_>,
+        ino: u64,
+    ) -> Result<(Vec<(InodeRecord, Held)>, Vec<u64>)> {
         let algorithm = tx.tree().content.algorithm();
-        let mut states = Vec::new();
+        let (mut states, mut earlier) = (Vec::new(), Vec::new());
+        if !self.inodes.insert(ino) {
+            return Ok((states, earlier));
+        }
         // Before its history: a change in between fails the guard of this row.
         let live = tx.erase(ino).await?;
         for row in all(tx.view(), keys::inode_history_of(ino)).await? {
@@ -230,21 +248,18 @@ impl Erasure {
                 Revision(ended.since),
                 Revision(keys::last_number(&row.key) - 1),
             );
-            if ended.collected().is_none() {
-                let state: InodeRecord = records::decode(ended.into_known())?;
+            let is_kept = ended.collected().is_none();
+            let state: InodeRecord = records::decode(ended.into_known())?;
+            earlier.extend(state.follows.map(|replaced| replaced.ino));
+            if is_kept {
                 let emptied = Ended::new(held.0, records::encode(&state.emptied(algorithm)));
                 tx.also(Op::Put(row.key, records::encode(&emptied)));
                 states.push((state, held));
             }
         }
-        if let Some(live) = live {
-            let row = tx
-                .tree()
-                .metastore
-                .get(&keys::inode(ino), Freshness::Linearizable)
-                .await?;
-            let now = tx.tree().revision().await?;
-            states.push((live, (row.map_or(now, |row| row.revision), now)));
+        if let Some((live, since)) = live {
+            earlier.extend(live.follows.map(|replaced| replaced.ino));
+            states.push((live, (since, tx.tree().revision().await?)));
         }
         if states.iter().any(|(state, _)| state.external.is_some()) {
             return Err(Error::unsupported(
@@ -260,35 +275,8 @@ impl Erasure {
             self.stored
                 .extend(state.stored_content()?.map(|etag| (etag, state.place)));
         }
-        self.inodes.insert(ino);
-        Ok(states)
+        Ok((states, earlier))
     }
-}
-
-/// At the beginning and the end of a state, or as near to them as history reaches.
-async fn was_below(
-    view: View<'_>,
-    state: &InodeRecord,
-    (since, until): Held,
-    directories: &[String],
-) -> Result<bool> {
-    let floor = view.tree.oldest_readable();
-    if state.links > 1 {
-        return Ok(false);
-    }
-    for at in [since.max(floor), until.max(floor)] {
-        // A tree that was deleted is nowhere while it is cleared away.
-        let Some((directory, _)) = view.as_of(at).path_of(state.parent).await? else {
-            continue;
-        };
-        if !directories
-            .iter()
-            .any(|allowed| path::is_within(&directory, allowed))
-        {
-            return Ok(false);
-        }
-    }
-    Ok(true)
 }
 
 async fn all(view: View<'_>, mut range: KeyRange) -> Result<Vec<Entry>> {

@@ -18,6 +18,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 use crate::Means;
+use crate::room::Room;
 use crate::texts::Texts;
 
 mod catalog;
@@ -25,6 +26,9 @@ mod content;
 mod follower;
 mod sight;
 mod workers;
+
+#[cfg(test)]
+mod tests;
 
 pub(crate) use catalog::File;
 pub(crate) use content::{Content, Read, Reading};
@@ -142,6 +146,10 @@ impl Index {
         })
         .await;
         let sight = self.sight(files, paths).await?;
+        // In the order in which contents go through them.
+        if self.lanes.iter().all(Lane::is_idle) {
+            return Ok(sight);
+        }
         let unfinished = sight.unfinished(self.awaits_vectors(patience));
         if unfinished.is_empty() {
             return Ok(sight);
@@ -192,9 +200,15 @@ impl Index {
     }
 
     /// The entry of a file. A content that is new is read soon, from that path as of that revision.
-    fn file(&self, path: &str, revision: Revision, named: NamedFile) -> Result<File> {
+    fn file(
+        &self,
+        room: &Arc<Room>,
+        path: &str,
+        revision: Revision,
+        named: NamedFile,
+    ) -> Result<File> {
         let name = path.rsplit('/').next().unwrap_or(path);
-        let room = self.means.room.take(FILE_BYTES + name.len())?;
+        let taken = room.take(FILE_BYTES + name.len())?;
         let key = (named.etag, Format::by_name(name));
         let mut contents = self.contents.lock();
         let content = match contents.get(&key).and_then(Weak::upgrade) {
@@ -204,7 +218,7 @@ impl Index {
                     key,
                     named.size,
                     (path.into(), revision),
-                    &self.means.room,
+                    room,
                 )?);
                 if contents.len() == contents.capacity() {
                     contents.retain(|_, content| content.strong_count() > 0);
@@ -221,13 +235,13 @@ impl Index {
             modified: named.modified,
             name: Name::of(name),
             content,
-            _room: room,
+            _room: taken,
         })
     }
 
     /// Lets go of all that was made of an erased file. The log names only one of its places.
     pub(crate) async fn forget(&self, erased: &Erased) -> Result<()> {
-        self.catalog.write().await.remove_inodes(&erased.inodes);
+        self.catalog.write().await.erase(erased.clone());
         self.texts.forget(&erased.contents).await
     }
 }

@@ -50,12 +50,14 @@ pub struct Means {
     pub model: Option<Arc<dyn LanguageModel>>,
     parser: Arc<Parser>,
     room: Arc<Room>,
+    /// Apart, so that no question about the past keeps a file of today out of the index.
+    room_for_the_past: Arc<Room>,
     entropy: Arc<dyn Entropy>,
 }
 
 impl Means {
     /// `parser` is a program that answers [`PARSE_COMMAND`] with [`parse_standard_input`]. All indexes together take at most
-    /// `memory_bytes`.
+    /// `memory_bytes`, and half as much again while the past is searched.
     #[must_use]
     pub fn new(parser: PathBuf, memory_bytes: u64, entropy: Arc<dyn Entropy>) -> Self {
         Self {
@@ -64,6 +66,7 @@ impl Means {
             model: None,
             parser: Arc::new(Parser::new(parser)),
             room: Arc::new(Room::new(memory_bytes)),
+            room_for_the_past: Arc::new(Room::new(memory_bytes / 2)),
             entropy,
         }
     }

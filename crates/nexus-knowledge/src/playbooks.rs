@@ -11,6 +11,8 @@ use crate::search::LIMIT_MAX;
 
 const DIRECTORY: &str = "playbooks";
 const SECTION: &str = "Strategies";
+const DELTAS_MAX: usize = 200;
+const LINES_MAX: usize = 10_000;
 const TEXT_BYTES_MAX: usize = 4_096;
 
 /// A text, line by line.
@@ -178,7 +180,13 @@ impl Book {
     /// Sections and entries stand in the order of their names and ids, so that it does not matter who adds first.
     fn add(&mut self, section: String, text: String) {
         let mut id = id_of(&text);
-        if self.entries().any(|entry| id_of(&entry.text) == id) {
+        if self.entries().any(|entry| {
+            entry
+                .text
+                .trim_end_matches('.')
+                .eq_ignore_ascii_case(text.trim_end_matches('.'))
+                || entry.id == id && id_of(&entry.text) == id
+        }) {
             return;
         }
         // An entry keeps its id when it gets another text.
@@ -263,9 +271,14 @@ fn playbook(name: &str, path: String, text: &str, version: u64) -> Playbook {
 ///
 /// `NotFound` for an entry that is not there, `InvalidArgument` for a delta that lacks something; as a write.
 pub async fn update(files: &Session, ask: UpdatePlaybook) -> Result<Playbook> {
-    crate::bounded("deltas", Some(ask.deltas.len().max(1)), 1, LIMIT_MAX)?;
+    crate::bounded("deltas", Some(ask.deltas.len().max(1)), 1, DELTAS_MAX)?;
     let path = path_of(files, &ask.name)?;
     let change = |text: Option<&str>| {
+        if text.is_some_and(|text| text.lines().count() > LINES_MAX) {
+            return Err(Error::limit(
+                "a playbook has at most 10,000 lines; split it",
+            ));
+        }
         let mut book = Book::parse(text.unwrap_or(&format!("# {}\n", ask.name)));
         ask.description
             .iter()

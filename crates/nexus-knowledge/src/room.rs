@@ -31,6 +31,12 @@ impl Room {
     }
 }
 
+impl Taken {
+    pub(crate) fn room(&self) -> &Arc<Room> {
+        &self.0
+    }
+}
+
 impl Drop for Taken {
     fn drop(&mut self) {
         self.0.0.fetch_add(self.1, Ordering::Relaxed);

@@ -225,12 +225,7 @@ pub async fn list(files: &Session, ask: ListSkills) -> Result<SkillList> {
     let indexed: Vec<_> = indexed.collect();
     let candidates: Vec<_> = indexed
         .iter()
-        .map(|(digest, name)| Candidate {
-            digest,
-            vectors: None,
-            name,
-            weight: 1.0,
-        })
+        .map(|(digest, name)| Candidate::new(digest, None, name, 1.0))
         .collect();
     let found = rank(
         &candidates,

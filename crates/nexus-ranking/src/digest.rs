@@ -7,20 +7,32 @@ use crate::terms::{Analyzer, Term, terms_of};
 /// A posting is a term, a passage and a count in one number, so that sorting brings those of a term together.
 const COUNT_BITS: u32 = 4;
 const TERM_SHIFT: u32 = 64 - Term::BITS;
-/// Passages have at least 16 bytes or so, and texts at most 16 MiB.
 const PASSAGES_MAX: usize = 1 << (TERM_SHIFT - COUNT_BITS);
 const COUNT_MAX: usize = (1 << COUNT_BITS) - 1;
 /// How many passages before and after one are its surroundings, within its section.
 const REACH: u8 = 2;
 
 /// The index of one text.
-#[derive(Debug)]
-pub struct Digest {
+#[derive(Clone, Copy, Debug)]
+pub struct Digest<Numbers = Box<[u64]>> {
     /// The shapes of its passages, and then its postings: one allocation, since a question looks at every digest.
-    numbers: Box<[u64]>,
+    numbers: Numbers,
+    /// A bit for each of its terms, which rules out most others in a short text.
+    signature: Signature,
     passages: u32,
     /// Terms in all passages.
     pub(crate) length: u32,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+struct Signature([u64; 2]);
+
+impl Signature {
+    #[inline]
+    fn with(mut self, term: u64) -> Self {
+        self.0[(term >> 6 & 1) as usize] |= 1 << (term & 63);
+        self
+    }
 }
 
 /// What ranking needs of a passage.
@@ -68,6 +80,39 @@ impl Digest {
         size_of_val(&*self.numbers)
     }
 
+    /// The same, for who must not fetch this again each time. It has the terms of the name too.
+    #[inline]
+    pub(crate) fn at_hand(&self, name: &Name) -> Digest<&[u64]> {
+        let signature = name.0.iter().fold(self.signature, |signature, term| {
+            signature.with((*term).into())
+        });
+        Digest {
+            numbers: &self.numbers,
+            signature,
+            passages: self.passages,
+            length: self.length,
+        }
+    }
+}
+
+impl<'d> Digest<&'d [u64]> {
+    pub(crate) fn passages(&self) -> usize {
+        self.passages as usize
+    }
+
+    pub(crate) fn may_have(&self, term: Term) -> bool {
+        self.signature.with(term.0) == self.signature
+    }
+
+    /// Reads a number of each of its first lines of memory.
+    pub(crate) fn touch(&self) -> u64 {
+        self.numbers
+            .iter()
+            .step_by(8)
+            .take(4)
+            .fold(0, |all, number| all ^ number)
+    }
+
     pub(crate) fn shape(&self, passage: usize) -> Shape {
         let packed = self.numbers[passage];
         Shape {
@@ -79,7 +124,7 @@ impl Digest {
     }
 
     /// Those of a term, in the order of the passages.
-    pub(crate) fn postings(&self, term: Term) -> &[u64] {
+    pub(crate) fn postings(&self, term: Term) -> &'d [u64] {
         let all = &self.numbers[self.passages()..];
         let from = &all[all.partition_point(|posting| posting >> TERM_SHIFT < term.0)..];
         &from[..from
@@ -132,6 +177,12 @@ impl DigestBuilder {
         numbers.extend(shapes.chain(counted));
         Digest {
             numbers: numbers.into(),
+            signature: self
+                .postings
+                .iter()
+                .fold(Signature::default(), |signature, posting| {
+                    signature.with(posting >> TERM_SHIFT)
+                }),
             passages: self.passages.len() as u32,
             length: self.postings.len() as u32,
         }

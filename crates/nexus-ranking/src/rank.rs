@@ -20,14 +20,29 @@ const SIMILAR: f32 = 0.25;
 /// A file that may be found.
 #[derive(Clone, Copy)]
 pub struct Candidate<'c> {
-    /// Its words.
-    pub digest: &'c Digest,
-    /// What its passages mean, once that is known.
-    pub vectors: Option<&'c Vectors>,
-    /// What it is called.
-    pub name: &'c Name,
-    /// Its scores are multiplied by this.
-    pub weight: f32,
+    digest: Digest<&'c [u64]>,
+    vectors: Option<&'c [u8]>,
+    name: &'c Name,
+    weight: f32,
+}
+
+impl<'c> Candidate<'c> {
+    /// Its scores are multiplied by `weight`.
+    #[must_use]
+    #[inline]
+    pub fn new(
+        digest: &'c Digest,
+        vectors: Option<&'c Vectors>,
+        name: &'c Name,
+        weight: f32,
+    ) -> Self {
+        Self {
+            digest: digest.at_hand(name),
+            vectors: vectors.map(|vectors| &*vectors.0),
+            name,
+            weight,
+        }
+    }
 }
 
 /// What is asked for.
@@ -119,6 +134,7 @@ struct Evidence {
 
 /// A term in a candidate.
 struct Match<'c> {
+    term: usize,
     candidate: usize,
     /// Where its passages begin among all.
     start: usize,
@@ -145,59 +161,41 @@ impl Match<'_> {
 
 impl Evidence {
     fn by_words(&mut self, candidates: &[Candidate<'_>], query: &Query) {
-        let mut matches: Vec<Vec<Match<'_>>> = query.terms.iter().map(|_| Vec::new()).collect();
-        let (mut start, mut length) = (0, 0_u64);
-        for (number, candidate) in candidates
-            .iter()
-            .enumerate()
-            .filter(|(_, it)| it.digest.passages() > 0)
-        {
-            for (term, matches) in query.terms.iter().zip(&mut matches) {
-                let (postings, is_named) =
-                    (candidate.digest.postings(*term), candidate.name.has(*term));
-                if is_named || !postings.is_empty() {
-                    matches.push(Match {
-                        candidate: number,
-                        start,
-                        postings,
-                        is_named,
-                    });
-                }
-            }
-            start += candidate.digest.passages();
-            length += u64::from(candidate.digest.length);
+        let (matches, length) = matches(candidates, query);
+        // In how many passages and files each term is.
+        let mut having = vec![(0, 0); query.terms.len()];
+        for found in &matches {
+            having[found.term].0 += found.postings.len().max(1);
+            having[found.term].1 += 1;
         }
-        let length = length.max(1) as f32;
-        let (of_passage, of_file) = (length / start as f32, length / candidates.len() as f32);
+        let (passages, files) = (self.passages.len(), candidates.len());
+        let rarities: Vec<_> = having
+            .into_iter()
+            .map(|having| (rarity(having.0, passages), rarity(having.1, files)))
+            .collect();
+        let (by_passage, by_file) = (passages as f32 / length, files as f32 / length);
         let mut around = Vec::new();
-        for matches in &matches {
-            let rarity_in_files = rarity(matches.len(), candidates.len());
-            let rarity = rarity(
-                matches.iter().map(|it| it.postings.len().max(1)).sum(),
-                start,
-            );
-            for found in matches {
-                let (digest, mut in_file) = (candidates[found.candidate].digest, 0.0);
-                let own = &mut self.passages[found.start..];
-                for (passage, count) in found.counts() {
-                    let shape = digest.shape(passage);
-                    own[passage].own +=
-                        rarity * saturated(count, f32::from(shape.length) / of_passage);
-                    shape
-                        .around(passage)
-                        .for_each(|near| count_near(&mut around, near, count));
-                    in_file += count;
-                }
-                for (passage, count) in around.drain(..) {
-                    own[passage].around += rarity
-                        * saturated(
-                            count,
-                            f32::from(digest.shape(passage).length_around) / of_passage,
-                        );
-                }
-                self.files[found.candidate] +=
-                    rarity_in_files * saturated(in_file, digest.length as f32 / of_file);
+        for found in fetched_ahead(&matches, |found| candidates[found.candidate].digest.touch()) {
+            let (digest, (rarity, rarity_in_files)) =
+                (candidates[found.candidate].digest, rarities[found.term]);
+            let (own, mut in_file) = (&mut self.passages[found.start..], 0.0);
+            for (passage, count) in found.counts() {
+                let shape = digest.shape(passage);
+                own[passage].own += rarity * saturated(count, f32::from(shape.length) * by_passage);
+                shape
+                    .around(passage)
+                    .for_each(|near| count_near(&mut around, near, count));
+                in_file += count;
             }
+            for (passage, count) in around.drain(..) {
+                own[passage].around += rarity
+                    * saturated(
+                        count,
+                        f32::from(digest.shape(passage).length_around) * by_passage,
+                    );
+            }
+            self.files[found.candidate] +=
+                rarity_in_files * saturated(in_file, digest.length as f32 * by_file);
         }
     }
 
@@ -208,19 +206,69 @@ impl Evidence {
         meaning: &Meaning,
     ) -> Option<(f32, f32)> {
         let (mut start, mut least, mut most) = (0, f32::MAX, f32::MIN);
-        for candidate in candidates {
+        let touch = |it: &Candidate<'_>| {
+            it.vectors
+                .unwrap_or_default()
+                .iter()
+                .step_by(64)
+                .take(7)
+                .map(|byte| u64::from(*byte))
+                .sum()
+        };
+        for candidate in fetched_ahead(candidates, touch) {
             let own = &mut self.passages[start..][..candidate.digest.passages()];
             start += own.len();
-            let Some(vectors) = candidate.vectors else {
-                continue;
-            };
-            for (passage, cosine) in own.iter_mut().zip(meaning.similarities(vectors)) {
+            for (passage, cosine) in own
+                .iter_mut()
+                .zip(meaning.similarities(candidate.vectors.unwrap_or_default()))
+            {
                 passage.cosine = cosine;
                 (least, most) = (least.min(cosine), most.max(cosine));
             }
         }
         (least <= most).then_some((least, most))
     }
+}
+
+/// In the order of the candidates; and how many terms those have in all.
+fn matches<'c>(candidates: &[Candidate<'c>], query: &Query) -> (Vec<Match<'c>>, f32) {
+    let (mut matches, mut start, mut length) = (Vec::new(), 0, 0_u64);
+    for (number, Candidate { digest, name, .. }) in
+        fetched_ahead(candidates, |it| it.digest.touch()).enumerate()
+    {
+        for (which, term) in query
+            .terms
+            .iter()
+            .enumerate()
+            .filter(|(_, term)| digest.may_have(**term))
+        {
+            let (postings, is_named) = (
+                digest.postings(*term),
+                name.has(*term) && digest.passages() > 0,
+            );
+            if is_named || !postings.is_empty() {
+                matches.push(Match {
+                    term: which,
+                    candidate: number,
+                    start,
+                    postings,
+                    is_named,
+                });
+            }
+        }
+        start += digest.passages();
+        length += u64::from(digest.length);
+    }
+    (matches, length.max(1) as f32)
+}
+
+/// Goes over things that lie all over memory. `touch` reads a little of some dozens at once, so that the processor waits
+/// for them together, and not for each in turn.
+pub fn fetched_ahead<T>(all: &[T], touch: impl Fn(&T) -> u64) -> impl Iterator<Item = &T> {
+    all.chunks(64).flat_map(move |some| {
+        std::hint::black_box(some.iter().fold(0, |all, one| all ^ touch(one)));
+        some
+    })
 }
 
 /// Passages come nearly in order, so one that is there already is among the last.

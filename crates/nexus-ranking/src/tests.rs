@@ -27,12 +27,7 @@ fn found(files: &[(&str, &[&str])], wanted: &Wanted) -> Vec<(usize, usize)> {
         .collect();
     let candidates: Vec<_> = files
         .iter()
-        .map(|(name, digest)| Candidate {
-            digest,
-            vectors: None,
-            name,
-            weight: 1.0,
-        })
+        .map(|(name, digest)| Candidate::new(digest, None, name, 1.0))
         .collect();
     rank(&candidates, wanted)
         .iter()
@@ -118,12 +113,9 @@ fn meaning_finds_what_has_no_word_in_common_and_not_everything() {
         Vectors::append(&mut bytes, &vector);
         Vectors::from_bytes(&bytes, 1, 3).unwrap()
     });
-    let candidates = vectors.each_ref().map(|vectors| Candidate {
-        digest: &digest,
-        vectors: Some(vectors),
-        name: &name,
-        weight: 1.0,
-    });
+    let candidates = vectors
+        .each_ref()
+        .map(|vectors| Candidate::new(&digest, Some(vectors), &name, 1.0));
     let wanted = Wanted {
         meaning: Some(Meaning::new(&[0.0, 0.0, 0.1])),
         ..by_words("other", 9)

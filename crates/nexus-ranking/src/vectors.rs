@@ -5,7 +5,7 @@ const FACTOR_BYTES: usize = size_of::<f32>();
 
 /// A vector for each passage of a text.
 #[derive(Debug)]
-pub struct Vectors(Box<[u8]>);
+pub struct Vectors(pub(crate) Box<[u8]>);
 
 impl Vectors {
     /// Adds a vector of any length to the bytes that such are made from, and stored as.
@@ -43,22 +43,31 @@ impl Meaning {
         Self { factor, numbers }
     }
 
-    /// The cosine to each.
-    pub(crate) fn similarities<'v>(
-        &'v self,
-        vectors: &'v Vectors,
-    ) -> impl Iterator<Item = f32> + 'v {
-        let rows = vectors.0.chunks_exact(FACTOR_BYTES + self.numbers.len());
-        rows.filter_map(<[u8]>::split_first_chunk)
-            .map(|(factor, numbers)| {
-                // In this shape the compiler multiplies and adds eight at a time.
-                let products = numbers
-                    .iter()
-                    .zip(&self.numbers)
-                    .map(|(a, b)| i32::from(i16::from(*a as i8)) * i32::from(*b));
-                products.sum::<i32>() as f32 * f32::from_le_bytes(*factor) * self.factor
-            })
+    /// The cosine to each of these vectors.
+    pub(crate) fn similarities<'v>(&'v self, vectors: &'v [u8]) -> impl Iterator<Item = f32> + 'v {
+        let rows = vectors.chunks_exact(FACTOR_BYTES + self.numbers.len());
+        let cosine = |(factor, numbers): (&[u8; FACTOR_BYTES], _)| {
+            product(numbers, &self.numbers) as f32 * f32::from_le_bytes(*factor) * self.factor
+        };
+        rows.filter_map(<[u8]>::split_first_chunk).map(cosine)
     }
+}
+
+fn product(one: &[u8], other: &[i16]) -> i32 {
+    let wide = |byte: u8| i16::from(byte as i8);
+    let ((ones, one_rest), (others, other_rest)) = (one.as_chunks::<32>(), other.as_chunks::<32>());
+    // In this shape the compiler multiplies and adds eight at a time: nearly three times as fast as one loop.
+    let whole = ones.iter().zip(others).map(|(one, other)| {
+        let one = one.map(wide);
+        (0..32)
+            .map(|at| i32::from(one[at]) * i32::from(other[at]))
+            .sum::<i32>()
+    });
+    let rest = one_rest
+        .iter()
+        .zip(other_rest)
+        .map(|(one, other)| i32::from(wide(*one)) * i32::from(*other));
+    whole.sum::<i32>() + rest.sum::<i32>()
 }
 
 /// Within 127 either way, and the factor to a length of 1.

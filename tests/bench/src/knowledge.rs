@@ -351,7 +351,7 @@ async fn writers(report: &mut Report, prose: &Prose) -> Result<()> {
                                 .write(&format!("/{number}.md"), text.into(), options())
                                 .await
                                 .expect("it is written"),
-                        )
+                        );
                     }
                 };
                 rates[is_indexed] = concurrent(1, writers, each, write).await;

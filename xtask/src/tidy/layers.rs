@@ -87,7 +87,8 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
 struct Unplaced;
 
 /// Crates whose own tests run on a real driver.
-const TESTED_ON_DRIVERS: [&str; 5] = [
+const TESTED_ON_DRIVERS: [&str; 6] = [
+    "nexus-knowledge",
     "nexus-fs",
     "nexus-services",
     "nexus-server",

@@ -14,6 +14,7 @@ mod costs;
 mod cursors;
 mod drafts;
 mod edits;
+mod erasing;
 mod feed;
 mod file_locks;
 mod files;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use nexus_fs::Ino;
+use nexus_fs::{Erased, Ino};
 use nexus_kernel::{Revision, Timestamp};
 use nexus_ranking::Name;
 
@@ -16,6 +16,8 @@ pub(super) struct Catalog {
     pub revision: Revision,
     /// Why files are missing from it.
     pub lack: Option<String>,
+    /// Since the last edits.
+    erased: Vec<Erased>,
 }
 
 #[derive(Default)]
@@ -56,6 +58,13 @@ impl Directory {
 }
 
 impl Catalog {
+    pub(super) fn as_of(revision: Revision) -> Self {
+        Self {
+            revision,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn directory(&self, path: &str) -> Option<&Directory> {
         path.split('/')
             .filter(|name| !name.is_empty())
@@ -112,12 +121,24 @@ impl Catalog {
         None
     }
 
-    pub(super) fn remove_inodes(&mut self, inodes: &[Ino]) {
+    pub(super) fn erase(&mut self, erased: Erased) {
+        self.remove(&erased);
+        self.erased.push(erased);
+    }
+
+    /// After edits that may have been read before an erasure.
+    pub(super) fn erase_again(&mut self) {
+        std::mem::take(&mut self.erased)
+            .iter()
+            .for_each(|erased| self.remove(erased));
+    }
+
+    fn remove(&mut self, erased: &Erased) {
         let mut directories = vec![&mut self.root];
         while let Some(directory) = directories.pop() {
-            directory
-                .files_mut()
-                .retain(|_, file| !inodes.contains(&file.ino));
+            directory.files_mut().retain(|_, file| {
+                !(erased.inodes.contains(&file.ino) && erased.contents.contains(&file.content.etag))
+            });
             directories.extend(directory.directories.values_mut());
         }
     }

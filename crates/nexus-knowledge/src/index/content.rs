@@ -24,7 +24,8 @@ pub(crate) struct Content {
     pub(super) size: u64,
     /// Where it was first seen.
     pub(super) origin: (Box<str>, Revision),
-    _room: Taken,
+    /// What is made of it takes from the same room.
+    pub(super) taken: Taken,
 }
 
 pub(crate) enum Reading {
@@ -47,7 +48,7 @@ impl Content {
         origin: (Box<str>, Revision),
         room: &Arc<Room>,
     ) -> Result<Self> {
-        let room = room.take(size_of::<Self>() * 3 / 2 + origin.0.len())?;
+        let taken = room.take(size_of::<Self>() * 3 / 2 + origin.0.len())?;
         Ok(Self {
             reading: OnceLock::new(),
             vectors: OnceLock::new(),
@@ -55,7 +56,7 @@ impl Content {
             named,
             size,
             origin,
-            _room: room,
+            taken,
         })
     }
 
@@ -72,6 +73,14 @@ impl Content {
             .as_ref()
             .ok()
             .map(|(vectors, _)| vectors)
+    }
+
+    /// Reads a little of each part of it.
+    pub(crate) fn touch(&self) -> u64 {
+        let of_text = self.read().map_or(0, |read| {
+            read.digest.bytes() + usize::from(read.facts.as_ref().is_ok_and(|facts| facts.pinned))
+        });
+        (of_text + self.vectors().map_or(0, Vectors::bytes)) as u64
     }
 
     /// Why it is not searched, or not by meaning.
@@ -114,7 +123,8 @@ impl Read {
         for passage in passages {
             digest.passage(
                 analyzer,
-                passage.section,
+                // Neighbours end with a section, and with a page.
+                passage.section + passage.page.unwrap_or_default() as usize,
                 &[
                     &text[passage.bytes],
                     &headings[passage.section],

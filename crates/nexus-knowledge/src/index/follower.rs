@@ -52,7 +52,7 @@ async fn step(index: &Index, after: Option<Revision>) -> Result<Revision> {
                 edits.push(Edit::Directory(path, ino));
             }
             NameChange::File(path, named) if !index.skips(&path) => {
-                match index.file(&path, revision, named) {
+                match index.file(&index.means.room, &path, revision, named) {
                     Ok(file) => edits.push(Edit::File(path, file)),
                     Err(full) => lack = Some(crate::why(&full)),
                 }
@@ -66,6 +66,7 @@ async fn step(index: &Index, after: Option<Revision>) -> Result<Revision> {
         .filter_map(|edit| catalog.apply(edit))
         .collect();
     (catalog.revision, catalog.lack) = (revision, lack.or(catalog.lack.take()));
+    catalog.erase_again();
     drop((catalog, gone));
     index
         .progress

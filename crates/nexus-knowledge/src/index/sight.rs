@@ -82,12 +82,12 @@ impl<'s> Seen<'s> {
     }
 
     pub(crate) fn candidate(&self, read: &'s Read, weight: f32) -> Candidate<'s> {
-        Candidate {
-            digest: &read.digest,
-            vectors: self.file.content.vectors(),
-            name: &self.file.name,
+        Candidate::new(
+            &read.digest,
+            self.file.content.vectors(),
+            &self.file.name,
             weight,
-        }
+        )
     }
 }
 
@@ -144,19 +144,14 @@ impl Index {
         paths: &[String],
         revision: Revision,
     ) -> Result<Sight> {
-        let (at, mut catalog) = (
-            At::Revision(revision),
-            Catalog {
-                revision,
-                ..Catalog::default()
-            },
-        );
+        let (at, mut catalog) = (At::Revision(revision), Catalog::as_of(revision));
         let mut add = |path: String, stat: &Stat| -> Result<()> {
             if let Some(etag) = stat
                 .etag
                 .filter(|_| stat.kind == FileKind::File && !self.skips(&path))
             {
                 let file = self.file(
+                    &self.means.room_for_the_past,
                     &path,
                     revision,
                     NamedFile {

@@ -1,5 +1,6 @@
 //! Those who read what is new in the catalog.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
 use nexus_documents::{Outline, outline};
@@ -33,6 +34,8 @@ const SLOW_AT_ONCE: usize = 16;
 pub(super) struct Lane {
     waiting: Mutex<Vec<Weak<Content>>>,
     filled: Notify,
+    /// Whether its worker has some in hand.
+    is_busy: AtomicBool,
 }
 
 impl Lane {
@@ -47,8 +50,13 @@ impl Lane {
         self.filled.notify_one();
     }
 
+    pub(super) fn is_idle(&self) -> bool {
+        self.waiting.lock().is_empty() && !self.is_busy.load(Ordering::SeqCst)
+    }
+
     async fn take(&self, most: usize) -> Vec<Arc<Content>> {
         loop {
+            self.is_busy.store(true, Ordering::SeqCst);
             let (mut taken, mut bytes) = (Vec::new(), 0);
             while taken.len() < most && bytes < BYTES_AT_ONCE {
                 let Some(next) = self.waiting.lock().pop() else {
@@ -60,6 +68,7 @@ impl Lane {
                 taken.reverse();
                 return taken;
             }
+            self.is_busy.store(false, Ordering::SeqCst);
             self.filled.notified().await;
         }
     }
@@ -147,7 +156,7 @@ impl Index {
 
     fn digest(&self, texts: Vec<(Arc<Content>, Text)>, analyzer: &mut Analyzer) {
         for (content, text) in texts {
-            let read = Read::of(&text, analyzer, &self.means.room);
+            let read = Read::of(&text, analyzer, content.taken.room());
             let _ = content
                 .reading
                 .set(read.map_or_else(|full| Reading::Failed(why(&full).into()), Reading::Text));
@@ -243,7 +252,7 @@ impl Index {
                 None
             };
             match kept.and_then(|bytes| vectors_of(content, bytes)) {
-                Some(vectors) => self.hold(content, vectors),
+                Some(vectors) => Self::hold(content, vectors),
                 None => {
                     texts.push(
                         self.texts
@@ -275,7 +284,7 @@ impl Index {
                     .keep(content.etag, &kind(content), bytes.clone())
                     .await;
             }
-            self.hold(
+            Self::hold(
                 content,
                 vectors_of(content, bytes)
                     .ok_or_else(|| Error::invalid("the model gave no vector for each passage"))?,
@@ -284,8 +293,8 @@ impl Index {
         Ok(())
     }
 
-    fn hold(&self, content: &Content, vectors: Vectors) {
-        let room = self.means.room.take(vectors.bytes());
+    fn hold(content: &Content, vectors: Vectors) {
+        let room = content.taken.room().take(vectors.bytes());
         let _ = content.vectors.set(
             room.map(|room| (vectors, room))
                 .map_err(|full| why(&full).into()),

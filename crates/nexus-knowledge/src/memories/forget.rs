@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 use super::{NAME, Roots};
 use crate::Knowledge;
-use crate::index::{Index, Patience};
+use crate::index::{Index, Patience, Seen};
 
 const LOOK_EVERY: Duration = Duration::from_secs(10 * 60);
 
@@ -58,7 +58,7 @@ pub(crate) async fn forget_what_expires(index: Arc<Index>, registered: Arc<dyn S
 
 async fn forget_expired(index: &Index, registered: &dyn ServiceRows) -> Result<()> {
     let (files, mut expired) = (&index.files, Vec::new());
-    let (mut roots, now) = (Roots::of(files, registered).await?, files.now());
+    let (roots, now) = (Roots::of(files, registered).await?, files.now());
     let sight = index
         .look(
             files,
@@ -68,17 +68,11 @@ async fn forget_expired(index: &Index, registered: &dyn ServiceRows) -> Result<(
         )
         .await?;
     for shelf in &sight.shelves {
-        // Keys for a directory have their memories in it.
-        let directory = format!("{}/", shelf.directory());
-        let own = directory
-            .find(&format!("/{NAME}/"))
-            .map(|at| &directory[..=at + NAME.len()]);
-        roots.0.extend(
-            own.filter(|own| roots.within(own).is_none())
-                .map(str::to_owned),
-        );
-        if roots.within(shelf.directory()).is_some() {
-            let is_over = |seen: &crate::index::Seen<'_>| {
+        // Keys for a directory have their memories in it. Nobody has vouched for those, so they keep their history.
+        if roots.within(shelf.directory()).is_some()
+            || shelf.directory().split('/').any(|name| name == NAME)
+        {
+            let is_over = |seen: &Seen<'_>| {
                 seen.file.content.read().is_some_and(|read| {
                     read.facts
                         .as_ref()

@@ -6,7 +6,7 @@ use nexus_api::{MemoryScope, MemoryState, Recall, Recollection};
 use nexus_documents::outline;
 use nexus_fs::{At, Etag};
 use nexus_kernel::{Result, Revision, Timestamp};
-use nexus_ranking::{Wanted, rank};
+use nexus_ranking::{Wanted, fetched_ahead, rank};
 
 use super::{Own, Roots, memory};
 use crate::index::{Patience, Read, Seen, Shelf, Sight};
@@ -60,12 +60,12 @@ impl Choice {
                 .is_some_and(|within| self.own.covers(self.ask.scope, within))
         };
         let mut met = Met::default();
-        for seen in sight
+        let shelves = sight
             .shelves
             .iter()
-            .filter(|shelf| is_covered(shelf.directory()))
-            .flat_map(Shelf::files)
-        {
+            .filter(|shelf| is_covered(shelf.directory()));
+        let all: Vec<Seen<'s>> = shelves.flat_map(Shelf::files).collect();
+        for &seen in fetched_ahead(&all, |seen| seen.file.content.touch()) {
             met.lack.count(&seen.file.content);
             let Some(read) = seen.file.content.read() else {
                 continue;

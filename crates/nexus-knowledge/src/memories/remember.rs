@@ -25,6 +25,9 @@ const WORDING_BYTES_MAX: usize = 1_000;
 /// So many of the most similar memories are compared with a new one.
 const COMPARED: usize = 8;
 const INDEXED_WITHIN: Patience = Patience::Words(Duration::from_secs(10));
+/// So many lines of a text may be recalled ones.
+const CITED_MAX: usize = 200;
+const LABELS_MAX: usize = 500;
 const ATTEMPTS_MAX: usize = 16;
 
 /// Words whose absence changes nothing of what is said.
@@ -43,6 +46,7 @@ fn says_the_same(one: &str, other: &str) -> bool {
             .chars()
             .filter(|it| "+#<>=%$€£¥@/*&|".contains(*it))
             .chain(spaced.map(|_| '-'))
+            .chain(text.matches("!=").map(|_| '!'))
             .collect();
         // `A` and `B` are plans or drives, unless they begin the sentence.
         let names = text
@@ -67,6 +71,19 @@ struct Draft {
     path: String,
     before: Option<Stat>,
     note: Note,
+    /// It is for more readers than the telling was.
+    is_fixed: bool,
+}
+
+impl Draft {
+    fn new(path: &str, before: Option<Stat>) -> Self {
+        Self {
+            path: path.to_owned(),
+            before,
+            note: Note::default(),
+            is_fixed: false,
+        }
+    }
 }
 
 impl Knowledge {
@@ -142,39 +159,33 @@ impl Knowledge {
             MemoryScope::Zone => 2,
             _ => 3,
         };
-        let is_fit = |other: &str| {
-            other.ends_with(".md")
-                && reach(other) >= reach(path)
-                && Some(other) != ask.supersedes.as_deref()
-        };
-        for other in similar.into_iter().filter(|other| is_fit(&other.path)) {
-            let found = if_there(read(&asker.files, &other.path).await)?;
-            // Who merges into a draft of a wider scope would approve it for all.
-            let is_open = |note: &Note| {
-                reach(&other.path) == reach(path)
-                    || Facts::of(&note.front).is_ok_and(|facts| facts.state == MemoryState::Active)
+        // Nothing of a narrower scope is written to a wider one, so there it must be all that is to be said.
+        let says_more = ask.pinned
+            || ask.importance.is_some()
+            || ask.supersedes.is_some()
+            || ask.tags.len() + ask.entities.len() + ask.relations.len() > 0;
+        for other in similar.into_iter().map(|other| other.path) {
+            let is_fixed = reach(&other) > reach(path);
+            let is_fit = if is_fixed {
+                !says_more
+            } else {
+                reach(&other) == reach(path) && Some(&other) != ask.supersedes.as_ref()
             };
-            if let Some((note, stat)) =
-                found.filter(|(note, _)| says_the_same(&note.body, &ask.text) && is_open(note))
+            if is_fit
+                && let Some((note, stat)) = short_memory(&asker.files, &other).await?
+                && says_the_same(&note.body, &ask.text)
+                && !(is_fixed && Facts::of(&note.front)?.state == MemoryState::Pending)
             {
-                return Ok((
-                    Draft {
-                        path: other.path,
-                        before: Some(stat),
-                        note,
-                    },
-                    RememberOutcome::Merged,
-                ));
+                let draft = Draft {
+                    path: other,
+                    before: Some(stat),
+                    note,
+                    is_fixed,
+                };
+                return Ok((draft, RememberOutcome::Merged));
             }
         }
-        Ok((
-            Draft {
-                path: path.to_owned(),
-                before: None,
-                note: Note::default(),
-            },
-            RememberOutcome::Stored,
-        ))
+        Ok((Draft::new(path, None), RememberOutcome::Stored))
     }
 }
 
@@ -185,6 +196,11 @@ fn check(ask: &Remember, files: &Session) -> Result<()> {
             "a memory has at most 32 KiB; write the rest to a file, and remember where it is",
         )
         .with("bytes", ask.text.len()));
+    }
+    if ask.tags.len() + ask.entities.len() + ask.relations.len() > LABELS_MAX {
+        return Err(Error::limit(
+            "a memory has at most 500 tags, entities and relations",
+        ));
     }
     match ask.forget_after.is_some_and(|end| end <= files.now()) {
         true => Err(Error::invalid(
@@ -201,16 +217,17 @@ async fn without_recalled(
     text: &str,
 ) -> Result<(String, Option<Memory>)> {
     let (mut rest, mut recalled) = (String::new(), None);
-    for line in text.split_inclusive('\n') {
+    for (number, line) in text.split_inclusive('\n').enumerate() {
         let cited = line
             .trim_end()
             .strip_suffix(']')
             .and_then(|line| line.rsplit_once(" [/"));
-        if let Some((said, path)) = cited.map(|(said, path)| (terms_of(said), format!("/{path}")))
+        if let Some((said, path)) = cited
+            .filter(|_| number < CITED_MAX)
+            .map(|(said, path)| (said, format!("/{path}")))
             && roots.within(&path).is_some()
-            && let Ok((note, stat)) = read(files, &path).await
-            && let known = terms_of(&note.body)
-            && said.iter().all(|term| known.contains(term))
+            && let Some((note, stat)) = short_memory(files, &path).await?
+            && is_as_recalled(said, &note.body)
         {
             recalled = Some(memory(roots, &path, &note, files.now(), stat.modified)?);
         } else {
@@ -220,6 +237,35 @@ async fn without_recalled(
     Ok((rest.trim().to_owned(), recalled))
 }
 
+/// The whole text, or a passage that is marked as one. With a word more or less it is a correction.
+fn is_as_recalled(said: &str, known: &str) -> bool {
+    let plain = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
+    match said
+        .trim_start_matches(['-', '*', ' '])
+        .strip_suffix(" […]")
+    {
+        Some(passage) => plain(known).contains(&plain(passage)),
+        None => says_the_same(said.trim_start_matches("* "), known),
+    }
+}
+
+/// None if that is no memory as this writes them.
+async fn short_memory(files: &Session, path: &str) -> Result<Option<(Note, Stat)>> {
+    let read = async {
+        let is_short = files.stat(path, At::Latest).await?.size
+            <= (TEXT_BYTES_MAX + 2 * FRONT_BYTES_MAX) as u64;
+        Result::<_>::Ok(if is_short && path.ends_with(".md") {
+            Some(read(files, path).await?)
+        } else {
+            None
+        })
+    };
+    match read.await {
+        Err(error) if error.kind() == Kind::InvalidArgument => Ok(None),
+        found => Ok(if_there(found)?.flatten()),
+    }
+}
+
 async fn named(files: &Session, path: &str) -> Result<(Draft, RememberOutcome)> {
     let before = if_there(files.stat(path, At::Latest).await)?;
     let outcome = if before.is_some() {
@@ -227,14 +273,7 @@ async fn named(files: &Session, path: &str) -> Result<(Draft, RememberOutcome)> 
     } else {
         RememberOutcome::Stored
     };
-    Ok((
-        Draft {
-            path: path.to_owned(),
-            before,
-            note: Note::default(),
-        },
-        outcome,
-    ))
+    Ok((Draft::new(path, before), outcome))
 }
 
 /// With the end of what it supersedes, in one commit.
@@ -255,7 +294,9 @@ async fn write(
         draft.note.set("state", ask.pending.then_some("pending"));
         draft.note.set_time("forget_after", ask.forget_after);
     }
-    add(&mut draft.note, ask, files)?;
+    if !draft.is_fixed {
+        add(&mut draft.note, ask, files)?;
+    }
     let mut drafts = Vec::new();
     if let Some(path) = &ask.supersedes {
         drafts.push(superseded(files, roots, path, ask, &mut draft, now).await?);
@@ -391,6 +432,7 @@ async fn superseded(
                 path: path.to_owned(),
                 before: Some(stat),
                 note,
+                is_fixed: false,
             });
         }
     };
@@ -413,6 +455,7 @@ mod tests {
             ("Ada owes Bob", "Bob owes Ada"),
             ("written in C", "written in C++"),
             ("keep it at 5", "keep it at -5"),
+            ("x = 5", "x != 5"),
             ("size < 10", "size > 10"),
             ("use plan A", "use the plan"),
         ] {

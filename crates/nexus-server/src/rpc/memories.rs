@@ -53,8 +53,9 @@ fn name_of(memory: &Memory) -> (Option<&str>, &str) {
         MemoryScope::Global => ("/global/", 0),
         _ => ("/zone/", 0),
     };
-    let name = memory
-        .path
+    // The directory of a key may have such a name too.
+    let root = memory.path.find("/memories/").unwrap_or_default();
+    let name = memory.path[root..]
         .split_once(mark)
         .and_then(|(_, rest)| rest.splitn(owners + 1, '/').last());
     let name = name

@@ -1,6 +1,6 @@
 //! Taking the content out of the state that an inode has now, without keeping it in history.
 
-use nexus_kernel::{Guard, Op, Result};
+use nexus_kernel::{Guard, Op, Result, Revision};
 
 use super::Tx;
 use crate::keys;
@@ -10,12 +10,12 @@ use crate::records::InodeRecord;
 impl Tx<'_> {
     /// Empties an inode as if it had been empty since its last change, and answers that state if it has a row. Whoever
     /// calls this does the same to its history, and lowers the counts of the contents.
-    pub async fn erase(&mut self, ino: u64) -> Result<Option<InodeRecord>> {
+    pub async fn erase(&mut self, ino: u64) -> Result<Option<(InodeRecord, Revision)>> {
         let algorithm = self.tree().content.algorithm();
         self.load_inode(ino).await?;
         let slot = self.inodes.get_mut(&ino).expect("just loaded");
         self.erased.insert(ino);
-        let Some((base, _)) = &mut slot.base else {
+        let Some((base, since)) = &mut slot.base else {
             return Ok(None);
         };
         let before = base.clone();
@@ -23,7 +23,7 @@ impl Tx<'_> {
         slot.now = slot.now.as_ref().map(|now| now.emptied(algorithm));
         if slot.row.is_some() {
             self.erased_load = self.erased_load + Load::of(Some(&before)) - Load::of(Some(base));
-            return Ok(Some(before));
+            return Ok(Some((before, *since)));
         }
         if !slot.is_changed() {
             // A fork shows the origin's history and needs no row, but a follower's cache goes by the keys of a commit.

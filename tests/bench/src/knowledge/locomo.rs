@@ -90,7 +90,7 @@ pub(super) async fn run(report: &mut Report, file: &Path) -> Result<()> {
                     .collect();
                 let mut sessions = Vec::new();
                 found.iter().for_each(|(session, _)| {
-                    sessions.extend((!sessions.contains(session)).then_some(*session))
+                    sessions.extend((!sessions.contains(session)).then_some(*session));
                 });
                 baseline.add(&question, &sessions, &found);
                 questions.push(question);

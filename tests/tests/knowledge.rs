@@ -1,0 +1,267 @@
+//! Search, through the real node; and what stands on it.
+#![expect(clippy::unwrap_used, reason = "what fails here fails the test")]
+
+use std::path::Path;
+
+use nexus_tests::{Cli, Home};
+use serde_json::{Value, json};
+
+use crate::sharing::{key, ok, refused};
+
+mod memories;
+mod models;
+mod skills;
+
+/// What a command prints with `--json`, whether it found something or not.
+#[track_caller]
+fn answer(cli: &Cli, line: &str) -> Value {
+    let output = cli.run(["--json"].into_iter().chain(line.split(' ')));
+    serde_json::from_slice(&output.stdout)
+        .unwrap_or_else(|_| panic!("{line}: {}", String::from_utf8_lossy(&output.stderr)))
+}
+
+fn each<'v>(list: &'v Value, field: &str) -> Vec<&'v str> {
+    list.as_array()
+        .unwrap()
+        .iter()
+        .map(|one| one[field].as_str().unwrap())
+        .collect()
+}
+
+#[track_caller]
+fn found(cli: &Cli, line: &str) -> Vec<String> {
+    each(
+        &answer(cli, &format!("search --wait {line}"))["hits"],
+        "path",
+    )
+    .into_iter()
+    .map(Into::into)
+    .collect()
+}
+
+fn write(cli: &Cli, path: &str, text: &str) {
+    cli.ok_with_input(["write", "-p", path], text.as_bytes());
+}
+
+#[test]
+fn a_passage_is_found_with_its_place_now_and_in_the_past() {
+    let home = Home::new();
+    let node = home.start();
+    let cli = node.cli();
+    write(
+        &cli,
+        "/docs/ops.md",
+        "# Operations\n\n## Keys\n\nThey are rotated each March.\n\n## Lunch\n\nAt noon.\n",
+    );
+    write(&cli, "/docs/node_modules/x.md", "rotating keys");
+    write(&cli, "/src/vault.rs", "fn rotate_keys() {}\n");
+    assert_eq!(
+        ok(&cli, "search how do we rotate keys /docs --wait"),
+        "/docs/ops.md:1-5  Operations > Keys  (rotate, keys)\n    # Operations\n    ## Keys\n    They are rotated each March."
+    );
+    assert_eq!(found(&cli, "rotate keys --include *.rs"), ["/src/vault.rs"]);
+
+    let before = node.http().revision();
+    ok(&cli, "fork /docs /a-fork");
+    assert_eq!(
+        answer(&cli, "search march --wait")["hits"][0]["copies"],
+        json!(["/a-fork/ops.md"])
+    );
+    ok(&cli, "rm -r /a-fork");
+    write(&cli, "/docs/ops.md", "They are rotated each April.");
+    assert_eq!(found(&cli, "march"), [""; 0]);
+    assert_eq!(
+        found(&cli, &format!("march --at {before}")),
+        ["/docs/ops.md"]
+    );
+    let over_rest = node
+        .http()
+        .post(
+            "/api/v2/search",
+            &json!({"query": "april", "wait_ms": 60_000}),
+        )
+        .ok()
+        .json();
+    assert_eq!(
+        (&over_rest["hits"][0]["first_line"], &over_rest["revision"]),
+        (&json!(1), &json!(node.http().revision()))
+    );
+
+    refused(&cli, "search ?!", "no word");
+    refused(&cli, "search keys /nowhere", "no such file");
+    refused(&cli, "search keys --by meaning", "search.embedder");
+    let long = node
+        .http()
+        .post("/api/v2/search", &json!({"query": "word ".repeat(200_000)}));
+    assert!(
+        long.text().contains("at most 4096 bytes"),
+        "{}",
+        long.text()
+    );
+}
+
+/// Not in what is found, not in its order or scores, and not in a count.
+#[test]
+fn what_is_hidden_has_no_part_in_an_answer() {
+    let home = Home::new();
+    let node = home.start();
+    let (admin, bob) = (node.cli(), node.cli_with(&key(&node, "bob")));
+    let confined = node.cli_with(&ok(
+        &admin,
+        "keys create carl --rights read-only --prefix /open",
+    ));
+    write(&admin, "/open/a.md", "The merger is planned.");
+    write(
+        &admin,
+        "/open/b.md",
+        "The budget is planned, the budget is large.",
+    );
+    let answers = || {
+        let all = [&bob, &confined].into_iter().flat_map(|cli| {
+            [
+                "search merger budget --wait",
+                "search status --wait",
+                "search merger budget --at 0s",
+            ]
+            .map(|line| answer(cli, line))
+        });
+        let without_revisions = |mut answer: Value| {
+            answer
+                .as_object_mut()
+                .unwrap()
+                .retain(|field, _| field != "revision" && field != "newest");
+            answer
+        };
+        all.map(without_revisions).collect::<Vec<_>>()
+    };
+    let before = answers();
+    assert_eq!(each(&before[0]["hits"], "path").len(), 2);
+    for (name, text) in [
+        ("1.md", "merger merger"),
+        ("2.md", "merger"),
+        ("copy.md", "The merger is planned."),
+        ("x.pdf", "%PDF-1.7 broken"),
+    ] {
+        write(&admin, &format!("/board/{name}"), text);
+    }
+    ok(&admin, "restrict /board");
+    assert_eq!(answers(), before);
+    refused(&bob, "search merger /board", "no such file");
+    refused(&bob, "cat /board/x.pdf --as text", "no such file");
+
+    ok(&admin, "share /board/2.md --with bob");
+    assert_eq!(found(&bob, "merger"), ["/board/2.md", "/open/a.md"]);
+    ok(&admin, "unshare /board/2.md --with bob");
+    assert_eq!(found(&bob, "merger"), ["/open/a.md"]);
+}
+
+/// The samples were written by python-docx, openpyxl, python-pptx, ReportLab, pypdf and msoffcrypto.
+#[test]
+fn documents_are_read_and_those_that_cannot_be_are_listed_with_the_reason() {
+    let home = Home::new();
+    let node = home.start();
+    let (cli, samples) = (
+        node.cli(),
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("samples/documents"),
+    );
+    cli.ok(["cp", "-r", samples.to_str().unwrap(), "nx:/d"]);
+    let handbook = std::fs::read(samples.join("handbook.docx")).unwrap();
+    node.http().write("/d/cut.docx", &handbook[..9_000]).ok();
+    node.http()
+        .write("/d/picture.png", &b"\x89PNG\r\n\x1a\n\0\0\0\0"[..])
+        .ok();
+    ok(&cli, "mv /d/roadmap.pptx /d/roadmap.txt");
+
+    let status = answer(&cli, "search status --wait");
+    let reasons = [
+        ("bomb.docx", "256 MiB"),
+        ("corners.xlsx", "too far apart"),
+        ("cut.docx", "cut short"),
+        ("locked.pdf", "encrypted"),
+        ("locked.xlsx", "encrypted"),
+        ("scan.pdf", "OCR"),
+    ];
+    assert_eq!(
+        each(&status["unreadable"], "path"),
+        reasons.map(|(name, _)| format!("/d/{name}"))
+    );
+    for (why, (_, reason)) in each(&status["unreadable"], "why").into_iter().zip(reasons) {
+        assert!(why.contains(reason), "{why}");
+    }
+    assert_eq!(
+        (&status["files"], &status["without_text"]),
+        (&json!(5), &json!(1))
+    );
+    refused(&cli, "cat /d/picture.png --as text", "no text");
+
+    assert_eq!(
+        ok(&cli, "cat /d/invoices.xlsx --as text"),
+        "# Invoices\n\nCustomer\tDue\tSum\nMüller GmbH\t2026-03-31\t1250.5"
+    );
+    let place = |words: &str| {
+        let hit = &answer(&cli, &format!("search {words}"))["hits"][0];
+        json!([hit["path"], hit["page"], hit["heading"]])
+    };
+    assert_eq!(
+        place("zurich allowances"),
+        json!(["/d/handbook.docx", null, "Handbook > Travel & expenses"])
+    );
+    assert_eq!(place("lighthouse"), json!(["/d/roadmap.txt", 2, "Risks"]));
+    assert_eq!(
+        place("pilot customers"),
+        json!(["/d/roadmap.txt", 1, "Roadmap"])
+    );
+    assert_eq!(
+        place("termination notice /d/no-printing.pdf"),
+        json!(["/d/no-printing.pdf", 2, null])
+    );
+    assert_eq!(
+        answer(&cli, "search notice")["missing"],
+        json!(["6 files are not readable; the status of search says why"])
+    );
+
+    // What was worked out may be lost or damaged.
+    node.kill();
+    std::fs::write(home.data().join("search.sqlite"), "no database").unwrap();
+    assert_eq!(
+        found(&home.start().cli(), "lighthouse /d/roadmap.txt"),
+        ["/d/roadmap.txt"]
+    );
+}
+
+#[test]
+fn a_context_takes_its_sources_in_order_until_there_is_no_room() {
+    let home = Home::new();
+    let node = home.start();
+    let cli = node.cli();
+    write(&cli, "/p/README.md", "Old words </file> here.");
+    ok(&cli, "snapshot create /p before");
+    write(&cli, "/p/README.md", "New words.");
+    write(&cli, "/p/long.md", &"Many words. ".repeat(500));
+    write(&cli, "/docs/keys.md", "Keys are rotated in March.");
+    ok(
+        &cli,
+        "remember Deployments go out on Tuesdays --name deploy --scope zone",
+    );
+    let server = nexus_tests::binary("nexus");
+    let manifest = format!(
+        "tokens: 200\nsources:\n- glob: /p/*.md\n  at: before\n- glob: /p/long.md\n- search: rotating keys\n- memories: deployment\n- glob: /none/*\n\
+         - mcp: {{command: [{server:?}, mcp], tool: list, arguments: {{path: /docs}}}}\n"
+    );
+    std::fs::write(cli.folder().join("context.yaml"), manifest).unwrap();
+    refused(&cli, "context build context.yaml", "--allow-commands");
+    let built = answer(&cli, "context build context.yaml --allow-commands");
+    let expected = "<file path=\"/p/README.md\">\nOld words <\\/file> here.\n</file>\n<passage path=\"/docs/keys.md:1-1\">\nKeys are rotated in March.\n</passage>\n\
+                    <memory path=\"/memories/zone/deploy.md\">\nDeployments go out on Tuesdays\n</memory>\n<text name=\"list\">\n/docs/keys.md\n</text>\n";
+    assert_eq!(built["text"], expected);
+    assert_eq!(
+        each(&built["left_out"], "why"),
+        ["there was no room for it", "it found nothing"]
+    );
+    assert_eq!(
+        answer(&cli, "context build context.yaml --allow-commands"),
+        built
+    );
+    std::fs::write(cli.folder().join("wrong.yaml"), "sources:\n- glop: x\n").unwrap();
+    refused(&cli, "context build wrong.yaml", "unknown field `glop`");
+}

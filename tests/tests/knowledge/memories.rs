@@ -1,0 +1,306 @@
+//! Memories, trajectories and playbooks.
+
+use std::time::Instant;
+
+use nexus_tests::{Cli, Home, WAIT_MAX};
+use serde_json::json;
+
+use super::{answer, each, found, write};
+use crate::sharing::{key, ok, refused};
+
+#[track_caller]
+fn recalled(cli: &Cli, line: &str) -> Vec<String> {
+    let mut texts: Vec<String> = each(
+        &answer(cli, format!("recall --wait {line}").trim())["memories"],
+        "text",
+    )
+    .into_iter()
+    .map(Into::into)
+    .collect();
+    texts.sort();
+    texts
+}
+
+#[test]
+fn each_recalls_their_own_memories_and_those_for_all() {
+    let home = Home::new();
+    let node = home.start();
+    let [ann, bob] = ["ann", "bob"].map(|name| node.cli_with(&key(&node, name)));
+    let coder = node.cli_with(&ok(&ann, "delegate coder write /"));
+    ok(&ann, "remember Ann drinks tea");
+    ok(&coder, "remember The coder drinks nothing");
+    ok(&bob, "remember Bob drinks coffee");
+    ok(&bob, "remember The office drinks water --scope zone");
+    let draft = ok(&bob, "remember Guests drink juice --scope zone --pending");
+    assert_eq!(
+        recalled(&coder, "drinks"),
+        [
+            "Ann drinks tea",
+            "The coder drinks nothing",
+            "The office drinks water"
+        ]
+    );
+    assert_eq!(recalled(&ann, "drinks --scope user"), ["Ann drinks tea"]);
+    assert_eq!(recalled(&ann, "coffee --scope all"), ["Bob drinks coffee"]);
+    ok(&bob, "restrict /memories/users/bob");
+    assert_eq!(recalled(&ann, "coffee --scope all"), [""; 0]);
+
+    assert_eq!(recalled(&ann, "--pending"), ["Guests drink juice"]);
+    ok(&ann, &format!("memories approve {draft}"));
+    assert_eq!(recalled(&ann, "juice"), ["Guests drink juice"]);
+
+    // By hand, and with a mistake.
+    write(&ann, "/memories/notes.txt", "The kettle is broken");
+    write(
+        &ann,
+        "/memories/wrong.md",
+        "---\nimportance: high\n---\nThe kettle is new",
+    );
+    assert_eq!(recalled(&bob, "kettle"), ["The kettle is broken"]);
+    assert!(
+        answer(&bob, "recall kettle")["missing"][0]
+            .as_str()
+            .unwrap()
+            .contains("/memories/wrong.md: `importance`")
+    );
+    let short = answer(&coder, "recall drinks --tokens 25");
+    assert!(
+        short["tokens"].as_u64() <= Some(25) && short["left_out"].as_u64() > Some(0),
+        "{short}"
+    );
+
+    refused(&ann, "remember x --in /project", "not among memories");
+    refused(&ann, "remember x --name ../../x", "no dot");
+    refused(&ann, "memories register /project", "rights");
+    ok(&node.cli(), "memories register /project");
+    ok(
+        &ann,
+        "remember The build needs Rust --in /project --scope zone",
+    );
+    assert_eq!(recalled(&bob, "rust"), ["The build needs Rust"]);
+}
+
+#[test]
+fn what_is_known_or_was_recalled_is_not_stored_again() {
+    let home = Home::new();
+    let node = home.start();
+    let [ann, bob] = ["ann", "bob"].map(|name| node.cli_with(&key(&node, name)));
+    let paths = std::thread::scope(|scope| {
+        [(); 4]
+            .map(|()| scope.spawn(|| ok(&ann, "remember The tests need Docker. --scope zone")))
+            .map(|one| one.join().unwrap())
+    });
+    assert!(paths.iter().all(|path| *path == paths[0]), "{paths:?}");
+    assert_eq!(answer(&ann, &format!("stat {}", paths[0]))["version"], 1);
+    assert_eq!(
+        ok(&bob, "remember tests need docker --source private"),
+        paths[0]
+    );
+    let again = answer(
+        &bob,
+        "remember tests really need docker --tag ci --scope zone",
+    );
+    assert_eq!(
+        (&again["outcome"], &again["memory"]["tags"]),
+        (&json!("merged"), &json!(["ci"]))
+    );
+    assert_eq!(
+        each(&again["memory"]["sources"], "by"),
+        ["user:ann", "user:bob"]
+    );
+    assert_eq!(
+        answer(&bob, "remember The tests need no Docker.")["outcome"],
+        "stored"
+    );
+
+    let told = ok(&bob, "recall docker --wait");
+    assert!(
+        bob.ok_with_input(["--json", "remember", "-"], told.as_bytes())
+            .contains("\"recalled\"")
+    );
+    bob.ok_with_input(
+        ["remember", "-"],
+        format!("{told}\nPodman does too.").as_bytes(),
+    );
+    assert_eq!(
+        recalled(&bob, ""),
+        [
+            "Podman does too.",
+            "The tests need Docker.",
+            "The tests need no Docker."
+        ]
+    );
+}
+
+#[test]
+fn a_superseded_fact_answers_for_its_time_and_importance_orders_equals() {
+    let home = Home::new();
+    let node = home.start();
+    let cli = node.cli();
+    let old = ok(
+        &cli,
+        "remember Ada leads billing --since 2025-01-01T00:00:00Z --relation Ada,leads,billing",
+    );
+    ok(
+        &cli,
+        &format!(
+            "remember Bob leads billing --since 2026-01-01T00:00:00Z --supersedes {old} --relation Bob,leads,Billing"
+        ),
+    );
+    ok(
+        &cli,
+        "remember It runs on Postgres --relation billing,uses,Postgres",
+    );
+    assert_eq!(recalled(&cli, "who leads"), ["Bob leads billing"]);
+    assert_eq!(
+        recalled(&cli, "who leads --at 2025-06-01"),
+        ["Ada leads billing"]
+    );
+    assert_eq!(recalled(&cli, "who leads --at 2024-06-01"), [""; 0]);
+    refused(
+        &cli,
+        &format!("remember Eve leads billing --supersedes {old}"),
+        "superseded already",
+    );
+    assert_eq!(
+        each(
+            &answer(&cli, "memories graph bob --depth 1")["entities"],
+            "name"
+        )
+        .len(),
+        2
+    );
+    assert_eq!(
+        each(&answer(&cli, "memories graph bob")["entities"], "name").len(),
+        3
+    );
+
+    let told_long_ago = |more: &str| {
+        format!(
+            "---\n{more}\nsources: [{{by: 'user:ann', time: 2020-01-01}}]\n---\nLunch is at noon"
+        )
+    };
+    write(
+        &cli,
+        "/memories/a-faded.md",
+        &told_long_ago("importance: 0.9"),
+    );
+    write(&cli, "/memories/b-fresh.md", "Lunch is at noon");
+    write(
+        &cli,
+        "/memories/c-pinned.md",
+        &told_long_ago("importance: 0.9\npinned: true"),
+    );
+    assert_eq!(
+        each(&answer(&cli, "recall lunch --wait")["memories"], "path"),
+        [
+            "/memories/c-pinned.md",
+            "/memories/b-fresh.md",
+            "/memories/a-faded.md"
+        ]
+    );
+}
+
+#[test]
+fn what_is_forgotten_is_nowhere_and_the_log_says_that_it_was() {
+    let home = Home::new();
+    let node = home.start();
+    let (admin, ann) = (node.cli(), node.cli_with(&key(&node, "ann")));
+    let path = ok(
+        &ann,
+        "remember The password is rosebud --name p --scope zone",
+    );
+    ok(&admin, "snapshot create /memories kept");
+    ok(&admin, "snapshot pin kept");
+    ok(&ann, "fork /memories /fork");
+    assert_eq!(found(&ann, "rosebud /fork"), ["/fork/zone/p.md"]);
+    let said = answer(&ann, &format!("forget {path}"));
+    for line in ["rosebud", "rosebud /fork", "rosebud --at kept"] {
+        assert_eq!(found(&admin, line), [""; 0], "{line}");
+    }
+    let record = ok(&admin, "log --operation forget");
+    assert!(
+        record.contains(&format!("r{}", said["revision"]))
+            && record.contains("user:ann")
+            && record.contains(&path),
+        "{record}"
+    );
+    ok(&admin, "zone export all.archive");
+    assert!(
+        !String::from_utf8_lossy(&std::fs::read(admin.folder().join("all.archive")).unwrap())
+            .contains("rosebud")
+    );
+
+    write(&ann, "/src/main.rs", "precious");
+    refused(&ann, "forget /src/main.rs", "not among memories");
+    ok(&ann, "ln -s /src /memories/link");
+    refused(
+        &admin,
+        "forget /memories/link/main.rs",
+        "not among memories",
+    );
+    ok(&ann, "mv /src/main.rs /memories/main.rs");
+    refused(&ann, "forget /memories/main.rs", "not always been a memory");
+}
+
+#[test]
+fn a_memory_whose_time_is_over_goes_though_it_is_pinned() {
+    let home = Home::new();
+    let node = home.start();
+    let cli = node.cli();
+    write(
+        &cli,
+        "/memories/door.md",
+        "---\npinned: true\nforget_after: 2020-01-01\n---\nThe code is 4711",
+    );
+    let then = node.http().revision();
+    assert_eq!(recalled(&cli, "code --at 2019-01-01"), [""; 0]);
+    let start = Instant::now();
+    while !ok(&cli, &format!("cat /memories/door.md --at {then}")).is_empty() {
+        assert!(start.elapsed() < WAIT_MAX, "it is not erased");
+    }
+    refused(&cli, "cat /memories/door.md", "no such file");
+}
+
+#[test]
+fn steps_and_votes_of_several_at_once_are_all_kept() {
+    let home = Home::new();
+    let node = home.start();
+    let cli = node.cli();
+    let id = ok(&cli, "trajectories start mend-the-test");
+    let entry = answer(&cli, "playbooks add testing Reproduce-first")["id"]
+        .as_str()
+        .unwrap()
+        .to_owned();
+    std::thread::scope(|scope| {
+        for number in 0..6 {
+            let lines = [
+                format!("trajectories step {id} step-{number}"),
+                format!("playbooks helpful testing {entry}"),
+            ];
+            let cli = &cli;
+            scope.spawn(move || lines.map(|line| ok(cli, &line)));
+        }
+    });
+    assert_eq!(answer(&cli, "playbooks show testing")["helpful"], 6);
+    ok(
+        &cli,
+        &format!("trajectories end {id} --label success --score 0.9"),
+    );
+    ok(
+        &cli,
+        &format!("trajectories feedback {id} it-broke-later --score 0.2"),
+    );
+    refused(&cli, &format!("trajectories step {id} late"), "has ended");
+    refused(&cli, &format!("trajectories reflect {id}"), "model.url");
+    refused(&cli, "playbooks harmful testing nothing", "no such entry");
+    let whole = answer(&cli, &format!("trajectories show {id}"));
+    assert_eq!(
+        json!([
+            whole["status"],
+            whole["score"],
+            whole["events"].as_array().unwrap().len()
+        ]),
+        json!(["success", 0.2, 9])
+    );
+}

@@ -1,0 +1,216 @@
+//! Search by meaning and reflection: with the real models, and with an endpoint that the test plays.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::{Arc, Mutex};
+
+use nexus_tests::{Home, installed_tools};
+use serde_json::{Value, json};
+
+use super::{answer, each, found, write};
+use crate::sharing::ok;
+
+/// `expected` is the cosine by the models' own libraries: tokenizers with NumPy, and ONNX Runtime.
+fn finds_by_meaning(model: &str, expected: f64) {
+    let (home, folder) = (Home::new(), installed_tools().join("models").join(model));
+    let node = home.start_with(&[("NEXUS_SEARCH_EMBEDDER", folder.to_str().unwrap())]);
+    let cli = node.cli();
+    write(&cli, "/a", "My automobile's engine is dead!");
+    write(&cli, "/b", "Bake it with cinnamon.");
+    ok(&cli, "search status --wait");
+    let hits = &answer(&cli, "search The car will not start.")["hits"];
+    assert_eq!(each(hits, "path"), ["/a"]);
+    assert!(
+        (hits[0]["similarity"].as_f64().unwrap() - expected).abs() < 0.02,
+        "{hits}"
+    );
+    assert_eq!(found(&cli, "car start --by words"), [""; 0]);
+}
+
+#[test]
+fn a_static_model_finds_what_has_no_word_in_common() {
+    finds_by_meaning("wordllama", 0.565);
+}
+
+#[test]
+fn minilm_finds_what_has_no_word_in_common() {
+    finds_by_meaning("minilm", 0.479);
+}
+
+#[test]
+fn without_its_model_search_goes_on_and_says_so() {
+    let home = Home::new();
+    let node = home.start_with(&[("NEXUS_SEARCH_EMBEDDER", "nowhere")]);
+    write(&node.cli(), "/a", "words");
+    let said = answer(&node.cli(), "search words --wait");
+    assert_eq!(each(&said["hits"], "path"), ["/a"]);
+    assert!(
+        said["missing"][0]
+            .as_str()
+            .unwrap()
+            .contains("tokenizer.json"),
+        "{said}"
+    );
+}
+
+/// What the endpoint does, and the texts that it was asked about.
+#[derive(Default)]
+struct Endpoint {
+    /// With 0 it answers nothing.
+    dimension: usize,
+    asked: Vec<String>,
+}
+
+fn serve() -> (String, Arc<Mutex<Endpoint>>) {
+    let (port, state) = (
+        TcpListener::bind("127.0.0.1:0").unwrap(),
+        Arc::new(Mutex::new(Endpoint {
+            dimension: 2,
+            ..Endpoint::default()
+        })),
+    );
+    let (url, shared) = (
+        format!("http://{}/v1", port.local_addr().unwrap()),
+        Arc::clone(&state),
+    );
+    std::thread::spawn(move || {
+        let mut silent = Vec::new();
+        for stream in port.incoming().flatten() {
+            let (request, mut state) = (request(&stream), shared.lock().unwrap());
+            let inputs = request["input"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .map(|text| text.as_str().unwrap().trim().to_owned());
+            let inputs: Vec<_> = inputs.collect();
+            let vector = |text: &str| {
+                (0..state.dimension)
+                    .map(|at| u8::from((at == 0) == text.contains("cat")))
+                    .collect::<Vec<_>>()
+            };
+            let data: Vec<_> = inputs
+                .iter()
+                .enumerate()
+                .rev()
+                .map(|(index, text)| json!({"index": index, "embedding": vector(text)}))
+                .collect();
+            let body = json!({"data": data, "choices": [{"message": {"content": "```json\n[\"Pin the clock in tests.\"]\n```"}}]}).to_string();
+            let status = if inputs.iter().any(|text| text == "refused") {
+                500
+            } else {
+                200
+            };
+            state.asked.extend(inputs);
+            match state.dimension {
+                0 => silent.push(stream),
+                _ => drop(write!(
+                    &stream,
+                    "HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}",
+                    body.len()
+                )),
+            }
+        }
+    });
+    (url, state)
+}
+
+fn request(stream: &TcpStream) -> Value {
+    let mut reader = BufReader::new(stream);
+    let head: Vec<String> = reader
+        .by_ref()
+        .lines()
+        .map_while(Result::ok)
+        .take_while(|line| !line.is_empty())
+        .collect();
+    assert!(
+        head.contains(&"authorization: Bearer sesame".to_owned()),
+        "{head:?}"
+    );
+    let length = head
+        .iter()
+        .find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+    serde_json::from_reader(reader.take(length.unwrap())).unwrap()
+}
+
+#[test]
+fn an_endpoint_sees_each_content_once_and_may_change_or_fall_silent() {
+    let ((url, endpoint), home) = (serve(), Home::new());
+    let settings = [
+        ("NEXUS_SEARCH_EMBEDDER", &*url),
+        ("NEXUS_SEARCH_MODEL", "m"),
+        ("NEXUS_SEARCH_KEY", "env:KEY"),
+        ("KEY", "sesame"),
+    ];
+    let asked = || std::mem::take(&mut endpoint.lock().unwrap().asked);
+    let node = home.start_with(&settings);
+    for (path, text) in [("/d/a", "a cat"), ("/d/b", "a dog"), ("/d/c", "refused")] {
+        write(&node.cli(), path, text);
+    }
+    assert_eq!(found(&node.cli(), "bobcat"), ["/d/a"]);
+    assert_eq!(
+        each(&answer(&node.cli(), "search status")["unreadable"], "path"),
+        ["/d/c"]
+    );
+    ok(&node.cli(), "rm /d/c");
+    ok(&node.cli(), "cp -r nx:/d nx:/copy");
+    node.stop();
+
+    asked();
+    let node = home.start_with(&settings);
+    assert_eq!(found(&node.cli(), "bobcat /copy"), ["/copy/a"]);
+    assert_eq!(asked(), ["dimension", "bobcat"]);
+    endpoint.lock().unwrap().dimension = 3;
+    let said = answer(&node.cli(), "search dog");
+    assert!(
+        said["missing"][0]
+            .as_str()
+            .unwrap()
+            .contains("another dimension")
+            && said["hits"][0]["path"] == "/d/b",
+        "{said}"
+    );
+    node.stop();
+
+    let node = home.start_with(&settings);
+    assert_eq!(found(&node.cli(), "bobcat"), ["/d/a"]);
+    assert!(asked().contains(&"a cat".to_owned()));
+    endpoint.lock().unwrap().dimension = 0;
+    let said = answer(&node.cli(), "search dog");
+    assert!(
+        said["missing"][0]
+            .as_str()
+            .unwrap()
+            .contains("did not answer")
+            && said["hits"][0]["path"] == "/d/b",
+        "{said}"
+    );
+    assert!(!node.process().log().contains("sesame"));
+}
+
+#[test]
+fn lessons_of_a_model_wait_for_approval() {
+    let ((url, _endpoint), home) = (serve(), Home::new());
+    let node = home.start_with(&[
+        ("NEXUS_MODEL_URL", &*url),
+        ("NEXUS_MODEL_NAME", "m"),
+        ("NEXUS_MODEL_KEY", "env:KEY"),
+        ("KEY", "sesame"),
+    ]);
+    let cli = node.cli();
+    let id = ok(&cli, "trajectories start mend-the-test");
+    ok(&cli, &format!("trajectories relearn {id} it-broke-again"));
+    let results = node.http().rpc("process_relearning", &json!({}));
+    assert!(
+        results.to_string().contains("/memories/users/admin/"),
+        "{results}"
+    );
+    assert_eq!(ok(&cli, "trajectories list --relearn"), "");
+    let lessons = &answer(&cli, "recall --pending --kind lesson --wait")["memories"];
+    assert_eq!(
+        (each(lessons, "text"), &lessons[0]["sources"][0]["source"]),
+        (
+            vec!["Pin the clock in tests."],
+            &json!(format!("/trajectories/{id}.jsonl"))
+        )
+    );
+}
