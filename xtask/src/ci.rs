@@ -45,9 +45,10 @@ pub(crate) fn wide(cargo: Cargo, times: u32) -> Result<()> {
     let mut steps = Steps::default();
     set_up_and_build(&mut steps, cargo);
     let tests = "a_file_holds_what_random_operations_left_in_it after_kills_and_restarts_under_load \
-         while_nodes_come_and_go what_a_cluster_of as_the_leader_after_every_change every_tree_agree with_forks_agrees";
+         while_nodes_come_and_go what_a_cluster_of as_the_leader_after_every_change every_tree_agree with_forks_agrees \
+         power_loss:: a_large_directory_is_listed_whole";
     let line = format!(
-        "NEXUS_WIDE={times} cargo test --workspace --test main --test model {BY_CLIPPY} -- {tests}"
+        "NEXUS_WIDE={times} cargo test --workspace --lib --test main --test model --test crash {BY_CLIPPY} -- {tests}"
     );
     steps.step("wide", || crate::shell::run("env", line.split(' ')));
     steps.finish()

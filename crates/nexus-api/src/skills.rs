@@ -60,8 +60,10 @@ pub struct Skill {
     pub front_matter: Value,
     /// Where they were asked for.
     pub files: Vec<SkillFile>,
-    /// Why it is not valid.
+    /// Why it cannot be used.
     pub problems: Vec<String>,
+    /// Where else it departs from the format, as with fields that only some programs know.
+    pub warnings: Vec<String>,
 }
 
 /// A file of a skill.

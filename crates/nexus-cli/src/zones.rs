@@ -98,6 +98,7 @@ fn paths(command: &str, matches: &ArgMatches) -> Vec<String> {
 fn names_a_path(command: &str, id: &str, word: &str) -> bool {
     match (command, id) {
         ("grep", "pattern") => false,
+        ("search", "words") => in_zone(word).is_some(),
         ("mv", "to") | (_, "path" | "paths") => word != STANDARD,
         (_, "from" | "to" | "target" | "resource" | "pattern" | "patterns") => {
             word.starts_with('/') || word.starts_with(MARK)

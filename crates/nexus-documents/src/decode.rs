@@ -8,9 +8,13 @@ const SAMPLE_BYTES: usize = 64 << 10;
 
 /// Whether a file that begins so is text.
 pub(crate) fn is_text(head: &[u8]) -> bool {
-    let is_control = |byte: &&u8| matches!(byte, 1..=6 | 14..=25 | 28..=31);
+    let is_control = |byte: &&u8| matches!(byte, 0..=6 | 14..=25 | 28..=31);
+    // A log has a run of zeros where its machine crashed, and is UTF-8 around it.
+    let is_unlike_utf8 =
+        || head.contains(&0) && str::from_utf8(head).is_err_and(|why| why.error_len().is_some());
+    let runs = head.chunk_by(|a, b| *a == 0 && *b == 0).map(|run| &run[0]);
     wide(head).is_some()
-        || !head.contains(&0) && head.iter().filter(is_control).count() * 32 <= head.len()
+        || !is_unlike_utf8() && runs.clone().filter(is_control).count() * 32 <= runs.count()
 }
 
 pub(crate) fn text(bytes: &[u8]) -> String {

@@ -1,6 +1,6 @@
 //! Word, PowerPoint and OpenDocument: archives of XML. The names are those of ECMA-376 and ODF 1.3.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::io::{Cursor, Read};
 
 use memchr::memmem::find;
@@ -14,6 +14,14 @@ use crate::{PAGE_BREAK, broken, check_length, encrypted, end_paragraph, sheets};
 
 /// Most bytes that one entry unpacks to.
 const PART_BYTES_MAX: u64 = 256 << 20;
+/// What the names of the parts begin with that follow the body.
+const BESIDE_BODY: [&str; 5] = [
+    "word/comments.",
+    "word/endnotes",
+    "word/footer",
+    "word/footnotes",
+    "word/header",
+];
 
 pub(crate) fn text(bytes: &[u8]) -> Result<String> {
     let workbook = || calamine::open_workbook_auto_from_rs(Cursor::new(bytes));
@@ -32,8 +40,20 @@ pub(crate) fn text(bytes: &[u8]) -> Result<String> {
     let mut archive = Archive(ZipArchive::new(Cursor::new(bytes)).map_err(damaged)?);
     if let Some(body) = archive.part("word/document.xml")? {
         let styles = heading_styles(&archive.part("word/styles.xml")?.unwrap_or_default())?;
-        let notes = archive.part("word/footnotes.xml")?.unwrap_or_default();
-        return Ok(paragraphs(&body, &styles)? + &paragraphs(&notes, &styles)?);
+        let is_beside = |name: &String| BESIDE_BODY.iter().any(|part| name.starts_with(part));
+        let beside: BTreeSet<String> = archive
+            .0
+            .file_names()
+            .flatten()
+            .map(Into::into)
+            .filter(is_beside)
+            .collect();
+        let mut text = paragraphs(&body, &styles)?;
+        for part in beside {
+            text += &paragraphs(&archive.part(&part)?.unwrap_or_default(), &styles)?;
+            check_length(&text)?;
+        }
+        return Ok(text);
     }
     if let Some(presentation) = archive.part("ppt/presentation.xml")? {
         return archive.slides(&presentation);

@@ -49,6 +49,13 @@ fn text_is_read_in_the_encoding_it_was_saved_in() {
 fn the_content_counts_more_than_the_name() {
     let of = |name, head: &[u8]| Format::of(Format::by_name(name), head);
     assert_eq!(of("a.txt", b"%PDF-1.7\n"), Some(Format::Pdf));
+    assert_eq!(
+        of(
+            "a.log",
+            b"the last line before the crash\n\0\0\0\0\0\0the first one after it\n"
+        ),
+        Some(Format::Plain)
+    );
     assert_eq!(of("a.PDF", b"just words"), Some(Format::Plain));
     assert_eq!(of("export.xls", b"\n<HTML><table>"), Some(Format::Html));
     assert_eq!(of("a.md", b"\x89PNG\r\n\x1a\n\0\0\0"), None);

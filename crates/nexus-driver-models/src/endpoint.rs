@@ -11,6 +11,8 @@ use reqwest::redirect::Policy;
 use reqwest::{Client, StatusCode, Url};
 use serde_json::{Value, json};
 
+use crate::config::EndpointConfig;
+
 const EMBEDS_WITHIN: Duration = Duration::from_secs(60);
 const ANSWERS_WITHIN: Duration = Duration::from_secs(120);
 /// A text that every model takes.
@@ -19,7 +21,7 @@ const ANSWER_BYTES_MAX: usize = 32 << 20;
 
 /// A model at an address.
 #[derive(Clone)]
-pub struct Endpoint {
+pub(crate) struct Endpoint {
     http: Client,
     base: Url,
     model: String,
@@ -27,12 +29,13 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// `base` is like `https://api.openai.com/v1`. It is not asked yet.
-    ///
-    /// # Errors
-    ///
-    /// `InvalidArgument` for an address that is none, or has a password in it.
-    pub fn new(base: &str, model: &str, key: Option<String>) -> Result<Self> {
+    pub(crate) fn new(
+        EndpointConfig {
+            url: base,
+            model,
+            key,
+        }: &EndpointConfig,
+    ) -> Result<Self> {
         let base = Url::parse(&format!("{}/", base.trim_end_matches('/'))).ok();
         let base = base.filter(|base| {
             ["http", "https"].contains(&base.scheme())
@@ -55,16 +58,12 @@ impl Endpoint {
             http,
             base,
             model: model.to_owned(),
-            key,
+            key: key.clone(),
         })
     }
 
     /// Asks it for one vector, to learn their dimension.
-    ///
-    /// # Errors
-    ///
-    /// `Unavailable` unless it answers with one.
-    pub async fn into_embedder(self) -> Result<Arc<dyn Embedder>> {
+    pub(crate) async fn into_embedder(self) -> Result<Arc<dyn Embedder>> {
         let dimension = self.vectors(vec![PROBE.to_owned()]).await?[0].len();
         let name = format!("{}@{}", self.model, self.base.authority());
         Ok(Arc::new(Embedding {

@@ -10,7 +10,8 @@ use nexus_service_api::Embedder;
 use parking_lot::Mutex;
 use safetensors::{Dtype, SafeTensors};
 
-use crate::{Files, computed, unusable};
+use crate::error::{computed, unusable};
+use crate::files::Files;
 
 const FILE: &str = "model.safetensors";
 /// Of so many words the tokens are remembered, unless they are more than a few.

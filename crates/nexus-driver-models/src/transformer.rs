@@ -9,7 +9,8 @@ use nexus_kernel::Result;
 use nexus_service_api::Embedder;
 use rten::{RunOptions, ThreadPool, Value};
 
-use crate::{Files, computed, unusable};
+use crate::error::{computed, unusable};
+use crate::files::Files;
 
 const FILE: &str = "model.onnx";
 /// What MiniLM's own library reads of a text.

@@ -12,10 +12,15 @@ pub(crate) const BYTES_MAX: u64 = 8 << 20;
 
 /// What has this name in the directory that the caller's key is for; the first, if there are several.
 pub(crate) fn at_home(files: &Session, name: &str) -> String {
-    join(
-        files.context().principal.prefixes().next().unwrap_or("/"),
-        name,
-    )
+    let mut prefixes = files.context().principal.prefixes().peekable();
+    let first = prefixes.peek().copied();
+    // Those are what it shares with all, and not what it is for.
+    let own = prefixes.find(|prefix| {
+        ["/memories", "/skills"]
+            .iter()
+            .all(|common| below(prefix, common).is_none())
+    });
+    join(own.or(first).unwrap_or("/"), name)
 }
 
 pub(crate) fn join(directory: &str, name: &str) -> String {

@@ -29,6 +29,7 @@ pub mod skills;
 mod texts;
 mod tokens;
 mod trajectories;
+mod wording;
 
 pub use meanings::Meanings;
 pub use parser::{PARSE_COMMAND, PARSER_BYTES_MAX, PARSER_TIME_MAX, parse_standard_input};

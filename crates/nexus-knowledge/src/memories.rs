@@ -30,10 +30,11 @@ pub(crate) const SERVICE: Service = Service {
     secret: false,
 };
 const NAME: &str = "memories";
+const COMMON: &str = "/memories";
 const DIRECTORIES_MAX: usize = 1_000;
 const ABOUT_BYTES_MAX: usize = 4_096;
 
-/// The directories whose files are memories for one caller; the first is where theirs go.
+/// The directories whose files are memories for one caller.
 pub(crate) struct Roots(Vec<String>);
 
 impl Roots {
@@ -44,7 +45,7 @@ impl Roots {
             .into_iter()
             .map(|row| row.name);
         Ok(Self(
-            [at_home(files, NAME), format!("/{NAME}")]
+            [at_home(files, NAME), COMMON.to_owned()]
                 .into_iter()
                 .chain(registered)
                 .collect(),
@@ -227,7 +228,20 @@ impl Knowledge {
     ) -> Result<String> {
         name.split('/')
             .try_for_each(|name| files::check_name("name", name))?;
-        let root = directory.map_or_else(|| at_home(&asker.files, NAME), str::to_owned);
+        let reaches_all = asker
+            .files
+            .context()
+            .principal
+            .prefixes()
+            .any(|prefix| prefix == COMMON);
+        let usual = || {
+            if reaches_all {
+                COMMON.to_owned()
+            } else {
+                at_home(&asker.files, NAME)
+            }
+        };
+        let root = directory.map_or_else(usual, str::to_owned);
         Ok(files::join(
             &root,
             &format!(

@@ -28,14 +28,7 @@ fn one_line(text: &str) -> String {
 }
 
 fn id_of(text: &str) -> String {
-    blake3::hash(
-        one_line(text)
-            .trim_end_matches('.')
-            .to_lowercase()
-            .as_bytes(),
-    )
-    .to_hex()[..8]
-        .to_owned()
+    blake3::hash(crate::wording::gist(text).as_bytes()).to_hex()[..8].to_owned()
 }
 
 fn description_of(line: &str) -> Option<&str> {
@@ -180,13 +173,10 @@ impl Book {
     /// Sections and entries stand in the order of their names and ids, so that it does not matter who adds first.
     fn add(&mut self, section: String, text: String) {
         let mut id = id_of(&text);
-        if self.entries().any(|entry| {
-            entry
-                .text
-                .trim_end_matches('.')
-                .eq_ignore_ascii_case(text.trim_end_matches('.'))
-                || entry.id == id && id_of(&entry.text) == id
-        }) {
+        if self
+            .entries()
+            .any(|entry| entry.text == text || entry.id == id && id_of(&entry.text) == id)
+        {
             return;
         }
         // An entry keeps its id when it gets another text.
@@ -371,18 +361,18 @@ mod tests {
     fn a_merge_adds_the_counters_and_prose_stays() {
         let vote = |text| delta(DeltaKind::Helpful, &[text], None, None);
         let merged = after(
-            "Prose.\n- a\n- b\nMore.\n",
+            "Prose.\n- x\n- y\nMore.\n",
             &[
-                &vote("a"),
-                &vote("b"),
-                &delta(DeltaKind::Merge, &["a", "b"], Some("both\n- c"), None),
+                &vote("x"),
+                &vote("y"),
+                &delta(DeltaKind::Merge, &["x", "y"], Some("both\n- c"), None),
             ],
         );
         assert_eq!(
             merged,
             format!(
                 "Prose.\n- [{}] helpful=2 harmful=0 :: both - c\nMore.\n",
-                id_of("a")
+                id_of("x")
             )
         );
     }

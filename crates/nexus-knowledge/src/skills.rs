@@ -83,11 +83,12 @@ impl<'f> Tiers<'f> {
 
     async fn read(&self, name: &str, tier: Option<SkillTier>) -> Result<Package> {
         let path = match name.starts_with('/') {
+            false if name.contains('/') => None,
             true => Some(name.trim_end_matches(MAIN).trim_end_matches('/').to_owned()),
             false => self.find_in(name, self.directories(tier)).await?,
         };
         let path = path.ok_or_else(|| {
-            Error::not_found("there is no such skill; list them, or give the path of its directory")
+            Error::not_found("there is no such skill within reach of this key; list them, or give the path of its directory on the node")
                 .with("skill", name)
         })?;
         Package::read(self.files, path).await

@@ -6,11 +6,11 @@ use http::request::Parts;
 use nexus_fs::{Session, Zone};
 use nexus_service_api::Context;
 use rmcp::model::{
-    CallToolRequestParams, CallToolResponse, CustomRequest, CustomResult, ErrorCode,
-    GetPromptRequestParams, GetPromptResponse, Implementation, ListPromptsRequestMethod,
-    ListPromptsResult, ListResourceTemplatesResult, ListToolsResult, PaginatedRequestParams,
-    ReadResourceRequestParams, ReadResourceResponse, ServerCapabilities, ServerConfig,
-    SubscribeRequestParams, SubscriptionFilter, Tool, UnsubscribeRequestParams,
+    CallToolRequestParams, CallToolResponse, GetPromptRequestParams, GetPromptResponse,
+    GetSkillRequestParams, GetSkillResult, Implementation, ListPromptsRequestMethod,
+    ListPromptsResult, ListResourceTemplatesResult, ListSkillsResult, ListToolsResult,
+    PaginatedRequestParams, ReadResourceRequestParams, ReadResourceResponse, ServerCapabilities,
+    ServerConfig, SubscribeRequestParams, SubscriptionFilter, Tool, UnsubscribeRequestParams,
 };
 use rmcp::service::{RequestContext, SubscriptionContext};
 use rmcp::{ErrorData, RoleServer, ServerHandler};
@@ -182,20 +182,25 @@ impl ServerHandler for Door {
             .map(Into::into)
     }
 
-    async fn on_custom_request(
+    async fn list_skills(
         &self,
-        request: CustomRequest,
+        page: Option<PaginatedRequestParams>,
         context: RequestContext<RoleServer>,
-    ) -> Result<CustomResult, ErrorData> {
-        let params = request.params.unwrap_or_default();
-        match skills::answer(&self.call(&context)?, &request.method, &params).await {
-            Some(answer) => answer.map(CustomResult).map_err(resources::told),
-            None => Err(ErrorData::new(
-                ErrorCode::METHOD_NOT_FOUND,
-                request.method,
-                None,
-            )),
-        }
+    ) -> Result<ListSkillsResult, ErrorData> {
+        let after = page.and_then(|page| page.cursor).unwrap_or_default();
+        skills::list(&self.call(&context)?, &after)
+            .await
+            .map_err(resources::told)
+    }
+
+    async fn get_skill(
+        &self,
+        request: GetSkillRequestParams,
+        context: RequestContext<RoleServer>,
+    ) -> Result<GetSkillResult, ErrorData> {
+        skills::get(&self.call(&context)?, &request.uri)
+            .await
+            .map_err(resources::told)
     }
 
     async fn subscribe(

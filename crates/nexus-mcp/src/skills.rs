@@ -4,6 +4,7 @@
 
 use nexus_kernel::{Error, Kind, Result};
 use percent_encoding::{percent_decode_str, utf8_percent_encode};
+use rmcp::model::{CacheScope, GetSkillResult, ListSkillsResult, Skill};
 use serde_json::{Value, json};
 
 use crate::operations::{ask, each, text};
@@ -16,25 +17,15 @@ const MAIN: &str = "SKILL.md";
 /// An entry has the hash of every file, so all of them are read for it.
 const PAGE: usize = 50;
 
-/// None for a method of something else.
-pub(crate) async fn answer(call: &Call<'_>, method: &str, params: &Value) -> Option<Result<Value>> {
-    let answer = match method {
-        "skills/list" => list(call, text(params, "cursor")).await,
-        "skills/get" => match find(call, text(params, "uri")).await {
-            Ok((skill, file)) if file == MAIN => Ok(json!({"skill": entry(&skill)})),
-            other => Err(other.err().unwrap_or_else(|| unknown(text(params, "uri")))),
-        },
-        _ => return None,
-    };
-    Some(answer.map(|mut answer| {
-        // They differ from caller to caller, and change at any time.
-        (answer["resultType"], answer["ttlMs"], answer["cacheScope"]) =
-            (json!("complete"), json!(0), json!("private"));
-        answer
-    }))
+pub(crate) async fn get(call: &Call<'_>, uri: &str) -> Result<GetSkillResult> {
+    let entry = entry(&find(call, uri).await?.0).filter(|entry| entry.uri == uri);
+    // They differ from caller to caller, and change at any time.
+    Ok(GetSkillResult::new(entry.ok_or_else(|| unknown(uri))?)
+        .with_ttl_ms(0)
+        .with_cache_scope(CacheScope::Private))
 }
 
-async fn list(call: &Call<'_>, after: &str) -> Result<Value> {
+pub(crate) async fn list(call: &Call<'_>, after: &str) -> Result<ListSkillsResult> {
     let all = ask(call, "list_skills", json!({})).await?;
     let rest: Vec<_> = each(&all, "skills")
         .filter(|skill| is_valid(skill) && text(skill, "name") > after)
@@ -43,13 +34,12 @@ async fn list(call: &Call<'_>, after: &str) -> Result<Value> {
     for skill in rest.iter().take(PAGE) {
         match find(call, &uri(skill, MAIN)).await {
             Err(error) if error.kind() == Kind::InvalidArgument => {}
-            found => skills.push(entry(&found?.0)),
+            found => skills.extend(entry(&found?.0)),
         }
     }
-    let mut page = json!({"skills": skills});
-    if rest.len() > PAGE {
-        page["nextCursor"] = rest[PAGE - 1]["name"].clone();
-    }
+    let mut page = ListSkillsResult::with_all_items(skills);
+    page.next_cursor = (rest.len() > PAGE).then(|| text(rest[PAGE - 1], "name").to_owned());
+    (page.ttl_ms, page.cache_scope) = (Some(0), Some(CacheScope::Private));
     Ok(page)
 }
 
@@ -89,7 +79,11 @@ fn uri(skill: &Value, file: &str) -> String {
     format!("{SCHEME}{}", utf8_percent_encode(&place, NOT_PLAIN))
 }
 
-fn entry(skill: &Value) -> Value {
+/// None for one that the protocol's library would refuse, and the whole list with it.
+fn entry(skill: &Value) -> Option<Skill> {
     let file = |file: &Value| json!({"uri": uri(skill, text(file, "path")), "digest": format!("sha256:{}", text(file, "sha256")), "size": file["size"]});
-    json!({"uri": uri(skill, MAIN), "frontmatter": skill["front_matter"], "resources": each(skill, "files").map(file).collect::<Vec<_>>()})
+    let entry = json!({"uri": uri(skill, MAIN), "frontmatter": skill["front_matter"], "resources": each(skill, "files").map(file).collect::<Vec<_>>()});
+    serde_json::from_value(entry)
+        .ok()
+        .filter(|entry: &Skill| entry.validate().is_ok())
 }

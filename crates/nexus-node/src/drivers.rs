@@ -12,7 +12,7 @@ use nexus_fs::Stores;
 use nexus_kernel::{Error, Metastore, ObjectStore, Result};
 use nexus_server::Gate;
 use nexus_service_api::{Clock, IdentityProvider};
-use nexus_store_api::{CacheStore, RecordStore};
+use nexus_store_api::{CacheStore, DerivedStore, RecordStore};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::{Config, ProviderConfig, StoreUri};
@@ -37,6 +37,8 @@ mod known;
 mod lent;
 #[cfg(feature = "driver-local")]
 mod local;
+#[cfg_attr(not(feature = "driver-models"), path = "drivers/no_models.rs")]
+mod models;
 mod mounts;
 #[cfg(feature = "bucket")]
 mod moving;
@@ -227,6 +229,18 @@ pub(crate) fn record_store(config: &Config) -> StoreUri {
             .expect("both name a store")
     };
     config.record_store.clone().unwrap_or_else(usual)
+}
+
+/// Where search keeps what it works out. Nothing of a zone in memory reaches the disk.
+pub(crate) fn derived_store(config: &Config, folder: &Path) -> Option<Arc<dyn DerivedStore>> {
+    #[cfg(feature = "driver-sqlite")]
+    if config.stores.metastore.scheme() != "memory" {
+        let mut file = nexus_driver_sql::SqliteConfig::new(folder.join("search.sqlite"));
+        file.reserve_bytes = config.disk_reserve_bytes;
+        return Some(Arc::new(nexus_driver_sql::SqliteDerivedStore::new(file)));
+    }
+    let _ = (config, folder);
+    None
 }
 
 /// Checks that this build has the drivers a configuration names, and that the address of a bucket can

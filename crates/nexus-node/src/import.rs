@@ -68,6 +68,7 @@ impl Node {
             check_zone(&mut archive, zone).await?;
         }
         let folder = DataFolder::open(&config.data)?;
+        database::check_folder(config, folder.path())?;
         let (database, clock) = (
             database::take(config).await?,
             Arc::new(SystemClock) as Arc<dyn Clock>,

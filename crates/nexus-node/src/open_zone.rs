@@ -127,7 +127,7 @@ impl OpenZone {
         let folder = folder.filter(|_| !drivers.are_followed).map(Path::to_owned);
         let store = folder
             .as_deref()
-            .and_then(|folder| drivers::knowledge::derived_store(config, folder));
+            .and_then(|folder| drivers::derived_store(config, folder));
         let means = environment.means.clone().filter(|_| !drivers.are_followed);
         Ok(Self {
             knowledge: means.map(|means| Arc::new(Knowledge::new(&zone, means, store))),

@@ -18,5 +18,5 @@ mod tests;
 pub use digest::{Digest, DigestBuilder, Name};
 pub use query::Query;
 pub use rank::{Candidate, Ranked, Wanted, fetched_ahead, rank};
-pub use terms::{Analyzer, Term, terms_of, words};
+pub use terms::Analyzer;
 pub use vectors::{Meaning, Vectors};

@@ -1,6 +1,6 @@
 //! A question as the words that matter in it.
 
-use crate::terms::{Term, term, terms_of, words};
+use crate::terms::{Term, as_read, term, terms_of, words};
 
 /// Most words that count; the first ones do.
 const WORDS_MAX: usize = 64;
@@ -21,8 +21,8 @@ impl Query {
     /// None if it has no word.
     #[must_use]
     pub fn new(text: &str) -> Option<Self> {
-        let mut all = Vec::new();
-        words(text, |word| all.push(word));
+        let (text, mut all) = (as_read(text), Vec::new());
+        words(&text, |word| all.push(word));
         // `IT` and `US` are no fillers.
         let is_filler = |word: &&str| {
             let is_short_form =

@@ -1,5 +1,7 @@
 //! Words as they are compared: without case, accents and English endings.
 
+use std::borrow::Cow;
+
 use rust_stemmers::{Algorithm, Stemmer};
 use unicode_normalization::UnicodeNormalization;
 use unicode_normalization::char::is_combining_mark;
@@ -10,7 +12,7 @@ const REMEMBERED: usize = 1 << 16;
 
 /// A word by 40 bits of its hash.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Term(pub(crate) u64);
+pub(crate) struct Term(pub(crate) u64);
 
 impl Term {
     pub(crate) const BITS: u32 = 40;
@@ -39,7 +41,7 @@ impl Default for Analyzer {
 
 impl Analyzer {
     pub(crate) fn terms(&mut self, text: &str, mut take: impl FnMut(Term)) {
-        words(text, |word| {
+        words(&as_read(text), |word| {
             let hash = hash(word);
             let known = &mut self.0[(hash >> 32) as usize % REMEMBERED];
             if known.0 != hash {
@@ -51,18 +53,60 @@ impl Analyzer {
 }
 
 /// The terms of a text, in order.
-#[must_use]
-pub fn terms_of(text: &str) -> Vec<Term> {
+pub(crate) fn terms_of(text: &str) -> Vec<Term> {
     let mut terms = Vec::new();
-    words(text, |word| terms.push(term(word)));
+    words(&as_read(text), |word| terms.push(term(word)));
     terms
+}
+
+/// Without what splits a word only in the bytes: soft hyphens, a hyphen at the end of a line, colours of a terminal, and
+/// Korean as macOS spells it.
+pub(crate) fn as_read(text: &str) -> Cow<'_, str> {
+    // Their first bytes.
+    if !text
+        .bytes()
+        .fold(false, |any, byte| any | matches!(byte, 0x1b | 0xc2 | 0xe1))
+        && !text.contains("-\n")
+    {
+        return text.into();
+    }
+    let mut pieces = text.split("\u{1b}[");
+    let plain = pieces.next().into_iter().chain(pieces.map(|piece| {
+        piece
+            .split_once('m')
+            .filter(|(code, _)| code.len() < 24)
+            .map_or(piece, |(_, rest)| rest)
+    }));
+    let mut read: String = plain
+        .flat_map(str::chars)
+        .filter(|character| *character != '\u{ad}')
+        .nfc()
+        .collect();
+    // The parts count too: it may be a hyphen that is meant.
+    let joined = text.match_indices("-\n").map(|(at, _)| {
+        let before = text[..at]
+            .rsplit(|it: char| !it.is_alphabetic())
+            .next()
+            .unwrap_or_default();
+        format!(
+            " {before}{}",
+            text[at + 2..]
+                .trim_start()
+                .split(|it: char| !it.is_alphabetic())
+                .next()
+                .unwrap_or_default()
+        )
+    });
+    read.extend(joined);
+    read.into()
 }
 
 pub(crate) fn term(word: &str) -> Term {
     if word.len() > WORD_BYTES_MAX {
         return Term::of(word);
     }
-    let is_accent = |character: &char| ('\u{300}'..='\u{36f}').contains(character);
+    // Also the vowels of Hebrew and Arabic, which are mostly left out.
+    let is_accent = |character: &char| matches!(*character as u32, 0x300..=0x36f | 0x591..=0x5c7 | 0x640 | 0x64b..=0x65f);
     let mut plain = String::with_capacity(word.len());
     for character in word
         .nfkd()
@@ -73,6 +117,11 @@ pub(crate) fn term(word: &str) -> Term {
             'ß' => plain.push_str("ss"),
             'ς' => plain.push('σ'),
             'ı' => plain.push('i'),
+            'ł' => plain.push('l'),
+            'ø' => plain.push('o'),
+            'đ' => plain.push('d'),
+            'æ' => plain.push_str("ae"),
+            'œ' => plain.push_str("oe"),
             other => plain.push(other),
         }
     }
@@ -81,7 +130,7 @@ pub(crate) fn term(word: &str) -> Term {
 
 /// The words of a text. `rotateKeys` is itself and its two parts. Scripts without spaces give each character, and each
 /// pair of neighbours.
-pub fn words<'t>(text: &'t str, mut take: impl FnMut(&'t str)) {
+pub(crate) fn words<'t>(text: &'t str, mut take: impl FnMut(&'t str)) {
     let (bytes, mut at) = (text.as_bytes(), 0);
     while at < bytes.len() {
         let start = at;

@@ -46,6 +46,11 @@ fn a_word_is_found_in_its_other_forms() {
         ("postgresql", "PostgreSQL"),
         ("密钥", "我们每年更换密钥。"),
         ("กุญแจ", "เปลี่ยนกุญแจทุกปี"),
+        ("lodz orsted", "Łódź and Ørsted"),
+        ("محمد", "مُحَمَّد"),
+        ("회의", "\u{1112}\u{116c}\u{110b}\u{1174}"),
+        ("indemnification", "indemni-\nfication"),
+        ("hyphen error", "hy\u{ad}phen \u{1b}[1;31merror\u{1b}[0m"),
         ("ключ", "КЛЮЧ"),
         ("to be", "To be, or not"),
     ] {

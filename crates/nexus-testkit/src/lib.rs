@@ -11,3 +11,11 @@ pub mod oidc_server;
 pub mod postgres_server;
 pub mod power_loss;
 pub mod redis_server;
+
+/// So many seeds in `ci`, and a multiple by `cargo xtask wide`.
+#[must_use]
+#[expect(clippy::disallowed_methods, reason = "a wide run is asked for by hand")]
+pub fn widened(seeds: u64) -> u64 {
+    let times = std::env::var("NEXUS_WIDE");
+    seeds * times.map_or(1, |times| times.parse().expect("NEXUS_WIDE is a number"))
+}

@@ -22,7 +22,6 @@ use crate::hooks::Removal;
 use crate::keys;
 use crate::metadata::KEYS_MAX;
 use crate::moments::Moment;
-use crate::quota::Load;
 use crate::records::{
     ChangeRecord, DentryRecord, InodeRecord, ManifestPage, ServiceRowRecord, place, unreadable,
 };
@@ -42,6 +41,7 @@ mod preload;
 mod replacing;
 
 pub use commit::Committed;
+use erasing::Erased;
 use forked::Forked;
 use lineage::Derived;
 
@@ -145,10 +145,7 @@ pub struct Tx<'a> {
     removals: Vec<Removal>,
     /// Inodes that lose their last name and are open.
     orphans: Vec<u64>,
-    /// Inodes of which no state keeps its content.
-    erased: BTreeSet<u64>,
-    /// What that takes off the quota.
-    erased_load: Load,
+    erased: Erased,
     /// What contents come from, by inode.
     derived: BTreeMap<u64, Derived>,
     ops: Vec<Op>,
@@ -206,8 +203,7 @@ impl<'a> Tx<'a> {
             pinned: Vec::new(),
             removals: Vec::new(),
             orphans: Vec::new(),
-            erased: BTreeSet::new(),
-            erased_load: Load::default(),
+            erased: Erased::default(),
             receipt: None,
             derived: BTreeMap::new(),
             ops: Vec::new(),

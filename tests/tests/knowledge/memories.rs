@@ -49,6 +49,18 @@ fn each_recalls_their_own_memories_and_those_for_all() {
     ok(&ann, &format!("memories approve {draft}"));
     assert_eq!(recalled(&ann, "juice"), ["Guests drink juice"]);
 
+    let [within, sharing] = ["a --prefix /p", "b --prefix /p --prefix /memories"].map(|key| {
+        node.cli_with(&ok(
+            &node.cli(),
+            &format!("keys create {key} --agent --rights read-write"),
+        ))
+    });
+    assert!(
+        ok(&within, "remember Plants drink rain --scope zone").starts_with("/p/memories/zone/")
+    );
+    assert!(ok(&sharing, "remember Cats drink milk --scope zone").starts_with("/memories/zone/"));
+    assert_eq!(recalled(&within, "drinks"), ["Plants drink rain"]);
+
     // By hand, and with a mistake.
     write(&ann, "/memories/notes.txt", "The kettle is broken");
     write(

@@ -31,6 +31,17 @@ fn a_skill_is_installed_with_what_it_needs_and_shared_once_another_approves() {
     let [ann, bob] = ["ann", "bob"].map(|name| node.cli_with(&key(&node, name)));
     draft(&ann, "forms", "Fills in forms.", "pdf");
     draft(&ann, "Bad", "x", "");
+    write(
+        &ann,
+        "/drafts/own/SKILL.md",
+        "---\nname: own\ndescription: x\nargument-hint: y\n---\n",
+    );
+    refused(
+        &ann,
+        "skills validate /drafts/own",
+        "`argument-hint` is no field",
+    );
+    ok(&ann, "skills install /drafts/own --workspace /v");
     refused(&ann, "skills install /drafts/Bad", "small letters");
     refused(&ann, "skills install /drafts/forms", "needs: pdf");
     draft(&ann, "pdf", "Reads documents.", "forms");
@@ -133,7 +144,7 @@ fn an_agents_program_searches_remembers_and_loads_skills() {
     );
     assert!(
         tool("remember", json!({"text": "Notice is thirty days"}))
-            .starts_with("stored: /memories/")
+            .starts_with("stored: Notice is thirty days [/memories/")
     );
     ok(&cli, "search status --wait");
     let recalled = tool("recall", json!({"query": "notice"}));

@@ -6,15 +6,15 @@ use std::fs;
 
 use nexus_tests::{Home, run, sh};
 
-const ENTRIES: usize = 20_000;
+const ENTRIES: usize = 5_000;
 
 #[test]
-fn a_directory_of_20_000_entries_is_listed_whole() {
-    let home = Home::new();
+fn a_large_directory_is_listed_whole() {
+    let (home, count) = (Home::new(), nexus_tests::widened(ENTRIES));
     let mounted = home.mount();
     let directory = mounted.path("many");
     fs::create_dir(&directory).expect("it is free");
-    for n in 0..ENTRIES {
+    for n in 0..count {
         let file = fs::File::create(directory.join(format!("entry-{n}")));
         file.expect("it is free");
     }
@@ -24,18 +24,18 @@ fn a_directory_of_20_000_entries_is_listed_whole() {
         names.collect::<Vec<_>>()
     };
     let names = listed();
-    assert_eq!(names.len(), ENTRIES);
-    assert_eq!(names.iter().collect::<HashSet<_>>().len(), ENTRIES);
+    assert_eq!(names.len(), count);
+    assert_eq!(names.iter().collect::<HashSet<_>>().len(), count);
     assert_eq!(
         sh(&directory, "find . -type f | wc -l").trim(),
-        ENTRIES.to_string()
+        count.to_string()
     );
     mounted.unmount();
 
     // With nothing in memory, of the node or of the kernel.
     let mounted = home.mount();
     assert_eq!(listed(), names);
-    let metadata = fs::metadata(directory.join("entry-12345"));
+    let metadata = fs::metadata(directory.join("entry-1234"));
     assert_eq!(metadata.expect("it is there").len(), 0);
     run(std::process::Command::new("rm").arg("-r").arg(&directory));
     assert!(!directory.exists());

@@ -145,7 +145,15 @@ impl RememberCommand {
         });
         let done = app.client().await?.call(new).await?;
         match done.outcome {
-            RememberOutcome::Merged => report::note("this was known already"),
+            RememberOutcome::Merged => {
+                report::note(&printable(&format!(
+                    "this was known already: {}",
+                    done.memory.text
+                )));
+                if forget_after.is_some_and(|end| done.memory.forget_after != Some(end)) {
+                    report::warn("others have told it too, so it is kept longer than you asked");
+                }
+            }
             RememberOutcome::Recalled => {
                 report::note("this is what was recalled; nothing is stored");
             }

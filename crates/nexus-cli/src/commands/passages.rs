@@ -12,6 +12,9 @@ use crate::shared_args::{AtArgument, WaitArgument, named};
 use crate::style::{Paint, Style};
 use crate::{json, report};
 
+/// Of a longer hit, those are shown that have a word of the query.
+const LINES_MAX: usize = 12;
+
 #[derive(Args, Debug)]
 #[command(
     args_conflicts_with_subcommands = true,
@@ -81,6 +84,15 @@ impl Search {
         let place = self.words.pop_if(|last| {
             has_more && (is_quoted || ["/", "./", "nx:"].iter().any(|mark| last.starts_with(mark)))
         });
+        if let Some(other) = self
+            .words
+            .iter()
+            .find(|word| place.is_some() && word.starts_with('/'))
+        {
+            report::note(&format!(
+                "{other} is taken as a word; only the last path says where to look"
+            ));
+        }
         let Ok(mut path) = place.as_deref().unwrap_or("/").parse::<PastPath>();
         let (at, query, limit) = (
             self.at.of(&mut path, app).await?,
@@ -149,8 +161,44 @@ fn shown(hit: &Hit, style: Style) -> String {
             .collect::<String>(),
         style.paint(Paint::Faint, &printable(&format!("({why})")))
     );
-    let lines = hit.text.lines().filter(|line| !line.trim().is_empty());
-    lines.fold(head, |all, line| {
+    let mut lines: Vec<_> = hit
+        .text
+        .lines()
+        .filter(|line| !line.trim().is_empty())
+        .collect();
+    if lines.len() > LINES_MAX {
+        // By the beginning of a word, since the line may have it with another ending.
+        let starts: Vec<String> = hit
+            .words
+            .iter()
+            .map(|word| {
+                word.to_lowercase()
+                    .chars()
+                    .take(
+                        word.chars()
+                            .count()
+                            .saturating_sub(if word.ends_with(char::is_numeric) {
+                                0
+                            } else {
+                                3
+                            })
+                            .max(4),
+                    )
+                    .collect()
+            })
+            .collect();
+        let has_word = |line: &&str| {
+            starts
+                .iter()
+                .any(|start| line.to_lowercase().contains(start))
+        };
+        if lines.iter().any(has_word) {
+            lines.retain(has_word);
+        }
+        lines.truncate(LINES_MAX);
+        lines.push("...");
+    }
+    lines.iter().fold(head, |all, line| {
         format!("{all}\n    {}", printable(&line.replace('\t', "    ")))
     })
 }

@@ -12,8 +12,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::app::App;
 use crate::exit::Exit;
+use crate::format::printable;
 use crate::io::io_error;
 use crate::location::RemotePath;
+use crate::report;
 use crate::shared_args::named;
 use crate::style::Style;
 
@@ -105,7 +107,7 @@ enum Use {
 enum Action {
     #[command(flatten)]
     Use(Use),
-    /// Propose one for everybody
+    /// Propose one for everybody, and print the id of the proposal
     Publish {
         /// Which
         skill: String,
@@ -135,9 +137,19 @@ impl Skills {
         let proposals = match self.action {
             Action::Use(action) => {
                 let checks = matches!(action, Use::Validate { .. });
+                let lists = matches!(action, Use::List | Use::Search { .. });
                 let skills = action.run(&client, workspace).await?;
-                if checks && skills.iter().any(|skill| !skill.problems.is_empty()) {
+                if checks
+                    && skills
+                        .iter()
+                        .any(|skill| skill.problems.len() + skill.warnings.len() > 0)
+                {
                     app.exit = Exit::Failure;
+                }
+                for skill in skills.iter().filter(|_| !lists) {
+                    skill.warnings.iter().for_each(|warning| {
+                        report::warn(&printable(&format!("{}: {warning}", skill.name)));
+                    });
                 }
                 return app.out.show_each(&skills, line);
             }
@@ -150,7 +162,9 @@ impl Skills {
                     workspace,
                     comment
                 });
-                vec![client.call(publish).await?]
+                return app
+                    .out
+                    .show_each(&[client.call(publish).await?], |new, _| new.id.clone());
             }
             Action::Proposals => client.call(ListSkillProposals::default()).await?.proposals,
             Action::Approve(decision) => vec![decided(decision, true).await?],

@@ -44,8 +44,8 @@ type Violation = String;
 /// seen is never given to another commit, though a crash took its own back; it counts as reached,
 /// so a cursor or a token that names it goes on. A store that was closed leaves none out.
 #[test]
-fn no_acknowledged_commit_is_lost_at_any_of_4000_power_losses() {
-    for seed in 0..200 {
+fn no_acknowledged_commit_is_lost_to_a_power_loss() {
+    for seed in 0..nexus_testkit::widened(60) {
         if let Err(violation) = Machine::new(seed).live_through(CRASHES) {
             panic!("seed {seed}: {violation}");
         }

@@ -2,7 +2,7 @@
 //! power and on stores that fail: what was acknowledged stays, what was not is there or not
 //! as a whole, and nothing ever points at what is gone.
 //!
-//! To look further than a build has time for, raise `MACHINES` in `power_loss.rs` and `RUNS`
+//! To look further than a build has time for, run `cargo xtask wide`, and raise `RUNS`
 //! in `faults.rs`; every seed is another story, and a failure prints its seed.
 #![expect(clippy::unwrap_used, reason = "a test may fail by panicking")]
 

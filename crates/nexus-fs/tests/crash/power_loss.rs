@@ -9,6 +9,7 @@ use nexus_driver_tiered::Acknowledge;
 use nexus_fs::{At, FeedQuery, MkdirOptions, MoveOptions};
 use nexus_kernel::Durability;
 use nexus_service_api::Context;
+use nexus_testkit::widened;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
@@ -21,7 +22,7 @@ use crate::ops::{Op, Write, noise};
 use crate::zone::{ManualClock, open, tight_config};
 
 /// Each seed is a machine of its own. More of them look further.
-const MACHINES: u64 = 50;
+const MACHINES: u64 = 20;
 /// How often each machine is started for good.
 const SERVICES: u32 = 10;
 
@@ -43,7 +44,7 @@ fn live_through(machine: Machine) -> Result<u64, Violation> {
 #[test]
 fn nothing_promised_is_lost_and_nothing_is_half_done() {
     let mut power_losses = 0;
-    for seed in 0..MACHINES {
+    for seed in 0..widened(MACHINES) {
         let lived = live(seed, Lie::None);
         power_losses += lived.unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
     }
@@ -55,7 +56,7 @@ fn nothing_promised_is_lost_and_nothing_is_half_done() {
 /// once, and the node was started again on the same machine.
 #[test]
 fn nothing_promised_is_lost_on_disks_that_fail_late() {
-    for seed in 0..MACHINES / 2 {
+    for seed in 0..widened(MACHINES / 2) {
         let lived = live_on_disks_that_fail_late(seed, Lie::None);
         lived.unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
     }
@@ -73,7 +74,7 @@ fn nothing_promised_is_lost_beside_a_bucket() {
 
 #[test]
 fn a_metastore_that_believes_the_cache_is_caught() {
-    let caught = (0..MACHINES).any(|seed| {
+    let caught = (0..3 * MACHINES).any(|seed| {
         let lived = live_on_disks_that_fail_late(seed, Lie::OfTheCache);
         lived.is_err()
     });

@@ -10,6 +10,7 @@ use nexus_driver_tiered::Acknowledge;
 use nexus_fs::{At, Stores};
 use nexus_kernel::{Revision, Timestamp};
 use nexus_service_api::SystemClock;
+use nexus_testkit::widened;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
@@ -77,13 +78,6 @@ fn a_zone_with_forks_agrees_with_the_model() {
 /// Where to begin, and how many; another choice by hand for a longer search.
 fn seeds() -> (u64, u64) {
     (3000, widened(16))
-}
-
-/// So many seeds in `ci`, and a multiple by `cargo xtask wide`.
-#[expect(clippy::disallowed_methods, reason = "a wide run is asked for by hand")]
-fn widened(seeds: u64) -> u64 {
-    let times = std::env::var("NEXUS_WIDE");
-    seeds * times.map_or(1, |times| times.parse().expect("NEXUS_WIDE is a number"))
 }
 
 #[test]

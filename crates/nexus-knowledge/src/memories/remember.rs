@@ -1,6 +1,5 @@
 //! Writing memories, each thing once.
 
-use std::sync::LazyLock;
 use std::time::Duration;
 
 use nexus_api::{
@@ -9,13 +8,14 @@ use nexus_api::{
 use nexus_fs::time::format_rfc3339;
 use nexus_fs::{At, BatchStep, Session, Stat};
 use nexus_kernel::{Durability, Error, Kind, Result, Timestamp};
-use nexus_ranking::{Query, Term, Wanted, terms_of};
+use nexus_ranking::{Query, Wanted};
 use serde_json::{Value, json};
 
 use super::{Roots, memory, read, scope_at};
 use crate::files::{if_there, lost_race, over};
 use crate::index::Patience;
 use crate::note::{self, Facts, Note};
+use crate::wording::gist;
 use crate::{Asker, Knowledge, check_share};
 
 const TEXT_BYTES_MAX: usize = 32 << 10;
@@ -29,42 +29,6 @@ const INDEXED_WITHIN: Patience = Patience::Words(Duration::from_secs(10));
 const CITED_MAX: usize = 200;
 const LABELS_MAX: usize = 500;
 const ATTEMPTS_MAX: usize = 16;
-
-/// Words whose absence changes nothing of what is said.
-static IDLE: LazyLock<Vec<Term>> = LazyLock::new(|| {
-    terms_of("a an the that very really just also actually currently note remember please")
-});
-
-/// Whether two texts differ in nothing but case, punctuation, endings and idle words. A likeness by numbers would also
-/// join "on port 80" with "on port 81", and "likes" with "never likes". Signs that carry meaning count.
-fn says_the_same(one: &str, other: &str) -> bool {
-    let gist = |text: &str| {
-        let spaced = text
-            .match_indices('-')
-            .filter(|(at, _)| text[at + 1..].starts_with(|next: char| next.is_ascii_digit()));
-        let signs: String = text
-            .chars()
-            .filter(|it| "+#<>=%$€£¥@/*&|".contains(*it))
-            .chain(spaced.map(|_| '-'))
-            .chain(text.matches("!=").map(|_| '!'))
-            .collect();
-        // `A` and `B` are plans or drives, unless they begin the sentence.
-        let names = text
-            .split_whitespace()
-            .skip(1)
-            .filter(|word| word.trim_end_matches(['.', ',']) == "A")
-            .count();
-        (
-            terms_of(text)
-                .into_iter()
-                .filter(|term| !IDLE.contains(term))
-                .collect::<Vec<_>>(),
-            signs,
-            names,
-        )
-    };
-    gist(one) == gist(other)
-}
 
 /// A file as it is, and as it is to be.
 struct Draft {
@@ -162,6 +126,7 @@ impl Knowledge {
         // Nothing of a narrower scope is written to a wider one, so there it must be all that is to be said.
         let says_more = ask.pinned
             || ask.importance.is_some()
+            || ask.forget_after.is_some()
             || ask.supersedes.is_some()
             || ask.tags.len() + ask.entities.len() + ask.relations.len() > 0;
         for other in similar.into_iter().map(|other| other.path) {
@@ -173,7 +138,7 @@ impl Knowledge {
             };
             if is_fit
                 && let Some((note, stat)) = short_memory(&asker.files, &other).await?
-                && says_the_same(&note.body, &ask.text)
+                && gist(&note.body) == gist(&ask.text)
                 && !(is_fixed && Facts::of(&note.front)?.state == MemoryState::Pending)
             {
                 let draft = Draft {
@@ -245,7 +210,13 @@ fn is_as_recalled(said: &str, known: &str) -> bool {
         .strip_suffix(" […]")
     {
         Some(passage) => plain(known).contains(&plain(passage)),
-        None => says_the_same(said.trim_start_matches("* "), known),
+        None => [
+            said,
+            said.trim_start_matches("- "),
+            said.trim_start_matches("* "),
+        ]
+        .map(gist)
+        .contains(&gist(known)),
     }
 }
 
@@ -369,18 +340,25 @@ fn add(note: &mut Note, ask: &Remember, files: &Session) -> Result<()> {
             .reduce(f64::max),
     );
     note.set("pinned", facts.pinned || ask.pinned);
+    // Who alone has told it may give it an end. Else it lasts as long as anybody asked.
+    let by = files.context().principal.actor();
+    let is_own = note.list("sources").iter().all(|source| source["by"] == by);
+    let longest = facts
+        .forget_after()
+        .zip(ask.forget_after)
+        .map(|(one, other)| one.max(other));
     note.set_time(
         "forget_after",
-        facts
-            .forget_after()
-            .zip(ask.forget_after)
-            .map(|(one, other)| one.max(other)),
+        if is_own {
+            ask.forget_after.or(facts.forget_after())
+        } else {
+            longest
+        },
     );
     if !ask.pending {
         note.set("state", Value::Null);
     }
     let mut sources = note.list("sources").to_vec();
-    let by = files.context().principal.actor();
     if !sources
         .iter()
         .any(|known| known["by"] == by && known["source"].as_str() == ask.source.as_deref())
@@ -437,29 +415,4 @@ async fn superseded(
         }
     };
     Err(refusal.with("path", path))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::says_the_same;
-
-    #[test]
-    fn only_what_says_nothing_new_is_the_same() {
-        assert!(says_the_same(
-            "The user prefers tabs.",
-            "note that user really prefer TABS"
-        ));
-        for (one, other) in [
-            ("port 8080", "port 8081"),
-            ("Ada likes tea", "Ada never likes tea"),
-            ("Ada owes Bob", "Bob owes Ada"),
-            ("written in C", "written in C++"),
-            ("keep it at 5", "keep it at -5"),
-            ("x = 5", "x != 5"),
-            ("size < 10", "size > 10"),
-            ("use plan A", "use the plan"),
-        ] {
-            assert!(!says_the_same(one, other), "{one}");
-        }
-    }
 }

@@ -11,8 +11,8 @@ const FIELDS: [&str; 6] = [
     "allowed-tools",
 ];
 
-/// What is wrong with the front matter of the skill in a directory of this name.
-pub(super) fn problems(front: &Map<String, Value>, directory: &str) -> Vec<String> {
+/// What is wrong with the front matter of the skill in a directory of this name: what no program gets past, and the rest.
+pub(super) fn problems(front: &Map<String, Value>, directory: &str) -> (Vec<String>, Vec<String>) {
     let text = |name: &str| front.get(name).and_then(Value::as_str);
     let has_length = |name, most| {
         text(name).is_some_and(|text| !text.trim().is_empty() && text.chars().count() <= most)
@@ -25,7 +25,7 @@ pub(super) fn problems(front: &Map<String, Value>, directory: &str) -> Vec<Strin
                 .all(|it| it.is_alphanumeric() && !it.is_uppercase())
     };
     let is_absent_or = |name, fits: fn(&Value) -> bool| front.get(name).is_none_or(fits);
-    let rules = [
+    let needed = [
         (
             has_length("name", 64) && name.split('-').all(is_word),
             "`name` must have 1 to 64 small letters and digits, with single hyphens between them",
@@ -38,6 +38,8 @@ pub(super) fn problems(front: &Map<String, Value>, directory: &str) -> Vec<Strin
             has_length("description", 1_024),
             "`description` must be a text of 1 to 1024 characters",
         ),
+    ];
+    let others = [
         (
             !front.contains_key("compatibility") || has_length("compatibility", 500),
             "`compatibility` must be a text of 1 to 500 characters",
@@ -63,27 +65,31 @@ pub(super) fn problems(front: &Map<String, Value>, directory: &str) -> Vec<Strin
         .filter(|field| !FIELDS.contains(&field.as_str()));
     let unknown = unknown.map(|field| {
         format!(
-            "`{}` is no field of the format; put it below `metadata`",
+            "`{}` is no field of the format; other programs expect it below `metadata`, as a text",
             field.escape_debug()
         )
     });
-    rules
-        .into_iter()
-        .filter(|(holds, _)| !holds)
-        .map(|(_, rule)| rule.to_owned())
-        .chain(unknown)
-        .collect()
+    let broken = |(holds, rule): (bool, &str)| (!holds).then(|| rule.to_owned());
+    (
+        needed.into_iter().filter_map(broken).collect(),
+        others
+            .into_iter()
+            .filter_map(broken)
+            .chain(unknown)
+            .collect(),
+    )
 }
 
 /// The names of the skills that it needs.
 pub(super) fn dependencies(front: &Map<String, Value>) -> Vec<String> {
-    let named = front
-        .get("metadata")
-        .and_then(|metadata| metadata["dependencies"].as_str())
-        .unwrap_or_default();
+    let named = crate::note::words(
+        front
+            .get("metadata")
+            .map(|metadata| &metadata["dependencies"]),
+    );
     named
-        .split([' ', ','])
-        .filter(|name| !name.is_empty())
+        .iter()
+        .flat_map(|names| names.split_whitespace())
         .map(str::to_owned)
         .collect()
 }
@@ -99,10 +105,11 @@ mod tests {
         let with = |field: &str, value: Value| {
             let mut front = json!({"name": "pdf-2", "description": "Reads PDFs.", "metadata": {"dependencies": "a, b"}});
             front[field] = value;
-            problems(
+            <[_; 2]>::from(problems(
                 front.as_object().unwrap(),
                 front["name"].as_str().unwrap_or_default(),
-            )
+            ))
+            .concat()
         };
         assert_eq!(with("license", json!("MIT")), [""; 0]);
         let names = ["PDF", "-pdf", "pdf-", "p--df", "p_df", "", &"a".repeat(65)]

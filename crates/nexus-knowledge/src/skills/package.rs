@@ -110,9 +110,9 @@ impl Package {
     }
 
     pub(super) fn described(&self, tier: Option<SkillTier>) -> Skill {
-        let (front, mut problems) = match self.note() {
+        let (front, (mut problems, warnings)) = match self.note() {
             Ok(Note { front, .. }) => (front.clone(), format::problems(&front, self.name())),
-            Err(error) => (Default::default(), vec![crate::why(&error)]),
+            Err(error) => (Default::default(), (vec![crate::why(&error)], Vec::new())),
         };
         let is_other_encoding = |(main, _): &(Bytes, bool)| {
             str::from_utf8(main).is_err_and(|why| why.error_len().is_some())
@@ -141,6 +141,7 @@ impl Package {
             front_matter: front.into(),
             files: self.files.iter().map(file).collect(),
             problems,
+            warnings,
         }
     }
 

@@ -81,7 +81,7 @@ pub(crate) async fn remember(call: &Call<'_>, asked: Remember) -> Result<Answer>
     Ok(Answer::Text(format!(
         "{}: {}",
         text(&done, "outcome"),
-        text(&done["memory"], "path")
+        cited(&done["memory"])
     )))
 }
 

@@ -104,7 +104,7 @@ settings! {
     /// The address of a language model that reflects on trajectories, with the interface of OpenAI (in
     /// builds that have it). None if empty.
     MODEL_URL: "model.url" = "";
-    /// Which of its models.
+    /// Which of the models at that address.
     MODEL_NAME: "model.name" = "";
     /// Where its key is: file:PATH, env:VARIABLE or command:LINE. None if empty.
     MODEL_KEY: "model.key" = "";

@@ -6,7 +6,7 @@ use super::{enumerations, messages, requests};
 
 messages! {
     Skill = Skill {
-        name, description, tier, path, dependencies, front_matter = front_matter_json, files, problems,
+        name, description, tier, path, dependencies, front_matter = front_matter_json, files, problems, warnings,
     }
     SkillFile = SkillFile { path, size, sha256, }
     SkillList = SkillList { skills, }

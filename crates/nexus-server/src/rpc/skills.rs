@@ -310,16 +310,20 @@ pub(super) async fn import(call: &Call, ask: Import) -> Outcome {
 }
 
 pub(super) async fn validate(call: &Call, ask: Import) -> Outcome {
-    let (names, errors): (Vec<_>, Vec<_>) = match unpacked(call, ask, true).await {
-        Ok(all) => (
-            all.iter().map(|it| it.name.clone()).collect(),
-            all.iter()
-                .flat_map(|it| it.problems.iter().map(|why| format!("{}: {why}", it.name)))
-                .collect(),
-        ),
-        Err(error) => (Vec::new(), vec![error.to_string()]),
+    let (all, refusal) = unpacked(call, ask, true).await.map_or_else(
+        |error| (Vec::new(), Some(error.to_string())),
+        |all| (all, None),
+    );
+    let each = |of: fn(&Skill) -> &Vec<String>| {
+        all.iter()
+            .flat_map(move |skill| of(skill).iter().map(|why| format!("{}: {why}", skill.name)))
     };
+    let errors: Vec<_> = each(|skill| &skill.problems).chain(refusal).collect();
+    let (names, warnings): (Vec<_>, Vec<_>) = (
+        all.iter().map(|skill| &skill.name).collect(),
+        each(|skill| &skill.warnings).collect(),
+    );
     Reply::of(
-        &json!({"valid": errors.is_empty(), "skills_found": names, "errors": errors, "warnings": []}),
+        &json!({"valid": errors.is_empty(), "skills_found": names, "errors": errors, "warnings": warnings}),
     )
 }

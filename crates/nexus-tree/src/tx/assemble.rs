@@ -101,7 +101,8 @@ impl Tx<'_> {
             if slot.base.is_some() || slot.now.is_some() || slot.row.is_some() {
                 txn.guards.push(slot.guard(key.clone()));
             }
-            let is_erased = slot.row.is_some() && slot.now.is_some() && self.erased.contains(ino);
+            let is_erased =
+                slot.row.is_some() && slot.now.is_some() && self.erased.inodes.contains(ino);
             if !slot.is_changed() && !is_erased {
                 continue;
             }

@@ -67,7 +67,7 @@ impl Tx<'_> {
         let Some(meter) = &self.tree().meter else {
             return Ok(None);
         };
-        let (mut stored, mut shown) = (Load::default() - self.erased_load, Load::default());
+        let (mut stored, mut shown) = (Load::default() - self.erased.load, Load::default());
         let mut fetched = Load::default();
         for slot in self.inodes.values().filter(|slot| slot.is_changed()) {
             let before = slot.base.as_ref().map(|(record, _)| record);
@@ -143,7 +143,7 @@ impl Tx<'_> {
             detaches: self.detaches,
             pinned: self.pinned,
             orphans: self.orphans,
-            erased: self.erased,
+            erased: self.erased.inodes,
             _removals: self.removals,
         }
     }

@@ -1,11 +1,21 @@
 //! Taking the content out of the state that an inode has now, without keeping it in history.
 
+use std::collections::BTreeSet;
+
 use nexus_kernel::{Guard, Op, Result, Revision};
 
 use super::Tx;
 use crate::keys;
 use crate::quota::Load;
 use crate::records::InodeRecord;
+
+#[derive(Default)]
+pub(super) struct Erased {
+    /// No state of these keeps its content.
+    pub inodes: BTreeSet<u64>,
+    /// What that takes off the quota.
+    pub load: Load,
+}
 
 impl Tx<'_> {
     /// Empties an inode as if it had been empty since its last change, and answers that state if it has a row. Whoever
@@ -14,7 +24,7 @@ impl Tx<'_> {
         let algorithm = self.tree().content.algorithm();
         self.load_inode(ino).await?;
         let slot = self.inodes.get_mut(&ino).expect("just loaded");
-        self.erased.insert(ino);
+        self.erased.inodes.insert(ino);
         let Some((base, since)) = &mut slot.base else {
             return Ok(None);
         };
@@ -22,7 +32,7 @@ impl Tx<'_> {
         *base = before.emptied(algorithm);
         slot.now = slot.now.as_ref().map(|now| now.emptied(algorithm));
         if slot.row.is_some() {
-            self.erased_load = self.erased_load + Load::of(Some(&before)) - Load::of(Some(base));
+            self.erased.load = self.erased.load + Load::of(Some(&before)) - Load::of(Some(base));
             return Ok(Some((before, *since)));
         }
         if !slot.is_changed() {

@@ -1,0 +1,44 @@
+//! The files of a model.
+
+use std::path::Path;
+
+use kitoken::{Definition, Kitoken, Processing};
+use nexus_kernel::Result;
+
+use crate::error::unusable;
+
+pub(crate) struct Files {
+    /// That of the folder, and a hash of both files.
+    pub name: String,
+    pub tokenizer: Kitoken,
+    pub weights: Vec<u8>,
+}
+
+impl Files {
+    pub(crate) fn read(folder: &Path, weights: &str) -> Result<Self> {
+        let read = |file| std::fs::read(folder.join(file)).map_err(|why| unusable(file, why));
+        let (tokenizer, weights) = (read("tokenizer.json")?, read(weights)?);
+        let hash = blake3::Hasher::new()
+            .update(&tokenizer)
+            .update(&weights)
+            .finalize()
+            .to_hex();
+        let mut definition = Definition::from_tokenizers_slice(&tokenizer)
+            .map_err(|why| unusable("tokenizer.json", why))?;
+        // Those are for batches of one length, and there are none.
+        definition
+            .config
+            .processing
+            .retain(|step| !matches!(step, Processing::Pad { .. } | Processing::Truncate { .. }));
+        Ok(Self {
+            name: format!(
+                "{}@{}",
+                folder.file_name().unwrap_or_default().display(),
+                &hash[..12]
+            ),
+            tokenizer: Kitoken::from_definition(definition)
+                .map_err(|why| unusable("tokenizer.json", why))?,
+            weights,
+        })
+    }
+}

@@ -1,0 +1,54 @@
+//! Whether two texts say the same.
+//!
+//! A correction is most like what it corrects: `./build` and `/build`, `-d` and `-D`, "blocking" and "blocked". So no likeness
+//! by numbers decides, and no stem: what is taken for the same is lost.
+
+/// Their absence changes nothing of what is said.
+const IDLE: [&str; 9] = [
+    "a", "an", "the", "that", "very", "really", "just", "actually", "please",
+];
+
+/// The same for texts that differ only in spaces, idle words, the case of words, and the punctuation after one.
+pub(crate) fn gist(text: &str) -> String {
+    let mut gist = String::new();
+    for (number, token) in text.split_whitespace().enumerate() {
+        let bare = token.trim_end_matches(['.', ',', ';', '!', '。']);
+        let word = if bare.ends_with(char::is_alphanumeric) {
+            bare
+        } else {
+            token
+        };
+        // Short ones are units and names, like `Mb`, `MB` and plan `A`.
+        let is_prose =
+            word.chars().all(char::is_alphabetic) && (number == 0 || word.chars().count() > 2);
+        let word = if is_prose {
+            word.to_lowercase()
+        } else {
+            word.to_owned()
+        };
+        if !IDLE.contains(&word.as_str()) {
+            gist += &word;
+            gist.push(' ');
+        }
+    }
+    gist
+}
+
+#[cfg(test)]
+mod tests {
+    use super::gist;
+
+    #[test]
+    fn only_what_says_nothing_new_is_the_same() {
+        assert_eq!(
+            gist("The user prefers tabs, always."),
+            gist("user really prefers\n TABS always!")
+        );
+        let pairs = "port 8080|port 8081; Ada likes tea|Ada never likes tea; Ada owes Bob|Bob owes Ada; in C|in C++; at 5|at -5; x = 5|x != 5; \
+                     use plan A|use the plan; rm -rf ./build|rm -rf /build; cd ..|cd .; Tests ✅|Tests ❌; branch -d|branch -D; read .env|read env; \
+                     10 Mb|10 MB; Bob is blocking|Bob is blocked; table user|table users";
+        for (one, other) in pairs.split("; ").filter_map(|pair| pair.split_once('|')) {
+            assert_ne!(gist(one), gist(other));
+        }
+    }
+}

@@ -1,0 +1,34 @@
+//! Models in a folder, and at an address.
+
+use nexus_driver_models::{at_endpoint, in_folder, language_model};
+use nexus_kernel::{Error, Result};
+use nexus_knowledge::{Meanings, Means};
+
+use crate::config::{EmbedderConfig, EndpointConfig, KeySource, SearchConfig};
+
+pub(super) fn add_to(means: &mut Means, config: &SearchConfig) -> Result<()> {
+    if let Some(given) = &config.language_model {
+        means.model = Some(language_model(&endpoint(given)?)?);
+    }
+    let meanings = match config.embedder.clone() {
+        None => return Ok(()),
+        Some(EmbedderConfig::Endpoint(given)) => Meanings::new(at_endpoint(&endpoint(&given)?)?),
+        Some(EmbedderConfig::Folder(folder)) => Meanings::new(move || {
+            let folder = folder.clone();
+            let opened = tokio::task::spawn_blocking(move || in_folder(&folder));
+            Box::pin(async {
+                opened.await.map_err(|why| {
+                    Error::invalid("the model cannot be loaded; fetch it again").because(why)
+                })?
+            })
+        }),
+    };
+    means.meanings = Some(meanings.into());
+    Ok(())
+}
+
+fn endpoint(given: &EndpointConfig) -> Result<nexus_driver_models::EndpointConfig> {
+    let mut config = nexus_driver_models::EndpointConfig::new(&given.url, &given.model);
+    config.key = given.key.as_ref().map(KeySource::read).transpose()?;
+    Ok(config)
+}

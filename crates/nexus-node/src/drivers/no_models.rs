@@ -1,0 +1,26 @@
+//! In place of `models`, in a build without them.
+
+use nexus_kernel::{Error, Result};
+use nexus_knowledge::Means;
+
+use crate::config::{EmbedderConfig, EndpointConfig, SearchConfig};
+
+pub(super) fn add_to(_: &mut Means, config: &SearchConfig) -> Result<()> {
+    let at_endpoint = |given: &EndpointConfig| {
+        (
+            "driver-endpoint",
+            format!("{} at {}", given.model, given.url),
+        )
+    };
+    let embedder = config.embedder.as_ref().map(|embedder| match embedder {
+        EmbedderConfig::Folder(folder) => ("driver-models", folder.display().to_string()),
+        EmbedderConfig::Endpoint(given) => at_endpoint(given),
+    });
+    match embedder.or_else(|| config.language_model.as_ref().map(at_endpoint)) {
+        Some((feature, model)) => Err(Error::unsupported(format!(
+            "this build has no models; rebuild it with --features {feature}"
+        ))
+        .with("model", model)),
+        None => Ok(()),
+    }
+}
