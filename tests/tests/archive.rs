@@ -197,6 +197,10 @@ fn half_a_zone_is_not_served_and_says_why() {
     assert_eq!(output.status.code(), Some(8));
 
     let other = Home::new();
+    let of_a_database = Home::new();
+    of_a_database.start().stop();
+    fs::write(of_a_database.data().join("zones-are-in-a-database"), "").unwrap();
+    assert!(refused(&import(&of_a_database, &cut, &[])).contains("PostgreSQL"));
     let complaint = refused(&import(&other, &cut, &[]));
     assert!(complaint.contains("cut short"), "{complaint}");
     let half = other.launch(&[]);

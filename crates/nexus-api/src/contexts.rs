@@ -65,7 +65,7 @@ pub struct BuiltContext {
     pub text: String,
     /// What it takes, estimated.
     pub tokens: u32,
-    /// Sources that name no point were read as of this one.
+    /// Files are as of this one unless they name a point; passages and memories may be later.
     #[serde_as(as = "Number")]
     pub revision: Revision,
     /// In order.

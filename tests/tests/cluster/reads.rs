@@ -67,6 +67,19 @@ fn change_at_random(http: &Http, random: &mut Random, paths: &[&str]) {
 }
 
 #[test]
+fn memories_work_through_a_follower_and_what_is_forgotten_leaves_its_cache() {
+    let cluster = Cluster::of(2);
+    let (members, cli) = ([cluster.http(1), cluster.http(0)], cluster.cli(1));
+    cli.ok("remember The password is rosebud --name p --scope zone".split(' '));
+    assert!(cli.ok(["recall", "password", "--wait"]).contains("rosebud"));
+    cli.ok(["fork", "/memories", "/fork"]);
+    let shown = || agreed(&members, &file("/fork/zone/p.md")).text();
+    assert!(shown().contains("rosebud"));
+    cli.ok(["forget", "/memories/zone/p.md"]);
+    assert_eq!(shown(), "");
+}
+
+#[test]
 fn a_follower_answers_as_the_leader_after_every_change() {
     let cluster = Cluster::of(2);
     let (paths, mut random) = (["/a", "/b", "/a/x", "/b/x", "/a/x/y"], Random::new(11));
