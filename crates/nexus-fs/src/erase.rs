@@ -52,11 +52,12 @@ impl Session {
     /// # Errors
     ///
     /// As [`remove`](Self::remove); `PermissionDenied` for a file that has been elsewhere or that a fork has from its origin,
-    /// `Unsupported` in a mounted store, `Conflict` while it is open.
+    /// `Unsupported` in a mounted store, `Conflict` while it is open or for another content than `if_match`.
     pub fn erase<'a>(
         &'a self,
         path: &'a str,
         directories: Option<&'a [String]>,
+        if_match: Option<Etag>,
     ) -> Compiled<'a, Erased> {
         Box::pin(async move {
             if directories.is_none() {
@@ -65,7 +66,10 @@ impl Session {
             for attempt in 0..ATTEMPTS_MAX {
                 // Past the cache: a state that is out of date would count its content off twice.
                 let mut tx = Tx::begin(&self.caller, attempt + 1);
-                let erasure = match self.prepare_erasure(&mut tx, path, directories).await {
+                let erasure = match self
+                    .prepare_erasure(&mut tx, path, directories, if_match)
+                    .await
+                {
                     Err(_) if tx.is_torn() && attempt < TORN_MAX => continue,
                     erasure => erasure?,
                 };
@@ -93,9 +97,10 @@ impl Session {
         tx: &mut Tx<'_>,
         path: &str,
         directories: Option<&[String]>,
+        if_match: Option<Etag>,
     ) -> Result<Erasure> {
         let collecting = tx.collecting().await?;
-        let mut files = self.remove_for_good(tx, path).await?;
+        let mut files = self.remove_for_good(tx, path, if_match).await?;
         let forks = all(tx.view(), keys::all_parts()).await?;
         let parts: BTreeSet<u64> = forks
             .iter()
@@ -142,7 +147,12 @@ impl Session {
     }
 
     /// Answers the files that have had the name, and last, with `true`, the one that has it now.
-    async fn remove_for_good(&self, tx: &mut Tx<'_>, path: &str) -> Result<Vec<(u64, bool)>> {
+    async fn remove_for_good(
+        &self,
+        tx: &mut Tx<'_>,
+        path: &str,
+        if_match: Option<Etag>,
+    ) -> Result<Vec<(u64, bool)>> {
         let place = tx.resolve(path, false).await?;
         tx.permit(Action::Delete, &place).await?;
         if place.kind().is_some_and(|kind| kind != FileKind::File) {
@@ -176,17 +186,20 @@ impl Session {
             (Ok(dentry), _) => {
                 Step::Remove {
                     path: path.to_owned(),
-                    options: RemoveOptions::default(),
+                    options: RemoveOptions {
+                        if_match,
+                        ..RemoveOptions::default()
+                    },
                     only_directory: false,
                 }
                 .apply(tx)
                 .await?;
                 files.push((dentry.ino, true));
             }
-            (Err(_), Some((last, _))) => {
+            (Err(_), Some((last, _))) if if_match.is_none() => {
                 _ = tx.note(ChangeKind::FileDelete, &place.path, *last, parent);
             }
-            (Err(missing), None) => return Err(missing),
+            (Err(missing), _) => return Err(missing),
         }
         Ok(files)
     }

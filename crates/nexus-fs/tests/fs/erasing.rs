@@ -86,7 +86,10 @@ async fn nothing_of_it_is_left_in_history_snapshots_forks_or_stores() {
     // Now they are in the cache.
     tree(&files, At::Latest).await;
 
-    let erased = files.erase("/m/a", Some(&["/m".into()])).await.unwrap();
+    let erased = files
+        .erase("/m/a", Some(&["/m".into()]), None)
+        .await
+        .unwrap();
     assert_eq!((erased.contents.len(), stored(&stores).await), (5, (0, 0)));
     assert!(!files.exists("/m/a", At::Latest).await.unwrap());
     let _ = files
@@ -118,7 +121,7 @@ async fn a_copy_keeps_its_content_and_the_quota_is_given_back() {
     put(&files, "/m/copy", &long).await;
     let before = zone.meter().unwrap().used();
     put(&files, "/m/a", &long).await;
-    files.erase("/m/a", None).await.unwrap();
+    files.erase("/m/a", None, None).await.unwrap();
     files.gc(false).await.unwrap();
     assert_eq!(
         (text(&files, "/m/copy").await, zone.meter().unwrap().used()),
@@ -138,10 +141,17 @@ async fn a_file_that_was_removed_is_erased_afterwards() {
         .await
         .unwrap();
     assert_eq!(stored(&stores).await, (1, 0));
-    files.erase("/m/a", Some(&["/m".into()])).await.unwrap();
+    files
+        .erase("/m/a", Some(&["/m".into()]), None)
+        .await
+        .unwrap();
     assert_eq!(stored(&stores).await, (0, 0));
     assert_eq!(
-        files.erase("/m/never", None).await.unwrap_err().kind(),
+        files
+            .erase("/m/never", None, None)
+            .await
+            .unwrap_err()
+            .kind(),
         Kind::NotFound
     );
 }
@@ -175,7 +185,10 @@ async fn no_history_is_erased_by_bringing_its_file_among_memories() {
         "/m/forked/a",
         "/m/back",
     ] {
-        let refusal = files.erase(path, Some(&["/m".into()])).await.unwrap_err();
+        let refusal = files
+            .erase(path, Some(&["/m".into()]), None)
+            .await
+            .unwrap_err();
         assert_eq!(
             (refusal.kind(), text(&files, path).await.as_str()),
             (Kind::PermissionDenied, SECRET),
@@ -190,7 +203,11 @@ async fn what_lives_elsewhere_is_not_erased_along() {
     put(&files, "/m/theirs/a", SECRET).await;
     fork(&files, "/m/theirs", "/m/mine").await;
     assert_eq!(
-        files.erase("/m/mine/a", None).await.unwrap_err().kind(),
+        files
+            .erase("/m/mine/a", None, None)
+            .await
+            .unwrap_err()
+            .kind(),
         Kind::PermissionDenied
     );
 
@@ -203,6 +220,24 @@ async fn what_lives_elsewhere_is_not_erased_along() {
         .undo(UndoOptions::new(UndoWhat::Operation(moved.revision)))
         .await
         .unwrap();
-    files.erase("/m/b", None).await.unwrap();
+    files.erase("/m/b", None, None).await.unwrap();
     assert_eq!(text(&files, "/m/theirs/a").await, SECRET);
+}
+
+#[tokio::test]
+async fn a_file_that_changed_since_it_was_judged_is_not_erased() {
+    let (_zone, files) = fresh().await;
+    let etag = async || files.stat("/m/a", At::Latest).await.unwrap().etag;
+    put(&files, "/m/a", "expired").await;
+    let judged = etag().await;
+    put(&files, "/m/a", "renewed").await;
+    let refusal = files.erase("/m/a", None, judged).await.unwrap_err();
+    assert_eq!(
+        (refusal.kind(), text(&files, "/m/a").await.as_str()),
+        (Kind::Conflict, "renewed")
+    );
+
+    files.erase("/m/a", None, etag().await).await.unwrap();
+    let refusal = files.erase("/m/a", None, judged).await.unwrap_err();
+    assert_eq!(refusal.kind(), Kind::NotFound);
 }

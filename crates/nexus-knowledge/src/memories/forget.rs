@@ -32,7 +32,7 @@ impl Knowledge {
         // The purge follows the commit even if the caller has gone.
         let forgetting = tokio::spawn(async move {
             let bounds = files.check_administers().await.err().map(|_| &roots.0[..]);
-            let erased = files.erase(&path, bounds).await?;
+            let erased = files.erase(&path, bounds, None).await?;
             index.forget(&erased).await?;
             Ok(Forgotten {
                 path,
@@ -90,26 +90,24 @@ async fn forget_expired(index: &Index, registered: &dyn ServiceRows) -> Result<(
     drop(sight);
     let mut outcome = Ok(());
     for (path, etag) in expired {
-        if files
-            .stat(&path, At::Latest)
-            .await
-            .is_ok_and(|stat| stat.etag == Some(etag))
+        let forgotten = match files.erase(&path, Some(&roots.0), Some(etag)).await {
+            Ok(erased) => index.forget(&erased).await,
+            // A line of front matter erases no more than its writer could.
+            Err(error) if error.kind() == Kind::PermissionDenied => {
+                let options = RemoveOptions {
+                    if_match: Some(etag),
+                    ..RemoveOptions::default()
+                };
+                files.remove(&path, options).await.map(drop)
+            }
+            Err(error) => Err(error),
+        };
+        // What is gone, changed or open by now is judged the next time.
+        if !forgotten
+            .as_ref()
+            .is_err_and(|error| matches!(error.kind(), Kind::NotFound | Kind::Conflict))
         {
-            outcome = outcome.and(match files.erase(&path, Some(&roots.0)).await {
-                Ok(erased) => index.forget(&erased).await,
-                // A line of front matter erases no more than its writer could.
-                Err(error) if error.kind() == Kind::PermissionDenied => files
-                    .remove(
-                        &path,
-                        RemoveOptions {
-                            if_match: Some(etag),
-                            ..RemoveOptions::default()
-                        },
-                    )
-                    .await
-                    .map(drop),
-                Err(error) => Err(error),
-            });
+            outcome = outcome.and(forgotten);
         }
     }
     outcome
