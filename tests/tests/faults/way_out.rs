@@ -60,7 +60,8 @@ fn a_full_disk_has_a_way_out() {
         return;
     }
     let home = Home::new();
-    let node = home.start_through(&over_a_disk_of(DISK, RESERVE));
+    // The default: a new segment of the journal may take 32 MiB of it, and removing a file needs 16 beside that.
+    let node = home.start_through(&over_a_disk_of("160m", "64MiB"));
     let cli = node.cli();
     cli.ok(["mkdir", "/job"]);
     cli.ok(["snapshot", "create", "/job", "held"]);
