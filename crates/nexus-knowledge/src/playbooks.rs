@@ -8,6 +8,7 @@ use nexus_kernel::{Error, Result};
 
 use crate::files::{self, at_home, check_name, if_there};
 use crate::search::LIMIT_MAX;
+use crate::wording::{gist, one_line};
 
 const DIRECTORY: &str = "playbooks";
 const SECTION: &str = "Strategies";
@@ -23,12 +24,8 @@ enum Line {
     Other(String),
 }
 
-fn one_line(text: &str) -> String {
-    text.split_whitespace().collect::<Vec<_>>().join(" ")
-}
-
 fn id_of(text: &str) -> String {
-    blake3::hash(crate::wording::gist(text).as_bytes()).to_hex()[..8].to_owned()
+    blake3::hash(gist(text).as_bytes()).to_hex()[..8].to_owned()
 }
 
 fn description_of(line: &str) -> Option<&str> {

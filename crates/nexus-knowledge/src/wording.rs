@@ -34,6 +34,11 @@ pub(crate) fn gist(text: &str) -> String {
     gist
 }
 
+/// With single spaces between its words.
+pub(crate) fn one_line(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
 #[cfg(test)]
 mod tests {
     use super::gist;

@@ -15,7 +15,7 @@ use super::{Roots, memory, read, scope_at};
 use crate::files::{if_there, lost_race, over};
 use crate::index::Patience;
 use crate::note::{self, Facts, Note};
-use crate::wording::gist;
+use crate::wording::{gist, one_line};
 use crate::{Asker, Knowledge, check_share};
 
 const TEXT_BYTES_MAX: usize = 32 << 10;
@@ -204,12 +204,11 @@ async fn without_recalled(
 
 /// The whole text, or a passage that is marked as one. With a word more or less it is a correction.
 fn is_as_recalled(said: &str, known: &str) -> bool {
-    let plain = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
     match said
         .trim_start_matches(['-', '*', ' '])
         .strip_suffix(" […]")
     {
-        Some(passage) => plain(known).contains(&plain(passage)),
+        Some(passage) => one_line(known).contains(&one_line(passage)),
         None => [
             said,
             said.trim_start_matches("- "),
