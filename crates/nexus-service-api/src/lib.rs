@@ -8,6 +8,8 @@
 //! * [`ServiceRows`]: what services keep there, with history and in the log.
 //! * [`KeyService`]: the credentials callers come with.
 //! * [`Embedder`] and [`LanguageModel`]: models that services ask.
+//! * [`HttpClient`] and [`Brokers`]: what the node sends to others.
+//! * [`Plugin`]: code of others inside the node.
 //! * [`Clock`] and [`Entropy`]: time and randomness as parameters.
 //! * [`wrong_json`]: what doors say of JSON that they cannot use.
 #![deny(missing_docs)]
@@ -19,7 +21,9 @@ mod env;
 mod fence;
 mod keys;
 mod models;
+mod outbound;
 mod places;
+mod plugins;
 mod prefixes;
 mod provider;
 mod rows;
@@ -35,7 +39,9 @@ pub use keys::{
     CreatedKey, Delegation, KeyInfo, KeyPage, KeyService, KeyUpdate, NewKey, RETRY_AFTER_MS, Rate,
 };
 pub use models::{Embedder, LanguageModel};
+pub use outbound::{Brokers, HttpAnswer, HttpClient, HttpRequest, Message, Topic};
 pub use places::{Place, Places};
+pub use plugins::{HookCall, Plugin, PluginEngine, PluginFiles, Verdict};
 pub use prefixes::{join_prefixes, split_prefixes};
 pub use provider::{IdentityProvider, SignInAttempt, Vouched};
 pub use rows::{ROW_CHANGES_MAX, ROW_NAME_BYTES_MAX, RowChange, Service, ServiceRows};
