@@ -1,0 +1,218 @@
+//! The client, and the resolver that guards each of its connections.
+
+use std::collections::HashMap;
+use std::net::{IpAddr, SocketAddr};
+
+use async_trait::async_trait;
+use nexus_kernel::{Error, Result};
+use nexus_service_api::{HttpAnswer, HttpClient, HttpRequest};
+use parking_lot::Mutex;
+use reqwest::dns::{Addrs, Name, Resolve, Resolving};
+use reqwest::header::{CONTENT_LENGTH, HOST, HeaderMap, HeaderName, TRANSFER_ENCODING};
+use reqwest::redirect::Policy;
+use reqwest::{Client, Method, Request, Url};
+
+use crate::config::{AllowedAtPort, AllowedHosts};
+use crate::error::{Refusal, lost, refused};
+
+const IDLE_CONNECTIONS_PER_HOST: usize = 8;
+
+/// Asks the hosts that are allowed, and no others: not through a proxy, nor after a redirect.
+pub struct GuardedClient {
+    hosts: AllowedHosts,
+    clients: Mutex<HashMap<Route, Client>>,
+}
+
+/// A resolver is not told the port, so each port that the setting names has a client of its own.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct Route {
+    tls: bool,
+    named_port: Option<u16>,
+}
+
+/// An address that has passed the check.
+struct Target {
+    url: Url,
+    /// Host and port: all of it that an error may have.
+    place: String,
+    route: Route,
+    allowed: AllowedAtPort,
+}
+
+impl GuardedClient {
+    /// Nothing is loaded or connected before the first request.
+    #[must_use]
+    pub fn new(hosts: AllowedHosts) -> Self {
+        Self {
+            hosts,
+            clients: Mutex::default(),
+        }
+    }
+
+    fn target(&self, url: &str) -> Result<Target> {
+        let malformed =
+            || Error::invalid("this is no address of HTTP; one is like https://example.com/hook");
+        let url = Url::parse(url).map_err(|why| malformed().with("cause", why))?;
+        let ("http" | "https", Some(host), Some(port)) =
+            (url.scheme(), url.host(), url.port_or_known_default())
+        else {
+            return Err(malformed());
+        };
+        let place = format!("{host}:{port}");
+        if !url.username().is_empty() || url.password().is_some() {
+            let why = "an address may have no user or password; send them in a header";
+            return Err(Error::invalid(why).with("host", place));
+        }
+        // A literal address never comes to the resolver (`HttpConnector::call_async` of hyper-util), so this is its
+        // only check. `Url` has brought it to one spelling.
+        let allowed = self.hosts.at_port(port);
+        if !allowed.may_allow(&host) {
+            return Err(refused(&place));
+        }
+        let route = Route {
+            tls: url.scheme() == "https",
+            named_port: self.hosts.names_port(port).then_some(port),
+        };
+        Ok(Target {
+            url,
+            place,
+            route,
+            allowed,
+        })
+    }
+
+    async fn client(&self, target: &Target) -> Result<Client> {
+        let route = target.route;
+        if let Some(client) = self.clients.lock().get(&route) {
+            return Ok(client.clone());
+        }
+        let resolver = Resolver(target.allowed.clone());
+        // It reads the system's certificates from the disk.
+        let made = tokio::task::spawn_blocking(move || new_client(route.tls, resolver)).await;
+        let client = made.map_err(|why| {
+            Error::unavailable("no client of HTTP can be made; try again").because(why)
+        })??;
+        Ok(self.clients.lock().entry(route).or_insert(client).clone())
+    }
+
+    async fn ask(&self, target: &Target, request: Request, bytes_max: usize) -> Result<HttpAnswer> {
+        let lost = |why| lost(&target.place, why);
+        let client = self.client(target).await?;
+        let mut answer = client.execute(request).await.map_err(lost)?;
+        let headers = answer.headers().iter().map(|(name, value)| {
+            let value = String::from_utf8_lossy(value.as_bytes());
+            (name.to_string(), value.into_owned())
+        });
+        let headers = headers.collect();
+        let (mut body, mut truncated) = (Vec::new(), false);
+        while !truncated && let Some(piece) = answer.chunk().await.map_err(lost)? {
+            let room = bytes_max - body.len();
+            truncated = piece.len() > room;
+            body.extend_from_slice(&piece[..piece.len().min(room)]);
+        }
+        Ok(HttpAnswer {
+            status: answer.status().as_u16(),
+            headers,
+            body: body.into(),
+            truncated,
+        })
+    }
+}
+
+#[async_trait]
+impl HttpClient for GuardedClient {
+    fn check(&self, url: &str) -> Result<()> {
+        self.target(url).map(drop)
+    }
+
+    async fn send(&self, request: HttpRequest) -> Result<HttpAnswer> {
+        let target = self.target(&request.url)?;
+        let mut outgoing = Request::new(method(&request.method)?, target.url.clone());
+        *outgoing.headers_mut() = headers(&request.headers)?;
+        if !request.body.is_empty() {
+            *outgoing.body_mut() = Some(request.body.into());
+        } else if [Method::POST, Method::PUT, Method::PATCH].contains(outgoing.method()) {
+            // Some servers answer 411 without it.
+            outgoing.headers_mut().insert(CONTENT_LENGTH, 0.into());
+        }
+        let asking = self.ask(&target, outgoing, request.answer_bytes_max);
+        let answer = tokio::time::timeout(request.timeout, asking).await;
+        answer.map_err(|_| {
+            Error::unavailable("the server did not answer in time; check that it works")
+                .with("host", &target.place)
+                .with("timeout", format_args!("{:?}", request.timeout))
+                .outcome_unknown()
+        })?
+    }
+}
+
+fn new_client(tls: bool, resolver: Resolver) -> Result<Client> {
+    // It fails if there is one already.
+    #[expect(
+        deprecated,
+        reason = "ring is the one provider here, and has no post-quantum algorithms"
+    )]
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    let mut builder = Client::builder()
+        .dns_resolver(resolver)
+        .no_proxy()
+        .redirect(Policy::none())
+        .retry(reqwest::retry::never())
+        .pool_max_idle_per_host(IDLE_CONNECTIONS_PER_HOST)
+        .user_agent(concat!("nexus/", env!("CARGO_PKG_VERSION")));
+    if !tls {
+        // Else `build` fails on a machine without certificates.
+        builder = builder.tls_certs_only([]);
+    }
+    builder.build().map_err(|why| {
+        Error::unavailable("no client of HTTPS can be made; install the system's certificates")
+            .because(why)
+    })
+}
+
+fn method(name: &str) -> Result<Method> {
+    let method = name.parse().ok().filter(|it| *it != Method::CONNECT);
+    method.ok_or_else(|| {
+        Error::invalid("this method of HTTP cannot be sent; use one like GET or POST")
+            .with("method", name.escape_debug())
+    })
+}
+
+/// No error has a header's value, which may be a secret.
+fn headers(given: &[(String, String)]) -> Result<HeaderMap> {
+    let mut headers = HeaderMap::new();
+    for (name, value) in given {
+        let name: HeaderName = name.parse().map_err(|_| {
+            Error::invalid("the name of a header is not valid; use letters, digits and hyphens")
+        })?;
+        let invalid = |why: &'static str| Error::invalid(why).with("header", &name);
+        if [HOST, CONTENT_LENGTH, TRANSFER_ENCODING].contains(&name) {
+            return Err(invalid("the node sets this header itself; leave it out"));
+        }
+        let value = value.parse().map_err(|_| {
+            invalid("a header has a line break or another control character; take it out")
+        })?;
+        let added = headers.try_append(&name, value);
+        added.map_err(|_| invalid("the request has too many headers; send fewer"))?;
+    }
+    Ok(headers)
+}
+
+/// A connection is made to the very addresses that were checked, so a name gains nothing by changing them.
+struct Resolver(AllowedAtPort);
+
+impl Resolve for Resolver {
+    fn resolve(&self, name: Name) -> Resolving {
+        let allowed = self.0.clone();
+        Box::pin(async move {
+            let found = tokio::net::lookup_host((name.as_str(), 0)).await?;
+            let found: Vec<IpAddr> = found.map(|socket| socket.ip()).collect();
+            let usable = allowed.among(Some(name.as_str()), &found);
+            if usable.is_empty() {
+                return Err(Refusal.into());
+            }
+            let sockets = usable.into_iter().map(|one| SocketAddr::new(one, 0));
+            Ok(Box::new(sockets) as Addrs)
+        })
+    }
+}

@@ -1,0 +1,13 @@
+//! A client of HTTP for addresses that users name, which reaches only the hosts that the node's operator allows.
+#![deny(missing_docs)]
+
+mod address;
+mod config;
+mod driver;
+mod error;
+
+#[cfg(test)]
+mod tests;
+
+pub use config::AllowedHosts;
+pub use driver::GuardedClient;
