@@ -42,6 +42,7 @@ pub(crate) fn install() -> Result<()> {
     installed_program("curl").context("the tests of released routes call them with it")?;
     models().context("search by meaning is tested with them")?;
     redis().context("nexus-driver-redis is tested on it")?;
+    nats().context("nexus-driver-nats is tested on it")?;
     postgres().context("nexus-driver-sql is tested on it")?;
     npm_package(&tools, "azurite", AZURITE).with_context(|| {
         format!("azurite {AZURITE} is missing: nexus-driver-azure is tested on it")
@@ -143,6 +144,15 @@ fn redis() -> Result<()> {
         return Ok(());
     }
     installed_program("redis-server")
+}
+
+/// Debian's folder for it is on the `PATH` of root only.
+fn nats() -> Result<()> {
+    if succeeds("/usr/sbin/nats-server", ["--version"]) {
+        println!("nats-server: there");
+        return Ok(());
+    }
+    installed_program("nats-server")
 }
 
 /// Debian keeps the server's programs off the `PATH`.

@@ -1,0 +1,80 @@
+//! The address of a topic.
+
+use async_nats::Subject;
+use nexus_kernel::{Error, Result};
+use percent_encoding::percent_decode_str;
+use url::Url;
+
+const USUAL_PORT: u16 = 4222;
+/// With the inbox for the answer it has to fit a line of the protocol, which has 4096 bytes.
+const SUBJECT_BYTES_MAX: usize = 1024;
+
+pub(crate) struct Address {
+    /// Scheme, host and port. Credentials are kept apart, so that neither errors nor the library's logs have them.
+    pub(crate) server: String,
+    pub(crate) subject: Subject,
+    pub(crate) credentials: Credentials,
+}
+
+#[derive(Clone)]
+pub(crate) enum Credentials {
+    None,
+    Token(String),
+    User { name: String, password: String },
+}
+
+impl Address {
+    pub(crate) fn parse(url: &str) -> Result<Self> {
+        let url = Url::parse(url).map_err(|_| malformed())?;
+        let (scheme @ ("nats" | "tls"), Some(host), None, None) =
+            (url.scheme(), url.host(), url.query(), url.fragment())
+        else {
+            return Err(malformed());
+        };
+        let credentials = match (url.username(), url.password()) {
+            ("", None) => Credentials::None,
+            (token, None) => Credentials::Token(decoded(token)?),
+            (name, Some(password)) => Credentials::User {
+                name: decoded(name)?,
+                password: decoded(password)?,
+            },
+        };
+        // The `@` that ends a password is here if the password has a slash.
+        if url.path().contains('@') {
+            return Err(malformed());
+        }
+        Ok(Self {
+            server: format!("{scheme}://{host}:{}", url.port().unwrap_or(USUAL_PORT)),
+            subject: subject(decoded(url.path().strip_prefix('/').unwrap_or_default())?)?,
+            credentials,
+        })
+    }
+}
+
+/// What begins with `$` is an order to the server, such as to delete a stream.
+fn subject(text: String) -> Result<Subject> {
+    let is_wrong = |c: char| c.is_whitespace() || c.is_control() || c == '*' || c == '>';
+    if text.len() > SUBJECT_BYTES_MAX
+        || text.starts_with('$')
+        || text.contains(is_wrong)
+        || text.split('.').any(str::is_empty)
+    {
+        return Err(Error::invalid(
+            "an address of NATS ends with a subject like /nexus.events: words between dots, at most 1024 bytes, \
+             without spaces, wildcards or a leading $",
+        ));
+    }
+    Ok(text.into())
+}
+
+fn decoded(text: &str) -> Result<String> {
+    let text = percent_decode_str(text).decode_utf8();
+    text.map(Into::into).map_err(|_| malformed())
+}
+
+fn malformed() -> Error {
+    Error::invalid(
+        "an address of NATS is like nats://host:4222/subject or tls://host:4222/subject, maybe with \
+         user:password@ or token@ before the host; write signs in those as in any URL, / as %2F",
+    )
+}

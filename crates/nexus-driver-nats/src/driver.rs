@@ -1,0 +1,122 @@
+//! Connecting and publishing.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_nats::connection::State;
+use async_nats::header::NATS_MESSAGE_ID;
+use async_nats::jetstream::context::GetStreamByNameErrorKind;
+use async_nats::jetstream::{self, Context};
+use async_nats::{ConnectOptions, HeaderMap, HeaderValue};
+use async_trait::async_trait;
+use nexus_kernel::{Error, Result};
+use nexus_service_api::{Message, Topic};
+use tokio::sync::Mutex;
+use tokio::time::timeout;
+
+use crate::config::{Address, Credentials};
+use crate::error::{no_stream, not_connected, not_stored, silent};
+
+/// For a connection, and for each message.
+const ANSWERS_WITHIN: Duration = Duration::from_secs(5);
+const NAMES_STREAM_WITHIN: Duration = Duration::from_secs(2);
+const CONTENT_TYPE: &str = "application/cloudevents+json";
+
+/// Connects to `nats://[user:password@|token@]host[:port]/subject`, or the same with `tls://`, and to no other server
+/// of its cluster.
+///
+/// The topic outlives its connection. A message that is sent again within the stream's window for duplicates, which
+/// is usually two minutes, is stored once.
+///
+/// # Errors
+///
+/// `InvalidArgument` for what is no such address; `Unavailable`, also for a subject that no stream stores.
+pub async fn connect(url: &str) -> Result<Arc<dyn Topic>> {
+    let address = Address::parse(url)?;
+    let context = open(&address).await?;
+    // A user who may only publish gets no answer to this, and learns of a missing stream by the first message.
+    let stream = context.stream_by_subject(address.subject.as_str());
+    if let Ok(Err(why)) = timeout(NAMES_STREAM_WITHIN, stream).await
+        && why.kind() == GetStreamByNameErrorKind::NotFound
+    {
+        return Err(no_stream(&address));
+    }
+    Ok(Arc::new(NatsTopic {
+        address,
+        context: Mutex::new(Some(context)),
+    }))
+}
+
+async fn open(address: &Address) -> Result<Context> {
+    let options = match address.credentials.clone() {
+        Credentials::None => ConnectOptions::new(),
+        Credentials::Token(token) => ConnectOptions::with_token(token),
+        Credentials::User { name, password } => {
+            ConnectOptions::with_user_and_password(name, password)
+        }
+    };
+    // Else the library tries for ever, even after its client is dropped (`handle_reconnect`). 0 means no limit.
+    let options = options.max_reconnects(1);
+    let options = options.name("nexus").ignore_discovered_servers();
+    let client = timeout(ANSWERS_WITHIN, Box::pin(options.connect(&address.server))).await;
+    let client = client.map_err(|_| silent(address))?;
+    let client = client.map_err(|why| not_connected(address, why))?;
+    Ok(jetstream::new(client))
+}
+
+struct NatsTopic {
+    address: Address,
+    /// `None` after a failure.
+    context: Mutex<Option<Context>>,
+}
+
+impl NatsTopic {
+    async fn connection(&self) -> Result<Context> {
+        let kept = self.context.lock().await.clone();
+        if let Some(kept) = kept.filter(|it| it.client().connection_state() == State::Connected) {
+            return Ok(kept);
+        }
+        let context = open(&self.address).await?;
+        *self.context.lock().await = Some(context.clone());
+        Ok(context)
+    }
+
+    async fn store(&self, context: &Context, headers: HeaderMap, message: Message) -> Result<()> {
+        let subject = self.address.subject.clone();
+        let storing = async {
+            let sent = context.publish_with_headers(subject, headers, message.body);
+            sent.await?.await
+        };
+        let error = match timeout(ANSWERS_WITHIN, storing).await {
+            Ok(Ok(_)) => return Ok(()),
+            Ok(Err(why)) => not_stored(&self.address, why),
+            Err(_) => silent(&self.address),
+        };
+        *self.context.lock().await = None;
+        Err(error.with("id", message.id).outcome_unknown())
+    }
+}
+
+#[async_trait]
+impl Topic for NatsTopic {
+    async fn publish(&self, messages: Vec<Message>) -> Result<()> {
+        let headers: Vec<_> = messages.iter().map(headers).collect::<Result<_>>()?;
+        let context = self.connection().await?;
+        // One at a time: a server that refuses one message goes on to store those that were sent behind it.
+        for (headers, message) in headers.into_iter().zip(messages) {
+            self.store(&context, headers, message).await?;
+        }
+        Ok(())
+    }
+}
+
+fn headers(message: &Message) -> Result<HeaderMap> {
+    let id: HeaderValue = message.id.parse().map_err(|_| {
+        Error::invalid("the id of a message may have no line break")
+            .with("id", message.id.escape_debug())
+    })?;
+    let mut headers = HeaderMap::new();
+    headers.insert(NATS_MESSAGE_ID, id);
+    headers.insert("Content-Type", CONTENT_TYPE);
+    Ok(headers)
+}
