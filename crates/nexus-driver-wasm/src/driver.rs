@@ -1,0 +1,124 @@
+//! Compiling a plugin, and calling it.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use nexus_kernel::{Error, Result};
+use nexus_service_api::{HookCall, Plugin, PluginEngine, PluginFiles, Verdict};
+use tokio::sync::{Semaphore, SemaphorePermit};
+use wasmtime::component::{Component, HasSelf, Linker};
+use wasmtime::{Store, UpdateDeadline};
+
+use crate::config::{self, ANSWER_BYTES_MAX, CALLS_OF_ONE_PLUGIN_MAX, COMPONENT_BYTES_MAX};
+use crate::error::{no_engine, no_plugin, short, trapped};
+use crate::turns::Turns;
+use crate::world::{self, Host, PluginPre};
+
+/// Loads components, in binary or as WAT text.
+///
+/// 32 calls run at one time, 8 of them of one plugin; others wait. A call has no limit of time but that of whoever
+/// awaits it, and keeps its turn while it reads a file: so [`PluginFiles`] must not wait for another call.
+pub struct Engine {
+    engine: wasmtime::Engine,
+    turns: Arc<Turns>,
+}
+
+impl Engine {
+    /// Reserves addresses for all instances, and no memory yet.
+    ///
+    /// # Errors
+    ///
+    /// `Unavailable` where the process may not have them.
+    pub fn new() -> Result<Self> {
+        let engine = wasmtime::Engine::new(&config::engine()).map_err(|why| no_engine(&why))?;
+        let turns = Turns::new(engine.clone()).map_err(|why| no_engine(&why.into()))?;
+        Ok(Self {
+            engine,
+            turns: Arc::new(turns),
+        })
+    }
+}
+
+#[async_trait]
+impl PluginEngine for Engine {
+    async fn load(&self, component: Bytes) -> Result<Arc<dyn Plugin>> {
+        if component.len() > COMPONENT_BYTES_MAX {
+            let why = "a plugin may have 32 MiB; build it optimised and without debug information";
+            return Err(Error::invalid(why).with("size", component.len()));
+        }
+        let engine = self.engine.clone();
+        let compiling = tokio::task::spawn_blocking(move || compile(&engine, &component));
+        let compiled = compiling.await.unwrap_or_else(|panic| Err(panic.into()));
+        Ok(Arc::new(Compiled {
+            ready: compiled.map_err(|why| no_plugin(&why))?,
+            own_turns: Semaphore::new(CALLS_OF_ONE_PLUGIN_MAX as usize),
+            turns: self.turns.clone(),
+        }))
+    }
+}
+
+/// Runs none of its code.
+fn compile(engine: &wasmtime::Engine, bytes: &[u8]) -> wasmtime::Result<PluginPre<Host>> {
+    let component = Component::new(engine, bytes)?;
+    let mut linker = Linker::new(engine);
+    world::Plugin::add_to_linker::<_, HasSelf<_>>(&mut linker, |host| host)?;
+    linker.define_unknown_imports_as_traps(&component)?;
+    PluginPre::new(linker.instantiate_pre(&component)?)
+}
+
+struct Compiled {
+    ready: PluginPre<Host>,
+    own_turns: Semaphore,
+    turns: Arc<Turns>,
+}
+
+/// The store is first, so that its place in the pool is free before the next call has its turn.
+struct Instance<'a> {
+    store: Store<Host>,
+    _turns: [SemaphorePermit<'a>; 2],
+}
+
+impl Compiled {
+    async fn instance(&self, files: Arc<dyn PluginFiles>) -> Result<(Instance<'_>, world::Plugin)> {
+        let own_turn = self.own_turns.acquire().await.expect("it is never closed");
+        let turn = self.turns.take().await;
+        let limits = config::limits();
+        let mut store = Store::new(self.ready.engine(), Host { files, limits });
+        store.limiter(|host| &mut host.limits);
+        store.set_hostcall_fuel(ANSWER_BYTES_MAX);
+        store.set_epoch_deadline(1);
+        // wasmtime's own way to yield wakes the task at once, and tokio then looks at timers and sockets only seldom.
+        store.epoch_deadline_callback(|_| {
+            let pause = Box::pin(tokio::task::yield_now());
+            Ok(UpdateDeadline::YieldCustom(1, pause))
+        });
+        let mut instance = Instance {
+            store,
+            _turns: [own_turn, turn],
+        };
+        let exports = self.ready.instantiate_async(&mut instance.store).await;
+        Ok((instance, exports.map_err(|why| trapped(&why))?))
+    }
+}
+
+#[async_trait]
+impl Plugin for Compiled {
+    async fn hook(&self, call: &HookCall, files: Arc<dyn PluginFiles>) -> Result<Verdict> {
+        let (mut instance, exports) = self.instance(files).await?;
+        let verdict = exports.call_hook(&mut instance.store, &call.into()).await;
+        verdict.map(Verdict::from).map_err(|why| trapped(&why))
+    }
+
+    async fn command(
+        &self,
+        name: &str,
+        arguments: &[String],
+        files: Arc<dyn PluginFiles>,
+    ) -> Result<String> {
+        let (mut instance, exports) = self.instance(files).await?;
+        let running = exports.call_command(&mut instance.store, name, arguments);
+        let answer = running.await.map_err(|why| trapped(&why))?;
+        answer.map_err(|words| Error::invalid(short(&words)))
+    }
+}
