@@ -99,6 +99,10 @@ impl Session {
         // Registered first and looked at second, so that an unlink in between leaves it.
         let inode = handle.file.refresh(&self.zone).await?;
         handle.version = inode.record.version;
+        if actions.contains(&Action::Read) && self.caller.interceptor(true).is_some() {
+            let (path, _) = handle.file.place();
+            self.caller.intercept_read(&path, inode.record.size).await?;
+        }
         Ok(handle)
     }
 

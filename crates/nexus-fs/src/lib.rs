@@ -72,6 +72,7 @@ mod file_locks;
 mod fork;
 mod handles;
 mod history;
+mod journal;
 mod lineage;
 mod list;
 mod locks;
@@ -132,6 +133,7 @@ pub use fork::{
 };
 pub use handles::{Handle, OpenMode, PastFile, PastZone};
 pub use history::{VERSIONS_LIMIT_MAX, VersionAt};
+pub use journal::{Journal, JournalEdits};
 pub use lineage::{
     LINEAGE_DEPTH_MAX, LINEAGE_LIMIT_MAX, Lineage, LineageDirection, LineageEntry, LineageFile,
     LineageQuery, LineageSource, SOURCE_BYTES_MAX, SourceKind,
@@ -146,9 +148,10 @@ pub use log::{
     record_in_parts,
 };
 pub use mounted::NewStoreMount;
+pub use nexus_tree::intercept::{Intent, Interceptor};
 pub use nexus_tree::quota::Meter;
 pub use nexus_tree::receipts::RECEIPTS_LAST;
-pub use path::{DEPTH_MAX, NAME_BYTES_MAX, PATH_BYTES_MAX};
+pub use path::{DEPTH_MAX, NAME_BYTES_MAX, PATH_BYTES_MAX, is_within, normalize};
 pub use pattern::PathPattern;
 pub use projection::{NameChange, NameChanges, NamedFile};
 pub use read::READ_WHOLE_BYTES_MAX;

@@ -29,6 +29,7 @@ impl Session {
     pub(crate) fn any_number_of_times(&self) -> Self {
         Self {
             receipt: None,
+            note: None,
             ..self.clone()
         }
     }
@@ -60,8 +61,12 @@ impl Session {
         steps: &'a [Step],
         durability: Durability,
     ) -> Compiled<'a, Vec<Changed>> {
-        self.caller
-            .run_once(steps, durability, self.receipt.as_deref())
+        self.caller.run_once(
+            steps,
+            durability,
+            self.receipt.as_deref(),
+            self.note.as_deref(),
+        )
     }
 
     pub(crate) async fn run(&self, step: Step, durability: Durability) -> Result<Changed> {

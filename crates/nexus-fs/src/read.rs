@@ -143,7 +143,10 @@ impl Session {
         if found.place.kind() == Some(FileKind::Directory) {
             return Err(is_a_directory(&found.place.path));
         }
-        let Found { ino, inode, .. } = found;
+        let Found { place, ino, inode } = found;
+        self.caller
+            .intercept_read(&place.path, inode.record.size)
+            .await?;
         Ok((inode.record.stat(Ino(ino), inode.revision)?, inode))
     }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use nexus_kernel::{Kind, Result, Revision, Timestamp};
 use nexus_service_api::{Action, Context, Fence};
+use nexus_tree::journal::Note;
 use nexus_tree::receipts::Receipt;
 
 use crate::caller::Caller;
@@ -23,6 +24,7 @@ pub struct Session {
     pub(crate) caller: Caller,
     pub(crate) zone: Arc<Shared>,
     pub(crate) receipt: Option<Arc<Receipt>>,
+    pub(crate) note: Option<Arc<Note>>,
 }
 
 impl Session {
@@ -32,6 +34,7 @@ impl Session {
             caller: Caller { tree, context },
             zone: Arc::clone(zone),
             receipt: None,
+            note: None,
         }
     }
 
@@ -84,6 +87,17 @@ impl Session {
     /// `PermissionDenied`.
     pub async fn check_administers(&self) -> Result<()> {
         self.caller.administer().await
+    }
+
+    /// Refuses who may not do that at a path, whether or not something is there.
+    ///
+    /// # Errors
+    ///
+    /// `PermissionDenied`; `NotFound` for what is hidden from the caller.
+    pub async fn check_may(&self, action: Action, path: &str) -> Result<()> {
+        let view = self.view(At::Latest).await?;
+        let place = crate::resolve::resolve(&view, path, true).await?;
+        self.caller.permit_at(action, &place).await
     }
 
     /// Makes everything written so far durable, `Relaxed` writes too; answers the newest

@@ -8,6 +8,7 @@ use nexus_api::Quota;
 use nexus_kernel::{Error, Freshness, Guard, KeyRange, Result, Revision, Scan, Timestamp};
 use nexus_service_api::{Authorizer, Context, Places, Settings};
 use nexus_store_api::{RecordSource, ServiceTable};
+use nexus_tree::intercept::Interceptor;
 use nexus_tree::quota::Meter;
 use tokio::sync::Semaphore;
 
@@ -19,6 +20,7 @@ use crate::file_locks::table::FileLocks;
 use crate::handles;
 use crate::handles::open_inodes::OpenInodes;
 use crate::hooks::{CommitHooks, Removal};
+use crate::journal::Journal;
 use crate::keys;
 use crate::locks::memory::LocksInMemory;
 use crate::mounted::registry::all_mounts;
@@ -175,6 +177,22 @@ impl Zone {
     #[must_use]
     pub fn settings(&self) -> Arc<dyn Settings> {
         Arc::new(ZoneSettings(Arc::clone(&self.shared.tree)))
+    }
+
+    /// The journal of this zone.
+    #[must_use]
+    pub fn journal(&self) -> Journal {
+        Journal(Arc::clone(&self.shared.tree))
+    }
+
+    /// From now on this has a say in changes and reads. It should not hold the zone.
+    ///
+    /// # Errors
+    ///
+    /// `AlreadyExists` if the zone has one.
+    pub fn intercept(&self, interceptor: Arc<dyn Interceptor>) -> Result<()> {
+        let set = self.shared.interceptor.set(interceptor);
+        set.map_err(|_| Error::already_exists("a zone has one interceptor"))
     }
 
     /// Finds files for services that go by inodes.

@@ -24,6 +24,8 @@ pub mod floor;
 pub mod forks;
 pub mod hooks;
 pub mod inos;
+pub mod intercept;
+pub mod journal;
 pub mod keys;
 pub mod log;
 pub mod metadata;

@@ -11,6 +11,7 @@ use crate::caller::Caller;
 pub use crate::caller::TORN_MAX;
 use crate::content::{Placement, Stored};
 pub use crate::errors::{exists, is_a_directory, not_a_directory};
+use crate::journal::Note;
 use crate::receipts::{Receipt, digest};
 use crate::source::Source;
 use crate::tx::{Committed, Tx};
@@ -157,15 +158,16 @@ impl Caller {
         steps: &'a [Step],
         durability: Durability,
     ) -> Compiled<'a, Vec<Changed>> {
-        self.run_once(steps, durability, None)
+        self.run_once(steps, durability, None, None)
     }
 
-    /// The same; but if a commit has that receipt, it answers as that did.
+    /// The same, with the note in its commit; but if a commit has that receipt, it answers as that did.
     pub fn run_once<'a>(
         &'a self,
         steps: &'a [Step],
         durability: Durability,
         receipt: Option<&'a Receipt>,
+        note: Option<&'a Note>,
     ) -> Compiled<'a, Vec<Changed>> {
         Box::pin(async move {
             if steps.len() > BATCH_STEPS_MAX {
@@ -187,6 +189,10 @@ impl Caller {
                 match applied {
                     Err(_) if tx.is_torn() && attempt < TORN_MAX => continue,
                     applied => applied?,
+                }
+                tx.may_be_rewritten = true;
+                if let Some(note) = note {
+                    note.stage(&mut tx);
                 }
                 if let Some(committed) = tx.commit(durability).await? {
                     if let Some(receipt) = receipt {

@@ -50,6 +50,7 @@ pub struct Tree {
     pub authorizer: Arc<dyn Authorizer>,
     pub clock: Arc<dyn Clock>,
     pub hooks: Arc<dyn CommitHooks>,
+    pub interceptor: std::sync::OnceLock<Arc<dyn crate::intercept::Interceptor>>,
     pub cache: MetaCache,
     pub content: Arc<ContentStore>,
     pub inos: InoAllocator,
@@ -124,6 +125,7 @@ impl Tree {
         let tree = Self {
             authorizer,
             hooks,
+            interceptor: std::sync::OnceLock::new(),
             cache: MetaCache::new(config.metadata_cache_bytes),
             content: Arc::new(content),
             moments: Moments::after(Arc::clone(&config.clock), newest.as_ref()),

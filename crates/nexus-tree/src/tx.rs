@@ -35,6 +35,7 @@ mod contents;
 mod erasing;
 mod external;
 mod forked;
+mod intercepted;
 mod lineage;
 mod logged;
 mod preload;
@@ -158,6 +159,8 @@ pub struct Tx<'a> {
     service_rows: Vec<ServiceRowRecord>,
     /// It may be committed although what the request stands on does not hold.
     unconditional: bool,
+    /// Whether its writes are of whole files that nobody has open for them.
+    pub(crate) may_be_rewritten: bool,
     /// It may be committed on a full disk.
     makes_room: bool,
     /// What the commit is as a whole, and the revisions it is about.
@@ -212,6 +215,7 @@ impl<'a> Tx<'a> {
             changes: Vec::new(),
             service_rows: Vec::new(),
             unconditional: false,
+            may_be_rewritten: false,
             makes_room: false,
             operation: None,
             partly: false,

@@ -31,7 +31,11 @@ impl Session {
 
     /// The changes of a record as this caller may see them; none if there are none. What an undo has
     /// undone is told only with all of them: those operations may be out of sight as well.
-    pub(crate) async fn visible_part(&self, mut record: Record) -> Result<Option<Record>> {
+    ///
+    /// # Errors
+    ///
+    /// `Unauthenticated`; whatever the stores answer.
+    pub async fn visible_part(&self, mut record: Record) -> Result<Option<Record>> {
         let mut seen = Vec::with_capacity(record.changes.len());
         let mut is_whole = true;
         for change in record.changes {

@@ -193,6 +193,9 @@ impl Session {
                 }
                 let changes = plan.apply(&mut tx, &sides.target.path).await?;
                 sides.note_merge(&mut tx).await?;
+                if let Some(note) = &self.note {
+                    note.stage(&mut tx);
+                }
                 if let Some(committed) = tx.commit(options.durability).await? {
                     report.revision = changes.then_some(committed.revision);
                     return Ok(report);

@@ -28,6 +28,11 @@ impl Tx<'_> {
         if !self.unconditional {
             self.check_conditions().await?;
         }
+        let interceptor = self.caller.interceptor(false);
+        let intents = match interceptor {
+            Some(interceptor) => Box::pin(self.intercept(&**interceptor, durability)).await?,
+            None => Vec::new(),
+        };
         let room = self.reserve()?;
         let Some(held) = self.carry_out().await? else {
             return Ok(None);
@@ -51,6 +56,9 @@ impl Tx<'_> {
             Commit::Applied(revision) => {
                 if let Some(held) = held {
                     held.committed();
+                }
+                if let Some(interceptor) = interceptor {
+                    intents.into_iter().for_each(|done| interceptor.after(done));
                 }
                 Ok(Some(Committed::new(revision, effect.inodes)))
             }

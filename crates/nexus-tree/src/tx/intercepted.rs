@@ -1,0 +1,94 @@
+//! What a transaction asks the zone's interceptor. Here all changes pass, by whichever door and path they came.
+
+use bytes::Bytes;
+use nexus_kernel::{Durability, Error, Result};
+
+use super::Tx;
+use crate::intercept::{Intent, Interceptor};
+use crate::log::ChangeKind;
+use crate::records::{ChangeRecord, place};
+
+impl Tx<'_> {
+    /// Answers what is to be told once it is committed.
+    pub(super) async fn intercept(
+        &mut self,
+        interceptor: &dyn Interceptor,
+        durability: Durability,
+    ) -> Result<Vec<Intent>> {
+        let mut intents = Vec::new();
+        for at in 0..self.changes.len() {
+            let Some(mut intent) = self.intent_of(&self.changes[at]) else {
+                continue;
+            };
+            if interceptor.has_a_say(&intent) {
+                let mut asked = intent.clone();
+                asked.call.content = self.content_of(at).await?;
+                if let Some(content) = interceptor.before(asked).await? {
+                    intent.call.size = content.len() as u64;
+                    self.rewrite(at, content, durability).await?;
+                }
+            }
+            intents.push(intent);
+        }
+        Ok(intents)
+    }
+
+    fn intent_of(&self, change: &ChangeRecord) -> Option<Intent> {
+        use ChangeKind::*;
+        let kind = ChangeKind::of_code(change.kind)?;
+        let action = match kind {
+            FileWrite | SymlinkCreate => "write",
+            FileDelete | DirDelete => "delete",
+            DirCreate | DirRestore => "mkdir",
+            FileCopy | DirCopy | LinkCreate => "copy",
+            FileRename | DirRename => "rename",
+            _ => return None,
+        };
+        let mut intent = self.caller.intent(action, &change.path, change.size);
+        intent.call.old_path.clone_from(&change.old_path);
+        intent.is_of_a_tree = kind.is_of_a_tree();
+        Some(intent)
+    }
+
+    /// None of what is in chunks, whose list is not stored yet, or is replaced in the same commit.
+    async fn content_of(&self, at: usize) -> Result<Option<Bytes>> {
+        let change = &self.changes[at];
+        let record = self.loaded_inode(change.ino).filter(|record| {
+            change.kind == ChangeKind::FileWrite.code()
+                && record.etag == change.etag
+                && [place::INLINE, place::BLOB].contains(&record.place)
+        });
+        match record {
+            Some(record) => self
+                .tree()
+                .content
+                .bytes(record, 0..record.size)
+                .await
+                .map(Some),
+            None => Ok(None),
+        }
+    }
+
+    async fn rewrite(&mut self, at: usize, content: Bytes, durability: Durability) -> Result<()> {
+        let ChangeRecord {
+            ino, path, etag, ..
+        } = self.changes[at].clone();
+        let is_copied =
+            |other: &ChangeRecord| other.kind == ChangeKind::FileCopy.code() && other.etag == etag;
+        if !self.may_be_rewritten || self.changes.iter().any(is_copied) {
+            let message = "a hook would rewrite this, which it cannot in a mount, a merge, an undo, or a batch that copies it; write the file by its path";
+            return Err(Error::denied(message).with("path", path));
+        }
+        let stored = self.tree().content.store(content, durability).await?;
+        let mut record = self.inode_mut(ino).await?.clone();
+        self.place_content(&stored, &mut record).await?;
+        for later in self.changes[at..]
+            .iter_mut()
+            .filter(|change| change.ino == ino)
+        {
+            (later.etag, later.size) = (record.etag.clone(), record.size);
+        }
+        *self.inode_mut(ino).await? = record;
+        Ok(())
+    }
+}
