@@ -6,10 +6,10 @@ use nexus_client::Result;
 use crate::app::App;
 use crate::commands::{
     agents, archive, care, cluster, completions, context, copy, credentials, cursors, delegate,
-    diff, edit, grep, history, keys, lineage, links, list, lock, log, mcp, memories, metadata,
-    mount, mount_store, names, passages, playbooks, profile, read, records, refusals, relations,
-    retention, runs, search, sharing, skills, snapshot, sql, trajectories, undo, users, watch,
-    workspace, write, zone,
+    diff, edit, grep, history, hooks, keys, lineage, links, list, lock, log, mcp, memories,
+    metadata, mount, mount_store, names, passages, playbooks, profile, read, records, refusals,
+    relations, retention, runs, search, sharing, skills, snapshot, sql, subscriptions,
+    trajectories, undo, users, watch, workflow, workspace, write, zone,
 };
 use crate::connection::Connection;
 use crate::exit::Exit;
@@ -158,6 +158,21 @@ commands! {
     Log(log::Log),
     /// Print changes as they happen
     Watch(watch::Watch),
+    /// Steps that files and times start: list, enable, disable, run, runs, show, logs, cancel, retry, test, commands
+    #[command(alias = "workflows")]
+    Workflow(workflow::Workflow),
+    /// Changes sent to an address: add, list, remove, rotate, replay, deliveries
+    #[command(alias = "webhook")]
+    Webhooks(subscriptions::Webhooks),
+    /// Changes published to a message broker: add, list, remove
+    #[command(alias = "exporter")]
+    Exporters(subscriptions::Exporters),
+    /// Calls before and after operations: add, list, remove
+    #[command(alias = "hook")]
+    Hooks(hooks::Hooks),
+    /// WebAssembly components with hooks and commands: enable, list, disable, run
+    #[command(alias = "plugin")]
+    Plugins(hooks::Plugins),
     /// Remember how far a consumer of the changes has come
     Cursors(cursors::Cursors),
     /// Locks: acquire, extend, release, inspect, list, force-unlock, run

@@ -21,7 +21,7 @@ use crate::profile::Profile;
 use crate::seen::Seen;
 use crate::tools::Call;
 use crate::watching::{self, WATCHED_MAX, Watched};
-use crate::{prompts, resources, skills};
+use crate::{WorkflowTool, prompts, resources, skills};
 
 /// One session of a client; of a protocol without sessions, one request.
 pub struct Door {
@@ -59,6 +59,22 @@ impl Door {
         })
     }
 
+    async fn workflows(
+        &self,
+        request: &RequestContext<RoleServer>,
+    ) -> Result<Vec<WorkflowTool>, ErrorData> {
+        Ok(
+            match self
+                .operations
+                .as_ref()
+                .filter(|_| self.profile == Profile::Files)
+            {
+                Some(operations) => operations.workflows(self.files(request)?.context()).await,
+                None => Vec::new(),
+            },
+        )
+    }
+
     /// The files as the caller of this request sees them.
     fn files(&self, request: &RequestContext<RoleServer>) -> Result<Session, ErrorData> {
         let parts = request.extensions.get::<Parts>();
@@ -94,9 +110,11 @@ impl ServerHandler for Door {
     async fn list_tools(
         &self,
         _: Option<PaginatedRequestParams>,
-        _: RequestContext<RoleServer>,
+        context: RequestContext<RoleServer>,
     ) -> Result<ListToolsResult, ErrorData> {
-        Ok(ListToolsResult::with_all_items(self.profile.tools()))
+        let (mut tools, workflows) = (self.profile.tools(), self.workflows(&context).await?);
+        tools.extend(workflows.into_iter().map(WorkflowTool::described));
+        Ok(ListToolsResult::with_all_items(tools))
     }
 
     fn get_tool(&self, name: &str) -> Option<Tool> {
@@ -109,14 +127,24 @@ impl ServerHandler for Door {
         request: CallToolRequestParams,
         context: RequestContext<RoleServer>,
     ) -> Result<CallToolResponse, ErrorData> {
-        let Some(run) = self.profile.find(&request.name) else {
-            let message = format!("there is no tool {}; see tools/list", request.name);
-            return Err(ErrorData::invalid_params(message, None));
-        };
-        let call = self.call(&context)?;
+        let (call, workflow);
         let arguments = request.arguments.unwrap_or_default();
+        let work = if let Some(run) = self.profile.find(&request.name) {
+            call = self.call(&context)?;
+            run(&call, arguments)
+        } else {
+            let mut workflows = self.workflows(&context).await?.into_iter();
+            workflow = workflows
+                .find(|tool| tool.name == request.name)
+                .ok_or_else(|| {
+                    let message = format!("there is no tool {}; see tools/list", request.name);
+                    ErrorData::invalid_params(message, None)
+                })?;
+            call = self.call(&context)?;
+            Box::pin(workflow.run(&call, arguments))
+        };
         // Who cancels a call, or goes away, wants no more done for it.
-        let answer = context.ct.run_until_cancelled(run(&call, arguments));
+        let answer = context.ct.run_until_cancelled(work);
         let Some(answer) = answer.await else {
             return Err(ErrorData::internal_error("the call was cancelled", None));
         };

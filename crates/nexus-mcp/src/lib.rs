@@ -30,10 +30,12 @@ mod seen;
 mod skills;
 mod tools;
 mod watching;
+mod workflows;
 
 pub use door::Door;
 pub use operations::{Offered, Operations};
 pub use profile::Profile;
+pub use workflows::WorkflowTool;
 
 /// Most sessions at a time; versions of the protocol from 2026-07-28 on have none.
 pub const SESSIONS_MAX: usize = 1_000;

@@ -34,6 +34,12 @@ pub trait Operations: Send + Sync + 'static {
     fn failed(&self, context: &Context, what: &str, error: &nexus_kernel::Error) {
         let _ = (context, what, error);
     }
+
+    /// The workflows that a caller is offered as tools; `run_workflow` starts them.
+    fn workflows<'a>(&'a self, context: &'a Context) -> BoxFuture<'a, Vec<crate::WorkflowTool>> {
+        let _ = context;
+        Box::pin(async { Vec::new() })
+    }
 }
 
 /// An operation that can be called.

@@ -18,6 +18,7 @@ pub use raw::{RawConfig, Sources};
 pub use store_uri::StoreUri;
 pub(crate) use values::some_time;
 
+mod automation;
 mod key_source;
 mod member;
 mod raw;
@@ -62,6 +63,8 @@ pub struct Config {
     pub record_store: Option<StoreUri>,
     /// The same database for a role that can only read.
     pub record_reader: Option<StoreUri>,
+    /// What automation may reach.
+    pub(crate) automation: automation::AutomationConfig,
     /// How search works.
     pub(crate) search: SearchConfig,
     /// What may be forgotten.
@@ -269,6 +272,7 @@ impl Config {
             object_cache: cache(raw)?,
             record_store: raw.read(&set::RECORD_STORE, values::record_store)?,
             record_reader: raw.read(&set::RECORD_READER, values::maybe_store)?,
+            automation: automation::AutomationConfig::read(raw)?,
             search: SearchConfig::read(raw)?,
             cache_store: raw.read(&set::CACHE_STORE, values::cache_store)?,
             mountable: raw.read(&set::MOUNTABLE, values::words)?,

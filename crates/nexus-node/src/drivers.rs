@@ -21,6 +21,7 @@ use part::{Figures, Part};
 
 #[cfg(feature = "bucket")]
 mod address;
+pub(crate) mod automation;
 #[cfg(feature = "driver-azure")]
 mod azure;
 #[cfg(feature = "bucket")]
@@ -42,6 +43,8 @@ mod models;
 mod mounts;
 #[cfg(feature = "bucket")]
 mod moving;
+#[cfg_attr(not(feature = "driver-nats"), path = "drivers/no_nats.rs")]
+mod nats;
 mod part;
 mod records;
 #[cfg(feature = "driver-redb")]
@@ -52,6 +55,8 @@ mod redis;
 pub(crate) mod replicated;
 #[cfg(feature = "driver-s3")]
 mod s3;
+#[cfg_attr(not(feature = "driver-wasm"), path = "drivers/no_wasm.rs")]
+mod wasm;
 
 use mounts::Opener;
 

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use nexus_api::{Quota, ROOT_ZONE};
+use nexus_automation::{Automation, Ground, Hooks};
 use nexus_fs::{Zone, ZoneConfig};
 use nexus_kernel::Result;
 use nexus_knowledge::{Knowledge, Means};
@@ -31,6 +32,7 @@ pub(crate) struct Environment {
     pub rates: Option<Arc<Rates>>,
     masters: MasterKeys,
     means: Option<Means>,
+    automation: nexus_automation::Means,
     provider: Option<Arc<dyn IdentityProvider>>,
     public_url: Option<String>,
     origins: Vec<String>,
@@ -49,8 +51,12 @@ impl Environment {
             .as_ref()
             .map(|given| drivers::provider(given, &clock));
         let entropy: Arc<dyn Entropy> = Arc::new(SystemEntropy);
+        let means = drivers::knowledge::means(config, Arc::clone(&entropy))?;
+        let mut automation = drivers::automation::means(config, &clock, &entropy)?;
+        automation.model.clone_from(&means.model);
         Ok(Self {
-            means: drivers::knowledge::means(config, Arc::clone(&entropy))?,
+            means: (config.search.memory_bytes > 0).then_some(means),
+            automation,
             entropy,
             rates: None,
             masters: masters.transpose()?.unwrap_or_default(),
@@ -64,6 +70,9 @@ impl Environment {
 
 /// Dropped in this order.
 pub(crate) struct OpenZone {
+    /// None where the zone is only read.
+    automation: Option<Arc<Automation>>,
+    people: People,
     knowledge: Option<Arc<Knowledge>>,
     indexes_at_start: bool,
     shares: Arc<Shares>,
@@ -129,7 +138,9 @@ impl OpenZone {
             .as_deref()
             .and_then(|folder| drivers::derived_store(config, folder));
         let means = environment.means.clone().filter(|_| !drivers.are_followed);
-        Ok(Self {
+        let mut open = Self {
+            automation: None,
+            people: People::new(keys.clone(), environment.provider.clone())?,
             knowledge: means.map(|means| Arc::new(Knowledge::new(&zone, means, store))),
             indexes_at_start: config.search.at_start && name == ROOT_ZONE,
             shares: shares.await?,
@@ -140,7 +151,27 @@ impl OpenZone {
             zone,
             drivers,
             folder,
-        })
+        };
+        Box::pin(open.open_automation(environment)).await?;
+        Ok(open)
+    }
+
+    /// Before any door or mount, so that nothing gets past a hook.
+    async fn open_automation(&mut self, environment: &Environment) -> Result<()> {
+        if self.drivers.are_followed {
+            return Hooks::check_none_reads(&self.zone).await;
+        }
+        let ground = Ground {
+            zone: self.zone.clone(),
+            name: self.parts.zone.clone(),
+            people: self.people.clone(),
+            vault: Arc::clone(&self.vault),
+            knowledge: self.knowledge.clone(),
+            means: environment.automation.clone(),
+        };
+        self.automation = Some(Arc::new(Automation::open(ground).await?));
+        self.drivers.carry(environment.automation.counts.clone());
+        Ok(())
     }
 
     /// Starts what only a zone with doors needs.
@@ -149,12 +180,13 @@ impl OpenZone {
         environment: &Environment,
     ) -> Result<(App, Services)> {
         let by_key = Arc::new(KeyAuthorizer::new(&self.parts.zone));
-        let people = People::new(self.keys.clone(), environment.provider.clone())?;
+        let people = self.people.clone();
         let mut services = Services::default();
         services.links = Some(Arc::new(
             Links::open(people.clone(), Arc::clone(&self.shares)).await?,
         ));
         services.people = Some(people);
+        services.automation.clone_from(&self.automation);
         services.knowledge.clone_from(&self.knowledge);
         if let Some(knowledge) = self.knowledge.as_ref().filter(|_| self.indexes_at_start) {
             knowledge.start()?;
@@ -188,11 +220,15 @@ impl OpenZone {
 
     /// Everything is closed, whatever fails on the way; the first error is returned.
     pub(crate) async fn close(self) -> Result<()> {
+        if let Some(automation) = self.automation {
+            automation.close().await;
+        }
         if let Some(knowledge) = self.knowledge {
             knowledge.close().await;
         }
         let closed = self.zone.close().await;
         drop((
+            self.people,
             self.shares,
             self.vault,
             self.keys,

@@ -13,6 +13,7 @@ mod credentials;
 mod files;
 mod finding;
 mod history;
+mod hooks;
 mod keeping;
 mod learning;
 mod links;
@@ -23,7 +24,9 @@ mod records;
 mod sharing;
 mod skills;
 mod stores;
+mod subscriptions;
 mod undo;
+mod workflows;
 mod zones;
 
 /// A noun or a request that travels as a message.
@@ -86,7 +89,7 @@ macro_rules! as_they_are {
     )*};
 }
 
-as_they_are!(String, Bytes, bool, u32, u64, f64);
+as_they_are!(String, Bytes, bool, i32, u32, u64, f64);
 
 impl Field<u64> for Revision {
     fn give(self) -> u64 {
@@ -332,6 +335,10 @@ enumerations! {
 }
 
 lists! {
+    Hook = ListHooksResponse { hooks };
+    PluginInfo = ListPluginsResponse { plugins };
+    Subscription = ListWebhooksResponse { webhooks };
+    Workflow = ListWorkflowsResponse { workflows };
     Version = VersionsResponse { versions };
     Duplicates = DuplicatesResponse { sets };
     RetentionPolicy = ListRetentionResponse { policies };

@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use nexus_api::Refusal;
+use nexus_automation::Automation;
 use nexus_fs::{Session, Zone};
 use nexus_kernel::{Error, Result};
 use nexus_knowledge::{Asker, Knowledge};
@@ -22,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 use crate::audit::Reason;
 use crate::handles::Handles;
 use crate::metrics::{Gauges, Metrics};
-use crate::sandboxes::Sandboxes;
+use crate::sandboxes::{ForWorkflows, Sandboxes};
 use crate::tls::Tls;
 use crate::zones::Zones;
 
@@ -55,6 +56,8 @@ pub struct Services {
     pub records: Option<Arc<Records>>,
     /// Search, memories and contexts.
     pub knowledge: Option<Arc<Knowledge>>,
+    /// Workflows, webhooks, exporters and hooks. It is started with the doors, and closed by whoever opened it.
+    pub automation: Option<Arc<Automation>>,
     /// Roles, groups and relations.
     pub shares: Option<Arc<Shares>>,
     /// Users, agents and sessions.
@@ -91,6 +94,13 @@ impl Services {
         offered(
             self.knowledge.as_deref(),
             "this server has no index for search and memories; give it room by its setting `search.memory`",
+        )
+    }
+
+    pub(crate) fn automation(&self) -> Result<&Automation> {
+        offered(
+            self.automation.as_deref(),
+            "this server has no workflows, webhooks and hooks; run a node for them",
         )
     }
 
@@ -202,6 +212,16 @@ impl Shared {
             buffers: Arc::clone(&self.buffers),
             root: Some(Arc::downgrade(&self.0)),
         }))
+    }
+
+    /// Lets what happens by itself go on.
+    pub(crate) fn start_automation(&self) {
+        if let Some(automation) = &self.services.automation {
+            let zone = Arc::downgrade(&self.0);
+            automation.start(Some(Arc::new(ForWorkflows(move || {
+                zone.upgrade().map(Self)
+            }))));
+        }
     }
 
     /// That of the root zone, if this is another.

@@ -17,6 +17,7 @@ pub(crate) const OIDC: &str = "/auth/oidc";
 pub(crate) const CALLBACK: &str = "/auth/callback";
 pub(crate) const AUTHZEN_CONFIGURATION: &str = "/.well-known/authzen-configuration";
 pub(crate) const LINKS: &str = "/links/";
+const TRIGGERS: &str = "/triggers/";
 
 pub(crate) const SESSION: &str = "nexus_session";
 /// Kept while the browser is at the provider.
@@ -35,6 +36,7 @@ pub(crate) fn needs_no_key(path: &str) -> bool {
     open.contains(&path)
         || path.strip_prefix("/nexus.v1.") == Some(SignIn::ROW.method)
         || path.starts_with(LINKS)
+        || path.starts_with(TRIGGERS)
 }
 
 pub(crate) fn bearer(headers: &HeaderMap) -> Option<&str> {

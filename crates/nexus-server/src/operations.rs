@@ -22,6 +22,7 @@ use crate::app::Shared;
 use crate::once::Once;
 use crate::wrong_json::in_words;
 
+mod automation;
 mod care;
 mod catalog;
 mod changes;
@@ -105,6 +106,7 @@ pub(crate) struct Answer {
 pub(crate) static TABLE: LazyLock<Vec<Arc<Served>>> = LazyLock::new(|| {
     let mut table = Table(Vec::new());
     files::serve(&mut table);
+    automation::serve(&mut table);
     changes::serve(&mut table);
     metadata::serve(&mut table);
     history::serve(&mut table);

@@ -31,6 +31,7 @@ mod parameters;
 mod problem;
 mod range;
 mod source;
+pub(crate) mod triggers;
 mod uploads;
 
 pub(crate) use conditions::not_modified;

@@ -39,6 +39,7 @@ pub(crate) fn routes(shared: Shared) -> Router {
         .merge(authzen::router())
         .merge(browsers::router())
         .merge(rest::links::router())
+        .merge(rest::triggers::router())
         .merge(grpc::router(&shared, &TABLE))
         .layer(middleware::from_fn_with_state(shared.clone(), require_key));
     let all = Router::new()

@@ -15,9 +15,11 @@ use tokio_util::sync::CancellationToken;
 use crate::app::Shared;
 
 mod runner;
+mod workflows;
 
 pub use runner::Runner;
 pub(crate) use runner::{Bearer, Code, Ran};
+pub(crate) use workflows::ForWorkflows;
 
 const OF_NODE_MAX: usize = 64;
 const OF_CALLER_MAX: usize = 8;

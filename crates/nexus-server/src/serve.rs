@@ -92,6 +92,7 @@ async fn serve_all(
     let silence_max = app.limits.silence_max;
     let permits = Arc::new(Semaphore::new(app.limits.connections_max));
     let shared = Shared::new(app, services);
+    shared.start_automation();
     let port = Arc::new(Port {
         router: routes(shared.clone()),
         root: shared.clone(),

@@ -350,6 +350,7 @@ impl Zones {
         let begun = Instant::now();
         let (app, services) = self.host.open(&*self.list.find(name)?).await?;
         let doors = Doors::new(root.beside(app, services), begun.elapsed());
+        doors.shared.start_automation();
         self.open.write().insert(name.to_owned(), doors.clone());
         Ok(doors)
     }

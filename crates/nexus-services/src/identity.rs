@@ -37,8 +37,7 @@ mod shelf;
 mod store;
 mod users;
 
-pub use people::People;
-pub(crate) use people::Voucher;
+pub use people::{People, Voucher};
 pub(crate) use secret::random_text;
 pub use secret::zone_of_key;
 pub use sessions::csrf_token;

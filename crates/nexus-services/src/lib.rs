@@ -19,7 +19,7 @@ pub mod links;
 mod prefix;
 pub mod rates;
 pub mod records;
-mod register;
+pub mod register;
 pub mod sharing;
 pub mod task;
 pub mod vault;

@@ -16,7 +16,7 @@ const ENTRIES_MAX: usize = 10_000;
 const ENTRY_BYTES_MAX: usize = 32 << 10;
 
 /// What a register holds.
-pub(crate) trait Registered: Serialize + DeserializeOwned + Send + Sync + 'static {
+pub trait Registered: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// Whose rows they are; its name is their plural.
     const SERVICE: Service;
     /// What one is called in errors.
@@ -26,14 +26,15 @@ pub(crate) trait Registered: Serialize + DeserializeOwned + Send + Sync + 'stati
 type Entries<T> = BTreeMap<String, Arc<T>>;
 
 /// This process is the only one that writes it.
-pub(crate) struct Register<T> {
+pub struct Register<T> {
     rows: Arc<dyn ServiceRows>,
     entries: Arc<ArcSwap<Entries<T>>>,
     turns: Arc<Mutex<()>>,
 }
 
 impl<T: Registered> Register<T> {
-    pub(crate) async fn open(settings: &dyn Settings) -> Result<Self> {
+    /// Reads all of them.
+    pub async fn open(settings: &dyn Settings) -> Result<Self> {
         let rows = settings.rows(T::SERVICE);
         let rows = rows.ok_or_else(|| Error::unsupported("this takes the settings of a zone"))?;
         let mut entries = Entries::new();
@@ -63,15 +64,18 @@ impl<T: Registered> Register<T> {
         })
     }
 
-    pub(crate) fn all(&self) -> Arc<Entries<T>> {
+    /// By name.
+    pub fn all(&self) -> Arc<Entries<T>> {
         self.entries.load_full()
     }
 
-    pub(crate) fn get(&self, name: &str) -> Option<Arc<T>> {
+    /// One, if there is such.
+    pub fn get(&self, name: &str) -> Option<Arc<T>> {
         self.entries.load().get(name).cloned()
     }
 
-    pub(crate) fn find(&self, name: &str) -> Result<Arc<T>> {
+    /// One, or `NotFound`.
+    pub fn find(&self, name: &str) -> Result<Arc<T>> {
         self.get(name).ok_or_else(|| Self::missing(name))
     }
 
@@ -84,7 +88,7 @@ impl<T: Registered> Register<T> {
     }
 
     /// Stores what `make` answers. No other change comes between the two.
-    pub(crate) async fn put(
+    pub async fn put(
         &self,
         who: &Context,
         name: &str,
@@ -94,7 +98,8 @@ impl<T: Registered> Register<T> {
         Ok(stored.expect("there is what was made"))
     }
 
-    pub(crate) async fn remove(&self, who: &Context, name: &str) -> Result<()> {
+    /// Forgets one.
+    pub async fn remove(&self, who: &Context, name: &str) -> Result<()> {
         self.change(who, name, || Ok(None)).await.map(drop)
     }
 
@@ -154,13 +159,13 @@ impl<T: Registered> Register<T> {
 }
 
 /// The beginning of a text from outside, safe to print.
-pub(crate) fn shown(text: &str) -> String {
+pub fn shown(text: &str) -> String {
     let beginning: String = text.chars().take(200).collect();
     beginning.escape_debug().to_string()
 }
 
 /// Checks a name that stands in addresses, and in the names of folders.
-pub(crate) fn check_label(noun: &'static str, name: &str) -> Result<()> {
+pub fn check_label(noun: &'static str, name: &str) -> Result<()> {
     let is_plain = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-');
     if (1..=63).contains(&name.len()) && name.bytes().all(is_plain) && !name.starts_with('-') {
         return Ok(());

@@ -45,6 +45,15 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
             RANKING,
             "nexus-fs",
         ],
+        "nexus-automation" => &[
+            KERNEL,
+            API,
+            SERVICE_API,
+            TEXT,
+            "nexus-fs",
+            "nexus-knowledge",
+            "nexus-services",
+        ],
         TESTKIT => &[KERNEL, SERVICE_API, STORE_API, "nexus-fs"],
         "nexus-fuse" | "nexus-mcp" => &[KERNEL, SERVICE_API, "nexus-fs"],
         "nexus-server" => &[
@@ -52,6 +61,7 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
             API,
             SERVICE_API,
             ARCHIVE,
+            "nexus-automation",
             "nexus-fs",
             "nexus-knowledge",
             "nexus-services",
@@ -87,7 +97,8 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
 struct Unplaced;
 
 /// Crates whose own tests run on a real driver.
-const TESTED_ON_DRIVERS: [&str; 6] = [
+const TESTED_ON_DRIVERS: [&str; 7] = [
+    "nexus-automation",
     "nexus-knowledge",
     "nexus-fs",
     "nexus-services",

@@ -101,7 +101,7 @@ settings! {
     SEARCH_MODEL: "search.model" = "";
     /// Where its key is: file:PATH, env:VARIABLE or command:LINE. None if empty.
     SEARCH_KEY: "search.key" = "";
-    /// The address of a language model that reflects on trajectories, with the interface of OpenAI (in
+    /// The address of a language model for reflection and workflows, with the interface of OpenAI (in
     /// builds that have it). None if empty.
     MODEL_URL: "model.url" = "";
     /// Which of the models at that address.
@@ -171,6 +171,14 @@ settings! {
     /// For whom the mount's changes are made, user:ID or agent:ID, in the operation log. Nobody
     /// else if empty.
     MOUNT_AS: "mount.as" = "";
+    /// Whom webhooks, hooks and workflows may ask over HTTP, separated by commas: public (all whose addresses
+    /// are public), names like api.example.com, *.example.com or localhost:9000, nets like 10.0.0.0/8, or none.
+    OUTBOUND_HOSTS: "outbound.hosts" = "public";
+    /// The message brokers that administrators may export changes to (in builds that have them), like
+    /// nats://localhost:4222, separated by commas.
+    OUTBOUND_BROKERS: "outbound.brokers" = "";
+    /// A folder of programs that administrators may name as hooks. They run as this user. None if empty.
+    HOOKS_PROGRAMS: "hooks.programs" = "";
     /// Who may run code in sandboxes, which is on this machine, as this user and with its network:
     /// nobody, admins (of the root zone) or writers (every key that may change files).
     SANDBOXES_FOR: "sandboxes.for" = "nobody";

@@ -11,8 +11,8 @@ use crate::config::Config;
 
 const PARSER: &str = "nexus-node";
 
-/// None if there is to be no search. Reads the keys of the models, and asks none of them yet.
-pub(crate) fn means(config: &Config, entropy: Arc<dyn Entropy>) -> Result<Option<Means>> {
+/// Reads the keys of the models, and asks none of them yet.
+pub(crate) fn means(config: &Config, entropy: Arc<dyn Entropy>) -> Result<Means> {
     let search = &config.search;
     // This very program, even after an upgrade has replaced its file.
     let is_parser = std::env::current_exe().is_ok_and(|own| own.ends_with(PARSER));
@@ -27,5 +27,5 @@ pub(crate) fn means(config: &Config, entropy: Arc<dyn Entropy>) -> Result<Option
     );
     means.skipped.clone_from(&search.skipped);
     super::models::add_to(&mut means, search)?;
-    Ok((search.memory_bytes > 0).then_some(means))
+    Ok(means)
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use nexus_kernel::{Error, Result};
-use nexus_mcp::{Offered, Operations};
+use nexus_mcp::{Offered, Operations, WorkflowTool};
 use nexus_service_api::Context;
 use serde_json::{Map, Value};
 
@@ -52,6 +52,31 @@ impl Operations for Catalog {
                 reason,
             );
         }
+    }
+
+    fn workflows<'a>(&'a self, context: &'a Context) -> BoxFuture<'a, Vec<WorkflowTool>> {
+        Box::pin(async {
+            let Some(automation) = &self.0.services.automation else {
+                return Vec::new();
+            };
+            let tools = automation
+                .workflows
+                .tools(&self.0.files(context.clone()))
+                .await
+                .into_iter();
+            let told = |nexus_automation::WorkflowTool {
+                            name,
+                            workflow,
+                            description,
+                            inputs,
+                        }| WorkflowTool {
+                name,
+                workflow,
+                description,
+                inputs,
+            };
+            tools.map(told).collect()
+        })
     }
 
     fn call(

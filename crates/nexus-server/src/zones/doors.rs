@@ -89,6 +89,12 @@ impl Doors {
             && sandboxes.is_none_or(|sandboxes| !sandboxes.has_any_in(&self.shared.app.zone_id))
             && self.used_until.lock().elapsed() >= time
             && self.shared.handles.is_unused()
+            && !self
+                .shared
+                .services
+                .automation
+                .as_ref()
+                .is_some_and(|it| it.workflows.are_busy())
             && self.shared.app.zone.stats().feeds == 0
     }
 }

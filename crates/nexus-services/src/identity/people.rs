@@ -28,13 +28,16 @@ pub struct People {
 }
 
 /// Whose rights something goes by that outlasts the request which made it.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Voucher {
+pub enum Voucher {
+    /// By its public id.
     Key(String),
     /// Of who was signed in: it does not end with the session.
     User {
+        /// Of the account.
         name: String,
+        /// Tells it from a later account of that name.
         deletions: u32,
     },
 }
@@ -65,7 +68,8 @@ impl People {
     }
 
     /// None for who has neither a key nor an account of this zone.
-    pub(crate) fn voucher(&self, who: &Principal) -> Option<Voucher> {
+    #[must_use]
+    pub fn voucher(&self, who: &Principal) -> Option<Voucher> {
         let key_id = who.key_id.as_deref()?;
         if key_id == account_id(&who.zone, &who.id)
             || is_session(&self.keys.store.find(key_id).ok()?.record.info)
@@ -79,7 +83,8 @@ impl People {
     }
 
     /// Who that is now; none if they are kept out.
-    pub(crate) fn bearer(&self, voucher: &Voucher) -> Option<Principal> {
+    #[must_use]
+    pub fn bearer(&self, voucher: &Voucher) -> Option<Principal> {
         match voucher {
             Voucher::Key(key_id) => {
                 let table = self.keys.store.table.load();

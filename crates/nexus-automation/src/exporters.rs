@@ -1,0 +1,173 @@
+//! The changes of a zone, published to a message broker: in order, and each at least once with the same id.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_api::{CreateExporter, ExporterList, Subscription};
+use nexus_fs::{JournalEdits, Session};
+use nexus_kernel::{Durability, Error, Result};
+use nexus_service_api::{Message, Service, Topic};
+use nexus_services::register::{Register, Registered, check_label};
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+
+use crate::ground::{Ground, decode, encode};
+use crate::subscription::{Events, Position, Status, Subscribed, Tasks, taken};
+
+const EXPORTERS_MAX: usize = 16;
+/// Published at a time.
+const MESSAGES_MAX: usize = 256;
+
+#[derive(Serialize, Deserialize)]
+struct Exporter(Subscribed);
+
+impl Registered for Exporter {
+    const SERVICE: Service = Service {
+        name: "exporters",
+        secret: true,
+    };
+    const NOUN: &'static str = "exporter";
+}
+
+/// The exporters of a zone. All of this is for administrators.
+pub struct Exporters {
+    ground: Arc<Ground>,
+    all: Register<Exporter>,
+    tasks: Tasks,
+}
+
+impl Exporters {
+    pub(crate) async fn open(ground: &Arc<Ground>) -> Result<Self> {
+        Ok(Self {
+            ground: Arc::clone(ground),
+            all: Register::open(&*ground.zone.settings()).await?,
+            tasks: Tasks::default(),
+        })
+    }
+
+    pub(crate) fn start(&self) {
+        for (name, exporter) in self.all.all().iter() {
+            self.follow(name, Arc::clone(exporter));
+        }
+    }
+
+    pub(crate) async fn close(&self) {
+        self.tasks.stop_all().await;
+    }
+
+    fn follow(&self, name: &str, exporter: Arc<Exporter>) {
+        let ground = Arc::clone(&self.ground);
+        self.tasks.start(name, move |status| {
+            export(Arc::clone(&ground), Arc::clone(&exporter), status)
+        });
+    }
+
+    /// Makes one, if its broker can be reached.
+    pub async fn create(&self, files: &Session, ask: CreateExporter) -> Result<Subscription> {
+        files.check_administers().await?;
+        check_label(Exporter::NOUN, &ask.name)?;
+        let subscribed = Subscribed {
+            id: self.ground.random_id(),
+            url: ask.url.trim().to_owned(),
+            paths: ask.paths,
+            kinds: ask.kinds,
+            actor: ask.actor,
+            owner: self.ground.owner(files)?,
+            since: ask.after.unwrap_or(files.revision().await?).0,
+        };
+        subscribed.check(files).await?;
+        connect(&self.ground, &subscribed.url).await?;
+        let new = || match self.all.all() {
+            all if all.contains_key(&ask.name) => Err(taken(Exporter::NOUN, &ask.name)),
+            all if all.len() >= EXPORTERS_MAX => {
+                Err(Error::limit("a zone has at most 16 exporters; remove one"))
+            }
+            _ => Ok(Exporter(subscribed)),
+        };
+        let exporter = self.all.put(files.context(), &ask.name, new).await?;
+        self.follow(&ask.name, Arc::clone(&exporter));
+        Ok(exporter.0.told(&ask.name, Status::default()))
+    }
+
+    /// Which there are.
+    pub async fn list(&self, files: &Session) -> Result<ExporterList> {
+        files.check_administers().await?;
+        let all = self.all.all();
+        let told = all
+            .iter()
+            .map(|(name, one)| one.0.told(name, self.tasks.status(name)));
+        Ok(ExporterList {
+            exporters: told.collect(),
+        })
+    }
+
+    /// Ends one.
+    pub async fn remove(&self, files: &Session, name: &str) -> Result<Subscription> {
+        files.check_administers().await?;
+        let (exporter, status) = (self.all.find(name)?, self.tasks.status(name));
+        self.all.remove(files.context(), name).await?;
+        self.tasks.stop(name).await;
+        let mut edits = JournalEdits::default();
+        edits.remove(&exporter.entry());
+        self.ground
+            .zone
+            .journal()
+            .commit(edits, Durability::Relaxed)
+            .await?;
+        Ok(exporter.0.told(name, status))
+    }
+}
+
+impl Exporter {
+    /// Where its position is.
+    fn entry(&self) -> String {
+        format!("exporters/{}", self.0.id)
+    }
+}
+
+async fn connect(ground: &Ground, url: &str) -> Result<Arc<dyn Topic>> {
+    let brokers = ground.means.brokers.as_ref().ok_or_else(|| {
+        Error::unsupported(
+            "this node exports to no broker; name one in its setting `outbound.brokers`",
+        )
+    })?;
+    brokers.connect(url).await
+}
+
+async fn export(
+    ground: Arc<Ground>,
+    exporter: Arc<Exporter>,
+    status: Arc<Mutex<Status>>,
+) -> Result<()> {
+    let (journal, Exporter(of)) = (ground.zone.journal(), &*exporter);
+    let stored = journal.get(&exporter.entry()).await?;
+    let mut stored = stored.map_or(Ok(Position::after(of.since)), |entry| decode(&entry))?;
+    status.lock().revision = Some(stored.revision());
+    let topic = connect(&ground, &of.url).await?;
+    let mut events = Events::open(&ground, of, stored, &status).await?;
+    loop {
+        let (position, has_sent) = match events.fill(Duration::from_secs(5)).await? {
+            Some(idle) => (idle, false),
+            None => {
+                let next: Vec<_> = events
+                    .unsent
+                    .drain(..events.unsent.len().min(MESSAGES_MAX))
+                    .collect();
+                let message = |(_, event): &(_, serde_json::Value)| Message {
+                    id: format!("{}-{}", of.id, event["id"].as_str().unwrap_or_default()),
+                    body: encode(event),
+                };
+                topic.publish(next.iter().map(message).collect()).await?;
+                (next.last().map_or(stored, |(after, _)| *after), true)
+            }
+        };
+        if has_sent || position.is_far_from(stored) {
+            let mut edits = JournalEdits::default();
+            edits.put(&exporter.entry(), encode(&position));
+            journal.commit(edits, Durability::Relaxed).await?;
+            stored = position;
+        }
+        let mut status = status.lock();
+        (status.revision, status.problem) = (Some(position.revision()), None);
+    }
+}

@@ -1,0 +1,189 @@
+//! Hooks: who has set up which. [`table`] calls them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_api::{AddHook, HookFailure, HookTime};
+use nexus_fs::{Session, Zone};
+use nexus_kernel::{Error, Result};
+use nexus_service_api::Service;
+use nexus_services::register::{Register, Registered, check_label};
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::ground::Ground;
+use crate::signing::Secret;
+use crate::subscription::taken;
+
+mod endpoint;
+mod plugins;
+mod table;
+
+use endpoint::Endpoint;
+use plugins::Installed;
+use table::{Hook, Table, Target};
+
+const HOOKS_MAX: usize = 100;
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// When a hook is called, and how.
+#[derive(Clone, Serialize, Deserialize)]
+struct Rule {
+    when: HookTime,
+    actions: Vec<String>,
+    paths: Vec<String>,
+    order: i32,
+    timeout: Duration,
+    on_failure: HookFailure,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Added {
+    rule: Rule,
+    endpoint: Endpoint,
+}
+
+impl Registered for Added {
+    const SERVICE: Service = Service {
+        name: "hooks",
+        secret: true,
+    };
+    const NOUN: &'static str = "hook";
+}
+
+/// The hooks and plugins of a zone. Administrators set them up.
+pub struct Hooks {
+    ground: Arc<Ground>,
+    added: Register<Added>,
+    installed: Register<Installed>,
+    plugins: Mutex<plugins::Loaded>,
+    table: Arc<Table>,
+    telling: Mutex<Option<AbortOnDropHandle<()>>>,
+    /// Held from a change of a row until the table has it.
+    changing: tokio::sync::Mutex<()>,
+}
+
+impl Hooks {
+    pub(crate) async fn open(ground: &Arc<Ground>) -> Result<Self> {
+        let (settings, (table, telling)) = (
+            ground.zone.settings(),
+            Table::new(Arc::clone(&ground.means.counts)),
+        );
+        let hooks = Self {
+            ground: Arc::clone(ground),
+            added: Register::open(&*settings).await?,
+            installed: Register::open(&*settings).await?,
+            plugins: Mutex::default(),
+            table,
+            telling: Mutex::new(Some(AbortOnDropHandle::new(tokio::spawn(telling)))),
+            changing: tokio::sync::Mutex::default(),
+        };
+        for (name, added) in hooks.added.all().iter() {
+            hooks.table.replace(name, vec![hooks.hook(name, added)?]);
+        }
+        hooks.load_plugins().await?;
+        ground.zone.intercept(hooks.table.clone())?;
+        Ok(hooks)
+    }
+
+    /// Refuses a zone that is only read here, if hooks are to hear of reads: they run where it is changed.
+    ///
+    /// # Errors
+    ///
+    /// `Unsupported`; whatever the stores answer.
+    pub async fn check_none_reads(zone: &Zone) -> Result<()> {
+        let added = Register::<Added>::open(&*zone.settings()).await?.all();
+        let installed = Register::<Installed>::open(&*zone.settings()).await?.all();
+        let mut rules = added
+            .values()
+            .map(|one| &one.rule)
+            .chain(installed.values().flat_map(|one| &one.rules));
+        match rules.any(|rule| rule.actions.iter().any(|action| action == table::READ)) {
+            true => Err(Error::unsupported(
+                "a zone with hooks on reads is read where it is served",
+            )),
+            false => Ok(()),
+        }
+    }
+
+    pub(crate) async fn close(&self) {
+        let telling = self.telling.lock().take();
+        if let Some(telling) = telling {
+            telling.abort();
+            drop(telling.await);
+        }
+        self.table.close();
+    }
+
+    fn hook(&self, name: &str, added: &Added) -> Result<Arc<Hook>> {
+        let target = Target::Endpoint(Arc::clone(&self.ground), added.endpoint.clone());
+        Hook::new(name.to_owned(), added.rule.clone(), target)
+    }
+
+    /// Adds one, and tells the secret of one with an address.
+    pub async fn add(&self, files: &Session, ask: AddHook) -> Result<nexus_api::Hook> {
+        files.check_administers().await?;
+        check_label(Added::NOUN, &ask.name)?;
+        let endpoint = match (ask.url, ask.program) {
+            (Some(url), None) => Endpoint::Address {
+                url: url.trim().to_owned(),
+                secret: Secret::new(&self.ground),
+            },
+            (None, Some(name)) => Endpoint::Program(name),
+            _ => {
+                return Err(Error::invalid(
+                    "a hook has either an address or a program; give one of them",
+                ));
+            }
+        };
+        endpoint.check(&self.ground)?;
+        let rule = Rule {
+            when: ask.when,
+            actions: ask.actions,
+            paths: ask.paths,
+            order: ask.order,
+            timeout: ask.timeout_ms.map_or(TIMEOUT, Duration::from_millis),
+            on_failure: ask.on_failure,
+        };
+        let added = Added { rule, endpoint };
+        let (hook, secret) = (self.hook(&ask.name, &added)?, added.endpoint.secret());
+        let new = || match self.added.all() {
+            all if all.contains_key(&ask.name) => Err(taken(Added::NOUN, &ask.name)),
+            all if all.len() >= HOOKS_MAX => {
+                Err(Error::limit("a zone has at most 100 hooks; remove some"))
+            }
+            _ => Ok(added),
+        };
+        let _alone = self.changing.lock().await;
+        self.added.put(files.context(), &ask.name, new).await?;
+        self.table.replace(&ask.name, vec![Arc::clone(&hook)]);
+        Ok(nexus_api::Hook {
+            secret,
+            ..hook.told()
+        })
+    }
+
+    /// All, with those of plugins, in the order in which they are called.
+    pub async fn list(&self, files: &Session) -> Result<Vec<nexus_api::Hook>> {
+        files.check_administers().await?;
+        Ok(self.table.all().iter().map(|hook| hook.told()).collect())
+    }
+
+    /// Ends one.
+    pub async fn remove(&self, files: &Session, name: &str) -> Result<nexus_api::Hook> {
+        files.check_administers().await?;
+        let _alone = self.changing.lock().await;
+        let hook = self.hook(name, &*self.added.find(name)?)?;
+        self.added.remove(files.context(), name).await?;
+        self.table.replace(name, Vec::new());
+        Ok(hook.told())
+    }
+}
+
+/// The zone holds the table, and its hooks hold the zone.
+impl Drop for Hooks {
+    fn drop(&mut self) {
+        self.table.close();
+    }
+}

@@ -1,0 +1,221 @@
+//! Hooks outside the node: both kinds are told and answer the same JSON.
+
+use std::io;
+use std::path::PathBuf;
+use std::process::Stdio;
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use nexus_kernel::{Error, Result};
+use nexus_service_api::{HookCall, Verdict};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
+use tokio::process::Command;
+use tokio::sync::Semaphore;
+
+use crate::ground::{Ground, encode};
+use crate::signing::{Letter, Secret};
+
+const ANSWER_BYTES_MAX: usize = 8 << 20;
+/// The exit status by which a program refuses.
+const REFUSES: i32 = 2;
+
+/// Of all zones.
+static PROGRAMS: Semaphore = Semaphore::const_new(32);
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Endpoint {
+    Address {
+        url: String,
+        secret: Secret,
+    },
+    /// By its name in the node's folder for them.
+    Program(String),
+}
+
+/// A key that is misspelt must not let pass what was to be refused.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Answer {
+    refuse: Option<String>,
+    content: Option<String>,
+    content_base64: Option<String>,
+}
+
+impl Endpoint {
+    pub(super) fn check(&self, ground: &Ground) -> Result<()> {
+        match self {
+            Self::Address { url, .. } => ground.means.http.check(url),
+            Self::Program(name) => program(ground, name).map(drop),
+        }
+    }
+
+    pub(super) fn secret(&self) -> Option<String> {
+        match self {
+            Self::Address { secret, .. } => Some(secret.reveal()),
+            Self::Program(_) => None,
+        }
+    }
+
+    pub(super) async fn call(
+        &self,
+        ground: &Ground,
+        call: &HookCall,
+        timeout: Duration,
+    ) -> Result<Verdict> {
+        let body = question(&ground.name, call);
+        let answer = match self {
+            Self::Address { url, secret } => {
+                let (id, content_type) =
+                    (&format!("hook_{}", ground.random_id()), "application/json");
+                let letter = Letter {
+                    url,
+                    id,
+                    content_type,
+                    body,
+                    timeout,
+                    answer_bytes_max: ANSWER_BYTES_MAX,
+                };
+                let answer = ground
+                    .means
+                    .http
+                    .send(letter.signed(ground.now(), [secret]))
+                    .await?;
+                if !answer.is_success() {
+                    return Err(Error::unavailable(format!(
+                        "it answered with status {}",
+                        answer.status
+                    )));
+                }
+                answer.body
+            }
+            Self::Program(name) => {
+                let ran = run(program(ground, name)?, &body).await;
+                let (status, output, errors) = ran.map_err(|why| {
+                    Error::unavailable("its program cannot be run").with("cause", why)
+                })?;
+                let errors = String::from_utf8_lossy(&errors);
+                match status.code() {
+                    Some(0) => output.into(),
+                    Some(REFUSES) => return Ok(Verdict::Refuse(errors.into_owned())),
+                    _ => {
+                        return Err(
+                            Error::unavailable(format!("its program ended with {status}"))
+                                .with("cause", errors.trim()),
+                        );
+                    }
+                }
+            }
+        };
+        match call.before {
+            true => verdict(&answer),
+            false => Ok(Verdict::Allow),
+        }
+    }
+}
+
+fn question(zone: &str, call: &HookCall) -> Bytes {
+    let mut question = json!({
+        "when": if call.before { "before" } else { "after" },
+        "action": call.action,
+        "zone": zone,
+        "path": call.path,
+        "old_path": call.old_path,
+        "actor": call.actor,
+        "size": call.size,
+    });
+    match call
+        .content
+        .as_deref()
+        .map(|bytes| (bytes, str::from_utf8(bytes)))
+    {
+        Some((_, Ok(text))) => question["content"] = text.into(),
+        Some((bytes, Err(_))) => question["content_base64"] = STANDARD.encode(bytes).into(),
+        None => {}
+    }
+    encode(&question)
+}
+
+fn verdict(answer: &[u8]) -> Result<Verdict> {
+    if answer.trim_ascii().is_empty() {
+        return Ok(Verdict::Allow);
+    }
+    let unreadable = || {
+        Error::invalid(
+            "its answer is neither empty nor JSON with `refuse`, `content` or `content_base64`, within 8 MiB",
+        )
+    };
+    Ok(
+        match serde_json::from_slice(answer).map_err(|_| unreadable())? {
+            Answer {
+                refuse: Some(reason),
+                ..
+            } => Verdict::Refuse(reason),
+            Answer {
+                content: Some(text),
+                ..
+            } => Verdict::Rewrite(text.into()),
+            Answer {
+                content_base64: Some(text),
+                ..
+            } => Verdict::Rewrite(STANDARD.decode(text).map_err(|_| unreadable())?.into()),
+            _ => Verdict::Allow,
+        },
+    )
+}
+
+fn program(ground: &Ground, name: &str) -> Result<PathBuf> {
+    let folder = ground.means.programs.as_ref().ok_or_else(|| {
+        Error::unsupported("this node runs no programs for hooks; give it a folder of them by its setting `hooks.programs`")
+    })?;
+    let program =
+        Some(folder.join(name)).filter(|program| !name.contains('/') && program.is_file());
+    program.ok_or_else(|| {
+        Error::not_found(
+            "the node's folder `hooks.programs` has no such program; give its bare name",
+        )
+        .with("name", name.escape_debug())
+    })
+}
+
+/// Its status, output and errors. Dropped, it kills the program.
+async fn run(
+    program: PathBuf,
+    input: &[u8],
+) -> io::Result<(std::process::ExitStatus, Vec<u8>, Vec<u8>)> {
+    let _turn = PROGRAMS.acquire().await;
+    let mut command = Command::new(program);
+    command.env_clear().envs([
+        ("PATH", "/usr/local/bin:/usr/bin:/bin"),
+        ("LANG", "C.UTF-8"),
+    ]);
+    command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
+    let mut child = command.kill_on_drop(true).spawn()?;
+    let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
+    let feed = async {
+        if let Some(mut stdin) = stdin {
+            // It may end before it has read all.
+            drop(stdin.write_all(input).await);
+        }
+    };
+    let ((), output, errors) = tokio::join!(feed, bounded(stdout), bounded(stderr));
+    Ok((child.wait().await?, output?, errors?))
+}
+
+async fn bounded(output: Option<impl AsyncRead + Unpin>) -> io::Result<Vec<u8>> {
+    let mut kept = Vec::new();
+    if let Some(output) = output {
+        output
+            .take(ANSWER_BYTES_MAX as u64)
+            .read_to_end(&mut kept)
+            .await?;
+    }
+    Ok(kept)
+}

@@ -1,0 +1,287 @@
+//! Calling hooks, in order.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use async_trait::async_trait;
+use bytes::Bytes;
+use nexus_api::{HookFailure, HookTime};
+use nexus_fs::{FEED_PATTERNS_MAX, Intent, Interceptor, PathPattern};
+use nexus_kernel::{Error, Result};
+use nexus_service_api::{HookCall, Verdict};
+use parking_lot::Mutex;
+use tokio::sync::mpsc;
+
+use super::Rule;
+use super::endpoint::Endpoint;
+use super::plugins::Plugged;
+use crate::ground::{Counts, Ground, beginning};
+use crate::yaml::unknown;
+
+pub(super) const READ: &str = "read";
+const ACTIONS: [&str; 6] = ["write", READ, "delete", "mkdir", "copy", "rename"];
+const TIMEOUT_MAX: Duration = Duration::from_secs(30);
+/// Calls after operations that wait for their turn; further ones are dropped, and counted as failures.
+const UNTOLD_MAX: usize = 10_000;
+const REASON_BYTES_MAX: usize = 500;
+
+tokio::task_local! {
+    /// Set while a hook runs: what a plugin reads then calls no hook, or it would call itself.
+    static IN_A_HOOK: ();
+}
+
+pub(super) enum Target {
+    Endpoint(Arc<Ground>, Endpoint),
+    Plugin(Arc<Plugged>),
+}
+
+pub(super) struct Hook {
+    name: String,
+    rule: Rule,
+    patterns: Vec<PathPattern>,
+    target: Target,
+    calls: AtomicU64,
+    failures: AtomicU64,
+    problem: Mutex<Option<String>>,
+}
+
+impl Hook {
+    pub(super) fn new(name: String, rule: Rule, target: Target) -> Result<Arc<Self>> {
+        if let Some(action) = rule
+            .actions
+            .iter()
+            .find(|action| !ACTIONS.contains(&action.as_str()))
+        {
+            return Err(Error::invalid(format!(
+                "unknown action {}",
+                unknown(action, ACTIONS)
+            )));
+        }
+        if rule.actions.is_empty() {
+            return Err(Error::invalid(format!(
+                "name what the hook is called for, of: {}",
+                ACTIONS.join(", ")
+            )));
+        }
+        if rule.timeout.is_zero()
+            || rule.timeout > TIMEOUT_MAX
+            || rule.paths.len() > FEED_PATTERNS_MAX
+        {
+            return Err(Error::invalid(
+                "a hook may take from 1 ms to 30 s, and has at most 64 patterns",
+            ));
+        }
+        let patterns = rule
+            .paths
+            .iter()
+            .map(|glob| Ok(PathPattern::new(glob, "/")?.with_trees()));
+        Ok(Arc::new(Self {
+            name,
+            patterns: patterns.collect::<Result<_>>()?,
+            rule,
+            target,
+            calls: AtomicU64::default(),
+            failures: AtomicU64::default(),
+            problem: Mutex::default(),
+        }))
+    }
+
+    fn wants(&self, when: HookTime, Intent { call, is_of_a_tree }: &Intent) -> bool {
+        let is_at = |path: &String| {
+            let fits = |glob: &PathPattern| {
+                glob.matches(path) || (*is_of_a_tree && glob.may_match_below(path))
+            };
+            self.patterns.is_empty() || self.patterns.iter().any(fits)
+        };
+        self.rule.when == when
+            && self.rule.actions.iter().any(|action| action == call.action)
+            && std::iter::once(&call.path).chain(&call.old_path).any(is_at)
+    }
+
+    async fn call(&self, call: &HookCall) -> Result<Verdict> {
+        self.calls.fetch_add(1, Relaxed);
+        let answer = async {
+            match &self.target {
+                Target::Endpoint(ground, endpoint) => {
+                    endpoint.call(ground, call, self.rule.timeout).await
+                }
+                Target::Plugin(plugin) => plugin.hook(call).await,
+            }
+        };
+        let answer = tokio::time::timeout(self.rule.timeout, IN_A_HOOK.scope((), answer)).await;
+        match answer.map_err(|_| Error::unavailable("it did not answer in time"))?? {
+            Verdict::Rewrite(_) if call.before && call.content.is_none() => Err(Error::invalid(
+                "it answered with a content, and was shown none to rewrite",
+            )),
+            verdict => Ok(verdict),
+        }
+    }
+
+    fn failed(&self, counts: &Counts, error: &Error) {
+        self.failures.fetch_add(1, Relaxed);
+        counts.hooks_failed.fetch_add(1, Relaxed);
+        let problem = beginning(&error.to_string(), REASON_BYTES_MAX).to_owned();
+        if self.problem.lock().replace(problem.clone()).as_ref() != Some(&problem) {
+            tracing::warn!(hook = self.name, problem, "a hook failed");
+        }
+    }
+
+    pub(super) fn told(&self) -> nexus_api::Hook {
+        nexus_api::Hook {
+            name: self.name.clone(),
+            when: self.rule.when,
+            actions: self.rule.actions.clone(),
+            paths: self.rule.paths.clone(),
+            target: match &self.target {
+                Target::Endpoint(
+                    _,
+                    Endpoint::Address { url: target, .. } | Endpoint::Program(target),
+                ) => target.clone(),
+                Target::Plugin(plugin) => plugin.installed.directory.clone(),
+            },
+            order: self.rule.order,
+            timeout_ms: self.rule.timeout.as_millis() as u64,
+            on_failure: self.rule.on_failure,
+            calls: self.calls.load(Relaxed),
+            failures: self.failures.load(Relaxed),
+            problem: self.problem.lock().clone(),
+            secret: None,
+        }
+    }
+}
+
+pub(super) struct Table {
+    hooks: ArcSwap<Vec<Arc<Hook>>>,
+    hears_reads: AtomicBool,
+    hears_changes: AtomicBool,
+    /// Then its hooks are gone, and what they would have been asked is refused.
+    is_closed: AtomicBool,
+    untold: mpsc::Sender<(Arc<Hook>, HookCall)>,
+    counts: Arc<Counts>,
+}
+
+impl Table {
+    /// With the task that makes the calls after operations.
+    pub(super) fn new(counts: Arc<Counts>) -> (Arc<Self>, impl Future<Output = ()>) {
+        let (untold, mut calls) = mpsc::channel(UNTOLD_MAX);
+        let table = Arc::new(Self {
+            hooks: ArcSwap::default(),
+            hears_reads: AtomicBool::default(),
+            hears_changes: AtomicBool::default(),
+            is_closed: AtomicBool::default(),
+            untold,
+            counts: Arc::clone(&counts),
+        });
+        let telling = async move {
+            while let Some((hook, call)) = calls.recv().await {
+                if let Err(error) = hook.call(&call).await {
+                    hook.failed(&counts, &error);
+                }
+            }
+        };
+        (table, telling)
+    }
+
+    pub(super) fn all(&self) -> Arc<Vec<Arc<Hook>>> {
+        self.hooks.load_full()
+    }
+
+    /// Puts these in place of the hook of this name or, if it ends in `/`, of the hooks of that plugin. One caller at a time.
+    pub(super) fn replace(&self, name: &str, mut hooks: Vec<Arc<Hook>>) {
+        let goes =
+            |hook: &Hook| hook.name == name || (name.ends_with('/') && hook.name.starts_with(name));
+        hooks.extend(self.all().iter().filter(|hook| !goes(hook)).cloned());
+        hooks.sort_by(|a, b| (a.rule.order, &a.name).cmp(&(b.rule.order, &b.name)));
+        let actions = || hooks.iter().flat_map(|hook| &hook.rule.actions);
+        self.hears_reads
+            .store(actions().any(|action| action == READ), Relaxed);
+        self.hears_changes
+            .store(actions().any(|action| action != READ), Relaxed);
+        self.hooks.store(Arc::new(hooks));
+    }
+
+    pub(super) fn close(&self) {
+        self.is_closed.store(true, Relaxed);
+        self.hooks.store(Arc::default());
+    }
+}
+
+#[async_trait]
+impl Interceptor for Table {
+    fn is_listening(&self, for_reads: bool) -> bool {
+        match for_reads {
+            true => self.hears_reads.load(Relaxed) && IN_A_HOOK.try_with(|()| ()).is_err(),
+            false => self.hears_changes.load(Relaxed),
+        }
+    }
+
+    fn has_a_say(&self, intent: &Intent) -> bool {
+        self.hooks
+            .load()
+            .iter()
+            .any(|hook| hook.wants(HookTime::Before, intent))
+            || self.is_closed.load(Relaxed)
+    }
+
+    async fn before(&self, mut intent: Intent) -> Result<Option<Bytes>> {
+        let (hooks, mut rewritten) = (self.all(), None);
+        if self.is_closed.load(Relaxed) {
+            return Err(Error::unavailable("the zone is closing; ask again"));
+        }
+        for hook in hooks.iter() {
+            if !hook.wants(HookTime::Before, &intent) {
+                continue;
+            }
+            let refusal = match hook.call(&intent.call).await {
+                Ok(Verdict::Allow) => continue,
+                Ok(Verdict::Rewrite(content)) => {
+                    intent.call.size = content.len() as u64;
+                    rewritten = Some(content);
+                    intent.call.content.clone_from(&rewritten);
+                    continue;
+                }
+                Ok(Verdict::Refuse(reason)) => {
+                    let reason =
+                        beginning(reason.trim(), REASON_BYTES_MAX).replace(char::is_control, " ");
+                    Error::denied(format!("a hook refuses this: {reason}"))
+                }
+                Err(error) => {
+                    hook.failed(&self.counts, &error);
+                    if hook.rule.on_failure == HookFailure::Allow {
+                        continue;
+                    }
+                    Error::unavailable("a hook that has to agree has failed; `nexus hooks list` tells an administrator why").because(error)
+                }
+            };
+            return Err(refusal
+                .with("hook", &hook.name)
+                .with("path", &intent.call.path));
+        }
+        Ok(rewritten)
+    }
+
+    fn after(&self, mut intent: Intent) {
+        intent.call.before = false;
+        for hook in self
+            .hooks
+            .load()
+            .iter()
+            .filter(|hook| hook.wants(HookTime::After, &intent))
+        {
+            if self
+                .untold
+                .try_send((Arc::clone(hook), intent.call.clone()))
+                .is_err()
+            {
+                hook.failed(
+                    &self.counts,
+                    &Error::limit(
+                        "calls were dropped, since it is too slow for them; a webhook loses none",
+                    ),
+                );
+            }
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! Signatures by the specification Standard Webhooks, in its symmetric scheme `v1`.
+
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use hmac::{Hmac, KeyInit, Mac};
+use nexus_service_api::HttpRequest;
+use serde::{Deserialize, Serialize};
+use sha2::Sha256;
+
+use crate::ground::Ground;
+
+/// The key, in Base64.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Secret(String);
+
+impl Secret {
+    pub(crate) fn new(ground: &Ground) -> Self {
+        Self(STANDARD.encode(ground.random::<32>()))
+    }
+
+    /// As verifiers take it.
+    pub(crate) fn reveal(&self) -> String {
+        format!("whsec_{}", self.0)
+    }
+
+    fn sign(&self, id: &str, seconds: i64, body: &[u8]) -> String {
+        let key = STANDARD.decode(&self.0).expect("it was encoded here");
+        let mut mac = Hmac::<Sha256>::new_from_slice(&key).expect("any length is a key");
+        mac.update(format!("{id}.{seconds}.").as_bytes());
+        mac.update(body);
+        format!("v1,{}", STANDARD.encode(mac.finalize().into_bytes()))
+    }
+}
+
+/// A message of JSON on its way to an address.
+pub(crate) struct Letter<'a> {
+    pub url: &'a str,
+    /// The same whenever it is sent again.
+    pub id: &'a str,
+    pub content_type: &'static str,
+    pub body: Bytes,
+    pub timeout: Duration,
+    pub answer_bytes_max: usize,
+}
+
+impl Letter<'_> {
+    pub(crate) fn signed<'s>(
+        self,
+        now: i64,
+        secrets: impl IntoIterator<Item = &'s Secret>,
+    ) -> HttpRequest {
+        let seconds = now / 1_000_000_000;
+        let signatures: Vec<_> = secrets
+            .into_iter()
+            .map(|secret| secret.sign(self.id, seconds, &self.body))
+            .collect();
+        let headers = [
+            ("content-type", self.content_type.to_owned()),
+            ("webhook-id", self.id.to_owned()),
+            ("webhook-timestamp", seconds.to_string()),
+            ("webhook-signature", signatures.join(" ")),
+        ];
+        HttpRequest {
+            method: "POST".into(),
+            url: self.url.to_owned(),
+            headers: headers.map(|(name, value)| (name.to_owned(), value)).into(),
+            body: self.body,
+            timeout: self.timeout,
+            answer_bytes_max: self.answer_bytes_max,
+        }
+    }
+}

@@ -1,0 +1,256 @@
+//! What webhooks and exporters have in common: each reads the change feed with its owner's sight, in a task of its own.
+//! So what is still to be sent is the log itself, and one that is slow holds up nobody.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_fs::{Feed, FeedPosition, FeedQuery, FeedStart, Session};
+use nexus_kernel::{Error, Kind, Result, Revision};
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::event;
+use crate::ground::{Ground, Owner};
+use crate::workflows::causes_of;
+
+/// Where nothing is to be sent, the position is stored after so many commits.
+const STORED_EVERY: u64 = 10_000;
+const PAUSE_MAX: Duration = Duration::from_secs(30);
+
+/// Who wants which changes where.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Subscribed {
+    /// Tells it from an earlier one of its name.
+    pub id: String,
+    pub url: String,
+    pub paths: Vec<String>,
+    pub kinds: Vec<String>,
+    pub actor: Option<String>,
+    pub owner: Owner,
+    /// The revision after which it began.
+    pub since: u64,
+}
+
+impl Subscribed {
+    /// Refuses what no feed would be opened for.
+    pub(crate) async fn check(&self, files: &Session) -> Result<()> {
+        files
+            .feed(self.query(Revision(self.since).into())?)
+            .await
+            .map(drop)
+    }
+
+    fn query(&self, after: FeedPosition) -> Result<FeedQuery> {
+        Ok(FeedQuery {
+            patterns: self.paths.clone(),
+            kinds: event::kinds(&self.kinds)?,
+            actor: self.actor.clone(),
+            start: FeedStart::After(after),
+            durable: true,
+            ..FeedQuery::default()
+        })
+    }
+
+    pub(crate) fn told(&self, name: &str, status: Status) -> nexus_api::Subscription {
+        let (scheme, rest) = self.url.split_once("://").unwrap_or_default();
+        let user_end = rest[..rest.find('/').unwrap_or(rest.len())].rfind('@');
+        nexus_api::Subscription {
+            name: name.to_owned(),
+            url: format!("{scheme}://{}", &rest[user_end.map_or(0, |at| at + 1)..]),
+            paths: self.paths.clone(),
+            kinds: self.kinds.clone(),
+            actor: self.actor.clone(),
+            owner: self.owner.actor.clone(),
+            revision: status.revision.unwrap_or(Revision(self.since)),
+            retrying: status.retrying as u64,
+            problem: status.problem.or(status.gap),
+            secret: None,
+        }
+    }
+}
+
+/// A place in the feed, as it is stored.
+#[derive(Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Position(u64, Option<u32>);
+
+impl From<FeedPosition> for Position {
+    fn from(position: FeedPosition) -> Self {
+        Self(position.revision.0, position.sequence)
+    }
+}
+
+impl From<Position> for FeedPosition {
+    fn from(Position(revision, sequence): Position) -> Self {
+        Self {
+            revision: Revision(revision),
+            sequence,
+        }
+    }
+}
+
+impl Position {
+    pub(crate) fn after(revision: u64) -> Self {
+        Self(revision, None)
+    }
+
+    pub(crate) fn revision(self) -> Revision {
+        Revision(self.0)
+    }
+
+    /// Whether it is worth a commit of its own.
+    pub(crate) fn is_far_from(self, stored: Self) -> bool {
+        self.0 >= stored.0 + STORED_EVERY
+    }
+}
+
+/// Opens a feed; if what it was to begin with has been collected, at the oldest there is, and says so.
+pub(crate) async fn open_feed(
+    files: &Session,
+    mut query: FeedQuery,
+) -> Result<(Feed, Option<String>)> {
+    let gone = match files.feed(query.clone()).await {
+        Err(error) if error.kind() == Kind::NotFound => error,
+        opened => return Ok((opened?, None)),
+    };
+    let oldest = gone
+        .fact("oldest_readable")
+        .and_then(|oldest| oldest.parse().ok());
+    let oldest = Revision(oldest.ok_or(gone)?);
+    query.start = oldest.into();
+    let gap = format!(
+        "history up to revision {oldest} was collected before it was read here; changes in it may have been missed"
+    );
+    tracing::warn!(gap, "automation has fallen behind");
+    Ok((files.feed(query).await?, Some(gap)))
+}
+
+/// The CloudEvents of a subscription.
+pub(crate) struct Events {
+    ground: Arc<Ground>,
+    feed: Feed,
+    /// Read and not yet sent, each with the position after it.
+    pub unsent: VecDeque<(Position, Value)>,
+}
+
+impl Events {
+    pub(crate) async fn open(
+        ground: &Arc<Ground>,
+        of: &Subscribed,
+        after: Position,
+        status: &Mutex<Status>,
+    ) -> Result<Self> {
+        let (feed, gap) = open_feed(&ground.files_of(&of.owner)?, of.query(after.into())?).await?;
+        if gap.is_some() {
+            status.lock().gap = gap;
+        }
+        Ok(Self {
+            ground: Arc::clone(ground),
+            feed,
+            unsent: VecDeque::new(),
+        })
+    }
+
+    /// If all is sent, waits so long for more; if there is still none, answers how far that holds.
+    pub(crate) async fn fill(&mut self, wait: Duration) -> Result<Option<Position>> {
+        if !self.unsent.is_empty() {
+            return Ok(None);
+        }
+        let Some(batch) = self.feed.next_within(wait).await? else {
+            return Ok(Some(self.feed.position().into()));
+        };
+        for record in batch.records() {
+            let causes = causes_of(&self.ground.zone.journal(), record).await?;
+            for change in &record.changes {
+                let after = FeedPosition::within(record.revision, change.sequence);
+                self.unsent.push_back((
+                    after.into(),
+                    event::cloud_event(&self.ground.name, record, change, &causes),
+                ));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// How a subscription is doing.
+#[derive(Clone, Default)]
+pub(crate) struct Status {
+    pub revision: Option<Revision>,
+    pub retrying: usize,
+    pub problem: Option<String>,
+    /// What it has missed.
+    gap: Option<String>,
+}
+
+/// The tasks of subscriptions, by name.
+#[derive(Default)]
+pub(crate) struct Tasks(Mutex<HashMap<String, Task>>);
+
+struct Task {
+    handle: AbortOnDropHandle<()>,
+    status: Arc<Mutex<Status>>,
+}
+
+impl Tasks {
+    /// Has `work` done until it ends well. After an error it begins again from what is stored.
+    pub(crate) fn start<F>(
+        &self,
+        name: &str,
+        work: impl Fn(Arc<Mutex<Status>>) -> F + Send + 'static,
+    ) where
+        F: Future<Output = Result<()>> + Send,
+    {
+        let status = Arc::<Mutex<Status>>::default();
+        let (shown, subscription) = (Arc::clone(&status), name.to_owned());
+        let handle = AbortOnDropHandle::new(tokio::spawn(async move {
+            let mut pause = Duration::ZERO;
+            loop {
+                let Err(error) = work(Arc::clone(&shown)).await else {
+                    return;
+                };
+                if shown.lock().problem.replace(error.to_string()).is_none() {
+                    tracing::warn!(%error, subscription, "nothing is sent for now");
+                    pause = Duration::from_millis(100);
+                }
+                tokio::time::sleep(pause).await;
+                pause = (pause * 2).min(PAUSE_MAX);
+            }
+        }));
+        self.0
+            .lock()
+            .insert(name.to_owned(), Task { handle, status });
+    }
+
+    pub(crate) fn status(&self, name: &str) -> Status {
+        self.0
+            .lock()
+            .get(name)
+            .map(|task| task.status.lock().clone())
+            .unwrap_or_default()
+    }
+
+    pub(crate) async fn stop(&self, name: &str) {
+        let task = self.0.lock().remove(name);
+        if let Some(task) = task {
+            task.handle.abort();
+            drop(task.handle.await);
+        }
+    }
+
+    pub(crate) async fn stop_all(&self) {
+        let names: Vec<_> = self.0.lock().keys().cloned().collect();
+        for name in names {
+            self.stop(&name).await;
+        }
+    }
+}
+
+pub(crate) fn taken(noun: &'static str, name: &str) -> Error {
+    Error::already_exists(format!(
+        "there is such a {noun}; remove it, or take another name"
+    ))
+    .with("name", name)
+}

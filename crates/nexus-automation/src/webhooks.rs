@@ -1,0 +1,236 @@
+//! Webhooks: who has which. [`courier`] sends.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_api::{
+    CreateWebhook, DeliveryPage, ListDeliveries, ReplayWebhook, RotateWebhookSecret, Subscription,
+};
+use nexus_fs::{FeedQuery, JournalEdits, Session};
+use nexus_kernel::{Durability, Error, Result};
+use nexus_service_api::Service;
+use nexus_services::register::{Register, Registered, check_label};
+use serde::{Deserialize, Serialize};
+
+use crate::ground::{Ground, administers, check_may_change, later, page_size};
+use crate::signing::Secret;
+use crate::subscription::{Status, Subscribed, Tasks, taken};
+
+mod courier;
+mod ledger;
+
+use ledger::Ledger;
+
+const OF_ZONE_MAX: usize = 1_000;
+/// Of who is no administrator.
+const OF_OWNER_MAX: usize = 100;
+const DAY_SECONDS: u64 = 24 * 60 * 60;
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Webhook {
+    #[serde(flatten)]
+    of: Subscribed,
+    secret: Secret,
+    /// The one before, and until when it signs too.
+    old_secret: Option<(Secret, i64)>,
+}
+
+impl Registered for Webhook {
+    const SERVICE: Service = Service {
+        name: "webhooks",
+        secret: true,
+    };
+    const NOUN: &'static str = "webhook";
+}
+
+/// The webhooks of a zone. Each is seen and changed by whoever made it, and by administrators.
+pub struct Webhooks {
+    ground: Arc<Ground>,
+    all: Register<Webhook>,
+    tasks: Tasks,
+    /// Held while a task is replaced.
+    changing: tokio::sync::Mutex<()>,
+}
+
+impl Webhooks {
+    pub(crate) async fn open(ground: &Arc<Ground>) -> Result<Self> {
+        Ok(Self {
+            ground: Arc::clone(ground),
+            all: Register::open(&*ground.zone.settings()).await?,
+            tasks: Tasks::default(),
+            changing: tokio::sync::Mutex::default(),
+        })
+    }
+
+    pub(crate) fn start(&self) {
+        for (name, webhook) in self.all.all().iter() {
+            self.follow(name, Arc::clone(webhook));
+        }
+    }
+
+    pub(crate) async fn close(&self) {
+        self.tasks.stop_all().await;
+    }
+
+    fn follow(&self, name: &str, webhook: Arc<Webhook>) {
+        let ground = Arc::clone(&self.ground);
+        self.tasks.start(name, move |status| {
+            courier::deliver(Arc::clone(&ground), Arc::clone(&webhook), status)
+        });
+    }
+
+    async fn find(&self, files: &Session, name: &str) -> Result<Arc<Webhook>> {
+        let webhook = self.all.find(name)?;
+        match self.ground.is(files, &webhook.of.owner) || administers(files).await {
+            true => Ok(webhook),
+            false => Err(Error::denied(
+                "this webhook was made with another key; use that, or an administrator's",
+            )
+            .with("name", name)),
+        }
+    }
+
+    /// Makes one, and tells its secret.
+    pub async fn create(&self, files: &Session, ask: CreateWebhook) -> Result<Subscription> {
+        check_label(Webhook::NOUN, &ask.name)?;
+        let of = Subscribed {
+            id: self.ground.random_id(),
+            url: ask.url.trim().to_owned(),
+            paths: ask.paths,
+            kinds: ask.kinds,
+            actor: ask.actor,
+            owner: self.ground.owner(files)?,
+            since: ask.after.unwrap_or(files.revision().await?).0,
+        };
+        self.ground.means.http.check(&of.url)?;
+        of.check(files).await?;
+        let own_max = if administers(files).await {
+            OF_ZONE_MAX
+        } else {
+            OF_OWNER_MAX
+        };
+        let new = || {
+            let all = self.all.all();
+            if all.contains_key(&ask.name) {
+                return Err(taken(Webhook::NOUN, &ask.name));
+            }
+            let own = all
+                .values()
+                .filter(|other| other.of.owner.actor == of.owner.actor);
+            if all.len() >= OF_ZONE_MAX || own.count() >= own_max {
+                return Err(Error::limit(
+                    "a zone has at most 1000 webhooks, and a user 100; remove some",
+                ));
+            }
+            Ok(Webhook {
+                of,
+                secret: Secret::new(&self.ground),
+                old_secret: None,
+            })
+        };
+        let _alone = self.changing.lock().await;
+        let webhook = self.all.put(files.context(), &ask.name, new).await?;
+        self.follow(&ask.name, Arc::clone(&webhook));
+        Ok(Subscription {
+            secret: Some(webhook.secret.reveal()),
+            ..webhook.of.told(&ask.name, Status::default())
+        })
+    }
+
+    /// Those that the caller may see.
+    pub async fn list(&self, files: &Session) -> Result<Vec<Subscription>> {
+        let (sees_all, all) = (administers(files).await, self.all.all());
+        let seen = all
+            .iter()
+            .filter(|(_, one)| sees_all || self.ground.is(files, &one.of.owner));
+        Ok(seen
+            .map(|(name, one)| one.of.told(name, self.tasks.status(name)))
+            .collect())
+    }
+
+    /// Ends one.
+    pub async fn remove(&self, files: &Session, name: &str) -> Result<Subscription> {
+        let _alone = self.changing.lock().await;
+        let (webhook, status) = (self.find(files, name).await?, self.tasks.status(name));
+        self.all.remove(files.context(), name).await?;
+        self.tasks.stop(name).await;
+        let mut edits = JournalEdits::default();
+        edits.remove_all(&Ledger::prefix(&webhook.of));
+        self.ground
+            .zone
+            .journal()
+            .commit(edits, Durability::Relaxed)
+            .await?;
+        Ok(webhook.of.told(name, status))
+    }
+
+    /// Gives one a new secret, and tells that.
+    pub async fn rotate(&self, files: &Session, ask: RotateWebhookSecret) -> Result<Subscription> {
+        check_may_change(files)?;
+        let overlap = ask.overlap_seconds.unwrap_or(DAY_SECONDS);
+        if overlap > 30 * DAY_SECONDS {
+            return Err(Error::invalid("the old secret signs for 30 days at most"));
+        }
+        let _alone = self.changing.lock().await;
+        let (old, status) = (
+            self.find(files, &ask.name).await?,
+            self.tasks.status(&ask.name),
+        );
+        let new = Webhook {
+            of: old.of.clone(),
+            secret: Secret::new(&self.ground),
+            old_secret: Some((
+                old.secret.clone(),
+                later(self.ground.now(), Duration::from_secs(overlap)),
+            )),
+        };
+        let new = self.all.put(files.context(), &ask.name, || Ok(new)).await?;
+        self.tasks.stop(&ask.name).await;
+        self.follow(&ask.name, Arc::clone(&new));
+        Ok(Subscription {
+            secret: Some(new.secret.reveal()),
+            ..new.of.told(&ask.name, status)
+        })
+    }
+
+    /// Switches one on, and has it send again what is asked for.
+    pub async fn replay(&self, files: &Session, ask: ReplayWebhook) -> Result<Subscription> {
+        check_may_change(files)?;
+        let _alone = self.changing.lock().await;
+        let webhook = self.find(files, &ask.name).await?;
+        if let Some(after) = ask.after {
+            files
+                .feed(FeedQuery {
+                    start: after.into(),
+                    ..FeedQuery::default()
+                })
+                .await?;
+        }
+        self.tasks.stop(&ask.name).await;
+        let rewound = async {
+            let mut ledger = Ledger::open(&self.ground, &webhook.of).await?;
+            ledger
+                .rewind(ask.after, ask.dead.then(|| self.ground.now()))
+                .await?;
+            let mut status = Status::default();
+            ledger.show(&mut status);
+            Ok(webhook.of.told(&ask.name, status))
+        };
+        let told = rewound.await;
+        self.follow(&ask.name, webhook);
+        told
+    }
+
+    /// What was sent to one.
+    pub async fn deliveries(&self, files: &Session, ask: ListDeliveries) -> Result<DeliveryPage> {
+        let webhook = self.find(files, &ask.name).await?;
+        ledger::page(
+            &self.ground.zone.journal(),
+            &webhook.of,
+            ask.state,
+            ask.cursor,
+            page_size(ask.limit)?,
+        )
+        .await
+    }
+}

@@ -1,0 +1,245 @@
+//! What the journal has of a webhook, below `webhooks/ID/`:
+//!
+//! ```text
+//! progress      how far it has come
+//! sent/N        a delivery: the last thousand, and all that are not delivered
+//! retrying/N    when that one is due
+//! ```
+
+use std::collections::BTreeSet;
+
+use nexus_api::{DeliveryAttempt, DeliveryPage, DeliveryState};
+use nexus_fs::{Journal, JournalEdits};
+use nexus_kernel::{Durability, Error, Result, Revision, Timestamp};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::ground::{Ground, decode, encode, from_ordinal, ordinal};
+use crate::subscription::{Position, Status, Subscribed};
+
+const DELIVERED_KEPT: u64 = 1_000;
+/// With so many it is switched off.
+const DEAD_MAX: u64 = 10_000;
+const PAGE: usize = 500;
+
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Progress {
+    pub position: Position,
+    /// The number of the next delivery.
+    pub next: u64,
+    dead: u64,
+    /// Why it is switched off.
+    pub off: Option<String>,
+    /// Until when the receiver wants to be left alone.
+    pub quiet_until: i64,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Delivery {
+    pub event: Value,
+    pub state: DeliveryState,
+    pub due: Option<i64>,
+    /// Since it was first sent, or somebody asked for it again.
+    pub failures: usize,
+    pub attempts: Vec<Attempt>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Attempt {
+    pub time: i64,
+    pub status: Option<u16>,
+    pub answer: String,
+}
+
+pub(super) struct Ledger {
+    journal: Journal,
+    prefix: String,
+    pub progress: Progress,
+    /// The time and the number of each that is to be sent again.
+    pub due: BTreeSet<(i64, u64)>,
+}
+
+impl Ledger {
+    pub(super) fn prefix(of: &Subscribed) -> String {
+        format!("webhooks/{}/", of.id)
+    }
+
+    pub(super) async fn open(ground: &Ground, of: &Subscribed) -> Result<Self> {
+        let (journal, prefix) = (ground.zone.journal(), Self::prefix(of));
+        let progress = match journal.get(&format!("{prefix}progress")).await? {
+            Some(entry) => decode(&entry)?,
+            None => Progress {
+                position: Position::after(of.since),
+                ..Progress::default()
+            },
+        };
+        let mut due = BTreeSet::new();
+        for (number, time) in journal.all(&format!("{prefix}retrying/")).await? {
+            due.insert((decode(&time)?, from_ordinal(&number)?));
+        }
+        Ok(Self {
+            journal,
+            prefix,
+            progress,
+            due,
+        })
+    }
+
+    pub(super) fn show(&self, status: &mut Status) {
+        status.revision = Some(self.progress.position.revision());
+        status.retrying = self.due.len();
+        status.problem.clone_from(&self.progress.off);
+    }
+
+    fn entry(&self, kind: &str, number: u64) -> String {
+        format!("{}{kind}/{}", self.prefix, ordinal(number))
+    }
+
+    pub(super) async fn delivery(&self, number: u64) -> Result<Delivery> {
+        let entry = self.journal.get(&self.entry("sent", number)).await?;
+        decode(&entry.ok_or_else(|| {
+            Error::corrupt("a delivery that is due is gone; make the webhook anew")
+        })?)
+    }
+
+    /// Stores what came of an attempt, with the progress.
+    pub(super) async fn note(&mut self, number: u64, delivery: &Delivery) -> Result<()> {
+        let mut edits = JournalEdits::default();
+        if let Some(old) = number.checked_sub(DELIVERED_KEPT)
+            && let Some(entry) = self.journal.get(&self.entry("sent", old)).await?
+            && decode::<Delivery>(&entry)?.state == DeliveryState::Delivered
+        {
+            edits.remove(&self.entry("sent", old));
+        }
+        self.stage(&mut edits, number, delivery);
+        self.progress.dead += u64::from(delivery.state == DeliveryState::Dead);
+        if self.progress.dead >= DEAD_MAX {
+            self.progress.off =
+                Some("it is switched off with 10000 dead letters; replay them".into());
+        }
+        self.commit(edits, Durability::Relaxed).await
+    }
+
+    fn stage(&mut self, edits: &mut JournalEdits, number: u64, delivery: &Delivery) {
+        match delivery.state == DeliveryState::Delivered
+            && number + DELIVERED_KEPT < self.progress.next
+        {
+            true => edits.remove(&self.entry("sent", number)),
+            false => edits.put(&self.entry("sent", number), encode(delivery)),
+        }
+        match delivery.due {
+            Some(time) => {
+                self.due.insert((time, number));
+                edits.put(&self.entry("retrying", number), encode(&time));
+            }
+            None => edits.remove(&self.entry("retrying", number)),
+        }
+    }
+
+    pub(super) async fn commit(
+        &self,
+        mut edits: JournalEdits,
+        durability: Durability,
+    ) -> Result<()> {
+        edits.put(&format!("{}progress", self.prefix), encode(&self.progress));
+        self.journal.commit(edits, durability).await
+    }
+
+    /// Switches it on. `failed_at` is when all that is not delivered is to be sent again.
+    pub(super) async fn rewind(
+        &mut self,
+        after: Option<Revision>,
+        failed_at: Option<i64>,
+    ) -> Result<()> {
+        if let Some(now) = failed_at {
+            (self.progress.dead, self.due) = (0, BTreeSet::new());
+            for page in self
+                .journal
+                .all(&format!("{}sent/", self.prefix))
+                .await?
+                .chunks(PAGE)
+            {
+                let mut edits = JournalEdits::default();
+                for (number, entry) in page {
+                    let old: Delivery = decode(entry)?;
+                    if old.state != DeliveryState::Delivered {
+                        let again = Delivery {
+                            state: DeliveryState::Retrying,
+                            due: Some(now),
+                            failures: 0,
+                            ..old
+                        };
+                        self.stage(&mut edits, from_ordinal(number)?, &again);
+                    }
+                }
+                self.commit(edits, Durability::Relaxed).await?;
+            }
+        }
+        (self.progress.off, self.progress.quiet_until) = (None, 0);
+        if let Some(after) = after {
+            self.progress.position = Position::after(after.0);
+        }
+        self.commit(JournalEdits::default(), Durability::Sync).await
+    }
+}
+
+/// The `webhook-id` of an event.
+pub(super) fn message_id(of: &Subscribed, event: &Value) -> String {
+    format!("msg_{}_{}", of.id, event["id"].as_str().unwrap_or_default())
+}
+
+pub(super) async fn page(
+    journal: &Journal,
+    of: &Subscribed,
+    state: Option<DeliveryState>,
+    mut cursor: Option<String>,
+    size: usize,
+) -> Result<DeliveryPage> {
+    cursor.as_deref().map(from_ordinal).transpose()?;
+    let (prefix, mut deliveries) = (format!("{}sent/", Ledger::prefix(of)), Vec::new());
+    loop {
+        let entries = journal.last(&prefix, cursor.as_deref(), PAGE).await?;
+        if entries.is_empty() {
+            return Ok(DeliveryPage {
+                deliveries,
+                next: None,
+            });
+        }
+        for (number, entry) in entries {
+            if deliveries.len() == size {
+                return Ok(DeliveryPage {
+                    deliveries,
+                    next: cursor,
+                });
+            }
+            let delivery: Delivery = decode(&entry)?;
+            if state.is_none_or(|state| state == delivery.state) {
+                deliveries.push(told(of, delivery));
+            }
+            cursor = Some(number);
+        }
+    }
+}
+
+fn told(of: &Subscribed, delivery: Delivery) -> nexus_api::Delivery {
+    let data = &delivery.event["data"];
+    let text = |field: &str| data[field].as_str().unwrap_or_default().to_owned();
+    let attempt = |Attempt {
+                       time,
+                       status,
+                       answer,
+                   }| DeliveryAttempt {
+        time: Timestamp(time),
+        status: status.map(u32::from),
+        answer,
+    };
+    nexus_api::Delivery {
+        id: message_id(of, &delivery.event),
+        revision: Revision(data["revision"].as_u64().unwrap_or_default()),
+        kind: text("kind"),
+        path: text("path"),
+        state: delivery.state,
+        next: delivery.due.map(Timestamp),
+        attempts: delivery.attempts.into_iter().map(attempt).collect(),
+    }
+}

@@ -1,0 +1,321 @@
+//! Workflows: enabling and listing them. [`runs`] has what callers ask of their runs, [`engine`] decides what runs when, and
+//! [`runner`] does the steps.
+
+use std::sync::Arc;
+
+use futures::TryStreamExt;
+use nexus_api::{
+    AllowCommands, CommandDirectories, EnableWorkflow, ListWorkflows, ROOT_ZONE, Workflow,
+    WorkflowState,
+};
+use nexus_fs::{GlobQuery, Session, is_within, normalize};
+use nexus_kernel::{Error, Result, Timestamp};
+use nexus_service_api::Action;
+
+use crate::ground::{Ground, administers};
+use crate::yaml;
+
+mod actions;
+mod catalog;
+mod definition;
+mod engine;
+mod expression;
+mod mcp;
+mod queue;
+mod run;
+mod runner;
+mod runs;
+mod schedule;
+mod step;
+mod triggers;
+mod trying;
+
+pub use actions::{Ran, Sandbox};
+pub(crate) use run::causes_of;
+pub use runs::WorkflowTool;
+
+use catalog::{Catalog, CommandsAllowed, Enabling};
+use definition::{Definition, FOLDER, parts_of, stem};
+use engine::{EngineHandle, Order};
+
+const LISTED_MAX: usize = 20_000;
+
+/// The workflows of a zone.
+pub struct Workflows {
+    ground: Arc<Ground>,
+    catalog: Arc<Catalog>,
+    engine: EngineHandle,
+    /// Held while one is enabled or disabled.
+    changing: tokio::sync::Mutex<()>,
+}
+
+impl Workflows {
+    pub(crate) async fn open(ground: &Arc<Ground>) -> Result<Self> {
+        Ok(Self {
+            ground: Arc::clone(ground),
+            catalog: Arc::new(Catalog::open(ground).await?),
+            engine: EngineHandle::new(),
+            changing: tokio::sync::Mutex::default(),
+        })
+    }
+
+    pub(crate) fn start(&self, sandbox: Option<Arc<dyn Sandbox>>) {
+        let (ground, catalog) = (Arc::clone(&self.ground), Arc::clone(&self.catalog));
+        self.engine.start(runner::Workshop {
+            ground,
+            catalog,
+            sandbox,
+        });
+    }
+
+    pub(crate) async fn close(&self) {
+        self.engine.close().await;
+    }
+
+    /// Whether the zone has to stay open for them, though nobody asks anything.
+    #[must_use]
+    pub fn are_busy(&self) -> bool {
+        self.engine.is_busy()
+    }
+
+    /// Enables a workflow that the caller may change, with the caller's rights.
+    pub async fn enable(&self, files: &Session, ask: EnableWorkflow) -> Result<Workflow> {
+        let (owner, path) = (
+            self.ground.owner(files)?,
+            self.find(files, &ask.path).await?,
+        );
+        let (text, etag) = yaml::text_of(files, &path).await?;
+        files.check_may(Action::Write, &path).await?;
+        if ask.if_match.is_some_and(|read| read != etag) {
+            return Err(Error::conflict(
+                "the workflow has changed since you read it; read it again",
+            )
+            .with("current_etag", etag));
+        }
+        let definition = Definition::read(&path, &text)?;
+        self.check_allowed(files, &definition).await?;
+        let _alone = self.changing.lock().await;
+        self.catalog.check_no_circle(&definition)?;
+        let before = self
+            .catalog
+            .rows
+            .get(&path)
+            .filter(|before| before.owner == owner);
+        let (mut address, mut secret) = (
+            before.as_ref().and_then(|before| before.address.clone()),
+            None,
+        );
+        if !definition.source.on.webhook {
+            address = None;
+        } else if address.is_none() {
+            secret = Some(self.ground.random_id() + &self.ground.random_id());
+            address = secret.as_deref().map(runs::hash_of_secret);
+        }
+        let watched = self
+            .catalog
+            .get(&path)
+            .filter(|old| before.is_some() && old.definition.watches());
+        let revision = watched.map_or(files.revision().await?.0, |old| old.how.since.0);
+        let how = Enabling {
+            text,
+            etag,
+            owner,
+            since: (revision, self.ground.now()),
+            address,
+        };
+        self.catalog.put(files.context(), how, definition).await?;
+        self.engine.order(Order::Changed(path.clone())).await?;
+        let zone = Some(&self.ground.name)
+            .filter(|zone| *zone != ROOT_ZONE)
+            .map(|zone| format!("/zone:{zone}"));
+        let address =
+            secret.map(|secret| format!("{}/triggers/{secret}", zone.unwrap_or_default()));
+        Ok(Workflow {
+            address,
+            ..self.told(files, &path).await?
+        })
+    }
+
+    /// Refuses what would fail at each run, or use what its owner may not.
+    async fn check_allowed(&self, files: &Session, workflow: &Definition) -> Result<()> {
+        if !workflow.source.secrets.is_empty() && !administers(files).await {
+            return Err(Error::denied(
+                "a workflow with `secrets` can read them, so an administrator has to enable it",
+            ));
+        }
+        for name in &workflow.source.secrets {
+            self.ground.vault.reveal(name)?;
+        }
+        for step in &workflow.source.steps {
+            match step.action {
+                step::Action::Run(_) => self.catalog.check_commands(&workflow.directory)?,
+                step::Action::Model(_) => drop(actions::model(&self.ground)?),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Disables one: its owner may, and whoever may change its file.
+    pub async fn disable(&self, files: &Session, workflow: &str) -> Result<Workflow> {
+        let path = self.find(files, workflow).await?;
+        let _alone = self.changing.lock().await;
+        if !self
+            .catalog
+            .rows
+            .get(&path)
+            .is_some_and(|how| self.ground.is(files, &how.owner))
+        {
+            files.check_may(Action::Write, &path).await?;
+        }
+        if self.catalog.rows.get(&path).is_none() {
+            files.stat(&path, nexus_fs::At::Latest).await?;
+        }
+        self.catalog.remove(files.context(), &path).await?;
+        self.engine.order(Order::Changed(path.clone())).await?;
+        self.told(files, &path).await
+    }
+
+    /// Says where `run` steps are allowed, after a change of that.
+    pub async fn allow_commands(
+        &self,
+        files: &Session,
+        ask: AllowCommands,
+    ) -> Result<CommandDirectories> {
+        files.check_administers().await?;
+        let allowed = &self.catalog.commands;
+        match ask.directory.as_deref().map(normalize).transpose()? {
+            Some(directory) if ask.forbid => allowed.remove(files.context(), directory).await?,
+            Some(directory) => drop(
+                allowed
+                    .put(files.context(), directory, || Ok(CommandsAllowed {}))
+                    .await?,
+            ),
+            None => {}
+        }
+        Ok(CommandDirectories {
+            directories: allowed.all().keys().cloned().collect(),
+        })
+    }
+
+    /// Those that the caller may read.
+    pub async fn list(&self, files: &Session, ask: ListWorkflows) -> Result<Vec<Workflow>> {
+        let mut told = Vec::new();
+        for path in self
+            .paths(files, ask.path.as_deref().unwrap_or("/"))
+            .await?
+        {
+            told.push(self.told(files, &path).await?);
+        }
+        Ok(told)
+    }
+
+    /// Of the files below a directory, and of those that are enabled though their files are gone.
+    async fn paths(&self, files: &Session, directory: &str) -> Result<Vec<String>> {
+        let directory = normalize(directory)?;
+        let query = GlobQuery {
+            pattern: format!("**{FOLDER}*.{{yaml,yml}}"),
+            path: directory.to_owned(),
+            ..GlobQuery::default()
+        };
+        let (mut found, mut paths) = (
+            files.glob(query),
+            self.readable(files, |path| is_within(path, directory))
+                .await,
+        );
+        while let Some(entry) = found.try_next().await? {
+            paths.push(entry.path);
+            if paths.len() > LISTED_MAX {
+                return Err(Error::limit(
+                    "there are too many workflows for one list; name a directory",
+                ));
+            }
+        }
+        paths.sort();
+        paths.dedup();
+        Ok(paths)
+    }
+
+    /// The paths of such enabled workflows that the caller may read.
+    async fn readable(&self, files: &Session, such: impl Fn(&str) -> bool) -> Vec<String> {
+        let mut paths = Vec::new();
+        for path in self.catalog.rows.all().keys() {
+            if such(path) && files.check_may(Action::Read, path).await.is_ok() {
+                paths.push(path.clone());
+            }
+        }
+        paths
+    }
+
+    /// The path of a workflow that is given by path or by name. One that is enabled goes before those that are not.
+    async fn find(&self, files: &Session, given: &str) -> Result<String> {
+        if given.starts_with('/') {
+            return normalize(given).map(str::to_owned);
+        }
+        let is_named = |path: &str| parts_of(path).is_some_and(|(_, name)| name == stem(given));
+        let mut found = self.readable(files, is_named).await;
+        if found.is_empty() {
+            found = self.paths(files, "/").await?;
+            found.retain(|path| is_named(path));
+        }
+        match &found[..] {
+            [path] => Ok(path.clone()),
+            [] => Err(Error::not_found(
+                "there is no such workflow; `nexus workflow list` tells which there are",
+            )
+            .with("name", given.escape_debug())),
+            [one, other, ..] => Err(Error::invalid(format!(
+                "several workflows have this name, like {one} and {other}; give a path"
+            ))),
+        }
+    }
+
+    async fn told(&self, files: &Session, path: &str) -> Result<Workflow> {
+        let (file, enabled) = (yaml::text_of(files, path).await, self.catalog.get(path));
+        let (mut state, problem, mut next, read);
+        let definition = if let Some(enabled) = &enabled {
+            let is_edited = file.is_ok_and(|(_, etag)| etag != enabled.how.etag);
+            problem = enabled.files(&self.ground).await.err();
+            (state, next) = (
+                if is_edited {
+                    WorkflowState::Edited
+                } else {
+                    WorkflowState::Enabled
+                },
+                None,
+            );
+            if problem.is_some() {
+                state = WorkflowState::Halted;
+            } else if let Some(schedule) = &enabled.definition.schedule {
+                next = schedule.next_after(enabled.last_tick(&self.ground).await?);
+            }
+            Some(&enabled.definition)
+        } else {
+            (read, problem) = match file.and_then(|(text, _)| Definition::read(path, &text)) {
+                Ok(definition) => (Some(definition), None),
+                Err(why) => (None, Some(why)),
+            };
+            (state, next) = (WorkflowState::Disabled, None);
+            read.as_ref()
+        };
+        Ok(Workflow {
+            path: path.to_owned(),
+            name: parts_of(path)
+                .map(|(_, name)| name.to_owned())
+                .unwrap_or_default(),
+            state,
+            problem: problem.map(|why| why.to_string()),
+            description: definition.and_then(|read| read.source.description.clone()),
+            triggers: definition
+                .iter()
+                .flat_map(|read| read.triggers())
+                .map(str::to_owned)
+                .collect(),
+            enabled_by: enabled
+                .as_ref()
+                .map(|enabled| enabled.how.owner.actor.clone()),
+            next: next.map(Timestamp),
+            address: None,
+        })
+    }
+}

@@ -1,0 +1,416 @@
+//! What each kind of step does. One that changes files knows its output beforehand, and commits that with the change.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use nexus_api::{ReadText, SearchPassages, StepState, ask};
+use nexus_fs::{MergeOptions, MoveOptions, Replace, Session, WriteOptions};
+use nexus_kernel::{Durability, Error, Result};
+use nexus_knowledge::{Asker, Knowledge};
+use nexus_service_api::{HttpAnswer, HttpRequest, LanguageModel};
+use serde_json::{Value, json};
+use tokio::sync::Semaphore;
+
+use super::definition::Definition;
+use super::expression::{Scope, Template};
+use super::runner::{Entry, Workshop};
+use super::step::{self, Action, Step};
+use crate::ground::{Ground, beginning, encode};
+
+/// Of a text in the output of a step.
+pub(super) const TEXT_BYTES_MAX: usize = 128 << 10;
+/// Of an output that an error quotes.
+const QUOTED_BYTES_MAX: usize = 1_000;
+
+/// Commands at a time, of all zones.
+static COMMANDS: Semaphore = Semaphore::const_new(4);
+
+/// Runs the commands of `run` steps.
+#[async_trait]
+pub trait Sandbox: Send + Sync + 'static {
+    /// Runs a script of bash in a new fork of a directory, with no more than the rights of `files` there. Dropped, it ends it.
+    async fn run(
+        &self,
+        files: &Session,
+        directory: &str,
+        script: String,
+        timeout: Duration,
+    ) -> Result<Ran>;
+}
+
+/// What came of a script.
+pub struct Ran {
+    /// As a shell has it.
+    pub status: i32,
+    /// The beginning of its output.
+    pub stdout: String,
+    /// The beginning of its errors.
+    pub stderr: String,
+    /// Where its changes are.
+    pub fork: String,
+    /// The fork goes when this is dropped.
+    pub hold: Box<dyn Send + Sync>,
+}
+
+/// One attempt at a step.
+pub(super) struct Attempt<'a> {
+    pub ground: &'a Ground,
+    pub workflow: &'a Definition,
+    pub files: &'a Session,
+    pub scope: &'a Scope,
+    /// None in a test.
+    pub recorded: Option<(&'a Workshop, &'a Entry<'a>)>,
+}
+
+pub(super) fn model(ground: &Ground) -> Result<&dyn LanguageModel> {
+    let model = ground.means.model.as_deref();
+    model.ok_or_else(|| {
+        Error::unsupported(
+            "a `model` step takes a language model; give the node one by its setting `model.url`",
+        )
+    })
+}
+
+impl<'a> Attempt<'a> {
+    pub(super) fn unrecorded(
+        ground: &'a Ground,
+        workflow: &'a Definition,
+        files: &'a Session,
+        scope: &'a Scope,
+    ) -> Self {
+        Self {
+            ground,
+            workflow,
+            files,
+            scope,
+            recorded: None,
+        }
+    }
+
+    pub(super) async fn perform(&self, step: &Step) -> Result<Value> {
+        let work = Box::pin(async {
+            match &step.action {
+                Action::Write(write) => self.write(write).await,
+                Action::Move(moved) => self.rename(moved).await,
+                Action::Tag(tag) => self.tag(tag).await,
+                Action::Parse(parse) => self.parse(parse).await,
+                Action::Search(search) => self.search(search).await,
+                Action::Remember(remember) => self.remember(remember).await,
+                Action::Http(http) => self.http(http, step.timeout).await,
+                Action::Mcp(mcp) => self.mcp(mcp, step.timeout).await,
+                Action::Model(ask) => self.ask_model(ask).await,
+                Action::Run(run) => self.run(run, step.timeout).await,
+            }
+        });
+        let done = tokio::time::timeout(step.timeout, work).await;
+        done.map_err(|_| {
+            Error::limit(format!(
+                "it did not end within {:?}; give it a longer `timeout`",
+                step.timeout
+            ))
+        })?
+    }
+
+    fn recorded(&self) -> Result<(&Workshop, &Entry<'_>)> {
+        self.recorded
+            .ok_or_else(|| Error::unsupported("a test changes nothing"))
+    }
+
+    /// The files, for the one change that finishes the step.
+    fn finishing(&self, output: &Value) -> Result<Session> {
+        let (_, entry) = self.recorded()?;
+        Ok(self.files.noting(
+            &entry.name,
+            entry.value(StepState::Done, output.clone(), self.ground.now())?,
+        ))
+    }
+
+    /// No secret is cut in two, which would leave its beginning unmasked.
+    pub(super) fn cut(&self, text: &str, bytes: usize) -> (String, bool) {
+        let text = self
+            .recorded
+            .map_or_else(|| text.to_owned(), |(_, entry)| entry.mask.text(text));
+        (beginning(&text, bytes).to_owned(), text.len() > bytes)
+    }
+
+    fn path(&self, given: Option<&Template>) -> Result<String> {
+        let Some(given) = given else {
+            let path = self.scope.0["event"]["path"].as_str().map(str::to_owned);
+            return path.ok_or_else(|| {
+                Error::invalid("no file has started this run; give the step a path")
+            });
+        };
+        Ok(match given.text(self.scope)? {
+            path if path.starts_with('/') => path,
+            path => format!(
+                "{}/{}",
+                self.workflow.directory.trim_end_matches('/'),
+                path.trim_start_matches("./")
+            ),
+        })
+    }
+
+    fn texts(&self, templates: &[Template]) -> Result<Vec<String>> {
+        templates
+            .iter()
+            .map(|template| template.text(self.scope))
+            .collect()
+    }
+
+    fn maybe(&self, template: Option<&Template>) -> Result<Option<String>> {
+        template
+            .map(|template| template.text(self.scope))
+            .transpose()
+    }
+
+    pub(super) fn pairs(
+        &self,
+        templates: &BTreeMap<String, Template>,
+    ) -> Result<Vec<(String, String)>> {
+        templates
+            .iter()
+            .map(|(name, value)| Ok((name.clone(), value.text(self.scope)?)))
+            .collect()
+    }
+
+    fn knowledge(&self) -> Result<&Knowledge> {
+        let knowledge = self.ground.knowledge.as_deref();
+        knowledge.ok_or_else(|| Error::unsupported("this node has no search and no memories; give it room by its setting `search.memory`"))
+    }
+
+    async fn write(&self, write: &step::Write) -> Result<Value> {
+        let (path, content) = (
+            self.path(Some(&write.path))?,
+            write.content.text(self.scope)?,
+        );
+        let output = json!({ "path": path });
+        let (files, options) = (
+            self.finishing(&output)?,
+            WriteOptions {
+                parents: true,
+                ..WriteOptions::default()
+            },
+        );
+        match write.append {
+            true => files.append(&path, content.into(), options).await?,
+            false => files.write(&path, content.into(), options).await?,
+        };
+        Ok(output)
+    }
+
+    async fn rename(&self, moved: &step::Move) -> Result<Value> {
+        let (from, mut to) = (self.path(moved.from.as_ref())?, self.path(Some(&moved.to))?);
+        if to.ends_with('/') {
+            to.push_str(from.rsplit('/').next().unwrap_or_default());
+        }
+        let output = json!({ "path": to });
+        let replace = if moved.replace {
+            Replace::Allow
+        } else {
+            Replace::Refuse
+        };
+        let options = MoveOptions {
+            replace,
+            parents: true,
+            ..MoveOptions::default()
+        };
+        self.finishing(&output)?.rename(&from, &to, options).await?;
+        Ok(output)
+    }
+
+    async fn tag(&self, tag: &step::Tag) -> Result<Value> {
+        let (path, add, remove) = (
+            self.path(tag.path.as_ref())?,
+            self.texts(&tag.add)?,
+            self.texts(&tag.remove)?,
+        );
+        let output = json!({ "path": path });
+        self.finishing(&output)?
+            .set_tags(&path, &add, &remove, Durability::Sync)
+            .await?;
+        Ok(output)
+    }
+
+    async fn parse(&self, parse: &step::Parse) -> Result<Value> {
+        let path = self.path(parse.path.as_ref())?;
+        let read = self
+            .knowledge()?
+            .text(self.files, ask!(ReadText { path }))
+            .await?;
+        let (text, truncated) = self.cut(&read.text, TEXT_BYTES_MAX);
+        let mut output = json!({ "text": text, "truncated": truncated, "format": read.format });
+        if let Some(to) = &parse.to {
+            let path = self.path(Some(to))?;
+            output["path"] = json!(path);
+            let options = WriteOptions {
+                parents: true,
+                ..WriteOptions::default()
+            };
+            self.finishing(&output)?
+                .write(&path, read.text.into(), options)
+                .await?;
+        }
+        Ok(output)
+    }
+
+    async fn search(&self, search: &step::Search) -> Result<Value> {
+        let path = Some(
+            search
+                .path
+                .as_ref()
+                .map_or(Ok(self.workflow.directory.clone()), |path| {
+                    self.path(Some(path))
+                })?,
+        );
+        let ask = ask!(SearchPassages {
+            query: search.query.text(self.scope)?,
+            path,
+            limit: search.limit
+        });
+        Ok(json!(self.knowledge()?.search(self.files, ask).await?))
+    }
+
+    /// It always has a name, so that its path is known beforehand.
+    async fn remember(&self, remember: &step::Remember) -> Result<Value> {
+        use nexus_api::Remember;
+        let name = self
+            .maybe(remember.name.as_ref())?
+            .unwrap_or(self.recorded()?.1.key[..12].to_owned());
+        let user = self
+            .ground
+            .people
+            .user_behind(&self.files.context().principal);
+        let mut asker = Asker {
+            files: self.files.clone(),
+            user,
+        };
+        let output =
+            json!({ "path": Knowledge::place_of_memory(&asker, remember.scope, None, &name)? });
+        asker.files = self.finishing(&output)?;
+        let ask = ask!(Remember {
+            text: remember.text.text(self.scope)?,
+            name: Some(name),
+            scope: remember.scope,
+            tags: self.texts(&remember.tags)?,
+            source: self.maybe(remember.source.as_ref())?,
+        });
+        Ok(json!({ "path": self.knowledge()?.remember(&asker, ask).await?.memory.path }))
+    }
+
+    async fn http(&self, http: &step::Http, timeout: Duration) -> Result<Value> {
+        let mut headers = self.pairs(&http.headers)?;
+        let mut unless_given = |name: &str, value: &str| {
+            if !headers
+                .iter()
+                .any(|(given, _)| given.eq_ignore_ascii_case(name))
+            {
+                headers.push((name.to_owned(), value.to_owned()));
+            }
+        };
+        unless_given("idempotency-key", &self.recorded()?.1.key);
+        let body = match &http.json {
+            Some(data) => {
+                unless_given("content-type", "application/json");
+                Some(encode(&self.scope.fill(&data.0)?))
+            }
+            None => self.maybe(http.body.as_ref())?.map(Into::into),
+        };
+        let request = HttpRequest {
+            method: http
+                .method
+                .as_deref()
+                .unwrap_or(if body.is_some() { "POST" } else { "GET" })
+                .to_uppercase(),
+            url: http.url.address(self.scope)?,
+            headers,
+            body: body.unwrap_or_default(),
+            timeout,
+            answer_bytes_max: 2 * TEXT_BYTES_MAX,
+        };
+        let answer = self.send(request).await?;
+        let (body, is_cut) = self.cut(&String::from_utf8_lossy(&answer.body), TEXT_BYTES_MAX);
+        let json: Value = serde_json::from_str(&body).unwrap_or_default();
+        Ok(
+            json!({ "status": answer.status, "body": body, "json": json, "truncated": is_cut || answer.truncated }),
+        )
+    }
+
+    /// Any status but 2xx is a failure.
+    pub(super) async fn send(&self, request: HttpRequest) -> Result<HttpAnswer> {
+        let answer = self.ground.means.http.send(request).await?;
+        if answer.is_success() {
+            return Ok(answer);
+        }
+        let (said, _) = self.cut(&String::from_utf8_lossy(&answer.body), QUOTED_BYTES_MAX);
+        Err(Error::unavailable(format!(
+            "the address answered with status {}: {}",
+            answer.status,
+            said.trim()
+        )))
+    }
+
+    async fn ask_model(&self, ask: &step::Model) -> Result<Value> {
+        let (instructions, input) = (
+            ask.instructions.text(self.scope)?,
+            ask.input.text(self.scope)?,
+        );
+        let (text, truncated) = self.cut(
+            &model(self.ground)?.answer(&instructions, &input).await?,
+            TEXT_BYTES_MAX,
+        );
+        Ok(json!({ "text": text, "truncated": truncated }))
+    }
+
+    async fn run(&self, run: &step::Run, timeout: Duration) -> Result<Value> {
+        let ((workshop, _), directory) = (self.recorded()?, &self.workflow.directory);
+        workshop.catalog.check_commands(directory)?;
+        let sandbox = workshop
+            .sandbox
+            .as_ref()
+            .ok_or_else(|| Error::unsupported("this node runs no commands"))?;
+        let quoted = |text: &str| format!("'{}'", text.replace('\0', "").replace('\'', r"'\''"));
+        let variables = self
+            .pairs(&run.env)?
+            .into_iter()
+            .map(|(name, value)| format!("export {name}={}\n", quoted(&value)));
+        // The script comes by standard input, which its commands must not read.
+        let script = format!(
+            "{}set -eo pipefail\neval {} </dev/null\n",
+            variables.collect::<String>(),
+            quoted(&run.script)
+        );
+        let _turn = COMMANDS.acquire().await;
+        let ran = sandbox.run(self.files, directory, script, timeout).await?;
+        let ((stdout, more), (stderr, more_errors)) = (
+            self.cut(&ran.stdout, TEXT_BYTES_MAX / 2),
+            self.cut(&ran.stderr, TEXT_BYTES_MAX / 2),
+        );
+        if ran.status != 0 {
+            let said = if stderr.trim().is_empty() {
+                &stdout
+            } else {
+                &stderr
+            };
+            let end = &said[said.ceil_char_boundary(said.len().saturating_sub(QUOTED_BYTES_MAX))..];
+            return Err(Error::invalid(format!(
+                "the command ended with status {}, and nothing of it is kept: {}",
+                ran.status,
+                end.trim()
+            )));
+        }
+        let output =
+            json!({ "stdout": stdout, "stderr": stderr, "truncated": more || more_errors });
+        let merged = self
+            .finishing(&output)?
+            .merge(&ran.fork, MergeOptions::default())
+            .await?;
+        match merged.conflicts.iter().find(|conflict| !conflict.resolved) {
+            Some(conflict) => Err(Error::conflict(
+                "others changed the same file while the command ran, and nothing of it is kept",
+            )
+            .with("path", &conflict.path)),
+            None => Ok(output),
+        }
+    }
+}

@@ -1,0 +1,390 @@
+//! The one task that decides which runs there are, and which of them go on.
+//!
+//! In each turn it takes what has happened (changes of files, times, orders, runs that came back), and commits all that follows
+//! from it at once, with how far the feed is read. Only then does it begin anything or answer anybody. After an error it forgets
+//! what it has in memory and starts from the journal, as after a crash.
+
+use std::collections::{BTreeSet, HashMap};
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use futures::FutureExt;
+use nexus_api::RunState;
+use nexus_fs::{Journal, JournalEdits};
+use nexus_kernel::{Durability, Error, Result};
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::{AbortHandle, JoinSet};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::catalog::Enabled;
+use super::queue::Queue;
+use super::run::{ENDED, OPEN, PROGRESS, RUNS, Run, entry, steps_of};
+use super::runner::{Outcome, Workshop};
+use super::triggers::Triggers;
+use crate::ground::{Ground, Share, decode, encode, from_ordinal};
+use crate::subscription::Position;
+
+mod lifecycle;
+
+/// With so many runs that have not ended, changes wait in the log, and times are missed.
+const OPEN_MAX: usize = 50_000;
+/// A turn takes on no more once it has changed so many.
+const TURN_RUNS_MAX: usize = 256;
+const ENDED_KEPT: u64 = 10_000;
+const FORGOTTEN_TOGETHER: u64 = 128;
+const AFTER_AN_ERROR: Duration = Duration::from_secs(1);
+
+pub(super) enum Order {
+    /// The workflow at this path was enabled or disabled.
+    Changed(String),
+    Start(Box<Run>),
+    /// By whom.
+    Cancel(u64, String),
+    Retry(u64),
+}
+
+/// With the number of the run that it is about.
+type Reply = oneshot::Sender<Result<u64>>;
+type Orders = mpsc::Receiver<(Order, Reply)>;
+
+pub(super) struct EngineHandle {
+    orders: mpsc::Sender<(Order, Reply)>,
+    /// Until it is started.
+    inbox: Mutex<Option<Orders>>,
+    task: Mutex<Option<AbortOnDropHandle<()>>>,
+    signs: Arc<Signs>,
+    closing: CancellationToken,
+}
+
+/// What others see of the engine.
+#[derive(Default)]
+struct Signs {
+    commits: watch::Sender<()>,
+    is_busy: AtomicBool,
+}
+
+impl EngineHandle {
+    pub(super) fn new() -> Self {
+        let (orders, inbox) = mpsc::channel(TURN_RUNS_MAX);
+        Self {
+            orders,
+            inbox: Mutex::new(Some(inbox)),
+            task: Mutex::default(),
+            signs: Arc::default(),
+            closing: CancellationToken::new(),
+        }
+    }
+
+    pub(super) fn start(&self, workshop: Workshop) {
+        let Some(mut inbox) = self.inbox.lock().take() else {
+            return;
+        };
+        let (workshop, signs, closing) = (
+            Arc::new(workshop),
+            Arc::clone(&self.signs),
+            self.closing.clone(),
+        );
+        let task = tokio::spawn(async move {
+            loop {
+                let mut engine = Engine::new(&workshop, &signs);
+                let ended = closing.run_until_cancelled(engine.work(&mut inbox)).await;
+                engine.tasks.shutdown().await;
+                engine.triggers.stop_reading().await;
+                let Some(Err(error)) = ended else { return };
+                tracing::error!(%error, "workflows go on in a moment, from what is stored");
+                let waiting = std::iter::from_fn(|| inbox.try_recv().ok()).map(|(_, reply)| reply);
+                for reply in engine
+                    .replies
+                    .drain(..)
+                    .map(|(reply, _)| reply)
+                    .chain(waiting)
+                {
+                    drop(reply.send(Err(
+                        Error::new(error.kind(), error.message().to_owned()).outcome_unknown(),
+                    )));
+                }
+                closing
+                    .run_until_cancelled(tokio::time::sleep(AFTER_AN_ERROR))
+                    .await;
+            }
+        });
+        *self.task.lock() = Some(AbortOnDropHandle::new(task));
+    }
+
+    pub(super) async fn close(&self) {
+        self.closing.cancel();
+        let task = self.task.lock().take();
+        if let Some(task) = task {
+            drop(task.await);
+        }
+    }
+
+    /// Answers when what follows from it is durable.
+    pub(super) async fn order(&self, order: Order) -> Result<u64> {
+        let (reply, answer) = oneshot::channel();
+        drop(self.orders.send((order, reply)).await);
+        answer.await.unwrap_or_else(|_| {
+            Err(Error::unavailable(
+                "workflows have stopped here; look whether it was done, and ask again",
+            )
+            .outcome_unknown())
+        })
+    }
+
+    pub(super) fn commits(&self) -> watch::Receiver<()> {
+        self.signs.commits.subscribe()
+    }
+
+    pub(super) fn is_busy(&self) -> bool {
+        self.signs.is_busy.load(Relaxed)
+    }
+}
+
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+struct Progress {
+    position: Position,
+    /// How many runs were made, and how many have ended.
+    made: u64,
+    ended: u64,
+}
+
+struct Engine {
+    workshop: Arc<Workshop>,
+    ground: Arc<Ground>,
+    signs: Arc<Signs>,
+    journal: Journal,
+    /// As the journal has it, and as it is.
+    stored: Progress,
+    progress: Progress,
+    triggers: Triggers,
+    queue: Queue,
+    open: HashMap<u64, Run>,
+    gauge: Share,
+    /// The runs that gather changes.
+    bursts: HashMap<String, u64>,
+    tasks: JoinSet<(u64, Outcome)>,
+    at_work: HashMap<u64, AbortHandle>,
+    // Of this turn:
+    changed: BTreeSet<u64>,
+    ended: HashMap<u64, Run>,
+    keys: HashMap<String, u64>,
+    edits: JournalEdits,
+    replies: Vec<(Reply, Result<u64>)>,
+}
+
+impl Engine {
+    fn new(workshop: &Arc<Workshop>, signs: &Arc<Signs>) -> Self {
+        let ground = Arc::clone(&workshop.ground);
+        Self {
+            workshop: Arc::clone(workshop),
+            signs: Arc::clone(signs),
+            journal: ground.zone.journal(),
+            stored: Progress::default(),
+            progress: Progress::default(),
+            triggers: Triggers::new(&ground),
+            queue: Queue::default(),
+            open: HashMap::new(),
+            gauge: Share::of(&ground, |counts| &counts.runs_open),
+            bursts: HashMap::new(),
+            tasks: JoinSet::new(),
+            at_work: HashMap::new(),
+            changed: BTreeSet::new(),
+            ended: HashMap::new(),
+            keys: HashMap::new(),
+            edits: JournalEdits::default(),
+            replies: Vec::new(),
+            ground,
+        }
+    }
+
+    async fn work(&mut self, orders: &mut Orders) -> Result<()> {
+        self.load().await?;
+        loop {
+            self.take_what_is_there(orders).await?;
+            let begun = self.begin_those_ready();
+            let is_full = self.is_turn_full();
+            self.end_turn(begun).await?;
+            if is_full {
+                continue;
+            }
+            let has_room = self.open.len() < OPEN_MAX;
+            let due = self
+                .queue
+                .next_due()
+                .into_iter()
+                .chain(self.triggers.next_tick().filter(|_| has_room))
+                .min();
+            tokio::select! {
+                Some((order, reply)) = orders.recv() => self.obey(order, reply).await?,
+                Some(back) = self.tasks.join_next_with_id() => self.came_back(back).await?,
+                read = self.triggers.wait_for_changes(), if has_room => read?,
+                () = tokio::time::sleep(self.ground.pause_until(due.unwrap_or(0))), if due.is_some() => {}
+            }
+        }
+    }
+
+    async fn load(&mut self) -> Result<()> {
+        self.stored = self
+            .journal
+            .get(PROGRESS)
+            .await?
+            .map_or(Ok(Progress::default()), |entry| decode(&entry))?;
+        self.progress = self.stored;
+        let mut runs = Vec::new();
+        for (id, _) in self.journal.all(OPEN).await? {
+            let id = from_ordinal(&id)?;
+            runs.extend(Run::get(&self.journal, id).await?.map(|run| (id, run)));
+        }
+        // Who has begun is the first of its group.
+        runs.sort_by_key(|(id, run)| (run.state != RunState::Running, run.queued, *id));
+        for (id, mut run) in runs {
+            let is_first = run.state != RunState::Waiting && self.queue.join(id, &run);
+            match run.due {
+                Some(due) => self.queue.wait(id, &mut run, due),
+                None if is_first => self.queue.ready(id, &run),
+                None => {}
+            }
+            self.bursts
+                .extend(run.burst.clone().map(|burst| (burst, id)));
+            self.open.insert(id, run);
+        }
+        for enabled in self.workshop.catalog.those(|_| true) {
+            self.triggers.add(enabled).await?;
+        }
+        self.triggers.read_on(self.progress.position).await
+    }
+
+    fn is_turn_full(&self) -> bool {
+        self.changed.len() + self.ended.len() + self.replies.len() >= TURN_RUNS_MAX
+    }
+
+    async fn take_what_is_there(&mut self, orders: &mut Orders) -> Result<()> {
+        while let Some(back) = self.tasks.try_join_next_with_id() {
+            self.came_back(back).await?;
+        }
+        // Each gets something in every turn, however busy the others are.
+        while let Ok((order, reply)) = orders.try_recv() {
+            self.obey(order, reply).await?;
+            if self.is_turn_full() {
+                break;
+            }
+        }
+        while self.open.len() < OPEN_MAX
+            && let Some(runs) = self.triggers.of_next_tick(&mut self.edits).await?
+        {
+            self.offer_all(runs);
+            if self.is_turn_full() {
+                break;
+            }
+        }
+        while self.open.len() < OPEN_MAX
+            && let Some((after, runs)) = self.triggers.of_next_change().await?
+        {
+            self.progress.position = after;
+            self.offer_all(runs);
+            if self.is_turn_full() {
+                break;
+            }
+        }
+        while let Some(id) = self.queue.take_due(self.ground.now()) {
+            self.wake(id);
+            if self.is_turn_full() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn obey(&mut self, order: Order, reply: Reply) -> Result<()> {
+        let answer = match order {
+            Order::Changed(path) => {
+                self.follow_change(&path).await?;
+                Ok(0)
+            }
+            Order::Start(run) => self.start(*run).await,
+            Order::Cancel(id, actor) => self.cancel(id, &actor),
+            Order::Retry(id) => self.retry(id).await,
+        };
+        self.replies.push((reply, answer));
+        Ok(())
+    }
+
+    /// Those whose workflow is gone end here instead.
+    fn begin_those_ready(&mut self) -> Vec<(u64, Arc<Enabled>)> {
+        let mut begun = Vec::new();
+        while self.ended.len() < 4 * TURN_RUNS_MAX
+            && let Some(id) = self.queue.take_ready()
+        {
+            begun.extend(self.begin(id).map(|enabled| (id, enabled)));
+        }
+        begun
+    }
+
+    async fn end_turn(&mut self, begun: Vec<(u64, Arc<Enabled>)>) -> Result<()> {
+        self.forget_old().await?;
+        let mut edits = std::mem::take(&mut self.edits);
+        for id in std::mem::take(&mut self.changed) {
+            if let Some(run) = self.open.get(&id) {
+                edits.put(&entry(RUNS, id), encode(run));
+            }
+        }
+        for (id, run) in &self.ended {
+            edits.put(&entry(RUNS, *id), encode(run));
+        }
+        if !edits.is_empty() || self.progress.position.is_far_from(self.stored.position) {
+            edits.put(PROGRESS, encode(&self.progress));
+            self.journal.commit(edits, Durability::Sync).await?;
+            self.stored = self.progress;
+            self.signs.commits.send_replace(());
+        }
+        self.ended.clear();
+        self.keys.clear();
+        for (id, enabled) in begun {
+            let (workshop, run) = (Arc::clone(&self.workshop), self.open[&id].clone());
+            let steps = AssertUnwindSafe(async move { workshop.go_on(id, &run, &enabled).await })
+                .catch_unwind();
+            self.at_work.insert(
+                id,
+                self.tasks.spawn(
+                    steps.map(move |outcome| {
+                        (id, outcome.unwrap_or_else(|_| Outcome::of_a_panic()))
+                    }),
+                ),
+            );
+        }
+        self.gauge.set(self.open.len());
+        self.signs.is_busy.store(
+            !self.open.is_empty() || self.triggers.next_tick().is_some(),
+            Relaxed,
+        );
+        for (reply, answer) in self.replies.drain(..) {
+            drop(reply.send(answer));
+        }
+        Ok(())
+    }
+
+    async fn forget_old(&mut self) -> Result<()> {
+        if self.progress.ended / FORGOTTEN_TOGETHER == self.stored.ended / FORGOTTEN_TOGETHER
+            || self.progress.ended <= ENDED_KEPT
+        {
+            return Ok(());
+        }
+        let before = crate::ground::ordinal(self.progress.ended - ENDED_KEPT);
+        for (number, old) in self.journal.last(ENDED, Some(&before), 1_000).await? {
+            let (id, key): (u64, Option<String>) = decode(&old)?;
+            self.edits.remove(&format!("{ENDED}{number}"));
+            // It may have been retried in this turn.
+            if !self.open.contains_key(&id) && !self.ended.contains_key(&id) {
+                self.edits.remove(&entry(RUNS, id));
+                self.edits.remove_all(&steps_of(id));
+                key.iter().for_each(|key| self.edits.remove(key));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,406 @@
+//! What becomes of a run: it waits for its time, is queued behind its group, runs, and ends.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use bytes::Bytes;
+use nexus_api::RunState;
+use nexus_kernel::{Error, Result};
+use serde_json::{Value, json};
+use tokio::task::{Id, JoinError};
+
+use super::{Engine, OPEN_MAX};
+use crate::ground::{decode, encode, later};
+use crate::workflows::catalog::Enabled;
+use crate::workflows::definition::{Definition, Policy};
+use crate::workflows::run::{ENDED, Failure, OPEN, Run, entry};
+use crate::workflows::runner::Outcome;
+
+/// A run with so many workflows among its causes is refused.
+const DEPTH_MAX: usize = 8;
+/// Changes that never stop have a run after this time, unless the pause that is asked for is longer.
+const BURST_MAX: Duration = Duration::from_hours(1);
+const BURST_PATHS_MAX: usize = 100;
+const FAILURES_KEPT: usize = 10;
+const GROUP_BYTES_MAX: usize = 1_000;
+
+impl Engine {
+    fn enabled(&self, run: &Run) -> Option<Arc<Enabled>> {
+        self.workshop
+            .catalog
+            .get(&run.workflow)
+            .filter(|enabled| enabled.how.owner == run.owner)
+    }
+
+    pub(super) fn offer_all(&mut self, runs: Vec<Run>) {
+        for run in runs {
+            self.offer(run, false);
+        }
+    }
+
+    /// Takes a run on if its condition holds. One that was asked for has a number either way.
+    fn offer(&mut self, mut run: Run, was_asked_for: bool) -> Option<u64> {
+        let enabled = self.enabled(&run)?;
+        let (workflow, id) = (&enabled.definition, self.progress.made + 1);
+        let holds = workflow
+            .source
+            .condition
+            .as_ref()
+            .map_or(Ok(true), |condition| {
+                condition.holds(&run.scope(id, workflow))
+            });
+        let refusal = match holds {
+            Ok(false) if !was_asked_for => return None,
+            Ok(false) => Some("its `if` does not hold".to_owned()),
+            Ok(true) if run.causes.len() >= DEPTH_MAX => Some(format!(
+                "workflows have started each other {DEPTH_MAX} times in a row, which looks like a circle: {}",
+                run.chain().join(" > ")
+            )),
+            Ok(true) => None,
+            Err(why) => Some(why.to_string()),
+        };
+        if refusal.is_none()
+            && let Some(gathering) = self.gather(&mut run, workflow)
+        {
+            return Some(gathering);
+        }
+        self.progress.made = id;
+        self.edits.put(&entry(OPEN, id), Bytes::new());
+        self.bursts
+            .extend(run.burst.clone().map(|burst| (burst, id)));
+        let due = run.due.filter(|due| *due > self.ground.now());
+        if let Some(due) = due {
+            self.queue.wait(id, &mut run, due);
+        }
+        self.open.insert(id, run);
+        self.changed.insert(id);
+        match (refusal, due) {
+            (Some(reason), _) => self.end(id, RunState::Refused, Some(reason)),
+            (None, None) => self.enqueue(id),
+            (None, Some(_)) => {}
+        }
+        Some(id)
+    }
+
+    /// Adds a change to the run that waits for the end of its burst; if there is none, makes this one such a run.
+    fn gather(&mut self, new: &mut Run, workflow: &Definition) -> Option<u64> {
+        let (files, path) = (&workflow.source.on.files, new.event.get("path")?.clone());
+        let pause = files.debounce.or(files.settle)?.0;
+        let burst = format!(
+            "{}\0{}",
+            workflow.path,
+            if files.settle.is_some() {
+                &path
+            } else {
+                &Value::Null
+            }
+        );
+        let due = later(new.created, pause);
+        let Some((id, run)) = self
+            .bursts
+            .get(&burst)
+            .and_then(|id| Some((*id, self.open.get_mut(id)?)))
+        else {
+            (new.event["count"], new.event["paths"]) = (json!(1), json!([path]));
+            new.event["first_revision"] = new.event["revision"].clone();
+            (new.burst, new.due) = (Some(burst), Some(due));
+            return None;
+        };
+        let mut before = std::mem::replace(&mut run.event, new.event.take());
+        if let Some(paths) = before["paths"]
+            .as_array_mut()
+            .filter(|paths| paths.len() < BURST_PATHS_MAX && !paths.contains(&path))
+        {
+            paths.push(path);
+        }
+        run.event["count"] = json!(before["count"].as_u64().unwrap_or(0) + 1);
+        (run.event["paths"], run.event["first_revision"]) =
+            (before["paths"].take(), before["first_revision"].take());
+        if new.causes.len() > run.causes.len() {
+            run.causes = std::mem::take(&mut new.causes);
+        }
+        let latest = later(run.created, BURST_MAX.max(pause));
+        self.queue.wait(id, run, due.min(latest));
+        self.changed.insert(id);
+        Some(id)
+    }
+
+    /// Its time has come.
+    pub(super) fn wake(&mut self, id: u64) {
+        let Some(run) = self.open.get_mut(&id) else {
+            return;
+        };
+        run.due = None;
+        self.changed.insert(id);
+        match run.state {
+            RunState::Running => self.queue.ready(id, run),
+            _ => self.enqueue(id),
+        }
+    }
+
+    fn enqueue(&mut self, id: u64) {
+        let Some(enabled) = self.enabled(&self.open[&id]) else {
+            return self.end(id, RunState::Cancelled, Some(DISABLED.into()));
+        };
+        let (workflow, run) = (
+            &enabled.definition,
+            self.open.get_mut(&id).expect("it is open"),
+        );
+        (run.state, run.due, run.queued) = (RunState::Queued, None, self.ground.now());
+        run.burst
+            .take()
+            .and_then(|burst| self.bursts.remove(&burst));
+        run.group = match group_of(id, run, workflow) {
+            Ok(group) => group,
+            Err(why) => return self.end(id, RunState::Refused, Some(why.to_string())),
+        };
+        let policy = workflow
+            .source
+            .concurrency
+            .as_ref()
+            .map_or(Policy::Queue, |concurrency| concurrency.policy);
+        let others: Vec<_> = self
+            .queue
+            .others(run)
+            .take_while(|_| policy != Policy::Queue)
+            .collect();
+        for other in others {
+            if policy == Policy::Refuse {
+                return self.end(
+                    id,
+                    RunState::Refused,
+                    Some(format!("run {other} of its group had not ended")),
+                );
+            }
+            self.end(
+                other,
+                RunState::Cancelled,
+                Some(format!("run {id} of its group took its place")),
+            );
+        }
+        if self.queue.join(id, &self.open[&id]) {
+            self.queue.ready(id, &self.open[&id]);
+        }
+    }
+
+    /// It is its turn.
+    pub(super) fn begin(&mut self, id: u64) -> Option<Arc<Enabled>> {
+        let enabled = self.enabled(&self.open[&id]);
+        if enabled.is_none() {
+            self.queue.stopped(&self.open[&id]);
+            self.end(id, RunState::Cancelled, Some(DISABLED.into()));
+        }
+        self.open.get_mut(&id)?.state = RunState::Running;
+        self.changed.insert(id);
+        enabled
+    }
+
+    pub(super) async fn came_back(
+        &mut self,
+        back: Result<(Id, (u64, Outcome)), JoinError>,
+    ) -> Result<()> {
+        // Of a run that was cancelled, and may be at work anew.
+        let Some((_, (id, outcome))) = back
+            .ok()
+            .filter(|(task, (id, _))| self.at_work.get(id).is_some_and(|own| own.id() == *task))
+        else {
+            return Ok(());
+        };
+        self.at_work.remove(&id);
+        let (run, now) = (
+            self.open.get_mut(&id).expect("who is at work is open"),
+            self.ground.now(),
+        );
+        self.queue.stopped(run);
+        match outcome {
+            Outcome::Succeeded(outputs) => {
+                run.outputs = outputs;
+                self.end(id, RunState::Succeeded, None);
+            }
+            Outcome::Failed {
+                step,
+                tries,
+                error,
+                again_after,
+            } => {
+                let reason = format!("the step `{step}` failed: {error}");
+                run.failures
+                    .drain(..run.failures.len().saturating_sub(FAILURES_KEPT - 1));
+                run.failures.push(Failure {
+                    step: step.clone(),
+                    time: now,
+                    error,
+                });
+                run.tries = Some((step, tries));
+                if let Some(pause) = again_after {
+                    self.queue.wait(id, run, later(now, pause));
+                    self.changed.insert(id);
+                    return Ok(());
+                }
+                self.end(id, RunState::Failed, Some(reason));
+            }
+            Outcome::Broken(error) => return Err(error),
+        }
+        let followers = self.triggers.after(id, &self.ended[&id]).await?;
+        self.offer_all(followers);
+        Ok(())
+    }
+
+    fn end(&mut self, id: u64, state: RunState, reason: Option<String>) {
+        let Some(mut run) = self.open.remove(&id) else {
+            return;
+        };
+        if let Some(task) = self.at_work.remove(&id) {
+            task.abort();
+            self.queue.stopped(&run);
+        }
+        if let Some(next) = self.queue.leave(id, &run) {
+            self.queue.ready(next, &self.open[&next]);
+        }
+        run.burst
+            .take()
+            .and_then(|burst| self.bursts.remove(&burst));
+        let counts = &self.ground.means.counts;
+        counts
+            .runs_succeeded
+            .fetch_add(u64::from(state == RunState::Succeeded), Relaxed);
+        counts
+            .runs_failed
+            .fetch_add(u64::from(state == RunState::Failed), Relaxed);
+        if state == RunState::Failed || run.causes.len() >= DEPTH_MAX {
+            tracing::warn!(
+                run = id,
+                workflow = run.workflow,
+                "a run did not succeed; `nexus workflow show` tells why"
+            );
+        }
+        self.edits.remove(&entry(OPEN, id));
+        self.edits
+            .put(&entry(ENDED, self.progress.ended), encode(&(id, &run.key)));
+        (run.state, run.reason, run.due) = (state, reason, None);
+        run.ended = Some((self.ground.now(), self.progress.ended));
+        self.progress.ended += 1;
+        self.ended.insert(id, run);
+    }
+
+    pub(super) async fn start(&mut self, run: Run) -> Result<u64> {
+        let key = run.key.clone();
+        if let Some(key) = &key {
+            let stored = self
+                .journal
+                .get(key)
+                .await?
+                .map(|id| decode(&id))
+                .transpose()?;
+            if let Some(id) = stored.or_else(|| self.keys.get(key).copied()) {
+                return Ok(id);
+            }
+        }
+        // The other half is for what cannot be asked for again.
+        if self.open.len() >= OPEN_MAX / 2 {
+            return Err(Error::limit(
+                "too many runs of this zone have not ended; wait, or cancel some",
+            ));
+        }
+        let id = self
+            .offer(run, true)
+            .ok_or_else(|| Error::conflict(DISABLED))?;
+        if let Some(key) = key {
+            self.edits.put(&key, encode(&id));
+            self.keys.insert(key, id);
+        }
+        Ok(id)
+    }
+
+    pub(super) fn cancel(&mut self, id: u64, actor: &str) -> Result<u64> {
+        if !self.open.contains_key(&id) {
+            return Err(Error::conflict("this run has ended already"));
+        }
+        self.end(
+            id,
+            RunState::Cancelled,
+            Some(format!("{actor} cancelled it")),
+        );
+        Ok(id)
+    }
+
+    pub(super) async fn retry(&mut self, id: u64) -> Result<u64> {
+        let stored = Run::get(&self.journal, id)
+            .await?
+            .ok_or_else(|| Run::missing(id))?;
+        let mut run = self
+            .open
+            .get(&id)
+            .or(self.ended.get(&id))
+            .cloned()
+            .unwrap_or(stored);
+        let (RunState::Failed | RunState::Cancelled, Some((_, number))) =
+            (run.state, run.ended.take())
+        else {
+            return Err(Error::conflict(
+                "only a run that has failed or was cancelled goes on",
+            ));
+        };
+        self.enabled(&run)
+            .ok_or_else(|| Error::conflict(DISABLED))?;
+        (run.reason, run.tries) = (None, None);
+        self.edits.remove(&entry(ENDED, number));
+        self.edits.put(&entry(OPEN, id), Bytes::new());
+        self.ended.remove(&id);
+        self.open.insert(id, run);
+        self.changed.insert(id);
+        self.enqueue(id);
+        Ok(id)
+    }
+
+    pub(super) async fn follow_change(&mut self, path: &str) -> Result<()> {
+        self.triggers.remove(path);
+        match self.workshop.catalog.get(path) {
+            Some(enabled) => self.triggers.add(enabled).await?,
+            None => self.edits.remove(&crate::workflows::run::tick_entry(path)),
+        }
+        let orphans = self
+            .open
+            .iter()
+            .filter(|(_, run)| run.workflow == path && self.enabled(run).is_none());
+        let orphans: Vec<_> = orphans.map(|(id, _)| *id).collect();
+        // As many as a commit holds; the others end when their turn comes.
+        let (at_work, others): (Vec<_>, Vec<_>) = orphans
+            .into_iter()
+            .partition(|id| self.at_work.contains_key(id));
+        for id in at_work
+            .into_iter()
+            .chain(others.into_iter().take(super::TURN_RUNS_MAX))
+        {
+            self.end(id, RunState::Cancelled, Some(DISABLED.into()));
+        }
+        self.triggers.read_on(self.progress.position).await
+    }
+}
+
+const DISABLED: &str = "its workflow was disabled, or enabled with another key";
+
+/// Unless the workflow says otherwise, runs about one file are in order, and so are those of bursts and of a schedule.
+fn group_of(id: u64, run: &Run, workflow: &Definition) -> Result<Option<String>> {
+    let whole = || Some(workflow.path.clone());
+    Ok(
+        match (&workflow.source.concurrency, run.event.get("path")) {
+            (Some(concurrency), _) => match &concurrency.group {
+                Some(group) => {
+                    let name = group.text(&run.scope(id, workflow))?;
+                    Some(format!(
+                        "{}\0{}\0{}",
+                        workflow.directory,
+                        run.owner.actor,
+                        crate::ground::beginning(&name, GROUP_BYTES_MAX)
+                    ))
+                }
+                None => whole(),
+            },
+            (None, Some(_)) if workflow.source.on.files.debounce.is_some() => whole(),
+            (None, Some(path)) => Some(format!("{}\0{path}", workflow.path)),
+            (None, None) => whole().filter(|_| run.event["kind"] == "schedule"),
+        },
+    )
+}

@@ -1,0 +1,129 @@
+//! The step `mcp`: one call of a tool, over the transport "Streamable HTTP" of MCP 2025-11-25. It goes by the node's own client,
+//! which checks each address.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use nexus_kernel::{Error, Result};
+use nexus_service_api::{HttpAnswer, HttpRequest};
+use serde_json::{Value, json};
+
+use super::actions::{Attempt, TEXT_BYTES_MAX};
+use super::step::Mcp;
+use crate::ground::encode;
+
+const VERSION: &str = "2025-11-25";
+const SESSION: &str = "mcp-session-id";
+const ANSWER_BYTES_MAX: usize = 512 << 10;
+const GOODBYE_WITHIN: Duration = Duration::from_secs(2);
+
+impl Attempt<'_> {
+    pub(super) async fn mcp(&self, step: &Mcp, timeout: Duration) -> Result<Value> {
+        let (url, headers) = (step.url.address(self.scope)?, self.pairs(&step.headers)?);
+        let mut post = HttpRequest {
+            method: "POST".into(),
+            url,
+            headers,
+            body: Bytes::new(),
+            timeout,
+            answer_bytes_max: ANSWER_BYTES_MAX,
+        };
+        post.headers
+            .push(("content-type".into(), "application/json".into()));
+        post.headers.push((
+            "accept".into(),
+            "application/json, text/event-stream".into(),
+        ));
+        let with = |post: &HttpRequest, mut message: Value| {
+            message["jsonrpc"] = json!("2.0");
+            HttpRequest {
+                body: encode(&message),
+                ..post.clone()
+            }
+        };
+        let client = json!({ "name": "nexus", "version": env!("CARGO_PKG_VERSION") });
+        let hello = json!({ "protocolVersion": VERSION, "capabilities": {}, "clientInfo": client });
+        let greeted = self
+            .send(with(
+                &post,
+                json!({ "id": 1, "method": "initialize", "params": hello }),
+            ))
+            .await?;
+        let version = result(&greeted, 1)?["protocolVersion"]
+            .as_str()
+            .unwrap_or(VERSION)
+            .to_owned();
+        post.headers.push(("mcp-protocol-version".into(), version));
+        post.headers.extend(
+            greeted
+                .header(SESSION)
+                .map(|session| (SESSION.into(), session.into())),
+        );
+        self.send(with(
+            &post,
+            json!({ "method": "notifications/initialized" }),
+        ))
+        .await?;
+        let call =
+            json!({ "name": step.tool, "arguments": self.scope.fill(&json!(step.arguments))? });
+        let answer = self
+            .send(with(
+                &post,
+                json!({ "id": 2, "method": "tools/call", "params": call }),
+            ))
+            .await;
+        if greeted.header(SESSION).is_some() {
+            // A server need not let sessions be ended.
+            drop(
+                self.send(HttpRequest {
+                    method: "DELETE".into(),
+                    timeout: GOODBYE_WITHIN,
+                    ..post
+                })
+                .await,
+            );
+        }
+        let mut result = result(&answer?, 2)?;
+        let texts: Vec<_> = result["content"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(|part| part["text"].as_str())
+            .collect();
+        let (text, truncated) = self.cut(&texts.join("\n"), TEXT_BYTES_MAX);
+        match result["isError"] == true {
+            true => Err(Error::invalid(format!("the tool failed: {text}"))),
+            false => Ok(
+                json!({ "text": text, "truncated": truncated, "json": result["structuredContent"].take() }),
+            ),
+        }
+    }
+}
+
+/// The answer to a request is the body, or the data of one of the events in it.
+fn result(answer: &HttpAnswer, id: u64) -> Result<Value> {
+    let body = String::from_utf8_lossy(&answer.body).replace("\r\n", "\n");
+    let data = |event: &str| {
+        event
+            .lines()
+            .filter_map(|line| line.strip_prefix("data:"))
+            .collect::<Vec<_>>()
+            .join("\n")
+    };
+    let messages = std::iter::once(body.clone()).chain(body.split("\n\n").map(data));
+    let found = messages
+        .filter_map(|message| message.parse::<Value>().ok())
+        .find(|message| message["id"] == id && message["method"].is_null());
+    let mut message = found.ok_or_else(|| {
+        Error::invalid(
+            "the address gave no answer of MCP within 512 KiB; check that it is such a server",
+        )
+    })?;
+    match message["result"].take() {
+        result @ Value::Object(_) => Ok(result),
+        _ => Err(Error::invalid(format!(
+            "the server of MCP refuses: {}",
+            message["error"]["message"]
+        ))),
+    }
+}

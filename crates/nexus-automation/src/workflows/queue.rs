@@ -1,0 +1,121 @@
+//! Whose turn it is, among runs that are known by their numbers.
+
+use std::collections::{BTreeSet, HashMap, VecDeque};
+
+use super::run::Run;
+
+const RUNNING_MAX: usize = 256;
+/// So that one whose steps hang leaves room for others.
+const RUNNING_OF_ONE_MAX: usize = 64;
+/// A point of priority counts as so much waiting, so that every run comes to be first.
+const POINT: i64 = 60_000_000_000;
+
+#[derive(Default)]
+pub(super) struct Queue {
+    /// The time and the number of each that waits for a time.
+    timers: BTreeSet<(i64, u64)>,
+    /// The first of each may run.
+    groups: HashMap<String, VecDeque<u64>>,
+    /// By workflow.
+    lanes: HashMap<String, Lane>,
+    running: usize,
+}
+
+#[derive(Default)]
+struct Lane {
+    ready: BTreeSet<(i64, u64)>,
+    running: usize,
+}
+
+fn rank(run: &Run) -> i64 {
+    run.queued.saturating_sub(i64::from(run.priority) * POINT)
+}
+
+impl Queue {
+    pub(super) fn wait(&mut self, id: u64, run: &mut Run, due: i64) {
+        if let Some(before) = run.due.replace(due) {
+            self.timers.remove(&(before, id));
+        }
+        self.timers.insert((due, id));
+    }
+
+    pub(super) fn next_due(&self) -> Option<i64> {
+        self.timers.first().map(|(due, _)| *due)
+    }
+
+    pub(super) fn take_due(&mut self, now: i64) -> Option<u64> {
+        self.next_due().filter(|due| *due <= now)?;
+        self.timers.pop_first().map(|(_, id)| id)
+    }
+
+    /// Those in the group of a run.
+    pub(super) fn others(&self, run: &Run) -> impl Iterator<Item = u64> {
+        run.group
+            .iter()
+            .filter_map(|group| self.groups.get(group))
+            .flatten()
+            .copied()
+    }
+
+    /// Answers whether nobody is before it.
+    pub(super) fn join(&mut self, id: u64, run: &Run) -> bool {
+        let Some(group) = &run.group else { return true };
+        let members = self.groups.entry(group.clone()).or_default();
+        members.push_back(id);
+        members.len() == 1
+    }
+
+    pub(super) fn ready(&mut self, id: u64, run: &Run) {
+        self.lanes
+            .entry(run.workflow.clone())
+            .or_default()
+            .ready
+            .insert((rank(run), id));
+    }
+
+    /// The next that is to run, which counts as running until it is [stopped](Self::stopped).
+    pub(super) fn take_ready(&mut self) -> Option<u64> {
+        if self.running >= RUNNING_MAX {
+            return None;
+        }
+        let free = self
+            .lanes
+            .values_mut()
+            .filter(|lane| lane.running < RUNNING_OF_ONE_MAX && !lane.ready.is_empty());
+        let lane = free.min_by_key(|lane| lane.ready.first().copied())?;
+        (lane.running, self.running) = (lane.running + 1, self.running + 1);
+        lane.ready.pop_first().map(|(_, id)| id)
+    }
+
+    pub(super) fn stopped(&mut self, run: &Run) {
+        self.running -= 1;
+        self.change_lane(run, |lane| lane.running -= 1);
+    }
+
+    /// Takes a run out, wherever it waits; answers who is the first of its group by that.
+    pub(super) fn leave(&mut self, id: u64, run: &Run) -> Option<u64> {
+        if let Some(due) = run.due {
+            self.timers.remove(&(due, id));
+        }
+        self.change_lane(run, |lane| _ = lane.ready.remove(&(rank(run), id)));
+        let group = run.group.as_ref()?;
+        let members = self.groups.get_mut(group)?;
+        let place = members.iter().position(|member| *member == id)?;
+        members.remove(place);
+        let first = members.front().copied();
+        if first.is_none() {
+            self.groups.remove(group);
+        }
+        first.filter(|_| place == 0)
+    }
+
+    fn change_lane(&mut self, run: &Run, change: impl FnOnce(&mut Lane)) {
+        let Some(lane) = self.lanes.get_mut(&run.workflow) else {
+            return;
+        };
+        change(lane);
+        if lane.running == 0 && lane.ready.is_empty() {
+            self.lanes.remove(&run.workflow);
+        }
+    }
+}

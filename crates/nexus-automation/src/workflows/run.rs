@@ -1,0 +1,212 @@
+//! A run, and what else the journal has of workflows:
+//!
+//! ```text
+//! workflows/progress       how far the feed is read, and the next numbers
+//! workflows/runs/ID        a run
+//! workflows/steps/ID/NAME  a finished step of it
+//! workflows/open/ID        it has not ended
+//! workflows/ended/N        the runs in the order of their ends, in which they are forgotten
+//! workflows/keys/HASH      the run that an idempotency key has started
+//! workflows/ticks/HASH     the last time of a schedule that was seen to
+//! ```
+
+use nexus_api::{RunFailure, RunState, RunStep, StepState, WorkflowRun};
+use nexus_fs::{Journal, Record};
+use nexus_kernel::{Error, Result, Timestamp};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::definition::Definition;
+use super::expression::Scope;
+use crate::ground::{Owner, decode, ordinal};
+
+pub(super) const PROGRESS: &str = "workflows/progress";
+pub(super) const RUNS: &str = "workflows/runs/";
+pub(super) const OPEN: &str = "workflows/open/";
+pub(super) const ENDED: &str = "workflows/ended/";
+/// What the session of a run's changes begins with.
+pub(super) const SESSION: &str = "workflow:";
+
+pub(super) fn entry(kind: &str, number: u64) -> String {
+    format!("{kind}{}", ordinal(number))
+}
+
+pub(super) fn steps_of(id: u64) -> String {
+    format!("workflows/steps/{}/", ordinal(id))
+}
+
+pub(super) fn key_entry(workflow: &str, asker: &str, key: &str) -> String {
+    format!(
+        "workflows/keys/{}",
+        blake3::hash(format!("{workflow}\0{asker}\0{key}").as_bytes())
+    )
+}
+
+pub(super) fn tick_entry(workflow: &str) -> String {
+    format!("workflows/ticks/{}", blake3::hash(workflow.as_bytes()))
+}
+
+#[serde_with::skip_serializing_none]
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Run {
+    pub workflow: String,
+    pub owner: Owner,
+    /// The key of whoever has asked for it.
+    pub starter: Option<String>,
+    /// The entry of its idempotency key.
+    pub key: Option<String>,
+    pub event: Value,
+    pub inputs: Value,
+    pub causes: Vec<String>,
+    pub priority: i32,
+    pub created: i64,
+    /// While it gathers changes, what they have in common.
+    pub burst: Option<String>,
+    pub group: Option<String>,
+    pub state: RunState,
+    pub due: Option<i64>,
+    /// Since when it is queued.
+    pub queued: i64,
+    /// The step that failed last, and how often in a row.
+    pub tries: Option<(String, u32)>,
+    pub failures: Vec<Failure>,
+    pub reason: Option<String>,
+    pub outputs: Value,
+    /// When, and its number among the ended.
+    pub ended: Option<(i64, u64)>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Failure {
+    pub step: String,
+    pub time: i64,
+    pub error: String,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Finished {
+    /// Among the steps of the workflow.
+    pub place: usize,
+    pub state: StepState,
+    pub ended: i64,
+    pub output: Value,
+}
+
+impl Run {
+    pub(super) fn new(
+        workflow: &str,
+        owner: &Owner,
+        event: Value,
+        inputs: Value,
+        now: i64,
+    ) -> Self {
+        Self {
+            workflow: workflow.to_owned(),
+            owner: owner.clone(),
+            starter: None,
+            key: None,
+            event,
+            inputs,
+            causes: Vec::new(),
+            priority: 0,
+            created: now,
+            burst: None,
+            group: None,
+            state: RunState::Waiting,
+            due: None,
+            queued: now,
+            tries: None,
+            failures: Vec::new(),
+            reason: None,
+            outputs: Value::Null,
+            ended: None,
+        }
+    }
+
+    pub(super) async fn get(journal: &Journal, id: u64) -> Result<Option<Self>> {
+        journal
+            .get(&entry(RUNS, id))
+            .await?
+            .map(|entry| decode(&entry))
+            .transpose()
+    }
+
+    pub(super) fn missing(id: u64) -> Error {
+        Error::not_found(format!(
+            "there is no run {id} that you may see; `nexus workflow runs` tells those that are kept"
+        ))
+    }
+
+    /// The workflows that lead to what it does.
+    pub(super) fn chain(&self) -> Vec<String> {
+        self.causes
+            .iter()
+            .chain([&self.workflow])
+            .cloned()
+            .collect()
+    }
+
+    pub(super) fn scope(&self, id: u64, of: &Definition) -> Scope {
+        Scope(json!({
+            "event": self.event,
+            "inputs": self.inputs,
+            "steps": {},
+            "run": { "id": id, "causes": self.causes },
+            "workflow": { "name": of.name(), "path": of.path, "directory": of.directory },
+        }))
+    }
+
+    pub(super) fn told(self, id: u64, steps: Vec<(String, Finished)>) -> WorkflowRun {
+        let step = |(name, step): (String, Finished)| RunStep {
+            name,
+            state: step.state,
+            ended: Timestamp(step.ended),
+            output: step.output,
+        };
+        let failure = |Failure { step, time, error }| RunFailure {
+            step,
+            time: Timestamp(time),
+            error,
+        };
+        WorkflowRun {
+            id,
+            workflow: self.workflow,
+            state: self.state,
+            reason: self.reason,
+            event: self.event,
+            inputs: self.inputs,
+            causes: self.causes,
+            created: Timestamp(self.created),
+            due: self.due.map(Timestamp),
+            ended: self.ended.map(|(time, _)| Timestamp(time)),
+            outputs: self.outputs,
+            steps: steps.into_iter().map(step).collect(),
+            failures: self.failures.into_iter().map(failure).collect(),
+        }
+    }
+}
+
+/// In the order of the workflow.
+pub(super) async fn finished_steps(journal: &Journal, id: u64) -> Result<Vec<(String, Finished)>> {
+    let entries = journal.all(&steps_of(id)).await?.into_iter();
+    let mut steps = entries
+        .map(|(name, entry)| Ok((name, decode::<Finished>(&entry)?)))
+        .collect::<Result<Vec<_>>>()?;
+    steps.sort_by_key(|(_, step)| step.place);
+    Ok(steps)
+}
+
+/// The workflows that led to a commit, from the first on. Anybody can name a session, so the actor has to be the run's too.
+pub(crate) async fn causes_of(journal: &Journal, record: &Record) -> Result<Vec<String>> {
+    let Some(id) = record
+        .session
+        .as_deref()
+        .and_then(|session| session.strip_prefix(SESSION)?.parse().ok())
+    else {
+        return Ok(Vec::new());
+    };
+    let run = Run::get(journal, id)
+        .await?
+        .filter(|run| run.owner.actor == record.actor);
+    Ok(run.map(|run| run.chain()).unwrap_or_default())
+}

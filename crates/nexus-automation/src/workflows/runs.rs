@@ -1,0 +1,277 @@
+//! What callers ask of runs.
+//!
+//! A run has its owner's rights, and its steps may hold whatever those reach. So the owner's key and administrators see all of
+//! it, and whoever has only started it sees how it ended.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_api::{ListRuns, RunPage, RunState, RunWorkflow, WorkflowRun};
+use nexus_fs::Session;
+use nexus_kernel::{Error, Result};
+use nexus_service_api::Action;
+use serde_json::{Map, Value, json};
+
+use super::Workflows;
+use super::catalog::Enabled;
+use super::definition::{PRIORITIES, parts_of, stem};
+use super::engine::Order;
+use super::run::{RUNS, Run, finished_steps, key_entry};
+use crate::ground::{administers, check_may_change, decode, from_ordinal, page_size};
+
+const WAIT_MAX: Duration = Duration::from_mins(5);
+/// The longest name of a tool that programs of agents take.
+const TOOL_NAME_BYTES_MAX: usize = 64;
+
+/// A workflow as a tool of MCP.
+#[derive(Clone, Debug)]
+pub struct WorkflowTool {
+    /// Like `workflow_publish`.
+    pub name: String,
+    /// The path of the workflow.
+    pub workflow: String,
+    /// What it says of itself.
+    pub description: String,
+    /// The JSON Schema of its inputs.
+    pub inputs: Map<String, Value>,
+}
+
+pub(super) fn hash_of_secret(secret: &str) -> String {
+    blake3::hash(secret.as_bytes()).to_string()
+}
+
+impl Workflows {
+    /// Starts a workflow that the caller may read, and that is meant to be started so.
+    pub async fn run(&self, files: &Session, ask: RunWorkflow) -> Result<WorkflowRun> {
+        check_may_change(files)?;
+        let path = self.find(files, &ask.workflow).await?;
+        files.check_may(Action::Read, &path).await?;
+        let enabled = self.catalog.get(&path).ok_or_else(|| {
+            Error::invalid("this workflow is not enabled; `nexus workflow enable` does that")
+                .with("path", &path)
+        })?;
+        let (source, who) = (&enabled.definition.source, &files.context().principal);
+        if !source.on.manual && !source.on.tool {
+            return Err(Error::invalid(
+                "this workflow is not started by hand; add `manual: true` to its `on`",
+            )
+            .with("path", path));
+        }
+        let priority = ask.priority.unwrap_or(source.priority);
+        if !PRIORITIES.contains(&priority) {
+            return Err(Error::invalid("`priority` is from -100 to 100"));
+        }
+        let event = json!({ "kind": "manual", "actor": who.actor() });
+        let run = Run {
+            starter: who.key_id.clone(),
+            key: ask
+                .key
+                .map(|key| key_entry(&path, who.key_id.as_deref().unwrap_or_default(), &key)),
+            due: ask.at.map(|time| time.0),
+            priority,
+            ..self.asked_for(&enabled, event, ask.inputs).await?
+        };
+        let id = self.engine.order(Order::Start(Box::new(run))).await?;
+        self.get(files, id, ask.wait_ms).await
+    }
+
+    /// Starts the workflow whose address has this secret, with what was posted there, and answers the run's id.
+    pub async fn trigger(&self, secret: &str, body: &[u8], key: Option<&str>) -> Result<u64> {
+        let hash = Some(hash_of_secret(secret));
+        let enabled = self.catalog.those(|one| one.how.address == hash).pop();
+        let enabled = enabled.ok_or_else(|| {
+            Error::not_found("no workflow has this address; enabling one tells its own")
+        })?;
+        let body = serde_json::from_slice(body)
+            .unwrap_or_else(|_| Value::from(String::from_utf8_lossy(body)));
+        let run = Run {
+            key: key.map(|key| key_entry(&enabled.definition.path, "", key)),
+            ..self
+                .asked_for(&enabled, json!({ "kind": "webhook", "body": body }), None)
+                .await?
+        };
+        self.engine.order(Order::Start(Box::new(run))).await
+    }
+
+    async fn asked_for(
+        &self,
+        enabled: &Enabled,
+        event: Value,
+        inputs: Option<Value>,
+    ) -> Result<Run> {
+        enabled.files(&self.ground).await?;
+        enabled.run(event, inputs, self.ground.now())
+    }
+
+    /// A run, once it has ended or `wait_ms` have passed.
+    pub async fn get(&self, files: &Session, id: u64, wait_ms: u64) -> Result<WorkflowRun> {
+        let (journal, mut commits) = (self.ground.zone.journal(), self.engine.commits());
+        let until = tokio::time::Instant::now() + Duration::from_millis(wait_ms).min(WAIT_MAX);
+        loop {
+            let (run, sees_all) = self.seen(files, id).await?;
+            let goes_on = run.ended.is_none() && wait_ms > 0 && tokio::time::Instant::now() < until;
+            if goes_on
+                && !matches!(
+                    tokio::time::timeout_at(until, commits.changed()).await,
+                    Ok(Err(_))
+                )
+            {
+                continue;
+            }
+            return Ok(match sees_all {
+                true => run.told(id, finished_steps(&journal, id).await?),
+                false => outside_of(run).told(id, Vec::new()),
+            });
+        }
+    }
+
+    /// A run that the caller may know of, and whether of all of it.
+    async fn seen(&self, files: &Session, id: u64) -> Result<(Run, bool)> {
+        let run = Run::get(&self.ground.zone.journal(), id)
+            .await?
+            .ok_or_else(|| Run::missing(id))?;
+        let sees_all = self
+            .sight(files, administers(files).await, &run)
+            .ok_or_else(|| Run::missing(id))?;
+        Ok((run, sees_all))
+    }
+
+    fn sight(&self, files: &Session, administers: bool, run: &Run) -> Option<bool> {
+        let sees_all = administers || self.ground.is(files, &run.owner);
+        (sees_all || (run.starter.is_some() && run.starter == files.context().principal.key_id))
+            .then_some(sees_all)
+    }
+
+    /// Those that the caller may know of, from the newest on.
+    pub async fn runs(&self, files: &Session, ask: ListRuns) -> Result<RunPage> {
+        let (journal, size, administers) = (
+            self.ground.zone.journal(),
+            page_size(ask.limit)?,
+            administers(files).await,
+        );
+        let is_meant = |run: &Run| {
+            let is_named = |given: &String| {
+                *given == run.workflow
+                    || parts_of(&run.workflow).is_some_and(|(_, name)| name == stem(given))
+            };
+            ask.workflow.as_ref().is_none_or(is_named)
+                && ask.state.is_none_or(|state| state == run.state)
+        };
+        let (mut cursor, mut runs) = (ask.cursor.clone(), Vec::new());
+        cursor.as_deref().map(from_ordinal).transpose()?;
+        loop {
+            let entries = journal
+                .last(RUNS, cursor.as_deref(), size.max(200) + 1)
+                .await?;
+            if entries.is_empty() {
+                return Ok(RunPage { runs, next: None });
+            }
+            for (id, entry) in entries {
+                if runs.len() == size {
+                    return Ok(RunPage { runs, next: cursor });
+                }
+                let run: Run = decode(&entry)?;
+                if let Some(sees_all) = self
+                    .sight(files, administers, &run)
+                    .filter(|_| is_meant(&run))
+                {
+                    runs.push(
+                        if sees_all { run } else { outside_of(run) }
+                            .told(from_ordinal(&id)?, Vec::new()),
+                    );
+                }
+                cursor = Some(id);
+            }
+        }
+    }
+
+    /// Ends a run.
+    pub async fn cancel(&self, files: &Session, id: u64) -> Result<WorkflowRun> {
+        check_may_change(files)?;
+        self.seen(files, id).await?;
+        self.engine
+            .order(Order::Cancel(id, files.context().principal.actor()))
+            .await?;
+        self.get(files, id, 0).await
+    }
+
+    /// Goes on with a run, by its workflow as that is enabled now.
+    pub async fn retry(&self, files: &Session, id: u64) -> Result<WorkflowRun> {
+        check_may_change(files)?;
+        self.seen(files, id).await?;
+        self.engine.order(Order::Retry(id)).await?;
+        self.get(files, id, 0).await
+    }
+
+    /// The workflows that are tools, and that the caller may start.
+    pub async fn tools(&self, files: &Session) -> Vec<WorkflowTool> {
+        let (mut tools, mut names) = (Vec::new(), HashSet::new());
+        for enabled in self.catalog.those(|one| one.definition.source.on.tool) {
+            let may = check_may_change(files).and(
+                files
+                    .check_may(Action::Read, &enabled.definition.path)
+                    .await,
+            );
+            if may.is_ok() {
+                tools.push(tool(&enabled, &mut names));
+            }
+        }
+        tools
+    }
+}
+
+fn outside_of(run: Run) -> Run {
+    let reason = run.reason.map(|reason| match (run.state, &run.tries) {
+        (RunState::Failed, Some((step, _))) => {
+            format!("the step `{step}` failed; whoever enabled the workflow sees why")
+        }
+        _ => reason,
+    });
+    Run {
+        reason,
+        failures: Vec::new(),
+        ..run
+    }
+}
+
+/// Of two with one name, the later has a mark of its path.
+fn tool(enabled: &Arc<Enabled>, names: &mut HashSet<String>) -> WorkflowTool {
+    let workflow = &enabled.definition;
+    let mut name = format!(
+        "workflow_{}",
+        workflow
+            .name()
+            .replace(|letter: char| !letter.is_ascii_alphanumeric(), "_")
+    );
+    name.truncate(TOOL_NAME_BYTES_MAX - 7);
+    if !names.insert(name.clone()) {
+        name = format!("{name}_{}", &hash_of_secret(&workflow.path)[..6]);
+    }
+    let declared = &workflow.source.inputs;
+    let described = declared.iter().map(|(name, input)| {
+        (name.clone(), json!({ "type": input.kind, "description": input.description.as_deref().unwrap_or(name) }))
+    });
+    let required = declared
+        .iter()
+        .filter(|(_, input)| input.default.is_none())
+        .map(|(name, _)| name.as_str());
+    let inputs = [
+        ("type", json!("object")),
+        ("properties", described.collect()),
+        ("required", required.collect()),
+    ];
+    WorkflowTool {
+        name,
+        workflow: workflow.path.clone(),
+        description: workflow
+            .source
+            .description
+            .clone()
+            .unwrap_or_else(|| format!("Runs the workflow {}", workflow.path)),
+        inputs: inputs
+            .into_iter()
+            .map(|(name, value)| (name.to_owned(), value))
+            .collect(),
+    }
+}

@@ -1,0 +1,305 @@
+//! A step as a workflow's file says it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
+
+use super::expression::{Condition, Data, Template};
+use crate::yaml::{self, Length};
+
+const TIMEOUT: Duration = Duration::from_mins(1);
+const TIMEOUT_OF_SLOW: Duration = Duration::from_mins(10);
+const TIMEOUT_MAX: Duration = Duration::from_hours(6);
+const ATTEMPTS_MAX: u32 = 100;
+const NAME_BYTES_MAX: usize = 64;
+
+#[derive(Deserialize)]
+#[serde(try_from = "Written")]
+pub(super) struct Step {
+    pub name: String,
+    pub condition: Option<Condition>,
+    /// Of each attempt.
+    pub timeout: Duration,
+    pub retry: Option<Retry>,
+    pub continue_on_error: bool,
+    pub action: Action,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Retry {
+    /// With the first.
+    attempts: u32,
+    /// The first pause; each further one is twice as long, up to `delay_max`.
+    delay: Option<Length>,
+    delay_max: Option<Length>,
+}
+
+impl Retry {
+    /// After so many attempts that failed; none after the last.
+    pub(super) fn pause(&self, failed: u32) -> Option<Duration> {
+        let first = self.delay.map_or(Duration::from_secs(1), |delay| delay.0);
+        let longest = self
+            .delay_max
+            .map_or(Duration::from_hours(1).max(first), |delay| delay.0);
+        (failed < self.attempts).then(|| {
+            first
+                .saturating_mul(2_u32.saturating_pow(failed - 1))
+                .min(longest)
+        })
+    }
+}
+
+/// Each kind of step once: its key in the file, and what it takes.
+macro_rules! actions {
+    ($($key:literal $field:ident: $kind:ident,)*) => {
+        #[derive(Serialize)]
+        pub(super) enum Action {
+            $(#[serde(rename = $key)] $kind($kind),)*
+        }
+
+        impl Action {
+            pub(super) fn kind(&self) -> &'static str {
+                match self {
+                    $(Self::$kind(_) => $key,)*
+                }
+            }
+        }
+
+        #[derive(Deserialize)]
+        #[serde(deny_unknown_fields)]
+        struct Written {
+            #[serde(default)]
+            name: String,
+            #[serde(rename = "if")]
+            condition: Option<Condition>,
+            timeout: Option<Length>,
+            retry: Option<Retry>,
+            #[serde(default)]
+            continue_on_error: bool,
+            env: Option<BTreeMap<String, Template>>,
+            $(#[serde(rename = $key)] $field: Option<$kind>,)*
+        }
+
+        impl Written {
+            fn action(&mut self) -> Result<Action, String> {
+                let mut given = [$(self.$field.take().map(Action::$kind)),*].into_iter().flatten();
+                match (given.next(), given.next()) {
+                    (Some(action), None) => Ok(action),
+                    _ => Err(format!("a step does exactly one of: {}", [$($key),*].join(", "))),
+                }
+            }
+        }
+    };
+}
+
+actions! {
+    "write" write: Write,
+    "move" moved: Move,
+    "tag" tag: Tag,
+    "parse" parse: Parse,
+    "search" search: Search,
+    "remember" remember: Remember,
+    "http" http: Http,
+    "mcp" mcp: Mcp,
+    "model" model: Model,
+    "run" run: Run,
+}
+
+impl TryFrom<Written> for Step {
+    type Error = String;
+
+    fn try_from(mut written: Written) -> Result<Self, String> {
+        let mut action = written.action()?;
+        match (&mut action, written.env) {
+            (Action::Run(run), env) => run.complete(env.unwrap_or_default())?,
+            (_, Some(_)) => return Err("`env` goes with `run`".into()),
+            (
+                Action::Http(Http {
+                    body: Some(_),
+                    json: Some(_),
+                    ..
+                }),
+                _,
+            ) => return Err("give `body` or `json`, not both".into()),
+            _ => {}
+        }
+        let is_slow = matches!(action, Action::Run(_) | Action::Model(_) | Action::Parse(_));
+        let timeout = written
+            .timeout
+            .map_or(if is_slow { TIMEOUT_OF_SLOW } else { TIMEOUT }, |length| {
+                length.0
+            });
+        if timeout > TIMEOUT_MAX
+            || written
+                .retry
+                .as_ref()
+                .is_some_and(|retry| !(1..=ATTEMPTS_MAX).contains(&retry.attempts))
+        {
+            return Err("a step has 1 to 100 attempts, each of 6 hours at most".into());
+        }
+        if !written.name.is_empty() && !is_identifier(&written.name) {
+            return Err("the name of a step has up to 64 letters, digits and `_`, since expressions use it: steps.NAME".into());
+        }
+        let Written {
+            name,
+            condition,
+            retry,
+            continue_on_error,
+            ..
+        } = written;
+        Ok(Self {
+            name,
+            condition,
+            timeout,
+            retry,
+            continue_on_error,
+            action,
+        })
+    }
+}
+
+fn is_identifier(name: &str) -> bool {
+    name.len() <= NAME_BYTES_MAX
+        && name.starts_with(|first: char| !first.is_ascii_digit())
+        && name
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Write {
+    pub path: Template,
+    pub content: Template,
+    #[serde(default)]
+    pub append: bool,
+}
+
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Move {
+    /// Here and below, a path that is left out is the event's.
+    pub from: Option<Template>,
+    /// With a slash at its end, the directory.
+    pub to: Template,
+    #[serde(default)]
+    pub replace: bool,
+}
+
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Tag {
+    pub path: Option<Template>,
+    #[serde(default, deserialize_with = "templates")]
+    pub add: Vec<Template>,
+    #[serde(default, deserialize_with = "templates")]
+    pub remove: Vec<Template>,
+}
+
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Parse {
+    pub path: Option<Template>,
+    /// Where the whole text is written.
+    pub to: Option<Template>,
+}
+
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Search {
+    pub query: Template,
+    pub path: Option<Template>,
+    pub limit: Option<usize>,
+}
+
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Remember {
+    pub text: Template,
+    pub name: Option<Template>,
+    pub source: Option<Template>,
+    #[serde(default)]
+    pub scope: nexus_api::MemoryScope,
+    #[serde(default, deserialize_with = "templates")]
+    pub tags: Vec<Template>,
+}
+
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Http {
+    pub url: Template,
+    /// GET, or with a body POST.
+    pub method: Option<String>,
+    #[serde(default)]
+    pub headers: BTreeMap<String, Template>,
+    pub body: Option<Template>,
+    pub json: Option<Data>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Mcp {
+    pub url: Template,
+    pub tool: String,
+    #[serde(default)]
+    pub arguments: BTreeMap<String, Data>,
+    #[serde(default)]
+    pub headers: BTreeMap<String, Template>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Model {
+    pub instructions: Template,
+    pub input: Template,
+}
+
+/// The script is no template: a file's name in it would be a command. Values come as variables.
+#[derive(Serialize, Deserialize)]
+#[serde(from = "String")]
+pub(super) struct Run {
+    pub script: String,
+    pub env: BTreeMap<String, Template>,
+}
+
+impl From<String> for Run {
+    fn from(script: String) -> Self {
+        Self {
+            script,
+            env: BTreeMap::new(),
+        }
+    }
+}
+
+impl Run {
+    fn complete(&mut self, env: BTreeMap<String, Template>) -> Result<(), String> {
+        let mut expressions = self.script.split("{{").skip(1).map(str::trim_start);
+        if expressions.any(|inner| {
+            ["event.", "inputs.", "steps.", "secrets."]
+                .iter()
+                .any(|name| inner.starts_with(name))
+        }) {
+            return Err("a script is no template, as a value could be a command; give it by `env`, and use \"$NAME\"".into());
+        }
+        if !env.keys().all(|name| is_identifier(name)) {
+            return Err("the name of a variable has letters, digits and `_`".into());
+        }
+        self.env = env;
+        Ok(())
+    }
+}
+
+fn templates<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Vec<Template>, D::Error> {
+    let each = yaml::texts(from)?.into_iter().map(Template::try_from);
+    each.collect::<Result<_, _>>()
+        .map_err(serde::de::Error::custom)
+}

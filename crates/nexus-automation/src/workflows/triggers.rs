@@ -1,0 +1,286 @@
+//! Which runs a change, a time or the end of another run calls for.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+
+use nexus_api::RunState;
+use nexus_fs::{Change, FeedBatch, FeedPosition, FeedQuery, FeedStart, JournalEdits, Record};
+use nexus_kernel::{Error, Kind, Result};
+use serde_json::json;
+use tokio::sync::mpsc;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::catalog::{AHEAD_MAX, Enabled};
+use super::definition::stem;
+use super::run::{Run, causes_of, tick_entry};
+use crate::event;
+use crate::ground::{Ground, encode, rfc3339};
+use crate::subscription::{Position, open_feed};
+
+/// In the path of the fork that a `run` step works in. What it does there counts when it is merged.
+const SANDBOX: &str = ".run-sb-";
+
+pub(super) struct Triggers {
+    ground: Arc<Ground>,
+    watching: Vec<Arc<Enabled>>,
+    following: Vec<Arc<Enabled>>,
+    /// By path, each with its last tick.
+    scheduled: HashMap<String, (Arc<Enabled>, i64)>,
+    ticks: BTreeSet<(i64, String)>,
+    /// When the clock was last looked at.
+    looked: i64,
+    /// None while no workflow watches.
+    reader: Option<Reader>,
+}
+
+struct Reader {
+    /// A task of its own, so that the engine's other work never interrupts a read.
+    task: AbortOnDropHandle<()>,
+    batches: mpsc::Receiver<Result<FeedBatch>>,
+    /// With the places of its next record, and of the next change of that.
+    current: Option<(FeedBatch, usize, usize)>,
+}
+
+impl Triggers {
+    pub(super) fn new(ground: &Arc<Ground>) -> Self {
+        Self {
+            ground: Arc::clone(ground),
+            watching: Vec::new(),
+            following: Vec::new(),
+            scheduled: HashMap::new(),
+            ticks: BTreeSet::new(),
+            looked: ground.now(),
+            reader: None,
+        }
+    }
+
+    pub(super) async fn add(&mut self, enabled: Arc<Enabled>) -> Result<()> {
+        if enabled.definition.watches() {
+            self.watching.push(Arc::clone(&enabled));
+        }
+        if enabled.definition.leaders().next().is_some() {
+            self.following.push(Arc::clone(&enabled));
+        }
+        if enabled.definition.schedule.is_some() {
+            let last = enabled.last_tick(&self.ground).await?;
+            self.schedule(enabled, last);
+        }
+        Ok(())
+    }
+
+    pub(super) fn remove(&mut self, path: &str) {
+        self.watching.retain(|one| one.definition.path != path);
+        self.following.retain(|one| one.definition.path != path);
+        if self.scheduled.remove(path).is_some() {
+            self.ticks.retain(|(_, other)| other != path);
+        }
+    }
+
+    fn schedule(&mut self, enabled: Arc<Enabled>, last: i64) {
+        let workflow = &enabled.definition;
+        let next = workflow
+            .schedule
+            .as_ref()
+            .and_then(|schedule| schedule.next_after(last));
+        self.ticks
+            .extend(next.map(|next| (next, workflow.path.clone())));
+        self.scheduled
+            .insert(workflow.path.clone(), (enabled, last));
+    }
+
+    pub(super) fn next_tick(&self) -> Option<i64> {
+        self.ticks.first().map(|(time, _)| *time)
+    }
+
+    /// The runs of the first schedule whose time has come, if one's has.
+    pub(super) async fn of_next_tick(
+        &mut self,
+        edits: &mut JournalEdits,
+    ) -> Result<Option<Vec<Run>>> {
+        let now = self.ground.now();
+        if std::mem::replace(&mut self.looked, now) > now.saturating_add(AHEAD_MAX) {
+            self.ticks.clear();
+            for (enabled, last) in std::mem::take(&mut self.scheduled).into_values() {
+                self.schedule(enabled, last.min(now));
+            }
+        }
+        if self.next_tick().is_none_or(|time| time > now) {
+            return Ok(None);
+        }
+        let (_, path) = self.ticks.pop_first().expect("there is a first");
+        let (enabled, last) = self.scheduled[&path].clone();
+        let (mut times, last) = enabled
+            .definition
+            .schedule
+            .as_ref()
+            .expect("it has a tick")
+            .due(last, now);
+        edits.put(&tick_entry(&path), encode(&last));
+        if enabled.files(&self.ground).await.is_err() {
+            times.clear();
+        }
+        let runs = times.into_iter().map(|time| {
+            enabled.run(
+                json!({ "kind": "schedule", "time": rfc3339(time) }),
+                None,
+                now,
+            )
+        });
+        let runs = runs.collect::<Result<_>>();
+        self.schedule(enabled, last);
+        runs.map(Some)
+    }
+
+    /// A run tells what it has answered only to workflows with the same rights, as it does to callers.
+    pub(super) async fn after(&self, id: u64, ended: &Run) -> Result<Vec<Run>> {
+        let mut runs = Vec::new();
+        for enabled in &self.following {
+            let on = &enabled.definition.source.on;
+            let leaders = if ended.state == RunState::Succeeded {
+                &on.after
+            } else {
+                &on.after_failure
+            };
+            if !leaders.iter().any(|leader| leader == stem(&ended.workflow)) {
+                continue;
+            }
+            let Ok(files) = enabled.files(&self.ground).await else {
+                continue;
+            };
+            if files
+                .check_may(nexus_service_api::Action::Read, &ended.workflow)
+                .await
+                .is_err()
+            {
+                continue;
+            }
+            let mut event = json!({ "kind": "after", "workflow": ended.workflow, "run": id, "state": ended.state });
+            if enabled.how.owner == ended.owner || crate::ground::administers(&files).await {
+                (event["outputs"], event["reason"]) = (ended.outputs.clone(), json!(ended.reason));
+            }
+            runs.push(Run {
+                causes: ended.chain(),
+                ..enabled.run(event, None, self.ground.now())?
+            });
+        }
+        Ok(runs)
+    }
+
+    /// Reads the feed from where it was left if some workflow watches, and else not at all.
+    pub(super) async fn read_on(&mut self, left_at: Position) -> Result<()> {
+        let Some(first) = self.watching.iter().map(|one| one.how.since.0).min() else {
+            self.stop_reading().await;
+            return Ok(());
+        };
+        if self.reader.is_some() {
+            return Ok(());
+        }
+        let start =
+            FeedStart::After(FeedPosition::from(left_at).max(Position::after(first).into()));
+        let (mut feed, _) = open_feed(
+            &self.ground.system(),
+            FeedQuery {
+                start,
+                ..FeedQuery::default()
+            },
+        )
+        .await?;
+        let (sender, batches) = mpsc::channel(2);
+        let task =
+            tokio::spawn(async move { while sender.send(feed.next().await).await.is_ok() {} });
+        self.reader = Some(Reader {
+            task: AbortOnDropHandle::new(task),
+            batches,
+            current: None,
+        });
+        Ok(())
+    }
+
+    pub(super) async fn stop_reading(&mut self) {
+        if let Some(reader) = self.reader.take() {
+            reader.task.abort();
+            drop(reader.task.await);
+        }
+    }
+
+    /// May be dropped at will.
+    pub(super) async fn wait_for_changes(&mut self) -> Result<()> {
+        let Some(reader) = &mut self.reader else {
+            return std::future::pending().await;
+        };
+        if reader.current.is_none() {
+            let batch = reader
+                .batches
+                .recv()
+                .await
+                .ok_or_else(|| Error::unavailable("the feed has ended"))?;
+            reader.current = Some((batch?, 0, 0));
+        }
+        Ok(())
+    }
+
+    /// The runs of the next change that is read already, and the position after that.
+    pub(super) async fn of_next_change(&mut self) -> Result<Option<(Position, Vec<Run>)>> {
+        let Some(reader) = &mut self.reader else {
+            return Ok(None);
+        };
+        let Some((batch, record_at, change_at)) = reader.current.take() else {
+            return Ok(None);
+        };
+        let Some(record) = batch.records().get(record_at) else {
+            return Ok(Some((batch.position().into(), Vec::new())));
+        };
+        let Some(change) = record.changes.get(change_at) else {
+            reader.current = Some((batch.clone(), record_at + 1, 0));
+            return Ok(Some((Position::after(record.revision.0), Vec::new())));
+        };
+        reader.current = Some((batch.clone(), record_at, change_at + 1));
+        let mut runs = Vec::new();
+        for enabled in &self.watching {
+            if record.revision.0 > enabled.how.since.0
+                && enabled.definition.is_near(change)
+                && !change.path.contains(SANDBOX)
+            {
+                runs.extend(self.of_change(enabled, record, change).await?);
+            }
+        }
+        Ok(Some((
+            FeedPosition::within(record.revision, change.sequence).into(),
+            runs,
+        )))
+    }
+
+    async fn of_change(
+        &self,
+        enabled: &Enabled,
+        record: &Record,
+        change: &Change,
+    ) -> Result<Option<Run>> {
+        let Ok(files) = enabled.files(&self.ground).await else {
+            return Ok(None);
+        };
+        let seen = match files
+            .visible_part(record.with_changes(vec![change.clone()]))
+            .await
+        {
+            Err(why) if why.kind() == Kind::Unauthenticated => None,
+            seen => seen?,
+        };
+        let workflow = &enabled.definition;
+        let Some(change) = seen
+            .iter()
+            .flat_map(|seen| &seen.changes)
+            .find(|change| workflow.is_started_by(record, change))
+        else {
+            return Ok(None);
+        };
+        let causes = causes_of(&self.ground.zone.journal(), record).await?;
+        if causes.last() == Some(&workflow.path) && !workflow.source.on.files.own_changes {
+            return Ok(None);
+        }
+        Ok(Some(Run {
+            causes,
+            ..enabled.run(event::of_change(record, change), None, self.ground.now())?
+        }))
+    }
+}

@@ -1,0 +1,125 @@
+//! What a workflow would do, with the caller's rights. Steps that only read are done.
+
+use nexus_api::{RunState, StepState, TestWorkflow, WorkflowRun};
+use nexus_fs::{At, LogQuery, Session};
+use nexus_kernel::{Error, Result, Revision};
+use serde_json::{Value, json};
+
+use super::Workflows;
+use super::actions::Attempt;
+use super::definition::Definition;
+use super::expression::{Scope, Template, map_texts};
+use super::run::{Finished, Run};
+use super::step::{Action, Parse};
+use crate::{event, yaml};
+
+/// So many of the newest commits are looked at for one that would start it.
+const LOOKED_AT: usize = 1_000;
+
+impl Workflows {
+    /// Changes and sends nothing.
+    pub async fn test(&self, files: &Session, ask: TestWorkflow) -> Result<WorkflowRun> {
+        let path = self.find(files, &ask.workflow).await?;
+        let workflow = Definition::read(&path, &yaml::text_of(files, &path).await?.0)?;
+        let (owner, now) = (self.ground.owner(files)?, self.ground.now());
+        let mut run = Run::new(
+            &path,
+            &owner,
+            event(files, &workflow, ask.revision).await?,
+            workflow.inputs(ask.inputs)?,
+            now,
+        );
+        let (mut scope, mut steps) = (run.scope(0, &workflow), Vec::new());
+        if !workflow
+            .source
+            .condition
+            .as_ref()
+            .map_or(Ok(true), |condition| condition.holds(&scope))?
+        {
+            (run.state, run.reason) = (RunState::Refused, Some("its `if` does not hold".into()));
+            return Ok(run.told(0, steps));
+        }
+        scope.0["secrets"] = workflow
+            .source
+            .secrets
+            .iter()
+            .map(|name| (name.clone(), json!("***")))
+            .collect();
+        run.state = RunState::Succeeded;
+        for (place, step) in workflow.source.steps.iter().enumerate() {
+            // A condition may ask for what a step would only have answered.
+            let (state, output) = if step
+                .condition
+                .as_ref()
+                .is_some_and(|it| it.holds(&scope).is_ok_and(|holds| !holds))
+            {
+                (StepState::Skipped, json!({}))
+            } else if matches!(
+                step.action,
+                Action::Search(_) | Action::Parse(Parse { to: None, .. })
+            ) {
+                match Attempt::unrecorded(&self.ground, &workflow, files, &scope)
+                    .perform(step)
+                    .await
+                {
+                    Ok(output) => (StepState::Done, output),
+                    Err(why) => (StepState::Failed, json!({ "error": why.to_string() })),
+                }
+            } else {
+                (StepState::Planned, planned(&step.action, &scope)?)
+            };
+            if state == StepState::Done {
+                scope.0["steps"][&step.name] = output.clone();
+            }
+            steps.push((
+                step.name.clone(),
+                Finished {
+                    place,
+                    state,
+                    ended: now,
+                    output,
+                },
+            ));
+        }
+        Ok(run.told(0, steps))
+    }
+}
+
+/// A template that cannot be filled yet stays as it is.
+fn planned(action: &Action, scope: &Scope) -> Result<Value> {
+    map_texts(&json!(action), &|text| {
+        let filled = Template::try_from(text.to_owned())
+            .ok()
+            .and_then(|template| template.value(scope).ok());
+        Ok(filled.unwrap_or_else(|| text.into()))
+    })
+}
+
+async fn event(
+    files: &Session,
+    workflow: &Definition,
+    revision: Option<Revision>,
+) -> Result<Value> {
+    if !workflow.watches() && revision.is_none() {
+        return Ok(json!({ "kind": "manual", "actor": files.context().principal.actor() }));
+    }
+    let query = LogQuery {
+        until: revision.map(At::Revision),
+        newest_first: true,
+        limit: LOOKED_AT,
+        ..LogQuery::default()
+    };
+    let records = files.log(query).await?.records;
+    let meant = records
+        .iter()
+        .filter(|record| revision.is_none_or(|revision| revision == record.revision));
+    let mut changes =
+        meant.flat_map(|record| record.changes.iter().map(move |change| (record, change)));
+    let found = changes.find(|(record, change)| workflow.is_started_by(record, change));
+    found.map(|(record, change)| event::of_change(record, change)).ok_or_else(|| {
+        Error::not_found(match revision {
+            Some(_) => "no change of this commit would start the workflow; `nexus log` tells what it did",
+            None => "none of the last 1000 commits would start the workflow; make such a change, or name a revision",
+        })
+    })
+}

@@ -1,0 +1,252 @@
+//! `hooks` and `plugins`.
+
+use clap::{Args, Subcommand};
+use nexus_api::{
+    AddHook, CallPlugin, DisablePlugin, EnablePlugin, Hook, HookFailure, HookTime, ListHooks,
+    ListPlugins, PluginInfo, RemoveHook, ask,
+};
+use nexus_client::Result;
+
+use super::workflow::{spelt, word};
+use crate::app::App;
+use crate::format::printable;
+use crate::style::Style;
+use crate::{json, points};
+
+#[derive(Args, Debug)]
+#[command(
+    after_help = r#"A hook is told JSON with action, path, actor and, before a write, content. It answers nothing to allow,
+{"refuse": "why"} to refuse, or {"content": "..."} to have that written instead.
+
+Examples:
+  nexus hooks add scan https://scan.example.com/ --before write --path '/shared/**'
+  nexus hooks add audit log-it --after read,delete      A program in the node's `hooks.programs`"#
+)]
+pub struct Hooks {
+    #[command(subcommand)]
+    action: HookAction,
+}
+
+#[derive(Debug, Subcommand)]
+enum HookAction {
+    /// Have an address or a program called; prints the secret that signs requests to an address
+    Add(Add),
+    /// List them in the order in which they are called, with their failures
+    #[command(alias = "ls")]
+    List,
+    /// End one
+    #[command(aliases = ["rm", "delete"])]
+    Remove {
+        /// Which
+        name: String,
+    },
+}
+
+#[derive(Args, Debug)]
+struct Add {
+    /// What to call it
+    name: String,
+    /// An address, or the name of a program
+    target: String,
+    /// Call it before these, of write, read, delete, mkdir, copy and rename
+    #[arg(
+        long,
+        value_name = "ACTIONS",
+        value_delimiter = ',',
+        required_unless_present = "after",
+        conflicts_with = "after"
+    )]
+    before: Vec<String>,
+    /// Or after these
+    #[arg(long, value_name = "ACTIONS", value_delimiter = ',')]
+    after: Vec<String>,
+    /// Only for paths that match this glob, or are below this directory; may be given several times
+    #[arg(long = "path", value_name = "GLOB")]
+    paths: Vec<String>,
+    /// Lower ones are called first
+    #[arg(long, default_value_t = 0, allow_hyphen_values = true)]
+    order: i32,
+    /// How long it may take, up to 30s
+    #[arg(long, value_name = "TIME", default_value = "2s")]
+    timeout: String,
+    /// What becomes of the operation if it fails or takes too long: refuse or allow
+    #[arg(long, value_name = "WHAT", default_value = "refuse", value_parser = word::<HookFailure>)]
+    on_failure: HookFailure,
+}
+
+impl Hooks {
+    pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+        let client = app.client().await?;
+        match self.action {
+            HookAction::Add(add) => {
+                let (when, actions) = if add.before.is_empty() {
+                    (HookTime::After, add.after)
+                } else {
+                    (HookTime::Before, add.before)
+                };
+                let (url, program) = if add.target.contains("://") {
+                    (Some(add.target), None)
+                } else {
+                    (None, Some(add.target))
+                };
+                let timeout_ms = u64::try_from(points::length(&add.timeout)?.as_millis()).ok();
+                let Add {
+                    name,
+                    paths,
+                    order,
+                    on_failure,
+                    ..
+                } = add;
+                let hook = client
+                    .call(ask!(AddHook {
+                        name,
+                        when,
+                        actions,
+                        paths,
+                        url,
+                        program,
+                        order,
+                        timeout_ms,
+                        on_failure
+                    }))
+                    .await?;
+                app.out.show_each(&[hook], |hook, style| {
+                    hook.secret.clone().unwrap_or_else(|| line(hook, style))
+                })
+            }
+            HookAction::List => app
+                .out
+                .show_each(&client.call(ListHooks::default()).await?, line),
+            HookAction::Remove { name } => app.out.show_each(
+                &[client.call(ask!(RemoveHook { name })).await?],
+                |hook, _| format!("removed {}", hook.name),
+            ),
+        }
+    }
+}
+
+fn line(hook: &Hook, _: Style) -> String {
+    let problem = hook
+        .problem
+        .as_ref()
+        .map(|why| format!(", last: {why}"))
+        .unwrap_or_default();
+    let when = format!(
+        "{} {} {}",
+        spelt(&hook.when),
+        hook.actions.join(","),
+        hook.paths.join(" ")
+    );
+    format!(
+        "{:<16}  {}  {}  {} calls, {} failed{problem}",
+        hook.name,
+        when.trim_end(),
+        hook.target,
+        hook.calls,
+        hook.failures
+    )
+}
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+A plugin is a directory of the zone with a plugin.yaml and a WebAssembly component.
+
+Examples:
+  nexus plugins enable /plugins/guard --key-id 3f9c01d2a7b4
+  nexus plugins run guard cat /notes.txt")]
+pub struct Plugins {
+    #[command(subcommand)]
+    action: PluginAction,
+}
+
+#[derive(Debug, Subcommand)]
+enum PluginAction {
+    /// Enable the plugin in a directory, as it is now
+    Enable {
+        /// The directory
+        directory: String,
+        /// The public id of the key whose rights it gets [default: yours]
+        #[arg(long, value_name = "ID")]
+        key_id: Option<String>,
+    },
+    /// List them, with their commands
+    #[command(alias = "ls")]
+    List,
+    /// Disable one
+    Disable {
+        /// Which
+        name: String,
+    },
+    /// Run a command of one
+    Run {
+        /// Which plugin
+        name: String,
+        /// Which of its commands
+        command: String,
+        /// For that
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<String>,
+    },
+}
+
+impl Plugins {
+    pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+        let client = app.client().await?;
+        match self.action {
+            PluginAction::Enable { directory, key_id } => app.out.show_each(
+                &[client
+                    .call(ask!(EnablePlugin { directory, key_id }))
+                    .await?],
+                plugin,
+            ),
+            PluginAction::List => app
+                .out
+                .show_each(&client.call(ListPlugins::default()).await?, plugin),
+            PluginAction::Disable { name } => app.out.show_each(
+                &[client.call(ask!(DisablePlugin { name })).await?],
+                |one, _| format!("disabled {}", one.name),
+            ),
+            PluginAction::Run {
+                name,
+                command,
+                arguments,
+            } => {
+                let output = client
+                    .call(ask!(CallPlugin {
+                        name,
+                        command,
+                        arguments
+                    }))
+                    .await?;
+                app.out.show(
+                    || json::of(&output),
+                    |_| {
+                        output
+                            .text
+                            .lines()
+                            .map(printable)
+                            .collect::<Vec<_>>()
+                            .join("\n")
+                    },
+                )
+            }
+        }
+    }
+}
+
+fn plugin(one: &PluginInfo, _: Style) -> String {
+    let notes: Vec<_> = one
+        .commands
+        .iter()
+        .chain(&one.problem)
+        .map(String::as_str)
+        .collect();
+    format!(
+        "{} {}  {}  as {}  {}",
+        one.name,
+        one.version,
+        one.directory,
+        one.acts_as,
+        notes.join("  ")
+    )
+}

@@ -1,0 +1,277 @@
+//! `webhooks` and `exporters`.
+
+use clap::{Args, Subcommand};
+use nexus_api::{
+    CreateExporter, CreateWebhook, Delivery, DeliveryState, ListDeliveries, ListExporters,
+    ListWebhooks, RemoveExporter, RemoveWebhook, ReplayWebhook, RotateWebhookSecret, Subscription,
+    ask,
+};
+use nexus_client::Result;
+use nexus_kernel::Revision;
+
+use super::workflow::{spelt, word};
+use crate::app::App;
+use crate::points;
+use crate::style::Style;
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Each change is a POST of a CloudEvent, signed as Standard Webhooks says. What fails is sent again for three days.
+
+Examples:
+  nexus webhooks add ci https://ci.example.com/hook --path '/repo/**' --kind file_write
+  nexus webhooks deliveries ci --state dead
+  nexus webhooks replay ci --dead")]
+pub struct Webhooks {
+    #[command(subcommand)]
+    action: WebhookAction,
+}
+
+#[derive(Args, Debug)]
+struct New {
+    /// What to call it
+    name: String,
+    /// Where the changes go
+    // Not `url`, which is the node's.
+    #[arg(value_name = "URL")]
+    address: String,
+    /// Only changes at paths that match this glob, or are below this directory; may be given several times
+    #[arg(long = "path", value_name = "GLOB")]
+    paths: Vec<String>,
+    /// Only changes of these kinds, like file_write
+    #[arg(long = "kind", value_name = "KIND", value_delimiter = ',')]
+    kinds: Vec<String>,
+    /// Only changes by this one, user:ID or agent:ID
+    #[arg(long)]
+    actor: Option<String>,
+    /// Begin after this revision [default: now]
+    #[arg(long, value_name = "REVISION", value_parser = points::revision)]
+    after: Option<Revision>,
+}
+
+#[derive(Debug, Subcommand)]
+enum WebhookAction {
+    /// Have the changes that you may see sent to an address; prints the secret that signs them
+    #[command(alias = "create")]
+    Add(New),
+    /// List them, with how far each has come
+    #[command(alias = "ls")]
+    List,
+    /// End one
+    #[command(aliases = ["rm", "delete"])]
+    Remove {
+        /// Which
+        name: String,
+    },
+    /// Give one a new secret, and print that
+    Rotate {
+        /// Which
+        name: String,
+        /// How long the old one signs too
+        #[arg(long, value_name = "TIME", default_value = "24h")]
+        overlap: String,
+    },
+    /// Let one go on that was switched off, and send events again
+    Replay {
+        /// Which
+        name: String,
+        /// Send all after this revision
+        #[arg(long, value_name = "REVISION", value_parser = points::revision)]
+        after: Option<Revision>,
+        /// Send the dead letters, and what waits for its next attempt, now
+        #[arg(long)]
+        dead: bool,
+    },
+    /// List what was sent to one, with the answers, from the newest on
+    Deliveries {
+        /// Which
+        name: String,
+        /// Only such: delivered, retrying or dead
+        #[arg(long, value_parser = word::<DeliveryState>)]
+        state: Option<DeliveryState>,
+        /// At most so many, up to 1000
+        #[arg(short = 'n', long, default_value_t = 20)]
+        limit: usize,
+    },
+}
+
+impl Webhooks {
+    pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+        let client = app.client().await?;
+        let with_secret = match self.action {
+            WebhookAction::Add(New {
+                name,
+                address,
+                paths,
+                kinds,
+                actor,
+                after,
+            }) => {
+                client
+                    .call(ask!(CreateWebhook {
+                        name,
+                        url: address,
+                        paths,
+                        kinds,
+                        actor,
+                        after
+                    }))
+                    .await?
+            }
+            WebhookAction::Rotate { name, overlap } => {
+                let overlap_seconds = Some(points::length(&overlap)?.as_secs());
+                client
+                    .call(ask!(RotateWebhookSecret {
+                        name,
+                        overlap_seconds
+                    }))
+                    .await?
+            }
+            WebhookAction::List => {
+                return app
+                    .out
+                    .show_each(&client.call(ListWebhooks::default()).await?, line);
+            }
+            WebhookAction::Remove { name } => {
+                return app
+                    .out
+                    .show_each(&[client.call(ask!(RemoveWebhook { name })).await?], removed);
+            }
+            WebhookAction::Replay { name, after, dead } => {
+                return app.out.show_each(
+                    &[client
+                        .call(ask!(ReplayWebhook { name, after, dead }))
+                        .await?],
+                    line,
+                );
+            }
+            WebhookAction::Deliveries { name, state, limit } => {
+                let page = client
+                    .call(ask!(ListDeliveries {
+                        name,
+                        state,
+                        limit: Some(limit)
+                    }))
+                    .await?;
+                return app.out.show_each(&page.deliveries, delivery);
+            }
+        };
+        app.out.show_each(&[with_secret], |webhook, _| {
+            webhook.secret.clone().unwrap_or_default()
+        })
+    }
+}
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Each change is a CloudEvent, in order, with an id by which JetStream drops what comes twice. The broker has
+to be in the node's setting `outbound.brokers`.
+
+Example:
+  nexus exporters add bus nats://localhost:4222/nexus.changes")]
+pub struct Exporters {
+    #[command(subcommand)]
+    action: ExporterAction,
+}
+
+#[derive(Debug, Subcommand)]
+enum ExporterAction {
+    /// Have the changes published to a subject of NATS
+    #[command(alias = "create")]
+    Add(New),
+    /// List them, with how far each has come
+    #[command(alias = "ls")]
+    List,
+    /// End one
+    #[command(aliases = ["rm", "delete"])]
+    Remove {
+        /// Which
+        name: String,
+    },
+}
+
+impl Exporters {
+    pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+        let client = app.client().await?;
+        match self.action {
+            ExporterAction::Add(New {
+                name,
+                address,
+                paths,
+                kinds,
+                actor,
+                after,
+            }) => app.out.show_each(
+                &[client
+                    .call(ask!(CreateExporter {
+                        name,
+                        url: address,
+                        paths,
+                        kinds,
+                        actor,
+                        after
+                    }))
+                    .await?],
+                line,
+            ),
+            ExporterAction::List => app.out.show_each(
+                &client.call(ListExporters::default()).await?.exporters,
+                line,
+            ),
+            ExporterAction::Remove { name } => app.out.show_each(
+                &[client.call(ask!(RemoveExporter { name })).await?],
+                removed,
+            ),
+        }
+    }
+}
+
+fn line(one: &Subscription, _: Style) -> String {
+    let retrying = (one.retrying > 0).then(|| format!("{} to be sent again", one.retrying));
+    let notes = one
+        .paths
+        .iter()
+        .chain(&one.kinds)
+        .chain(&one.actor)
+        .chain(&retrying)
+        .chain(&one.problem);
+    let notes: Vec<_> = notes.map(String::as_str).collect();
+    format!(
+        "{:<16}  {}  at r{}  {}",
+        one.name,
+        one.url,
+        one.revision,
+        notes.join("  ")
+    )
+}
+
+fn removed(one: &Subscription, _: Style) -> String {
+    format!("removed {}", one.name)
+}
+
+fn delivery(one: &Delivery, style: Style) -> String {
+    let last = one.attempts.last().map(|last| {
+        let status = last
+            .status
+            .map(|status| format!("{status} "))
+            .unwrap_or_default();
+        format!(
+            "attempt {} {}: {status}{}",
+            one.attempts.len(),
+            style.time(last.time),
+            last.answer.trim()
+        )
+    });
+    let next = one
+        .next
+        .map(|time| format!("next {}", style.exact_time(time)))
+        .unwrap_or_default();
+    format!(
+        "r{:<5}  {:<9}  {} {}  {}  {next}",
+        one.revision.0,
+        spelt(&one.state),
+        one.kind,
+        one.path,
+        last.unwrap_or_default()
+    )
+}

@@ -1,0 +1,415 @@
+//! `workflow`.
+
+use clap::{Args, Subcommand};
+use nexus_api::{
+    AllowCommands, CancelRun, DisableWorkflow, EnableWorkflow, GetRun, ListRuns, ListWorkflows,
+    RetryRun, RunState, RunWorkflow, TestWorkflow, WorkflowRun, ask,
+};
+use nexus_client::{Client, Result};
+use nexus_kernel::{Error, Revision, Timestamp};
+use serde_json::Value;
+
+use crate::app::App;
+use crate::format::printable;
+use crate::style::Style;
+use crate::{json, points, zones};
+
+/// How often `logs -f` asks for new steps.
+const LOOK_EVERY_MS: u64 = 500;
+const WAIT_MS: u64 = 20_000;
+/// Of an output, in a line about its step.
+const SHOWN_CHARS_MAX: usize = 160;
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+A workflow is a file of YAML in the folder .nexus/workflows of any directory:
+
+  on:
+    files: inbox/*.pdf
+  steps:
+    - tag: { add: seen }
+    - move: { to: archive/ }
+
+Examples:
+  nexus cp inbox.yaml nx:/.nexus/workflows/inbox.yaml
+  nexus workflow enable inbox
+  nexus workflow runs
+  nexus workflow run report month=2026-01 --in 2h
+  nexus undo --session workflow:42        Take back all that run 42 did")]
+pub struct Workflow {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// List the workflows below a directory, enabled or not
+    #[command(alias = "ls")]
+    List {
+        /// The directory [default: /]
+        path: Option<String>,
+    },
+    /// Let one run, as its file is now, with the rights of your key
+    Enable {
+        /// Its name or path
+        workflow: String,
+        /// Only if the file has this etag: that of the text you have read
+        #[arg(long, value_name = "ETAG")]
+        if_match: Option<String>,
+    },
+    /// Start one no more, and cancel its runs
+    Disable {
+        /// Its name or path
+        workflow: String,
+    },
+    /// Start one, and wait for its end unless it is for later
+    Run(Run),
+    /// List runs, from the newest on
+    Runs {
+        /// Only of this workflow
+        workflow: Option<String>,
+        /// Only such: waiting, queued, running, succeeded, failed, cancelled or refused
+        #[arg(long, value_parser = word::<RunState>)]
+        state: Option<RunState>,
+        /// At most so many, up to 1000
+        #[arg(short = 'n', long, default_value_t = 20)]
+        limit: usize,
+    },
+    /// Show a run: what started it, and its steps
+    Show {
+        /// Its number
+        run: u64,
+    },
+    /// Print what the steps of a run have answered, whole
+    Logs {
+        /// Its number
+        run: u64,
+        /// Go on until it ends
+        #[arg(short, long)]
+        follow: bool,
+    },
+    /// End a run; what its steps have done stays
+    Cancel {
+        /// Its number
+        run: u64,
+    },
+    /// Go on with a run that failed or was cancelled, after its last finished step
+    Retry {
+        /// Its number
+        run: u64,
+    },
+    /// Tell what a workflow would do, and change nothing
+    Test {
+        /// Its name or path
+        workflow: String,
+        /// Its inputs
+        #[arg(value_name = "NAME=VALUE", value_parser = input)]
+        inputs: Vec<(String, String)>,
+        /// The commit whose change is the event [default: the newest that would start it]
+        #[arg(long, value_parser = points::revision)]
+        revision: Option<Revision>,
+    },
+    /// List where `run` steps are allowed; with a directory, allow them in it and below
+    Commands {
+        /// The directory
+        directory: Option<String>,
+        /// Forbid them there again
+        #[arg(long, requires = "directory")]
+        forbid: bool,
+    },
+}
+
+#[derive(Args, Debug)]
+struct Run {
+    /// Its name or path
+    workflow: String,
+    /// Its inputs
+    #[arg(value_name = "NAME=VALUE", value_parser = input)]
+    inputs: Vec<(String, String)>,
+    /// Not before: a while like 2h, or a time like '2026-01-31 12:00'
+    #[arg(long, visible_alias = "in", value_name = "WHEN")]
+    at: Option<String>,
+    /// From -100 to 100; each point counts as a minute of waiting
+    #[arg(long, allow_hyphen_values = true)]
+    priority: Option<i32>,
+    /// Start nothing if a run was started with this text before, and show that one
+    #[arg(long, value_name = "TEXT")]
+    once: Option<String>,
+    /// Do not wait for its end
+    #[arg(short, long)]
+    detach: bool,
+}
+
+fn input(text: &str) -> Result<(String, String), &'static str> {
+    let (name, value) = text.split_once('=').ok_or("an input is NAME=VALUE")?;
+    Ok((name.to_owned(), value.to_owned()))
+}
+
+/// A value of an enumeration, as JSON spells it.
+pub(super) fn word<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, serde_json::Error> {
+    serde_json::from_value(text.to_lowercase().into())
+}
+
+pub(super) fn spelt(value: &impl serde::Serialize) -> String {
+    json::of(value).as_str().unwrap_or_default().to_owned()
+}
+
+impl Workflow {
+    pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+        let client = app.client().await?;
+        let workflows = match self.action {
+            Action::List { path } => client.call(ask!(ListWorkflows { path })).await?,
+            Action::Enable { workflow, if_match } => vec![
+                client
+                    .call(ask!(EnableWorkflow {
+                        path: workflow,
+                        if_match
+                    }))
+                    .await?,
+            ],
+            Action::Disable { workflow } => {
+                vec![client.call(ask!(DisableWorkflow { workflow })).await?]
+            }
+            Action::Run(run) => return run.run(app, &client).await,
+            Action::Runs {
+                workflow,
+                state,
+                limit,
+            } => {
+                let page = client
+                    .call(ask!(ListRuns {
+                        workflow,
+                        state,
+                        limit: Some(limit)
+                    }))
+                    .await?;
+                return app.out.show_each(&page.runs, headline);
+            }
+            Action::Show { run } => {
+                return show(app, &client.call(ask!(GetRun { id: run })).await?);
+            }
+            Action::Logs { run, follow } => return logs(app, &client, run, follow).await,
+            Action::Cancel { run } => {
+                return app
+                    .out
+                    .show_each(&[client.call(ask!(CancelRun { id: run })).await?], headline);
+            }
+            Action::Retry { run } => {
+                return to_its_end(app, &client, client.call(ask!(RetryRun { id: run })).await?)
+                    .await;
+            }
+            Action::Test {
+                workflow,
+                inputs,
+                revision,
+            } => {
+                let inputs = Some(inputs.into_iter().collect());
+                return show(
+                    app,
+                    &client
+                        .call(ask!(TestWorkflow {
+                            workflow,
+                            inputs,
+                            revision
+                        }))
+                        .await?,
+                );
+            }
+            Action::Commands { directory, forbid } => {
+                let allowed = client
+                    .call(ask!(AllowCommands { directory, forbid }))
+                    .await?;
+                return app
+                    .out
+                    .show_each(&allowed.directories, |directory, _| directory.clone());
+            }
+        };
+        let node = zones::of_node(app.url()).to_owned();
+        app.out
+            .show_each(&workflows, |workflow, style| line(workflow, &node, style))
+    }
+}
+
+impl Run {
+    async fn run(self, app: &mut App, client: &Client) -> Result<()> {
+        let at = match &self.at {
+            Some(when) => Some(app.moment(when).await?),
+            None => None,
+        };
+        let inputs = Some(self.inputs.into_iter().collect());
+        let run = client
+            .call(ask!(RunWorkflow {
+                workflow: self.workflow,
+                inputs,
+                at,
+                priority: self.priority,
+                key: self.once
+            }))
+            .await?;
+        match self.detach || at.is_some() {
+            true => app.out.show_each(&[run], headline),
+            false => to_its_end(app, client, run).await,
+        }
+    }
+}
+
+async fn to_its_end(app: &mut App, client: &Client, mut run: WorkflowRun) -> Result<()> {
+    while run.ended.is_none() {
+        run = client
+            .call(ask!(GetRun {
+                id: run.id,
+                wait_ms: WAIT_MS
+            }))
+            .await?;
+    }
+    show(app, &run)?;
+    match run.state {
+        RunState::Succeeded => Ok(()),
+        state => Err(Error::invalid(format!(
+            "run {} has ended as {}",
+            run.id,
+            spelt(&state)
+        ))),
+    }
+}
+
+fn line(workflow: &nexus_api::Workflow, node: &str, style: Style) -> String {
+    let notes = [
+        workflow
+            .enabled_by
+            .as_ref()
+            .map(|owner| format!("as {owner}")),
+        workflow
+            .next
+            .map(|time| format!("next {}", style.exact_time(time))),
+        workflow
+            .address
+            .as_ref()
+            .map(|address| format!("started by a POST to {node}{address} (shown only now)")),
+        (workflow.state == nexus_api::WorkflowState::Edited)
+            .then(|| "runs as it was; enable it again".into()),
+        workflow.problem.clone(),
+    ];
+    let notes: Vec<_> = notes.into_iter().flatten().collect();
+    format!(
+        "{:<8}  {}  {}  {}",
+        spelt(&workflow.state),
+        workflow.path,
+        workflow.triggers.join(","),
+        notes.join("  ")
+    )
+}
+
+fn headline(run: &WorkflowRun, style: Style) -> String {
+    let name = run.workflow.rsplit('/').next().unwrap_or_default();
+    let event = ["kind", "path"]
+        .map(|field| run.event[field].as_str().unwrap_or_default())
+        .join(" ");
+    let waits = run
+        .due
+        .map(|time| format!("goes on {}", style.exact_time(time)));
+    let note = run.reason.clone().or(waits).unwrap_or_default();
+    let (id, state) = (
+        if run.id == 0 {
+            "test".into()
+        } else {
+            run.id.to_string()
+        },
+        spelt(&run.state),
+    );
+    format!(
+        "{id:>4}  {state:<9}  {}  {name}  {}  {note}",
+        style.time(run.created),
+        event.trim_end()
+    )
+}
+
+fn show(app: &mut App, run: &WorkflowRun) -> Result<()> {
+    let text = |style| {
+        let mut lines = vec![headline(run, style).trim().to_owned()];
+        lines.extend(
+            run.causes
+                .iter()
+                .map(|cause| format!("  caused by {cause}")),
+        );
+        for step in &run.steps {
+            let output = step.output.to_string();
+            let end = output
+                .char_indices()
+                .nth(SHOWN_CHARS_MAX)
+                .filter(|_| run.id != 0);
+            let output =
+                end.map_or_else(|| output.clone(), |(at, _)| format!("{}...", &output[..at]));
+            lines.push(format!(
+                "  {:<7}  {:<12}  {output}",
+                spelt(&step.state),
+                step.name
+            ));
+        }
+        let last = run.failures.last().filter(|_| run.ended.is_none());
+        lines.extend(last.map(|failure| {
+            format!(
+                "  {:<7}  {:<12}  {}",
+                "failing", failure.step, failure.error
+            )
+        }));
+        lines.extend(fields(&run.outputs));
+        lines
+            .iter()
+            .map(|line| printable(line))
+            .collect::<Vec<_>>()
+            .join("\n")
+    };
+    app.out.show(|| json::of(run), text)
+}
+
+/// A line for each field of an object, and for each further line of a text in it.
+fn fields(object: &Value) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (name, value) in object.as_object().into_iter().flatten() {
+        let text = value
+            .as_str()
+            .map_or_else(|| value.to_string(), str::to_owned);
+        lines.extend(text.lines().map(|line| format!("{name}: {line}")));
+    }
+    lines
+}
+
+async fn logs(app: &mut App, client: &Client, id: u64, follow: bool) -> Result<()> {
+    let (mut shown, mut wait_ms) = (Timestamp(i64::MIN), 0);
+    loop {
+        let run = client.call(ask!(GetRun { id, wait_ms })).await?;
+        let steps = run.steps.iter().map(|step| {
+            let lines = [spelt(&step.state)].into_iter().chain(fields(&step.output));
+            (step.ended, &step.name, json::of(step), lines.collect())
+        });
+        let failures = run.failures.iter().map(|failure| {
+            (
+                failure.time,
+                &failure.step,
+                json::of(failure),
+                vec![format!("failed: {}", failure.error)],
+            )
+        });
+        let mut new: Vec<_> = steps
+            .chain(failures)
+            .filter(|(time, ..)| *time > shown)
+            .collect();
+        new.sort_by_key(|(time, ..)| *time);
+        for (time, step, json, lines) in new {
+            let text = |style: Style| {
+                let lines = lines
+                    .iter()
+                    .map(|line| printable(&format!("{}  {step}  {line}", style.exact_time(time))));
+                lines.collect::<Vec<_>>().join("\n")
+            };
+            app.out.show(|| json, text)?;
+            shown = time;
+        }
+        app.out.flush()?;
+        if run.ended.is_some() || !follow {
+            return app.out.show_each(&[run], headline);
+        }
+        wait_ms = LOOK_EVERY_MS;
+    }
+}

@@ -1,0 +1,3 @@
+//! Topics of NATS.
+
+pub(super) use nexus_driver_nats::connect;

@@ -1,0 +1,24 @@
+//! Hooks and plugins: code of others that has a say in what is done.
+
+use super::{enumerations, messages, requests};
+
+enumerations! {
+    nexus_api::HookTime = HookTime { Before, After } or Before;
+    nexus_api::HookFailure = HookFailure { Refuse, Allow } or Refuse;
+}
+
+messages! {
+    Hook = Hook { name, when, actions, paths, target, order, timeout_ms, on_failure, calls, failures, problem, secret, }
+    PluginInfo = PluginInfo { name, version, description, directory, acts_as, commands, problem, }
+    PluginOutput = PluginOutput { text, }
+}
+
+requests! {
+    AddHook = AddHookRequest { name, when, actions, paths, url, program, order, timeout_ms, on_failure, }
+    ListHooks = ListHooksRequest {  }
+    RemoveHook = RemoveHookRequest { name, }
+    EnablePlugin = EnablePluginRequest { directory, key_id, }
+    ListPlugins = ListPluginsRequest {  }
+    DisablePlugin = DisablePluginRequest { name, }
+    CallPlugin = CallPluginRequest { name, command, arguments, }
+}

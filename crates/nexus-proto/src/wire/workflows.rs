@@ -1,0 +1,31 @@
+//! Workflows, and their runs.
+
+use super::{enumerations, messages, requests};
+
+enumerations! {
+    nexus_api::WorkflowState = WorkflowState { Disabled, Enabled, Edited, Halted } or Disabled;
+    nexus_api::RunState = RunState { Waiting, Queued, Running, Succeeded, Failed, Cancelled, Refused } or Waiting;
+    nexus_api::StepState = StepState { Done, Skipped, Failed, Planned } or Done;
+}
+
+messages! {
+    Workflow = Workflow { path, name, state, problem, description, triggers, enabled_by, next = next_ns, address, }
+    WorkflowRun = WorkflowRun { id, workflow, state, reason, event = event_json, inputs = inputs_json, causes, created = created_ns, due = due_ns, ended = ended_ns, outputs = outputs_json, steps, failures, }
+    RunStep = RunStep { name, state, ended = ended_ns, output = output_json, }
+    RunFailure = RunFailure { step, time = time_ns, error, }
+    RunPage = RunPage { runs, next, }
+    CommandDirectories = CommandDirectories { directories, }
+}
+
+requests! {
+    ListWorkflows = ListWorkflowsRequest { path, }
+    EnableWorkflow = EnableWorkflowRequest { path, if_match, }
+    DisableWorkflow = DisableWorkflowRequest { workflow, }
+    AllowCommands = AllowCommandsRequest { directory, forbid, }
+    RunWorkflow = RunWorkflowRequest { workflow, inputs = inputs_json, at = at_ns, priority, key, wait_ms, }
+    TestWorkflow = TestWorkflowRequest { workflow, revision, inputs = inputs_json, }
+    ListRuns = ListRunsRequest { workflow, state, limit, cursor, }
+    GetRun = GetRunRequest { id, wait_ms, }
+    CancelRun = CancelRunRequest { id, }
+    RetryRun = RetryRunRequest { id, }
+}

@@ -1,0 +1,37 @@
+//! The addresses at which others start workflows. The address is the credential.
+
+use axum::extract::{Path, Request, State};
+use axum::routing::post;
+use axum::{Json, Router};
+use http::StatusCode;
+use serde_json::{Value, json};
+
+use super::extract::whole_body;
+use super::problem::Answer;
+use crate::app::Shared;
+use crate::auth::named;
+
+/// By these, senders say that a request is one that they have sent before.
+const KEYS: [&str; 3] = ["idempotency-key", "webhook-id", "x-github-delivery"];
+
+pub(crate) fn router() -> Router<Shared> {
+    Router::new().route("/triggers/{secret}", post(trigger))
+}
+
+async fn trigger(
+    State(shared): State<Shared>,
+    Path(secret): Path<String>,
+    request: Request,
+) -> Answer<(StatusCode, Json<Value>)> {
+    let mut keys = KEYS
+        .iter()
+        .filter_map(|name| named(request.headers(), name).transpose());
+    let key = keys.next().transpose()?.map(str::to_owned);
+    let body = whole_body(request, &shared).await?;
+    shared.admit()?;
+    let workflows = &shared.services.automation()?.workflows;
+    let run = shared
+        .until_closing(workflows.trigger(&secret, &body, key.as_deref()))
+        .await?;
+    Ok((StatusCode::ACCEPTED, Json(json!({ "run": run }))))
+}
