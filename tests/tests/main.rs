@@ -22,6 +22,7 @@ mod locks;
 mod mcp;
 mod mount;
 mod names;
+mod observing;
 mod pages;
 mod people;
 mod python;

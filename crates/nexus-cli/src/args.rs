@@ -251,6 +251,9 @@ commands! {
     Gc(care::Gc),
     /// Read everything back and compare it with its hashes
     Verify(care::Verify),
+    /// Long work of the node: start, list, show, pause, resume, cancel
+    #[command(alias = "job")]
+    Jobs(crate::commands::jobs::Jobs),
     /// Serve the node's tools to an agent's program (MCP)
     Mcp(mcp::Mcp),
     /// Print the completions of a shell

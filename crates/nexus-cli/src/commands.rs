@@ -15,6 +15,7 @@ pub(crate) mod edit;
 pub(crate) mod grep;
 pub(crate) mod history;
 pub(crate) mod hooks;
+pub(crate) mod jobs;
 pub(crate) mod keys;
 pub(crate) mod lineage;
 pub(crate) mod links;

@@ -9,6 +9,7 @@ use nexus_kernel::{
     Commit, Durability, Error, Guard, KeyRange, Kind, Op, Result, Revision, Txn, Value,
 };
 
+use crate::checkpoint::Checkpoint;
 use crate::content::{BLOB_PREFIX, blob_key, parse_blob_key};
 use crate::etag::Etag;
 use crate::fork::WHITEOUT;
@@ -27,6 +28,16 @@ pub use nexus_api::{GcReport, VerifyProgress};
 /// Rows or blobs read at a time.
 const PAGE: usize = 500;
 
+/// How far a collection is.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct GcProgress {
+    /// What it has removed.
+    pub report: GcReport,
+    /// Blobs that it has looked at.
+    pub checked_blobs: u64,
+}
+
 impl Session {
     /// Removes what the policies of retention let go of history, and stored content that no file,
     /// past or present, refers to: what uploads left behind that never got to their commit, and
@@ -36,6 +47,19 @@ impl Session {
     ///
     /// `PermissionDenied` without the right to administer; whatever the stores answer.
     pub async fn gc(&self, dry_run: bool) -> Result<GcReport> {
+        self.gc_with(dry_run, &()).await
+    }
+
+    /// The same with a checkpoint after history, which is collected under a lock, and after each blob.
+    ///
+    /// # Errors
+    ///
+    /// As [`gc`](Self::gc), and those of the checkpoint.
+    pub async fn gc_with(
+        &self,
+        dry_run: bool,
+        checkpoint: &dyn Checkpoint<GcProgress>,
+    ) -> Result<GcReport> {
         self.caller.administer().await?;
         let manner = if dry_run { Manner::DryRun } else { Manner::Now };
         let now = self.zone.config.clock.now();
@@ -43,13 +67,18 @@ impl Session {
         if !dry_run {
             self.release_manifests().await?;
         }
-        let mut report = GcReport {
+        let report = GcReport {
             rows: compacted.report.rows,
             versions: compacted.report.versions,
             blobs: compacted.blobs.count,
             bytes: compacted.blobs.bytes,
             dry_run,
         };
+        let mut so_far = GcProgress {
+            report,
+            checked_blobs: 0,
+        };
+        checkpoint.reached(&so_far).await?;
         let objects = &self.zone.content.objects;
         let mut after = None;
         loop {
@@ -59,14 +88,16 @@ impl Session {
                     continue;
                 };
                 if self.collect(etag, dry_run).await? {
-                    report.blobs += 1;
-                    report.bytes += blob.size;
+                    so_far.report.blobs += 1;
+                    so_far.report.bytes += blob.size;
                 }
+                so_far.checked_blobs += 1;
+                checkpoint.reached(&so_far).await?;
             }
             self.caller.check_goes_on()?;
             match page.objects.last().filter(|_| page.more) {
                 Some(last) => after = Some(last.key.clone()),
-                None => return Ok(report),
+                None => return Ok(so_far.report),
             }
         }
     }
@@ -144,6 +175,9 @@ impl Session {
     /// present, that its content is there; every blob, that its hash is right; every name, that its
     /// inode exists. Reports problems as it finds them, and how far it is now and then. A damaged
     /// metastore ends it with `Corrupt`.
+    ///
+    /// Until it reports checked files it holds a snapshot of the metastore, of which there are few.
+    /// From then on it holds nothing between two reports.
     #[must_use]
     pub fn verify(&self) -> BoxStream<'static, Result<VerifyProgress>> {
         let session = self.clone();

@@ -60,6 +60,7 @@ mod answers;
 mod archive;
 mod based_on;
 mod care;
+mod checkpoint;
 mod config;
 mod diff_tree;
 pub mod edit;
@@ -110,7 +111,8 @@ pub use nexus_tree::time;
 
 pub use archive::{EXPORTS_MAX, ExportOptions, Imported};
 pub use based_on::{BASE_CHANGES_MAX, MergedWrite};
-pub use care::{Duplicates, GcReport, VerifyProgress};
+pub use care::{Duplicates, GcProgress, GcReport, VerifyProgress};
+pub use checkpoint::Checkpoint;
 pub use config::ZoneConfig;
 pub use content::{CONTENT_BYTES_MAX, ChunkSizes, WHOLE_BYTES_MAX, is_intact_blob};
 pub use diff_tree::{

@@ -21,6 +21,7 @@ use nexus_kernel::{Durability, Error, Kind, Result};
 use nexus_service_api::{Action, Target};
 use nexus_store_api::OpenExternal;
 
+use crate::checkpoint::Checkpoint;
 use crate::external::External;
 use crate::list::{PAGE, Walk};
 use crate::path;
@@ -160,7 +161,20 @@ impl Session {
     /// `PermissionDenied` without the right to administer; `NotFound` where no store is mounted; those
     /// of the store.
     pub async fn sync_store(&self, path: &str) -> Result<StoreSync> {
-        self.compare_with_store(path, true).await
+        self.sync_store_with(path, &()).await
+    }
+
+    /// The same with a checkpoint between two directories.
+    ///
+    /// # Errors
+    ///
+    /// As [`sync_store`](Self::sync_store), and those of the checkpoint.
+    pub async fn sync_store_with(
+        &self,
+        path: &str,
+        checkpoint: &dyn Checkpoint<StoreSync>,
+    ) -> Result<StoreSync> {
+        self.compare_with_store(path, Some(checkpoint)).await
     }
 
     /// The same of one directory's own names; answers the directories in it.
@@ -169,10 +183,15 @@ impl Session {
     ///
     /// As [`sync_store`](Self::sync_store).
     pub async fn sync_directory(&self, path: &str) -> Result<StoreSync> {
-        self.compare_with_store(path, false).await
+        self.compare_with_store(path, None).await
     }
 
-    async fn compare_with_store(&self, path: &str, deep: bool) -> Result<StoreSync> {
+    /// With `deep`, of all that is below too.
+    async fn compare_with_store(
+        &self,
+        path: &str,
+        deep: Option<&dyn Checkpoint<StoreSync>>,
+    ) -> Result<StoreSync> {
         let stores = self.stores().await?;
         let path = path::normalize(path)?;
         let view = self.view(At::Latest).await?;
@@ -181,7 +200,8 @@ impl Session {
         let mut dirs = stores.compare(found.ino, &mut sync).await?;
         while let Some(dir) = dirs.pop() {
             self.caller.check_goes_on()?;
-            if deep {
+            if let Some(checkpoint) = deep {
+                checkpoint.reached(&sync).await?;
                 dirs.extend(stores.compare(dir, &mut sync).await?);
             } else if let Some(inode) = view.inode(dir).await? {
                 sync.directories.push(path::join(path, &inode.record.name));

@@ -21,6 +21,7 @@ pub(crate) use values::some_time;
 mod automation;
 mod key_source;
 mod member;
+mod observing;
 mod raw;
 mod search;
 mod settings;
@@ -32,6 +33,7 @@ mod values;
 mod tests;
 
 pub use member::MemberConfig;
+pub(crate) use observing::ObservingConfig;
 pub(crate) use search::{EmbedderConfig, EndpointConfig, SearchConfig};
 use settings as set;
 
@@ -99,6 +101,8 @@ pub struct Config {
     pub mount_shares_locks: bool,
     /// What is logged, and how.
     pub log: LogConfig,
+    /// What else the node tells about itself.
+    pub(crate) observing: ObservingConfig,
     /// How long a shutdown waits for requests under way.
     pub shutdown_deadline: Duration,
 }
@@ -303,6 +307,7 @@ impl Config {
                 levels: raw.read(&set::LOG_LEVEL, values::log_levels)?,
                 format: raw.read(&set::LOG_FORMAT, values::log_format)?,
             },
+            observing: ObservingConfig::read(raw)?,
             shutdown_deadline: raw.read(&set::SHUTDOWN_DEADLINE, values::duration)?,
         })
     }

@@ -55,6 +55,8 @@ mod redis;
 pub(crate) mod replicated;
 #[cfg(feature = "driver-s3")]
 mod s3;
+#[cfg_attr(not(feature = "driver-otlp"), path = "drivers/no_traces.rs")]
+pub(crate) mod traces;
 #[cfg_attr(not(feature = "driver-wasm"), path = "drivers/no_wasm.rs")]
 mod wasm;
 
@@ -67,6 +69,19 @@ mod tests;
 
 /// Most memory for what may be forgotten, where it is in memory.
 const CACHE_BYTES_MAX: usize = 16 << 20;
+
+macro_rules! features {
+    ($($name:literal)*) => {
+        /// Every feature that a build may have, and whether this one has it.
+        pub(crate) const FEATURES: &[(&str, bool)] = &[$(($name, cfg!(feature = $name))),*];
+    };
+}
+
+features! {
+    "door-fuse" "driver-azure" "driver-endpoint" "driver-folder" "driver-gcs" "driver-local"
+    "driver-models" "driver-oidc" "driver-onnx" "driver-otlp" "driver-postgres" "driver-raft"
+    "driver-redb" "driver-redis" "driver-s3" "driver-sqlite" "bucket"
+}
 
 /// One of the ways to a server of Redis.
 const fn redis(scheme: &'static str) -> Known {

@@ -26,6 +26,8 @@ mod open_zone;
 mod probe;
 mod programs;
 mod sandboxes;
+mod system_files;
+mod traces;
 mod zones;
 
 pub use cluster::ClusterCommand;
@@ -38,3 +40,4 @@ pub use data_folder::DataFolder;
 pub use import::ImportConfig;
 pub use node::{MountedZone, Node, RunningNode};
 pub use probe::{Probe, Probed};
+pub use traces::{SpanLayer, Traces};

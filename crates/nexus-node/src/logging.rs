@@ -2,7 +2,7 @@
 
 use std::io::{IsTerminal, stderr};
 
-use nexus_node::{LogConfig, LogFormat};
+use nexus_node::{LogConfig, LogFormat, SpanLayer};
 use tracing_subscriber::Layer;
 use tracing_subscriber::fmt;
 use tracing_subscriber::layer::SubscriberExt;
@@ -10,6 +10,11 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 /// Begins to log. Standard output is for what the node says to whoever started it.
 pub(crate) fn start(config: &LogConfig) {
+    start_with(config, None);
+}
+
+/// The same, with spans that go to a collector too.
+pub(crate) fn start_with(config: &LogConfig, spans: Option<SpanLayer>) {
     let terminal = stderr().is_terminal();
     let text = match config.format {
         LogFormat::Auto => terminal,
@@ -25,6 +30,7 @@ pub(crate) fn start(config: &LogConfig) {
         lines.json().flatten_event(true).boxed()
     };
     tracing_subscriber::registry()
+        .with(spans)
         .with(lines.with_filter(config.levels.clone()))
         .init();
 }

@@ -93,7 +93,9 @@ fn check(raw: &RawConfig) -> Result<()> {
 
 fn serve(raw: &RawConfig) -> Result<()> {
     let config = Config::new(raw)?;
-    logging::start(&config.log);
+    // Dropped after the runtime, when all spans have ended.
+    let (spans, _traces) = Node::export_traces(&config)?.unzip();
+    logging::start_with(&config.log, spans);
     descriptors::raise_limit();
     let runtime = runtime()?;
     let outcome = runtime.block_on(async {

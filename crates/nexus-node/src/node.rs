@@ -21,6 +21,7 @@ use crate::data_folder::DataFolder;
 use crate::doors::{self, Mount};
 use crate::drivers::{self, Database, Opening};
 use crate::open_zone::{Environment, OpenZone};
+use crate::traces::{SpanLayer, Traces};
 use crate::zones::ZoneStores;
 use crate::{certificate, database, sandboxes};
 
@@ -197,6 +198,15 @@ impl Node {
         drivers::check(config)?;
         certificate::check(config)?;
         Environment::new(config).map(drop)
+    }
+
+    /// Begins to send traces, if `config` names a collector. The layer belongs into the subscriber of the process.
+    ///
+    /// # Errors
+    ///
+    /// `Unsupported` in a build without traces; `InvalidArgument` for the address.
+    pub fn export_traces(config: &Config) -> Result<Option<(SpanLayer, Traces)>> {
+        drivers::traces::export(config)
     }
 
     /// Moves all contents from one store to the other, as the configuration says. What was moved before

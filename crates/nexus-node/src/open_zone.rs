@@ -8,7 +8,7 @@ use nexus_automation::{Automation, Ground, Hooks};
 use nexus_fs::{Zone, ZoneConfig};
 use nexus_kernel::Result;
 use nexus_knowledge::{Knowledge, Means};
-use nexus_server::{App, Limits, Services};
+use nexus_server::{App, Jobs, Limits, Services, SystemFiles, Watching};
 use nexus_service_api::{Clock, Entropy, IdentityProvider, SystemClock, SystemEntropy};
 use nexus_services::audit::Audit;
 use nexus_services::authorizer::KeyAuthorizer;
@@ -22,6 +22,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
 use crate::drivers::{self, Drivers, Mounts};
+use crate::system_files;
 
 /// What all zones of a node have in common.
 #[derive(Clone)]
@@ -36,6 +37,8 @@ pub(crate) struct Environment {
     provider: Option<Arc<dyn IdentityProvider>>,
     public_url: Option<String>,
     origins: Vec<String>,
+    watching: Watching,
+    system_files: Arc<SystemFiles>,
 }
 
 impl Environment {
@@ -54,6 +57,9 @@ impl Environment {
         let means = drivers::knowledge::means(config, Arc::clone(&entropy))?;
         let mut automation = drivers::automation::means(config, &clock, &entropy)?;
         automation.model.clone_from(&means.model);
+        let mut watching = Watching::default();
+        watching.slow = config.observing.slow;
+        watching.tracer = drivers::traces::tracer(config)?;
         Ok(Self {
             means: (config.search.memory_bytes > 0).then_some(means),
             automation,
@@ -63,6 +69,8 @@ impl Environment {
             provider: provider.transpose()?,
             public_url: config.public_url.clone(),
             origins: config.origins.clone(),
+            watching,
+            system_files: Arc::new(system_files::of(config, drivers::FEATURES, &clock)),
             clock,
         })
     }
@@ -73,6 +81,7 @@ pub(crate) struct OpenZone {
     /// None where the zone is only read.
     automation: Option<Arc<Automation>>,
     people: People,
+    jobs: Option<Arc<Jobs>>,
     knowledge: Option<Arc<Knowledge>>,
     indexes_at_start: bool,
     shares: Arc<Shares>,
@@ -141,6 +150,7 @@ impl OpenZone {
         let mut open = Self {
             automation: None,
             people: People::new(keys.clone(), environment.provider.clone())?,
+            jobs: None,
             knowledge: means.map(|means| Arc::new(Knowledge::new(&zone, means, store))),
             indexes_at_start: config.search.at_start && name == ROOT_ZONE,
             shares: shares.await?,
@@ -199,11 +209,21 @@ impl OpenZone {
             .map(|folder| Arc::new(Audit::new(folder, by_key.clone())));
         services.public_url.clone_from(&environment.public_url);
         services.origins.clone_from(&environment.origins);
+        services.watching = environment.watching.clone();
+        if self.parts.zone == ROOT_ZONE {
+            services.system_files = Some(Arc::clone(&environment.system_files));
+        }
         if let Some(store) = self.drivers.records.take() {
             let source = self.zone.record_source(&[sharing::TABLE]);
             let records = Arc::new(Records::start(source, store, by_key));
             self.drivers.carry(records.clone());
             services.records = Some(records);
+        }
+        if !self.drivers.are_followed {
+            let KeyParts { clock, entropy, .. } = self.parts.clone();
+            let jobs = Jobs::open(self.zone.clone(), services.records.clone(), clock, entropy);
+            self.jobs = Some(Arc::new(jobs.await?));
+            services.jobs.clone_from(&self.jobs);
         }
         let app = App {
             zone: self.zone.clone(),
@@ -222,6 +242,9 @@ impl OpenZone {
     pub(crate) async fn close(self) -> Result<()> {
         if let Some(automation) = self.automation {
             automation.close().await;
+        }
+        if let Some(jobs) = self.jobs {
+            jobs.close().await;
         }
         if let Some(knowledge) = self.knowledge {
             knowledge.close().await;

@@ -14,6 +14,7 @@ mod files;
 mod finding;
 mod history;
 mod hooks;
+mod jobs;
 mod keeping;
 mod learning;
 mod links;
@@ -343,6 +344,7 @@ lists! {
     Duplicates = DuplicatesResponse { sets };
     RetentionPolicy = ListRetentionResponse { policies };
     StoreMount = ListStoresResponse { stores };
+    Job = ListJobsResponse { jobs };
     Group = ListGroupsResponse { groups };
     ZoneInfo = ListZonesResponse { zones };
     User = ListUsersResponse { users };

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use nexus_api::Refusal;
 use nexus_automation::Automation;
-use nexus_fs::{Session, Zone};
+use nexus_fs::{At, Session, Zone};
 use nexus_kernel::{Error, Result};
 use nexus_knowledge::{Asker, Knowledge};
 use nexus_service_api::{Clock, Context, Entropy, KeyService, Principal};
@@ -22,9 +22,12 @@ use tokio_util::sync::CancellationToken;
 
 use crate::audit::Reason;
 use crate::handles::Handles;
+use crate::jobs::Jobs;
 use crate::metrics::{Gauges, Metrics};
 use crate::sandboxes::{ForWorkflows, Sandboxes};
+use crate::system_files::{self, SystemFiles};
 use crate::tls::Tls;
+use crate::watching::Watching;
 use crate::zones::Zones;
 
 /// What the doors open onto, supplied by the node.
@@ -54,6 +57,8 @@ pub struct App {
 pub struct Services {
     /// Questions in SQL.
     pub records: Option<Arc<Records>>,
+    /// The long work of the node itself.
+    pub jobs: Option<Arc<Jobs>>,
     /// Search, memories and contexts.
     pub knowledge: Option<Arc<Knowledge>>,
     /// Workflows, webhooks, exporters and hooks. It is started with the doors, and closed by whoever opened it.
@@ -68,6 +73,10 @@ pub struct Services {
     pub vault: Option<Arc<Vault>>,
     /// The trail of refusals. Without it they are in the log only.
     pub audit: Option<Arc<Audit>>,
+    /// What is told of requests beside their counts.
+    pub watching: Watching,
+    /// Of a root zone, what its administrators see under `/__sys__`.
+    pub system_files: Option<Arc<SystemFiles>>,
     /// Of a root zone, the other zones on the same port.
     pub zones: Option<Arc<Zones>>,
     /// The origins of pages that may call the node, like `https://app.example`.
@@ -286,7 +295,17 @@ impl Shared {
         self.app.zone.session(context)
     }
 
-    /// The same, with the user who is behind the caller.
+    /// Where `path` is read: in `files`, or among those that are made up.
+    pub(crate) async fn files_at(&self, files: Session, path: &str, at: &At) -> Result<Session> {
+        system_files::to_read(self.services.system_files.as_deref(), files, path, at).await
+    }
+
+    /// Refuses a change of what is made up.
+    pub(crate) async fn check_changeable(&self, files: &Session, path: &str) -> Result<()> {
+        system_files::check_changeable(self.services.system_files.as_deref(), files, path).await
+    }
+
+    /// The files, with the user who is behind the caller.
     pub(crate) fn asker(&self, files: &Session) -> Asker {
         let people = self.services.people.as_ref();
         Asker {

@@ -1,6 +1,6 @@
-//! Notes refusals as they leave a door.
+//! Notes who asks, whether they wait on purpose, and refusals as they leave a door.
 //!
-//! Not where they are decided: the authorizer also says no to each entry that a search or the log leaves out.
+//! Those not where they are decided: the authorizer also says no to each entry that a search or the log leaves out.
 
 use std::cell::RefCell;
 use std::error::Error as _;
@@ -19,6 +19,7 @@ const REASONS_MAX: usize = 100;
 pub(crate) struct Noted {
     pub who: Option<Arc<Principal>>,
     pub reasons: Vec<Reason>,
+    waits: bool,
 }
 
 pub(crate) struct Reason {
@@ -41,6 +42,24 @@ pub(crate) async fn noting<T>(answer: impl Future<Output = T>) -> (T, Noted) {
 
 pub(crate) fn note_caller(who: &Arc<Principal>) {
     _ = NOTED.try_with(|noted| noted.borrow_mut().who = Some(Arc::clone(who)));
+}
+
+/// A request that has asked to wait for something is not slow, however long it takes.
+pub(crate) fn note_wait(on_purpose: bool) {
+    _ = NOTED.try_with(|noted| noted.borrow_mut().waits |= on_purpose);
+}
+
+pub(crate) fn waits_on_purpose() -> bool {
+    NOTED
+        .try_with(|noted| noted.borrow().waits)
+        .unwrap_or(false)
+}
+
+/// Who asks, once that is known.
+pub(crate) fn actor() -> Option<String> {
+    NOTED
+        .try_with(|noted| noted.borrow().who.as_deref().map(Principal::actor))
+        .ok()?
 }
 
 /// Nothing is noted of a stream that has begun.

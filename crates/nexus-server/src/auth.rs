@@ -107,6 +107,7 @@ async fn in_turn(headers: &HeaderMap, admit: impl Fn() -> Result<()>) -> Result<
             .filter(|ms| *ms <= patience_ms && headers.contains_key(PATIENT))
             .ok_or(refusal)?;
         patience_ms -= wait;
+        audit::note_wait(true);
         tokio::time::sleep(Duration::from_millis(wait)).await;
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! Around every request: an id, a span for the log, a count, and a net under panics.
+//! Around every request: an id, a span for the log and for traces, a count, a stopwatch, and a net under panics.
 
 use std::borrow::Cow;
 use std::panic::AssertUnwindSafe;
@@ -12,13 +12,16 @@ use futures::FutureExt;
 use http::{HeaderValue, Method};
 use nexus_kernel::Result;
 use tracing::Instrument;
+use tracing::field::Empty;
 
 use crate::app::Shared;
 use crate::auth::named;
 use crate::door::{Door, ERROR_HEADER};
+use crate::watching::Stopwatch;
 use crate::{audit, grpc, rpc};
 
 const REQUEST_ID: &str = "x-request-id";
+const TRACEPARENT: &str = "traceparent";
 
 /// The request's name in logs, operation records and the answer.
 #[derive(Clone, Debug)]
@@ -36,13 +39,33 @@ pub(crate) async fn observe(
         Ok(id) => (id, None),
         Err(error) => (fresh_id(&shared), Some(error)),
     };
-    let span = tracing::info_span!("request", id = %id, door = door.as_str(), %operation);
+    let span = tracing::info_span!("request", id = %id, door = door.as_str(), %operation, otel.name = Empty, otel.kind = Empty);
+    let watching = &shared.services.watching;
+    if let Some(tracer) = &watching.tracer {
+        let parent = request.headers().get(TRACEPARENT);
+        tracer.begin(
+            &span,
+            &operation,
+            parent.and_then(|value| value.to_str().ok()),
+        );
+    }
     request.extensions_mut().insert(RequestId(Arc::clone(&id)));
     let answer = async {
-        match refusal {
+        let stopwatch = Stopwatch {
+            slow: watching.slow,
+            started,
+            zone: &shared.app.zone_id,
+            door: door.as_str(),
+            operation: &operation,
+            request_id: &id,
+            outcome: None,
+        };
+        let response = match refusal {
             Some(error) => door.refuse(error),
             None => caught(door, next.run(request)).await,
-        }
+        };
+        stopwatch.stop(outcome(&response));
+        response
     };
     let (mut response, noted) = audit::noting(answer.instrument(span.clone())).await;
     for reason in noted.reasons {
@@ -57,6 +80,10 @@ pub(crate) async fn observe(
     span.in_scope(
         || tracing::debug!(%outcome, status = response.status().as_u16(), micros, "done"),
     );
+    if let Some(tracer) = &watching.tracer {
+        let actor = noted.who.map(|who| who.actor());
+        tracer.end(&span, actor.as_deref(), &outcome);
+    }
     shared.metrics.request(door, operation, outcome, elapsed);
     response
 }

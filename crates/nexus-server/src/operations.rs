@@ -29,6 +29,7 @@ mod changes;
 mod feed;
 mod files;
 mod history;
+mod jobs;
 mod keys;
 mod knowledge;
 mod locks;
@@ -61,6 +62,10 @@ impl Call {
             context,
             shared,
         }
+    }
+
+    async fn check_changeable(&self, path: &str) -> Result<()> {
+        self.shared.check_changeable(&self.files, path).await
     }
 
     /// With the request's idempotency key, if the operation takes one.
@@ -120,6 +125,7 @@ pub(crate) static TABLE: LazyLock<Vec<Arc<Served>>> = LazyLock::new(|| {
     feed::serve(&mut table);
     keys::serve(&mut table);
     care::serve(&mut table);
+    jobs::serve(&mut table);
     people::serve(&mut table);
     zones::serve(&mut table);
     knowledge::serve(&mut table);

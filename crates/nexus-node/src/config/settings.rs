@@ -190,6 +190,13 @@ settings! {
     LOG_LEVEL: "log.level" = "info";
     /// Form of log lines: text, json, or auto (text on a terminal, json otherwise).
     LOG_FORMAT: "log.format" = "auto";
+    /// A request that takes so long is logged as a warning, unless it waits on purpose. None with 0.
+    LOG_SLOW: "log.slow" = "1s";
+    /// A collector of OpenTelemetry that takes traces by OTLP over HTTP, like http://localhost:4318 (in
+    /// builds that have it). None if empty.
+    TRACES_ENDPOINT: "traces.endpoint" = "";
+    /// Which share of traces is sent, from 0 to 1. A request with a `traceparent` goes by what that says.
+    TRACES_SHARE: "traces.share" = "1";
     /// How long a shutdown waits for requests under way.
     SHUTDOWN_DEADLINE: "shutdown.deadline" = "10s";
 }

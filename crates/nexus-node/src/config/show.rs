@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use serde_json::{Value, json};
 
-use super::settings::{ALL, MASTER_KEY, OIDC_CLIENT_SECRET, Setting};
+use super::settings::{ALL, MASTER_KEY, MODEL_KEY, OIDC_CLIENT_SECRET, SEARCH_KEY, Setting};
 use super::{KeySource, RawConfig};
 
 impl RawConfig {
@@ -38,11 +38,18 @@ impl RawConfig {
         };
         ALL.iter().map(row).collect()
     }
+
+    /// Only their names and values.
+    pub(super) fn shown(&self) -> Vec<(&'static str, String)> {
+        let row = |setting: &&Setting| (setting.name, shown(setting, self.text(setting).0));
+        ALL.iter().map(row).collect()
+    }
 }
 
 /// Somebody may have put a secret where its source belongs.
 fn shown(setting: &Setting, value: &str) -> String {
-    let names_a_source = [MASTER_KEY.name, OIDC_CLIENT_SECRET.name].contains(&setting.name);
+    let sources = [MASTER_KEY, MODEL_KEY, OIDC_CLIENT_SECRET, SEARCH_KEY];
+    let names_a_source = sources.iter().any(|source| source.name == setting.name);
     match names_a_source && !value.is_empty() && KeySource::parse(value).is_none() {
         true => "***".into(),
         false => mask(value),

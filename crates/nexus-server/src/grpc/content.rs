@@ -48,17 +48,23 @@ impl ServerStreamingService<ReadRequest> for Read {
 
     fn call(&mut self, request: Request<ReadRequest>) -> Self::Future {
         let shared = self.0.clone();
-        Box::pin(async move { answer(&shared, request, read).await })
+        Box::pin(
+            async move { answer(&shared, request, |files, ask| read(&shared, files, ask)).await },
+        )
     }
 }
 
-async fn read(files: Session, ask: ReadRequest) -> Result<Answers<ReadResponse>> {
+async fn read(shared: &Shared, files: Session, ask: ReadRequest) -> Result<Answers<ReadResponse>> {
     let range = match (ask.offset, ask.length) {
         (0, None) => None,
         (start, length) => Some(start..start.saturating_add(length.unwrap_or(u64::MAX))),
     };
     let content = match ask.version {
-        None => files.open(&ask.path, at(&ask.at)?, range).await?,
+        None => {
+            let at = at(&ask.at)?;
+            let files = shared.files_at(files, &ask.path, &at).await?;
+            files.open(&ask.path, at, range).await?
+        }
         Some(version) if range.is_none() && ask.at.is_empty() => {
             files.open_version(&ask.path, version).await?
         }
@@ -80,9 +86,11 @@ impl ClientStreamingService<WriteRequest> for Write {
     fn call(&mut self, request: Request<Streaming<WriteRequest>>) -> Self::Future {
         let shared = self.0.clone();
         let once = Once::of(request.extensions());
+        let checking = shared.clone();
         let write = |files: Session, messages| async move {
             let files = Once::apply(once, files);
             let (path, options, body) = incoming(messages).await?;
+            checking.check_changeable(&files, &path).await?;
             files.write_stream(&path, body, options).await.map(changed)
         };
         Box::pin(async move { answer(&shared, request, write).await })

@@ -391,6 +391,7 @@ impl Inodes for InodesDoor {
             let open = self.0.handles.get(&files, ask.handle)?;
             let locker = self.0.handles.lockers.get(&files, ask.locker)?;
             let (lock, wait) = (messages::lock(ask.lock)?, lock_wait(ask.wait_ms)?);
+            crate::audit::note_wait(!wait.is_zero());
             let found = open.handle.lock_in_the_way(&locker, &lock, wait);
             let in_the_way = self.0.until_closing(found).await?;
             Ok(TestFileLockResponse {

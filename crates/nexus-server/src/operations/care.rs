@@ -1,10 +1,25 @@
 //! Care of the zone.
 
-use nexus_api::{CollectGarbage, Verify};
+use futures::StreamExt;
+use nexus_api::{CollectGarbage, JobKind, StartJob, Verify, ask};
 
 use super::Table;
+use super::jobs::attend;
+use crate::jobs::verify;
 
 pub(super) fn serve(table: &mut Table) {
-    table.serve(|call, ask: CollectGarbage| async move { call.files.gc(ask.dry_run).await });
-    table.stream(|call, _: Verify| async move { Ok(call.files.verify()) });
+    table.serve(|call, ask: CollectGarbage| async move {
+        let (kind, dry_run) = (JobKind::Gc, ask.dry_run);
+        let ticket = attend(&call, ask!(StartJob { kind, dry_run })).await?;
+        ticket.run(call.files.gc_with(dry_run, &ticket)).await
+    });
+    table.stream(|call, _: Verify| async move {
+        let reports = async_stream::try_stream! {
+            let ticket = attend(&call, ask!(StartJob { kind: JobKind::Verify })).await?;
+            for await report in verify(&call.files, &ticket) {
+                yield report?;
+            }
+        };
+        Ok(reports.boxed())
+    });
 }

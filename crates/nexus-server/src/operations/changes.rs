@@ -15,6 +15,7 @@ use crate::door::expected_etag;
 
 pub(super) fn serve(table: &mut Table) {
     table.change(|call, ask: MakeDirectory| async move {
+        call.check_changeable(&ask.path).await?;
         let options = MkdirOptions {
             parents: ask.parents,
             exist_ok: ask.exist_ok,
@@ -24,6 +25,7 @@ pub(super) fn serve(table: &mut Table) {
         call.files.mkdir(&ask.path, options).await.map(Into::into)
     });
     table.change(|call, ask: Rename| async move {
+        call.check_changeable(&ask.to).await?;
         let options = MoveOptions {
             replace: ask.replace,
             parents: ask.parents,
@@ -33,6 +35,7 @@ pub(super) fn serve(table: &mut Table) {
         renamed.await.map(Into::into)
     });
     table.change(|call, ask: Copy| async move {
+        call.check_changeable(&ask.to).await?;
         let options = MoveOptions {
             replace: ask.replace,
             parents: ask.parents,
@@ -42,10 +45,12 @@ pub(super) fn serve(table: &mut Table) {
         copied.await.map(Into::into)
     });
     table.change(|call, ask: MakeSymlink| async move {
+        call.check_changeable(&ask.path).await?;
         let made = call.files.symlink(&ask.target, &ask.path, ask.durability);
         made.await.map(Into::into)
     });
     table.change(|call, ask: MakeHardLink| async move {
+        call.check_changeable(&ask.path).await?;
         let made = call
             .files
             .hard_link(&ask.existing, &ask.path, ask.durability);
@@ -57,6 +62,7 @@ pub(super) fn serve(table: &mut Table) {
 /// Changes of what a file holds, and of several files at once.
 fn contents(table: &mut Table) {
     table.serve(|call, ask: EditFile| async move {
+        call.check_changeable(&ask.path).await?;
         let defaults = EditOptions::default();
         let options = EditOptions {
             if_match: ask.if_match.as_deref().map(expected_etag).transpose()?,
@@ -68,6 +74,9 @@ fn contents(table: &mut Table) {
         edited.await.map(Into::into)
     });
     table.serve(|call, ask: Batch| async move {
+        for step in &ask.steps {
+            call.check_changeable(target(step)).await?;
+        }
         let steps = ask.steps.into_iter().map(|one| step(one, ask.durability));
         let steps = steps.collect::<Result<_>>()?;
         let changes = call.files.batch(steps, ask.durability).await?;
@@ -76,11 +85,13 @@ fn contents(table: &mut Table) {
         })
     });
     table.serve_message(|call, ask: Append| async move {
+        call.check_changeable(&ask.path).await?;
         let options = write_options(ask.options)?;
         let appended = call.files.append(&ask.path, ask.content, options);
         appended.await.map(Into::into)
     });
     table.serve_message(|call, ask: WriteBasedOn| async move {
+        call.check_changeable(&ask.path).await?;
         let base = expected_etag(&ask.based_on)?;
         let options = write_options(ask.options)?;
         let written = call
@@ -90,6 +101,7 @@ fn contents(table: &mut Table) {
         Ok(MergedWrite::new(written.changed.into(), written.merged))
     });
     table.serve_message(|call, ask: Remove| async move {
+        call.check_changeable(&ask.path).await?;
         let options = RemoveOptions {
             recursive: ask.recursive,
             if_match: ask.if_match.as_deref().map(expected_etag).transpose()?,
@@ -98,6 +110,7 @@ fn contents(table: &mut Table) {
         call.files.remove(&ask.path, options).await.map(Into::into)
     });
     table.serve_message(|call, ask: ChangeAttributes| async move {
+        call.check_changeable(&ask.path).await?;
         let set = SetAttributes {
             mode: ask.mode,
             uid: ask.uid,
@@ -126,6 +139,16 @@ pub(crate) fn write_options(options: nexus_api::WriteOptions) -> Result<WriteOpt
         metadata: options.metadata,
         source: options.source,
     })
+}
+
+/// What a step makes or changes.
+fn target(step: &BatchStep) -> &str {
+    match step {
+        BatchStep::Write { path, .. }
+        | BatchStep::Remove { path, .. }
+        | BatchStep::Mkdir { path, .. } => path,
+        BatchStep::Rename { to, .. } | BatchStep::Copy { to, .. } => to,
+    }
 }
 
 fn step(step: BatchStep, durability: Durability) -> Result<nexus_fs::BatchStep> {

@@ -10,9 +10,10 @@ use crate::paging::page_limit;
 pub(super) fn serve(table: &mut Table) {
     table.serve(|call, ask: StatPath| async move {
         let at = At::try_from(&ask.at)?;
+        let files = call.shared.files_at(call.files, &ask.path, &at).await?;
         let stat = match ask.no_follow {
-            false => call.files.stat(&ask.path, at).await?,
-            true => call.files.lstat(&ask.path, at).await?,
+            false => files.stat(&ask.path, at).await?,
+            true => files.lstat(&ask.path, at).await?,
         };
         Ok(stat.into())
     });
@@ -24,7 +25,11 @@ pub(super) fn serve(table: &mut Table) {
             limit: page_limit(ask.limit)?,
             cursor: ask.cursor,
         };
-        call.files.list(&ask.path, options).await.map(Into::into)
+        let files = call
+            .shared
+            .files_at(call.files, &ask.path, &options.at)
+            .await?;
+        files.list(&ask.path, options).await.map(Into::into)
     });
     table.serve(|call, ask: MeasureUsage| async move {
         call.files.usage(&ask.path, At::try_from(&ask.at)?).await

@@ -36,7 +36,10 @@ async fn done<O, A>(call: Call, ask: O, run: Run<O, A>) -> Result<A> {
 pub(super) fn serve(table: &mut Table) {
     serve! { table, |knowledge, asker, ask|
         SearchPassages => knowledge.search(&asker.files, ask);
-        GetSearchStatus => knowledge.status(&asker.files, ask);
+        GetSearchStatus => {
+            crate::audit::note_wait(ask.wait_ms.is_some_and(|wait| wait > 0));
+            knowledge.status(&asker.files, ask)
+        };
         ReadText => knowledge.text(&asker.files, ask);
         Remember => knowledge.remember(asker, ask);
         Recall => knowledge.recall(asker, ask);

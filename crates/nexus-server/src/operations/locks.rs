@@ -6,10 +6,12 @@ use nexus_api::{AcquireLock, ExtendLock, ForceUnlock, InspectLock, ListLocks, Re
 use nexus_fs::LockQuery;
 
 use super::Table;
+use crate::audit::note_wait;
 use crate::paging::page_limit;
 
 pub(super) fn serve(table: &mut Table) {
     table.serve(|call, ask: AcquireLock| async move {
+        note_wait(ask.wait_ms > 0);
         let granted = call.files.acquire_lock(&ask.resource, ask.options()?);
         call.shared.until_closing(granted).await
     });

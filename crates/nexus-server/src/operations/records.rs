@@ -1,10 +1,15 @@
 //! Questions in SQL.
 
-use nexus_api::{AskSql, GetRecordsStatus, GetSqlSchema, RebuildRecords, WaitForRecords};
-use nexus_kernel::{Error, Result};
+use nexus_api::{
+    AskSql, GetRecordsStatus, GetSqlSchema, JobKind, RebuildRecords, StartJob, WaitForRecords, ask,
+};
+use nexus_kernel::Result;
 use nexus_services::records::Records;
 
+use super::jobs::attend;
 use super::{Call, Table};
+use crate::audit::note_wait;
+use crate::jobs::tables;
 
 pub(super) fn serve(table: &mut Table) {
     table.serve(|call, ask: AskSql| async move {
@@ -16,18 +21,27 @@ pub(super) fn serve(table: &mut Table) {
         |call, _: GetRecordsStatus| async move { records(&call)?.status(&call.context).await },
     );
     table.serve(|call, ask: WaitForRecords| async move {
+        note_wait(true);
         let reached = records(&call)?.wait(&call.context, ask);
         call.shared.until_closing(reached).await
     });
-    table.serve(
-        |call, _: RebuildRecords| async move { records(&call)?.rebuild(&call.context).await },
-    );
+    table.serve(|call, _: RebuildRecords| async move {
+        let records = tables(call.shared.services.records.clone())?;
+        let ticket = attend(
+            &call,
+            ask!(StartJob {
+                kind: JobKind::RebuildRecords
+            }),
+        )
+        .await?;
+        let status = records.rebuild(&call.context).await?;
+        if let Some(jobs) = &call.shared.services.jobs {
+            jobs.attend_rebuild(ticket, records);
+        }
+        Ok(status)
+    });
 }
 
 fn records(call: &Call) -> Result<&Records> {
-    call.shared.services.records.as_deref().ok_or_else(|| {
-        Error::unsupported(
-            "this node keeps no tables for SQL; name a database in its setting `record_store`",
-        )
-    })
+    tables(call.shared.services.records.as_deref())
 }

@@ -113,6 +113,7 @@ async fn watch(call: Call, ask: WatchRelations) -> Result<RelationChanges> {
     if !found.changes.is_empty() {
         return Ok(found);
     }
+    crate::audit::note_wait(true);
     let waited = async { Ok(tokio::time::timeout(WAIT, shares.changed(found.revision)).await) };
     _ = call.shared.until_closing(waited).await?;
     changes(&call, found.revision).await

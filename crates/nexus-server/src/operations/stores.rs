@@ -2,13 +2,16 @@
 
 use std::time::Duration;
 
+use futures::FutureExt;
 use nexus_api::{
-    Credential, ListCredentials, ListStores, MountStore, RemoveCredential, SyncStore, UnmountStore,
+    Credential, JobKind, ListCredentials, ListStores, MountStore, RemoveCredential, StartJob,
+    SyncStore, UnmountStore, ask,
 };
 use nexus_fs::NewStoreMount;
 use nexus_kernel::{Outcome, Result};
 use nexus_services::task::to_the_end;
 
+use super::jobs::attend;
 use super::{Call, Table};
 
 pub(super) fn serve(table: &mut Table) {
@@ -21,10 +24,13 @@ pub(super) fn serve(table: &mut Table) {
     table.serve(|call, _: ListStores| async move { call.files.mounted_stores().await });
     table.serve(|call, ask: UnmountStore| async move { call.files.unmount_store(&ask.path).await });
     table.serve(|call, ask: SyncStore| async move {
-        match ask.shallow {
-            true => call.files.sync_directory(&ask.path).await,
-            false => call.files.sync_store(&ask.path).await,
-        }
+        let (kind, path) = (JobKind::SyncStore, Some(ask.path.clone()));
+        let ticket = attend(&call, ask!(StartJob { kind, path })).await?;
+        let sync = match ask.shallow {
+            true => call.files.sync_directory(&ask.path).boxed(),
+            false => call.files.sync_store_with(&ask.path, &ticket).boxed(),
+        };
+        ticket.run(sync).await
     });
     table.serve(|call, ask| {
         to_the_end(async move {

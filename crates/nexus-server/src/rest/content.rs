@@ -45,6 +45,14 @@ pub(super) struct ReadQuery {
 }
 
 impl ReadQuery {
+    /// Where it is read. Only stored files have versions.
+    async fn files(&self, shared: &Shared, files: Session, path: &str) -> Result<Session> {
+        match self.version {
+            Some(_) => Ok(files),
+            None => shared.files_at(files, path, &at(self.at.as_deref())?).await,
+        }
+    }
+
     /// The version asked for, which is then all that says what to read.
     fn whole_version(&self, headers: &HeaderMap) -> Result<Option<u64>> {
         let more = self.at.is_some() || headers.contains_key(RANGE);
@@ -77,6 +85,18 @@ pub(super) async fn read(
     Files(files): Files,
     FilePath(path): FilePath,
     Query(query): Query<ReadQuery>,
+    State(shared): State<Shared>,
+    headers: HeaderMap,
+) -> Answer<Response> {
+    let files = query.files(&shared, files, &path).await?;
+    read_in(files, path, query, headers).await
+}
+
+/// The answer to a read in these files.
+pub(super) async fn read_in(
+    files: Session,
+    path: String,
+    query: ReadQuery,
     headers: HeaderMap,
 ) -> Answer<Response> {
     let opened = open(&files, &path, &query, &headers).await?;
@@ -254,8 +274,10 @@ pub(super) async fn head(
     Files(files): Files,
     FilePath(path): FilePath,
     Query(query): Query<ReadQuery>,
+    State(shared): State<Shared>,
     headers: HeaderMap,
 ) -> Answer<Response> {
+    let files = query.files(&shared, files, &path).await?;
     let stat = match query.whole_version(&headers)? {
         Some(version) => files.open_version(&path, version).await?.stat,
         None => stat_of_file(&files, &path, at(query.at.as_deref())?).await?,

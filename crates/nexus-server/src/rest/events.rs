@@ -94,6 +94,7 @@ pub(super) async fn events(
 
 /// The next events, or none when none came in time or the node ends.
 async fn page(mut feed: Feed, wait: Duration, limit: usize, shared: &Shared) -> Result<Page> {
+    crate::audit::note_wait(!wait.is_zero());
     let next = feed.next_within(wait);
     let batch = match shared.app.closing.run_until_cancelled(next).await {
         Some(batch) => batch?,

@@ -60,6 +60,11 @@ impl FromRequestParts<Shared> for FilesOnce {
 
     async fn from_request_parts(parts: &mut Parts, shared: &Shared) -> Result<Self, Problem> {
         let Files(files) = Files::from_request_parts(parts, shared).await?;
+        if parts.uri.path().starts_with(FILES) {
+            shared
+                .check_changeable(&files, &file_path(&parts.uri)?)
+                .await?;
+        }
         Ok(Self(Once::apply(Once::of(&parts.extensions), files)))
     }
 }

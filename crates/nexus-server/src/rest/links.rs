@@ -16,7 +16,7 @@ use percent_encoding::{NON_ALPHANUMERIC, PercentEncode, percent_decode_str, utf8
 use serde::Deserialize;
 
 use super::content::{self, ReadQuery};
-use super::extract::{FilePath, Files, Query};
+use super::extract::Query;
 use super::problem::{Answer, Problem};
 use crate::app::Shared;
 use crate::credential::{LINKS, authorization};
@@ -69,12 +69,7 @@ async fn show(shared: &Shared, address: &str, page: Page, headers: HeaderMap) ->
     let files = shared.files(reader);
     if !files.stat(&path, At::Latest).await?.is_dir() {
         let name = format!("inline; filename*=UTF-8''{}", encoded(last_name(&path)));
-        let read = content::read(
-            Files(files),
-            FilePath(path),
-            Query(ReadQuery::default()),
-            headers,
-        );
+        let read = content::read_in(files, path, ReadQuery::default(), headers);
         return Ok(([(CONTENT_DISPOSITION, name)], read.await?).into_response());
     }
     if !address.ends_with('/') {

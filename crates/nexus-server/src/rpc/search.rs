@@ -93,6 +93,7 @@ pub(super) async fn stats(call: &Call, _: IgnoredAny) -> Outcome {
 }
 
 async fn status(call: &Call, path: Option<String>, wait_ms: u64) -> Result<SearchStatus, Error> {
+    crate::audit::note_wait(wait_ms > 0);
     let status = call.knowledge()?.status(
         &call.files,
         ask!(GetSearchStatus {

@@ -85,6 +85,7 @@ impl Doors {
             .shared
             .root()
             .and_then(|root| root.services.sandboxes.clone());
+        let jobs = self.shared.services.jobs.as_ref();
         Arc::strong_count(&self.used_until) == 1
             && sandboxes.is_none_or(|sandboxes| !sandboxes.has_any_in(&self.shared.app.zone_id))
             && self.used_until.lock().elapsed() >= time
@@ -95,6 +96,7 @@ impl Doors {
                 .automation
                 .as_ref()
                 .is_some_and(|it| it.workflows.are_busy())
+            && jobs.is_none_or(|jobs| !jobs.is_busy())
             && self.shared.app.zone.stats().feeds == 0
     }
 }

@@ -1,5 +1,6 @@
 //! What the projector and those who ask know of each other.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use nexus_api::RecordsStatus;
@@ -17,6 +18,8 @@ pub struct RecordsFigures {
     pub lag: Duration,
     /// Attempts to bring them further that failed.
     pub failures: u64,
+    /// Changes that were handed to the database.
+    pub edits: u64,
 }
 
 #[derive(Default)]
@@ -24,6 +27,7 @@ pub(super) struct Progress {
     /// Has a receiver for each who waits.
     state: watch::Sender<State>,
     hurry: Notify,
+    edits: AtomicU64,
 }
 
 #[derive(Default)]
@@ -118,7 +122,12 @@ impl Progress {
             revision: state.reached.unwrap_or_default(),
             lag: state.lag(),
             failures: state.failures,
+            edits: self.edits.load(Ordering::Relaxed),
         }
+    }
+
+    pub(super) fn count_edit(&self) {
+        self.edits.fetch_add(1, Ordering::Relaxed);
     }
 
     pub(super) fn is_awaited(&self) -> bool {

@@ -106,6 +106,8 @@ impl Projector {
             pace.go_on().await?;
             Ok(edits.try_next().await?.map(|edit| (edit, (edits, pace))))
         });
+        let progress = Arc::clone(&self.progress);
+        let edits = edits.inspect_ok(move |_| progress.count_edit());
         self.store
             .apply(
                 from,

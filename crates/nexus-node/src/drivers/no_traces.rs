@@ -1,0 +1,27 @@
+//! In place of `traces`, in a build without them.
+
+use std::sync::Arc;
+
+use nexus_kernel::{Error, Result};
+use nexus_server::Tracer;
+
+use crate::config::Config;
+use crate::traces::{SpanLayer, Traces};
+
+pub(crate) fn tracer(config: &Config) -> Result<Option<Arc<dyn Tracer>>> {
+    refuse(config)
+}
+
+pub(crate) fn export(config: &Config) -> Result<Option<(SpanLayer, Traces)>> {
+    refuse(config)
+}
+
+fn refuse<T>(config: &Config) -> Result<Option<T>> {
+    match &config.observing.traces {
+        Some(traces) => Err(Error::unsupported(
+            "this build sends no traces; rebuild it with --features driver-otlp",
+        )
+        .with("traces", format_args!("{traces:?}"))),
+        None => Ok(None),
+    }
+}

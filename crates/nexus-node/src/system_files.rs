@@ -1,0 +1,27 @@
+//! What the node tells of itself under `/__sys__`.
+
+use std::sync::Arc;
+
+use nexus_driver_memory::{MemoryMetastore, MemoryObjectStore};
+use nexus_fs::Stores;
+use nexus_server::SystemFiles;
+use nexus_service_api::Clock;
+
+use crate::config::Config;
+
+pub(crate) fn of(
+    config: &Config,
+    features: &[(&str, bool)],
+    clock: &Arc<dyn Clock>,
+) -> SystemFiles {
+    let settings = config.observing.settings.iter();
+    let settings = settings.map(|(name, value)| (format!("settings/{name}"), value.clone()));
+    let features = features.iter();
+    let features = features.map(|(name, built)| (format!("features/{name}"), built.to_string()));
+    let version = ("version".to_owned(), env!("CARGO_PKG_VERSION").to_owned());
+    let stores = Stores {
+        metastore: Arc::new(MemoryMetastore::new()),
+        objects: Arc::new(MemoryObjectStore::new(Arc::clone(clock))),
+    };
+    SystemFiles::new(stores, settings.chain(features).chain([version]).collect())
+}

@@ -1,0 +1,24 @@
+//! The long work of the node itself.
+
+use super::{enumerations, messages, requests};
+
+enumerations! {
+    nexus_api::JobKind = JobKind { Verify, Gc, RebuildRecords, SyncStore };
+    nexus_api::JobState = JobState { Running, Pausing, Paused, Succeeded, Failed, Cancelled };
+}
+
+messages! {
+    Job = Job {
+        id, kind, path, dry_run, background, state, started_by, started = started_ns,
+        ended = ended_ns, progress, problems, error,
+    }
+}
+
+requests! {
+    StartJob = StartJobRequest { kind, path, dry_run, }
+    ListJobs = ListJobsRequest { }
+    GetJob = GetJobRequest { id, wait_ms, }
+    PauseJob = PauseJobRequest { id, }
+    ResumeJob = ResumeJobRequest { id, }
+    CancelJob = CancelJobRequest { id, }
+}

@@ -1,0 +1,151 @@
+//! What each kind of job does, what it counts, and where it pauses.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures::{Stream, TryStreamExt};
+use nexus_api::{GcReport, Job, JobKind, StoreSync, VerifyProgress};
+use nexus_fs::{Checkpoint, GcProgress, Session};
+use nexus_kernel::{Error, Result};
+use nexus_service_api::Context;
+use nexus_services::records::Records;
+
+use super::ticket::Ticket;
+
+/// A rebuild is looked at and not waited for: for who waits, it would make no way for writers.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+/// The work of a job in the background, from its beginning.
+pub(super) async fn all_of(
+    job: &Job,
+    files: &Session,
+    records: Option<&Records>,
+    ticket: &Ticket,
+) -> Result<()> {
+    ticket.rest().await?;
+    ticket.begin();
+    match job.kind {
+        JobKind::Gc => files.gc_with(job.dry_run, ticket).await.map(drop),
+        JobKind::Verify => {
+            let mut reports = pin!(verify(files, ticket));
+            let mut problems = 0;
+            while let Some(report) = reports.try_next().await? {
+                problems += u64::from(report.problem.is_some());
+            }
+            damage(problems).map_or(Ok(()), Err)
+        }
+        JobKind::RebuildRecords => {
+            let records = tables(records)?;
+            records.rebuild(files.context()).await?;
+            rebuilt(records, ticket).await
+        }
+        JobKind::SyncStore => {
+            let path = job.path.as_deref().unwrap_or_default();
+            let found = files.sync_store_with(path, ticket).await?;
+            count_names(ticket, &found);
+            Ok(())
+        }
+    }
+}
+
+#[async_trait]
+impl Checkpoint<GcProgress> for Ticket {
+    async fn reached(&self, so_far: &GcProgress) -> Result<()> {
+        let GcReport {
+            rows,
+            versions,
+            blobs,
+            bytes,
+            ..
+        } = so_far.report;
+        self.count(&[
+            ("checked_blobs", so_far.checked_blobs),
+            ("rows", rows),
+            ("versions", versions),
+            ("blobs", blobs),
+            ("bytes", bytes),
+        ]);
+        self.rest().await
+    }
+}
+
+#[async_trait]
+impl Checkpoint<StoreSync> for Ticket {
+    async fn reached(&self, so_far: &StoreSync) -> Result<()> {
+        count_names(self, so_far);
+        self.rest().await
+    }
+}
+
+fn count_names(ticket: &Ticket, found: &StoreSync) {
+    ticket.count(&[
+        ("names", found.names),
+        ("added", found.added),
+        ("changed", found.changed),
+        ("removed", found.removed),
+        ("hidden", found.hidden),
+    ]);
+}
+
+/// The reports of a verification, which waits while its job is paused.
+pub(crate) fn verify(
+    files: &Session,
+    ticket: &Ticket,
+) -> impl Stream<Item = Result<VerifyProgress>> + Send {
+    async_stream::try_stream! {
+        let (mut reports, mut problems) = (files.verify(), 0);
+        while let Some(report) = ticket.unless_cancelled(reports.try_next()).await? {
+            if let Some(problem) = &report.problem {
+                problems += 1;
+                ticket.found(problem);
+            }
+            ticket.count(&[
+                ("checked_metadata_bytes", report.checked_metadata_bytes),
+                ("checked_files", report.checked_files),
+                ("checked_blobs", report.checked_blobs),
+                ("checked_bytes", report.checked_bytes),
+                ("problems", problems),
+            ]);
+            if report.done {
+                ticket.finish(damage(problems).as_ref());
+            } else if report.checked_files > 0 {
+                // Until then it holds a snapshot of the metastore.
+                ticket.rest().await?;
+            }
+            yield report;
+        }
+    }
+}
+
+fn damage(problems: u64) -> Option<Error> {
+    (problems > 0).then(|| {
+        Error::corrupt("something is damaged; `nexus verify` names all of it")
+            .with("problems", problems)
+    })
+}
+
+/// Waits until the tables can be used again, also through an outage of their database.
+pub(super) async fn rebuilt(records: &Records, ticket: &Ticket) -> Result<()> {
+    let before = records.figures();
+    loop {
+        let status = records.status(&Context::system()).await?;
+        let now = records.figures();
+        ticket.count(&[
+            ("edits", now.edits - before.edits),
+            ("failures", now.failures - before.failures),
+        ]);
+        if status.revision.is_some() {
+            return Ok(());
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+}
+
+pub(crate) fn tables<T>(records: Option<T>) -> Result<T> {
+    records.ok_or_else(|| {
+        Error::unsupported(
+            "this node keeps no tables for SQL; name a database in its setting `record_store`",
+        )
+    })
+}

@@ -1,0 +1,33 @@
+//! The alerts and the dashboard in `deploy/monitoring` ask for what a node has.
+
+use std::collections::BTreeSet;
+
+use nexus_tests::Home;
+use serde_json::Value;
+
+const ALERTS: &str = include_str!("../../../deploy/monitoring/alerts.yml");
+const DASHBOARD: &str = include_str!("../../../deploy/monitoring/dashboard.json");
+
+fn names(text: &str) -> BTreeSet<&str> {
+    let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
+    words.filter(|word| word.starts_with("nexus_")).collect()
+}
+
+#[test]
+fn every_metric_that_is_named_is_served() {
+    let dashboard: Value = DASHBOARD.parse().unwrap();
+    assert!(dashboard["panels"].is_array());
+    let home = Home::new();
+    let node = home.start();
+    node.http().write("/a", "text").ok();
+    let metrics = node.http().get("/metrics").ok().text();
+    let samples = metrics.lines().filter(|line| !line.starts_with('#'));
+    let served: BTreeSet<_> = samples.flat_map(names).collect();
+    for text in [ALERTS, DASHBOARD] {
+        let mut named = names(text);
+        assert!(named.contains("nexus_requests_total"));
+        named.retain(|name| !name.starts_with("nexus_automation_"));
+        named.retain(|name| !served.contains(name));
+        assert!(named.is_empty(), "{named:?} are not among {served:?}");
+    }
+}
