@@ -42,6 +42,7 @@ impl Node {
     pub async fn probe(config: &Config) -> Result<Vec<Probe>> {
         drivers::check(config)?;
         crate::certificate::check(config)?;
+        drivers::traces::tracer(config)?;
         let folder = own_folder(config)?;
         let clock: Arc<dyn Clock> = Arc::new(SystemClock);
         let trial = Trial {
