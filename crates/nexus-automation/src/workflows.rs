@@ -17,9 +17,10 @@ use crate::yaml;
 
 mod actions;
 mod catalog;
+mod condition;
 mod definition;
+mod dialect;
 mod engine;
-mod expression;
 mod mcp;
 mod queue;
 mod run;
@@ -27,6 +28,7 @@ mod runner;
 mod runs;
 mod schedule;
 mod step;
+mod template;
 mod triggers;
 mod trying;
 

@@ -141,7 +141,7 @@ impl ServerHandler for Door {
                     ErrorData::invalid_params(message, None)
                 })?;
             call = self.call(&context)?;
-            Box::pin(workflow.run(&call, arguments))
+            Box::pin(async { workflow.run(&call, arguments).await.map(Into::into) })
         };
         // Who cancels a call, or goes away, wants no more done for it.
         let answer = context.ct.run_until_cancelled(work);

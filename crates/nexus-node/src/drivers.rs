@@ -79,8 +79,8 @@ macro_rules! features {
 
 features! {
     "door-fuse" "driver-azure" "driver-endpoint" "driver-folder" "driver-gcs" "driver-local"
-    "driver-models" "driver-oidc" "driver-onnx" "driver-otlp" "driver-postgres" "driver-raft"
-    "driver-redb" "driver-redis" "driver-s3" "driver-sqlite" "bucket"
+    "driver-models" "driver-nats" "driver-oidc" "driver-onnx" "driver-otlp" "driver-postgres" "driver-raft"
+    "driver-redb" "driver-redis" "driver-s3" "driver-sqlite" "driver-wasm" "bucket"
 }
 
 /// One of the ways to a server of Redis.

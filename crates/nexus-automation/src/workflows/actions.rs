@@ -13,9 +13,9 @@ use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
 use super::definition::Definition;
-use super::expression::{Scope, Template};
 use super::runner::{Entry, Workshop};
 use super::step::{self, Action, Step};
+use super::template::{Scope, Template};
 use crate::ground::{Ground, beginning, encode};
 
 /// Of a text in the output of a step.

@@ -128,7 +128,7 @@ impl Catalog {
                     }),
                 )),
                 Err(error) => {
-                    tracing::error!(%error, "a workflow that is enabled cannot be read; enable it again")
+                    tracing::error!(%error, "a workflow that is enabled cannot be read; enable it again");
                 }
             }
         }

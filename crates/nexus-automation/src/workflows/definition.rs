@@ -9,9 +9,10 @@ use nexus_kernel::{Error, Result};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use super::expression::{Condition, Data, Template};
+use super::condition::Condition;
 use super::schedule::{Missed, Pattern, Place, Schedule, Times};
 use super::step::Step;
+use super::template::{Data, Template};
 use crate::yaml::{self, Length, unknown};
 
 pub(super) const FOLDER: &str = "/.nexus/workflows/";

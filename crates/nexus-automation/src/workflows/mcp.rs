@@ -34,54 +34,15 @@ impl Attempt<'_> {
             "accept".into(),
             "application/json, text/event-stream".into(),
         ));
-        let with = |post: &HttpRequest, mut message: Value| {
-            message["jsonrpc"] = json!("2.0");
-            HttpRequest {
-                body: encode(&message),
-                ..post.clone()
-            }
-        };
-        let client = json!({ "name": "nexus", "version": env!("CARGO_PKG_VERSION") });
-        let hello = json!({ "protocolVersion": VERSION, "capabilities": {}, "clientInfo": client });
-        let greeted = self
-            .send(with(
-                &post,
-                json!({ "id": 1, "method": "initialize", "params": hello }),
-            ))
-            .await?;
-        let version = result(&greeted, 1)?["protocolVersion"]
-            .as_str()
-            .unwrap_or(VERSION)
-            .to_owned();
-        post.headers.push(("mcp-protocol-version".into(), version));
-        post.headers.extend(
-            greeted
-                .header(SESSION)
-                .map(|session| (SESSION.into(), session.into())),
-        );
-        self.send(with(
-            &post,
-            json!({ "method": "notifications/initialized" }),
-        ))
-        .await?;
+        let has_session = self.greet(&mut post).await?;
         let call =
             json!({ "name": step.tool, "arguments": self.scope.fill(&json!(step.arguments))? });
-        let answer = self
-            .send(with(
-                &post,
-                json!({ "id": 2, "method": "tools/call", "params": call }),
-            ))
-            .await;
-        if greeted.header(SESSION).is_some() {
+        let call = json!({ "id": 2, "method": "tools/call", "params": call });
+        let answer = self.send(with(&post, call)).await;
+        if has_session {
+            (post.method, post.timeout) = ("DELETE".into(), GOODBYE_WITHIN);
             // A server need not let sessions be ended.
-            drop(
-                self.send(HttpRequest {
-                    method: "DELETE".into(),
-                    timeout: GOODBYE_WITHIN,
-                    ..post
-                })
-                .await,
-            );
+            drop(self.send(post).await);
         }
         let mut result = result(&answer?, 2)?;
         let texts: Vec<_> = result["content"]
@@ -97,6 +58,33 @@ impl Attempt<'_> {
                 json!({ "text": text, "truncated": truncated, "json": result["structuredContent"].take() }),
             ),
         }
+    }
+
+    /// Adds what later requests have to carry; answers whether a session is among that.
+    async fn greet(&self, post: &mut HttpRequest) -> Result<bool> {
+        let client = json!({ "name": "nexus", "version": env!("CARGO_PKG_VERSION") });
+        let hello = json!({ "protocolVersion": VERSION, "capabilities": {}, "clientInfo": client });
+        let hello = json!({ "id": 1, "method": "initialize", "params": hello });
+        let greeted = self.send(with(post, hello)).await?;
+        let version = result(&greeted, 1)?["protocolVersion"]
+            .as_str()
+            .unwrap_or(VERSION)
+            .to_owned();
+        let session = greeted.header(SESSION);
+        post.headers.push(("mcp-protocol-version".into(), version));
+        post.headers
+            .extend(session.map(|session| (SESSION.into(), session.into())));
+        let ready = json!({ "method": "notifications/initialized" });
+        self.send(with(post, ready)).await?;
+        Ok(session.is_some())
+    }
+}
+
+fn with(post: &HttpRequest, mut message: Value) -> HttpRequest {
+    message["jsonrpc"] = json!("2.0");
+    HttpRequest {
+        body: encode(&message),
+        ..post.clone()
     }
 }
 

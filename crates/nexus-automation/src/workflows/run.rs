@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::definition::Definition;
-use super::expression::Scope;
+use super::template::Scope;
 use crate::ground::{Owner, decode, ordinal};
 
 pub(super) const PROGRESS: &str = "workflows/progress";

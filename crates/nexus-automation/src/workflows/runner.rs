@@ -12,9 +12,9 @@ use tracing::Instrument;
 
 use super::actions::{Attempt, Sandbox};
 use super::catalog::{Catalog, Enabled};
-use super::expression::{Scope, map_texts, percent_encoded};
 use super::run::{Finished, Run, SESSION, finished_steps, steps_of};
 use super::step::Step;
+use super::template::{Scope, map_texts, percent_encoded};
 use crate::ground::{Ground, administers, beginning, decode, encode};
 
 /// Of a step as it is stored, below the metastore's limit for a value.
@@ -49,6 +49,17 @@ impl Outcome {
             "?",
             "the node failed at this, which is a bug; please report it".into(),
         )
+    }
+
+    fn with_outputs(outputs: Result<Value>, mask: &Mask) -> Self {
+        let too_long = "they have more than 32 KiB; write them to a file, and answer its path";
+        match outputs.and_then(|outputs| mask.value(outputs)) {
+            Ok(outputs) if outputs.to_string().len() <= OUTPUTS_BYTES_MAX => {
+                Self::Succeeded(outputs)
+            }
+            Ok(_) => Self::failed_at("outputs", too_long.into()),
+            Err(why) => Self::failed_at("outputs", mask.error(&why)),
+        }
     }
 
     fn failed_at(step: &str, error: String) -> Self {
@@ -203,19 +214,10 @@ impl Workshop {
                 .note(&entry, Ok((StepState::Failed, json!({ "error": error }))))
                 .await??;
         }
-        let outputs = scope
-            .fill(&json!(source.outputs))
-            .and_then(|outputs| mask.value(outputs));
-        Ok(match outputs {
-            Ok(outputs) if outputs.to_string().len() <= OUTPUTS_BYTES_MAX => {
-                Outcome::Succeeded(outputs)
-            }
-            Ok(_) => Outcome::failed_at(
-                "outputs",
-                "they have more than 32 KiB; write them to a file, and answer its path".into(),
-            ),
-            Err(why) => Outcome::failed_at("outputs", mask.error(&why)),
-        })
+        Ok(Outcome::with_outputs(
+            scope.fill(&json!(source.outputs)),
+            &mask,
+        ))
     }
 
     async fn secrets(&self, enabled: &Enabled) -> Result<Value> {

@@ -6,7 +6,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
-use super::expression::{Condition, Data, Template};
+use super::condition::Condition;
+use super::template::{Data, Template};
 use crate::yaml::{self, Length};
 
 const TIMEOUT: Duration = Duration::from_mins(1);

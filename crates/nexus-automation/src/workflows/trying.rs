@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 use super::Workflows;
 use super::actions::Attempt;
 use super::definition::Definition;
-use super::expression::{Scope, Template, map_texts};
 use super::run::{Finished, Run};
 use super::step::{Action, Parse};
+use super::template::{Scope, Template, map_texts};
 use crate::{event, yaml};
 
 /// So many of the newest commits are looked at for one that would start it.

@@ -6,8 +6,7 @@ use nexus_api::{
     ListWebhooks, RemoveExporter, RemoveWebhook, ReplayWebhook, RotateWebhookSecret, Subscription,
     ask,
 };
-use nexus_client::Result;
-use nexus_kernel::Revision;
+use nexus_client::{Result, Revision};
 
 use super::workflow::{spelt, word};
 use crate::app::App;

@@ -5,8 +5,7 @@ use nexus_api::{
     AllowCommands, CancelRun, DisableWorkflow, EnableWorkflow, GetRun, ListRuns, ListWorkflows,
     RetryRun, RunState, RunWorkflow, TestWorkflow, WorkflowRun, ask,
 };
-use nexus_client::{Client, Result};
-use nexus_kernel::{Error, Revision, Timestamp};
+use nexus_client::{Client, Error, Result, Revision, Timestamp};
 use serde_json::Value;
 
 use crate::app::App;
@@ -52,7 +51,8 @@ enum Action {
     /// Let one run, as its file is now, with the rights of your key
     Enable {
         /// Its name or path
-        workflow: String,
+        #[arg(value_name = "WORKFLOW")]
+        path: String,
         /// Only if the file has this etag: that of the text you have read
         #[arg(long, value_name = "ETAG")]
         if_match: Option<String>,
@@ -159,14 +159,9 @@ impl Workflow {
         let client = app.client().await?;
         let workflows = match self.action {
             Action::List { path } => client.call(ask!(ListWorkflows { path })).await?,
-            Action::Enable { workflow, if_match } => vec![
-                client
-                    .call(ask!(EnableWorkflow {
-                        path: workflow,
-                        if_match
-                    }))
-                    .await?,
-            ],
+            Action::Enable { path, if_match } => {
+                vec![client.call(ask!(EnableWorkflow { path, if_match })).await?]
+            }
             Action::Disable { workflow } => {
                 vec![client.call(ask!(DisableWorkflow { workflow })).await?]
             }
@@ -204,16 +199,12 @@ impl Workflow {
                 revision,
             } => {
                 let inputs = Some(inputs.into_iter().collect());
-                return show(
-                    app,
-                    &client
-                        .call(ask!(TestWorkflow {
-                            workflow,
-                            inputs,
-                            revision
-                        }))
-                        .await?,
-                );
+                let test = ask!(TestWorkflow {
+                    workflow,
+                    inputs,
+                    revision
+                });
+                return show(app, &client.call(test).await?);
             }
             Action::Commands { directory, forbid } => {
                 let allowed = client

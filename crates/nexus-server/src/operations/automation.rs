@@ -13,6 +13,7 @@ use nexus_kernel::Result;
 use nexus_services::task::to_the_end;
 
 use super::{Call, Table};
+use crate::audit::note_wait;
 
 /// A row for each: the request, and who does it.
 macro_rules! serve {
@@ -45,10 +46,10 @@ async fn changed<O: Send + 'static, A: Send + 'static>(
 pub(super) fn serve(table: &mut Table) {
     serve! { table, asked, |it, files, ask|
         ListWorkflows => it.workflows.list(files, ask);
-        RunWorkflow => it.workflows.run(files, ask);
+        RunWorkflow => { note_wait(ask.wait_ms > 0); it.workflows.run(files, ask) };
         TestWorkflow => it.workflows.test(files, ask);
         ListRuns => it.workflows.runs(files, ask);
-        GetRun => it.workflows.get(files, ask.id, ask.wait_ms);
+        GetRun => { note_wait(ask.wait_ms > 0); it.workflows.get(files, ask.id, ask.wait_ms) };
         CancelRun => it.workflows.cancel(files, ask.id);
         RetryRun => it.workflows.retry(files, ask.id);
         ListWebhooks => it.webhooks.list(files);

@@ -23,10 +23,10 @@ async fn trigger(
     Path(secret): Path<String>,
     request: Request,
 ) -> Answer<(StatusCode, Json<Value>)> {
-    let mut keys = KEYS
-        .iter()
-        .filter_map(|name| named(request.headers(), name).transpose());
-    let key = keys.next().transpose()?.map(str::to_owned);
+    let given = KEYS
+        .into_iter()
+        .find(|name| request.headers().contains_key(*name));
+    let key = named(request.headers(), given.unwrap_or(KEYS[0]))?.map(str::to_owned);
     let body = whole_body(request, &shared).await?;
     shared.admit()?;
     let workflows = &shared.services.automation()?.workflows;

@@ -1,21 +1,18 @@
-//! Conditions in CEL, and templates in Jinja. Whoever may write a file can bring either, so both are bounded.
+//! Templates in Jinja. Whoever may write a file can bring one, so they are bounded.
 
-use std::sync::{Arc, LazyLock};
+use std::io;
+use std::sync::LazyLock;
 
-use minijinja::syntax::SyntaxConfig;
 use minijinja::value::Serde;
-use minijinja::{Environment, UndefinedBehavior};
+use minijinja::{Environment, ErrorKind};
 use nexus_kernel::{Error, Result};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// minijinja charges one for an instruction, and one for 64 bytes that a template makes or reads.
-const FUEL: u64 = 200_000;
-const CONDITION_BYTES_MAX: usize = 500;
-const CONDITION_DEPTH_MAX: u16 = 12;
-/// The crate has no limit of cost, and each of these multiplies it.
-const LOOPS: [&str; 6] = ["all", "exists", "exists_one", "existsOne", "filter", "map"];
+use super::dialect;
+
+const RENDERED_BYTES_MAX: usize = 4 << 20;
 /// What has no meaning in an address: RFC 3986, 2.3.
 const MEANINGFUL: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
@@ -23,20 +20,7 @@ const MEANINGFUL: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'_')
     .remove(b'~');
 
-static CEL: LazyLock<Arc<cel::Env>> = LazyLock::new(|| Arc::new(cel::Env::stdlib()));
-static TEXTS: LazyLock<Environment<'static>> = LazyLock::new(|| {
-    let mut jinja = Environment::new();
-    jinja.set_undefined_behavior(UndefinedBehavior::SemiStrict);
-    jinja.set_fuel(Some(FUEL));
-    jinja.set_auto_escape_callback(|_| minijinja::AutoEscape::None);
-    jinja.set_syntax(
-        SyntaxConfig::builder()
-            .keep_trailing_newline(true)
-            .build()
-            .expect("it is the usual syntax"),
-    );
-    jinja
-});
+static TEXTS: LazyLock<Environment<'static>> = LazyLock::new(dialect::environment);
 static ADDRESSES: LazyLock<Environment<'static>> = LazyLock::new(|| {
     let mut jinja = TEXTS.clone();
     jinja.set_formatter(|out, _, value| {
@@ -87,6 +71,7 @@ impl TryFrom<String> for Template {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
+        dialect::check(&text)?;
         let checked = TEXTS.template_from_str(&text).map(drop);
         checked.map_err(|why| format!("this is no template: {}", problem(&why)))?;
         Ok(Self(text))
@@ -96,11 +81,20 @@ impl TryFrom<String> for Template {
 impl Template {
     pub(super) fn text(&self, scope: &Scope) -> Result<String> {
         match self.0.contains('{') {
-            true => TEXTS
-                .render_str(&self.0, scope.for_jinja())
-                .map_err(|why| self.failed(&why)),
+            true => self.render(&TEXTS, scope),
             false => Ok(self.0.clone()),
         }
+    }
+
+    fn render(&self, jinja: &Environment<'_>, scope: &Scope) -> Result<String> {
+        let mut text = Bounded(Vec::new());
+        let template = jinja.template_from_str(&self.0);
+        let rendered = template.and_then(|it| {
+            it.render_captured_to(scope.for_jinja(), &mut text)
+                .map(drop)
+        });
+        rendered.map_err(|why| self.failed(&why))?;
+        Ok(String::from_utf8_lossy(&text.0).into_owned())
     }
 
     /// What is put into an address stays one part of it, unless it is the whole address or marked `safe`.
@@ -108,9 +102,7 @@ impl Template {
         let plain = self.text(scope)?;
         match self.expression() {
             Some(_) => Ok(plain),
-            None => ADDRESSES
-                .render_str(&self.0, scope.for_jinja())
-                .map_err(|why| self.failed(&why)),
+            None => self.render(&ADDRESSES, scope),
         }
     }
 
@@ -122,7 +114,7 @@ impl Template {
         else {
             return self.text(scope).map(Value::from);
         };
-        // Written out first, since only that is charged for all that a value holds.
+        // Written out first, which is what bounds it.
         self.text(scope)?;
         let value = expression
             .eval(scope.for_jinja())
@@ -146,9 +138,24 @@ impl Template {
     }
 }
 
+struct Bounded(Vec<u8>);
+
+impl io::Write for Bounded {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        match self.0.len() + bytes.len() > RENDERED_BYTES_MAX {
+            true => Err(io::ErrorKind::FileTooLarge.into()),
+            false => self.0.write(bytes),
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
 fn problem(why: &minijinja::Error) -> String {
     match (why.kind(), why.detail()) {
-        (minijinja::ErrorKind::OutOfFuel, _) => {
+        (ErrorKind::OutOfFuel | ErrorKind::WriteFailure, _) => {
             "it does too much, or makes more than a few megabytes".into()
         }
         (kind, Some(detail)) => format!("{kind}: {detail}"),
@@ -172,78 +179,5 @@ impl TryFrom<Value> for Data {
         };
         map_texts(&value, &check).map_err(|why| why.message().to_owned())?;
         Ok(Self(value))
-    }
-}
-
-#[derive(Deserialize)]
-#[serde(try_from = "String")]
-pub(super) struct Condition {
-    text: String,
-    parsed: cel::IdedExpr,
-}
-
-impl TryFrom<String> for Condition {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Self, String> {
-        let words = text.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
-        if text.len() > CONDITION_BYTES_MAX || words.filter(|word| LOOPS.contains(word)).count() > 1
-        {
-            return Err("a condition has at most 500 bytes, and one of all, exists, exists_one, filter and map".into());
-        }
-        let parsed = CEL.parser().max_recursion_depth(CONDITION_DEPTH_MAX).parse(&text).map_err(|why| {
-            let first = why.errors.first().map_or("", |first| &first.msg);
-            format!("this is no condition of CEL, which is written without braces, like event.size > 0: {first}")
-        })?;
-        Ok(Self { text, parsed })
-    }
-}
-
-impl Condition {
-    pub(super) fn holds(&self, scope: &Scope) -> Result<bool> {
-        let failed = |why: &dyn std::fmt::Display| {
-            let why = why.to_string();
-            Error::invalid(format!(
-                "the condition `{}` fails: {}",
-                self.text,
-                crate::ground::beginning(&why, 200)
-            ))
-        };
-        let (mut context, used) = (
-            cel::Context::with_env(Arc::clone(&CEL)),
-            self.parsed.references(),
-        );
-        for (name, value) in scope
-            .0
-            .as_object()
-            .into_iter()
-            .flatten()
-            .filter(|(name, _)| used.has_variable(name))
-        {
-            context.add_variable_from_value(name.as_str(), for_cel(value));
-        }
-        match context.resolve(&self.parsed).map_err(|why| failed(&why))? {
-            cel::Value::Bool(holds) => Ok(holds),
-            _ => Err(failed(&"it is neither true nor false")),
-        }
-    }
-}
-
-/// Whole numbers are `int`, as those in a condition are; through serde they would be `uint`, and not add to these.
-fn for_cel(value: &Value) -> cel::Value {
-    match value {
-        Value::Null => cel::Value::Null,
-        Value::Bool(value) => (*value).into(),
-        Value::Number(number) => number
-            .as_i64()
-            .map_or_else(|| number.as_f64().unwrap_or(f64::NAN).into(), Into::into),
-        Value::String(text) => text.clone().into(),
-        Value::Array(items) => items.iter().map(for_cel).collect::<Vec<_>>().into(),
-        Value::Object(fields) => {
-            let fields = fields
-                .iter()
-                .map(|(name, field)| (name.clone(), for_cel(field)));
-            fields.collect::<std::collections::HashMap<_, _>>().into()
-        }
     }
 }

@@ -1,0 +1,237 @@
+//! Files of workflows as people write them, rightly and wrongly.
+
+use nexus_api::{
+    EnableWorkflow, ListWorkflows, RunState, RunWorkflow, StepState, TestWorkflow, ask,
+};
+use nexus_fs::WriteOptions;
+use serde_json::json;
+
+use crate::world::{World, assert_says};
+
+const PATH: &str = "/.nexus/workflows/w.yaml";
+const STEP: &str = "steps: [{write: {path: a, content: b}}]";
+
+/// Texts, and what is said of each.
+#[rustfmt::skip]
+fn wrong() -> Vec<(String, &'static [&'static str])> {
+    let step = |step: &str| format!("on: {{manual: true}}\nsteps:\n  - {step}\n");
+    let on = |on: &str| format!("on:\n  {on}\n{STEP}\n");
+    vec![
+        (step("wirte: {path: a, content: b}"), &["`wirte`", "nearest is `write`", "line: 3"][..]),
+        (on("files:\n    paths: a\n    debounse: 1s"), &["nearest is `debounce`", "line: 4"]),
+        (on("files: {paths: a, kinds: file_wrote}"), &["nearest is `file_write`"]),
+        (on("cron: '61 * * * *'"), &["no pattern of cron", "line: 2"]),
+        (on("{cron: '@daily', timezone: Mars/Base}"), &["no time zone"]),
+        (on("every: 10"), &["with its unit"]),
+        (on("{every: 1m, cron: '@daily'}"), &["a schedule is"]),
+        (on("manual: false"), &["nothing starts"]),
+        (on("after: w"), &["in a circle"]),
+        (step("write: {path: '{{ a', content: b}"), &["no template", "line: 3"]),
+        (step("{if: '{{ a }} ==', tag: {add: a}}"), &["no condition of CEL"]),
+        (step("{if: 'a.all(x, a.all(y, true))', tag: {add: a}}"), &["one of all"]),
+        (step(&format!("{{if: '{}1{}', tag: {{add: a}}}}", "(".repeat(200), ")".repeat(200))), &["no condition"]),
+        (step("{tag: {add: a}, move: {to: b}}"), &["exactly one of"]),
+        (step("{name: a-b, tag: {add: a}}"), &["steps.NAME"]),
+        (step("run: 'cat {{ event.path }}'"), &["give it by `env`"]),
+        (step(&format!("{{if: {}1, run: a}}", "1+".repeat(240))), &["Recursion limit"]),
+        (step("run: make"), &["`run` steps are off"]),
+        (format!("secrets: token\n{}", on("manual:")), &["no such credential"]),
+        ("on: [\n".into(), &["line"]),
+        (String::new(), &["path"]),
+        ("#".repeat(30_000), &["at most 24 KiB"]),
+    ]
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_is_wrong_is_named_with_its_line() {
+    let world = World::new().await;
+    for (text, words) in wrong() {
+        let said = world
+            .enable_as(&world.admin, PATH, &text)
+            .await
+            .unwrap_err()
+            .to_string();
+        assert!(
+            words.iter().all(|word| said.contains(word)),
+            "{text}: {said}"
+        );
+    }
+    assert_says(
+        world.enable_as(&world.admin, "/w.yaml", STEP).await,
+        "move it there",
+    );
+    let listed = world
+        .automation
+        .workflows
+        .list(&world.admin, ListWorkflows::default())
+        .await
+        .unwrap();
+    assert!(listed[0].problem.as_ref().unwrap().contains("24 KiB"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn workflows_that_come_after_each_other_in_a_circle_are_refused() {
+    let world = World::new().await;
+    world
+        .enable("a", &format!("on: {{after: w}}\n{STEP}"))
+        .await;
+    world
+        .enable("b", &format!("on: {{after_failure: a}}\n{STEP}"))
+        .await;
+    let said = world
+        .enable_as(
+            &world.admin,
+            PATH,
+            &format!("on: {{after: b.yaml}}\n{STEP}"),
+        )
+        .await;
+    assert_says(
+        said,
+        "/w after /.nexus/workflows/b after /.nexus/workflows/a after",
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_file_works_as_windows_saves_it() {
+    let world = World::new().await;
+    let text =
+        "\u{feff}on:\r\n  manual:\r\n\r\nsteps:\r\n  - write: {path: grüße, content: ja}\r\n";
+    let wide: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for bytes in [text.as_bytes().to_vec(), wide] {
+        let options = WriteOptions {
+            parents: true,
+            ..WriteOptions::default()
+        };
+        world
+            .admin
+            .write(PATH, bytes.into(), options)
+            .await
+            .unwrap();
+        let ask = ask!(EnableWorkflow { path: "w".into() });
+        world
+            .automation
+            .workflows
+            .enable(&world.admin, ask)
+            .await
+            .unwrap();
+        assert_eq!(world.run("w").await.state, RunState::Succeeded);
+        assert_eq!(world.read("/grüße").await, "ja");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_template_that_would_make_gigabytes_fails_its_step_alone() {
+    let world = World::new().await;
+    let refused = [
+        "{{ [[range(100000)] * 1000] * 1000 }}",
+        "{% set ns = namespace(s=[1]) %}",
+        "{% for a in [[event, event]] %}{% endfor %}",
+        "{% for a in event, event %}{% endfor %}",
+        "{% for a in ((event, event),) %}{% endfor %}",
+        "{% for a in event recursive %}{% endfor %}",
+        "{{ {'a': event} }}",
+    ];
+    for bomb in refused {
+        let step = json!({ "write": { "path": "a", "content": bomb } });
+        let text = format!("on: {{manual: true}}\nsteps: [{step}]");
+        assert_says(world.enable_as(&world.admin, PATH, &text).await, "template");
+    }
+    let bombs = [
+        "{% for _ in range(100000) %}{% for _ in range(100000) %}{% endfor %}{% endfor %}",
+        "{{ range(100000) | join | replace('1', range(100000) | join) }}",
+        "{{ range(100000) | join(range(100000) | join) }}",
+        "{% for k, v in event | items if k in ['kind', 1] %}{% for _ in range(999) %}{{ range(100000) }}{% endfor %}{% endfor %}",
+    ];
+    for bomb in bombs {
+        let step = json!({ "http": { "url": "http://a/", "json": { "b": bomb } } });
+        world
+            .enable("w", &format!("on: {{manual: true}}\nsteps: [{step}]"))
+            .await;
+        assert!(
+            world
+                .run("w")
+                .await
+                .reason
+                .unwrap()
+                .contains("it does too much"),
+            "{bomb}"
+        );
+    }
+    let long = format!("{}1{} > 0", "(1+".repeat(14), ")".repeat(14));
+    world
+        .enable("w", &format!("on: {{manual: true}}\nif: {long}\n{STEP}"))
+        .await;
+    assert_eq!(world.run("w").await.state, RunState::Succeeded);
+}
+
+#[tokio::test(start_paused = true)]
+async fn inputs_have_types_and_stay_one_part_of_an_address() {
+    let world = World::new().await;
+    let text = "
+on: {manual: true}
+inputs: {who: {}, times: {type: number, default: 1}}
+steps:
+  - if: inputs.times + 1 == 3
+    http: {url: 'http://a/{{ inputs.who }}?n={{ inputs.times }}', json: {n: '{{ inputs.times + 2 }}', s: 'to {{ inputs.who }}'}}
+  - model: {instructions: Say, input: '{{ steps.http.status }}'}
+outputs: {said: '{{ steps.model.text }}'}";
+    world.enable("w", text).await;
+    let start = |inputs| {
+        world.automation.workflows.run(
+            &world.admin,
+            ask!(RunWorkflow {
+                workflow: "w".into(),
+                inputs: Some(inputs),
+                wait_ms: 1_000
+            }),
+        )
+    };
+    assert_says(start(json!({})).await, "`who` has no default");
+    assert_says(start(json!({ "woh": "" })).await, "nearest is `who`");
+    assert_says(
+        start(json!({ "who": "", "times": "two" })).await,
+        "of type \"number\"",
+    );
+    let run = start(json!({ "who": "../\"x?y", "times": "2" }))
+        .await
+        .unwrap();
+    assert_eq!(run.outputs, json!({ "said": "Say: 200" }), "{run:?}");
+    assert_eq!(
+        world.outside().heard.lock()[0].url,
+        "http://a/..%2F%22x%3Fy?n=2"
+    );
+    assert_eq!(
+        world.outside().bodies(),
+        [json!({ "n": 4, "s": "to ../\"x?y" })]
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_test_tells_what_a_past_change_would_have_started_and_does_nothing() {
+    let world = World::new().await;
+    world.write("/in/old.txt", "1").await;
+    let old = world.admin.revision().await.unwrap();
+    world.write("/in/new.txt", "2").await;
+    world.write(PATH, "on: {files: in}\nsteps: [{move: {to: 'out/{{ event.stem }}'}}, {http: {url: 'http://a/'}}]").await;
+    let before = world.admin.revision().await.unwrap();
+    for (revision, to) in [(None, "out/new"), (Some(old), "out/old")] {
+        let run = world
+            .automation
+            .workflows
+            .test(
+                &world.admin,
+                ask!(TestWorkflow {
+                    workflow: "w".into(),
+                    revision
+                }),
+            )
+            .await
+            .unwrap();
+        assert_eq!(
+            (run.steps[0].state, &run.steps[0].output["move"]["to"]),
+            (StepState::Planned, &json!(to))
+        );
+    }
+    assert_eq!(world.admin.revision().await.unwrap(), before);
+    assert!(world.outside().heard.lock().is_empty());
+}

@@ -1,0 +1,11 @@
+//! Automation on a zone in memory, with time that passes as soon as all wait for it.
+#![expect(clippy::unwrap_used, reason = "what fails here fails the test")]
+
+mod definitions;
+mod hooks;
+mod kills;
+mod rights;
+mod runs;
+mod schedules;
+mod webhooks;
+mod world;
