@@ -1,6 +1,7 @@
 //! The tests of the whole, in one binary.
 
 mod archive;
+mod automation;
 mod based_on;
 mod buckets;
 mod clocks;

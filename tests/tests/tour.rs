@@ -69,7 +69,7 @@ fn code(tour: &str) -> String {
     code.to_owned()
 }
 
-fn path_with_binaries() -> std::ffi::OsString {
+pub(crate) fn path_with_binaries() -> std::ffi::OsString {
     let node = binary("nexus-node");
     let ours = node
         .parent()

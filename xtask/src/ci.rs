@@ -46,11 +46,31 @@ pub(crate) fn wide(cargo: Cargo, times: u32) -> Result<()> {
     set_up_and_build(&mut steps, cargo);
     let tests = "a_file_holds_what_random_operations_left_in_it after_kills_and_restarts_under_load \
          while_nodes_come_and_go what_a_cluster_of as_the_leader_after_every_change every_tree_agree with_forks_agrees \
-         power_loss:: a_large_directory_is_listed_whole";
+         power_loss:: a_large_directory_is_listed_whole killed_at_every_commit doubles_no_step runs_go_on_where";
     let line = format!(
-        "NEXUS_WIDE={times} cargo test --workspace --lib --test main --test model --test crash {BY_CLIPPY} -- {tests}"
+        "NEXUS_WIDE={times} cargo test --workspace --lib --test main --test model --test crash --test automation {BY_CLIPPY} -- {tests}"
     );
     steps.step("wide", || crate::shell::run("env", line.split(' ')));
+    steps.finish()
+}
+
+/// What `ci` leaves out, since wasmtime takes minutes to build.
+pub(crate) fn plugins(cargo: Cargo) -> Result<()> {
+    let mut steps = Steps::default();
+    let tests = format!(
+        "test --workspace --features nexus-node/driver-wasm --test main {BY_CLIPPY} -- a_plugin_has_a_say"
+    );
+    steps.step("engine", || {
+        cargo.run(&format!(
+            "test -p nexus-driver-wasm --features engine {BY_CLIPPY}"
+        ))
+    });
+    steps.step("build", || {
+        cargo.run(&format!(
+            "build --workspace --features nexus-node/driver-wasm --bins --test main {BY_CLIPPY}"
+        ))
+    });
+    steps.step("node", || cargo.run(&tests));
     steps.finish()
 }
 

@@ -13,8 +13,9 @@ mod manual;
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const PROGRAMS: [&str; 2] = ["nexus", "nexus-node"];
 const UNITS: [&str; 2] = ["nexus-node.service", "nexus-mount@.service"];
-const DRIVERS: [&str; 9] = [
-    "azure", "endpoint", "gcs", "oidc", "onnx", "postgres", "raft", "redis", "s3",
+const DRIVERS: [&str; 12] = [
+    "azure", "endpoint", "gcs", "nats", "oidc", "onnx", "otlp", "postgres", "raft", "redis", "s3",
+    "wasm",
 ];
 
 /// The beginnings of the names of glibc's own libraries, and of the one that it depends on.

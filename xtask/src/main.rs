@@ -79,6 +79,8 @@ enum Command {
         #[arg(default_value_t = 10)]
         times: u32,
     },
+    /// The tests of plugins in WebAssembly, whose engine `ci` does not build.
+    Plugins,
     /// Real nodes, each in a network namespace of its own, until Ctrl-C; needs root, ip and nft.
     #[command(disable_help_flag = true)]
     Cluster {
@@ -125,6 +127,7 @@ fn run(arguments: Arguments) -> anyhow::Result<()> {
             )
         }
         Command::Wide { times } => ci::wide(cargo, times),
+        Command::Plugins => ci::plugins(cargo),
         Command::Cluster { arguments } => nemesis::run(cargo, "cluster", &arguments),
         Command::Nemesis { arguments } => nemesis::run(cargo, "nemesis", &arguments),
         Command::Tidy => tidy::check(),

@@ -26,6 +26,10 @@ const AZURITE: &str = "3.35.0";
 /// The provider of OpenID Connect that tests sign in at. Version 9 asks for Node 22.
 const OIDC_PROVIDER: &str = "8.8.1";
 
+/// The public verifiers of Standard Webhooks.
+const PYTHON_VERIFIER: &str = "standardwebhooks==1.1.0";
+const NODE_VERIFIER: &str = "1.1.1";
+
 /// Suites for filesystems, which the tests of the mount run.
 const SUITES: [(&str, &str); 2] = [("pjdfstest", "0.2.2"), ("fsx", "0.3.2")];
 
@@ -50,6 +54,9 @@ pub(crate) fn install() -> Result<()> {
     npm_package(&tools, "oidc-provider", OIDC_PROVIDER).with_context(|| {
         format!("oidc-provider {OIDC_PROVIDER} is missing: signing in is tested on it")
     })?;
+    let verifying = "the signatures of webhooks are checked by it";
+    python_package(&tools.join("python"), PYTHON_VERIFIER).context(verifying)?;
+    npm_package(&tools, "standardwebhooks", NODE_VERIFIER).context(verifying)?;
     let generating = "the tests of generated clients need it";
     python_package(&tools.join("openapi"), PYTHON_GENERATOR).context(generating)?;
     for (name, version) in TYPESCRIPT_GENERATOR {

@@ -5,6 +5,8 @@ use std::process::Command;
 
 use nexus_tests::{Home, python_with_client, run};
 
+use crate::automation::{enable, until};
+
 /// Over TLS, so that the node's own mounts of itself go by its certificate.
 #[test]
 fn code_runs_in_a_fork_with_the_callers_rights_and_nothing_of_the_nodes() {
@@ -48,4 +50,35 @@ fn code_runs_in_a_fork_with_the_callers_rights_and_nothing_of_the_nodes() {
         said.contains("refused:") && said.contains("sandboxes.for"),
         "{said}"
     );
+}
+
+#[test]
+fn what_a_workflows_command_does_is_kept_only_if_it_succeeds() {
+    const WORKFLOW: &str = r#"
+on: {files: in/*}
+steps:
+  - env: {FILE: '{{ event.name }}'}
+    run: |
+      tr a-z A-Z < "in/$FILE" > "in/$FILE.upper"
+      head -c 20000000 /dev/zero | tr '\0' x
+      grep -q good "in/$FILE" || { echo "it is bad" >&2; exit 3; }"#;
+    let home = Home::new();
+    let node = home.start_with(&[("NEXUS_SANDBOXES_FOR", "admins")]);
+    let cli = node.cli();
+    cli.ok(["workflow", "commands", "/p"]);
+    enable(&cli, "/p/.nexus/workflows/w.yaml", WORKFLOW);
+    cli.ok(["write", "-p", "/p/in/it's $(odd)", "good"]);
+    cli.ok(["write", "/p/in/b", "bad"]);
+    let runs = until(&cli, "workflow runs", |said| {
+        said.contains("succeeded") && said.contains("failed")
+    });
+    assert!(
+        runs.lines().count() == 2 && runs.contains("status 3") && runs.contains("it is bad"),
+        "{runs}"
+    );
+    assert_eq!(cli.ok(["cat", "/p/in/it's $(odd).upper"]), "GOOD");
+    cli.fails(["stat", "/p/in/b.upper"]);
+    until(&cli, "ls -a /p", |said| {
+        said.contains("in") && !said.contains(".run-")
+    });
 }

@@ -26,7 +26,6 @@ fn every_metric_that_is_named_is_served() {
     for text in [ALERTS, DASHBOARD] {
         let mut named = names(text);
         assert!(named.contains("nexus_requests_total"));
-        named.retain(|name| !name.starts_with("nexus_automation_"));
         named.retain(|name| !served.contains(name));
         assert!(named.is_empty(), "{named:?} are not among {served:?}");
     }

@@ -11,6 +11,9 @@ const ARCHIVE: &str = "nexus-archive";
 const TEXT: &str = "nexus-text";
 const DOCUMENTS: &str = "nexus-documents";
 const RANKING: &str = "nexus-ranking";
+const FS: &str = "nexus-fs";
+const KNOWLEDGE: &str = "nexus-knowledge";
+const SERVICES: &str = "nexus-services";
 const TESTKIT: &str = "nexus-testkit";
 const TEST_S3: &str = "nexus-test-s3";
 const DRIVER: &str = "nexus-driver-";
@@ -26,7 +29,7 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
         SERVICE_API => &[KERNEL, API],
         "nexus-proto" => &[KERNEL, API],
         "nexus-tree" => &[KERNEL, API, SERVICE_API],
-        "nexus-fs" => &[
+        FS => &[
             KERNEL,
             API,
             SERVICE_API,
@@ -35,47 +38,25 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
             TEXT,
             "nexus-tree",
         ],
-        "nexus-services" => &[KERNEL, API, SERVICE_API, STORE_API, "nexus-relations"],
-        "nexus-knowledge" => &[
-            KERNEL,
-            API,
-            SERVICE_API,
-            STORE_API,
-            DOCUMENTS,
-            RANKING,
-            "nexus-fs",
-        ],
-        "nexus-automation" => &[
-            KERNEL,
-            API,
-            SERVICE_API,
-            TEXT,
-            "nexus-fs",
-            "nexus-knowledge",
-            "nexus-services",
-        ],
-        TESTKIT => &[KERNEL, SERVICE_API, STORE_API, "nexus-fs"],
-        "nexus-fuse" | "nexus-mcp" => &[KERNEL, SERVICE_API, "nexus-fs"],
+        SERVICES => &[KERNEL, API, SERVICE_API, STORE_API, "nexus-relations"],
+        KNOWLEDGE => &[KERNEL, API, SERVICE_API, STORE_API, DOCUMENTS, RANKING, FS],
+        "nexus-automation" => &[KERNEL, API, SERVICE_API, TEXT, FS, KNOWLEDGE, SERVICES],
+        TESTKIT => &[KERNEL, SERVICE_API, STORE_API, FS],
+        "nexus-fuse" | "nexus-mcp" => &[KERNEL, SERVICE_API, FS],
         "nexus-server" => &[
             KERNEL,
             API,
             SERVICE_API,
             ARCHIVE,
             "nexus-automation",
-            "nexus-fs",
-            "nexus-knowledge",
-            "nexus-services",
+            FS,
+            KNOWLEDGE,
+            SERVICES,
             "nexus-mcp",
             "nexus-proto",
         ],
         "nexus-client" => &[KERNEL, API, ARCHIVE, "nexus-proto"],
-        "nexus-remote" => &[
-            KERNEL,
-            SERVICE_API,
-            "nexus-fs",
-            "nexus-fuse",
-            "nexus-client",
-        ],
+        "nexus-remote" => &[KERNEL, SERVICE_API, FS, "nexus-fuse", "nexus-client"],
         "nexus-cli" => &[
             KERNEL,
             API,
