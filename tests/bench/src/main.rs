@@ -7,6 +7,7 @@
 )]
 
 mod archive;
+mod automation;
 mod baseline;
 mod cluster;
 mod create;
@@ -46,7 +47,7 @@ use report::Report;
 struct Args {
     /// Only these groups: create, read, stream, archive, grep, http, feed, lock, scale, history,
     /// start, diff, undo, fork, stores, records, permissions, revocations, zones, cluster, cluster-zones,
-    /// cluster-snapshot, database, knowledge, mount, run.
+    /// cluster-snapshot, database, knowledge, automation, mount, run.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Files in the groups `scale`, `history`, `start`, `diff` and `run`; also the number of `revocations`.
@@ -185,6 +186,9 @@ async fn measure_the_rest(args: &Args, report: &mut Report) -> Result<()> {
     }
     if wanted("knowledge") {
         knowledge::run(report, args.locomo.as_deref(), &args.rows).await?;
+    }
+    if wanted("automation") {
+        automation::run(report).await?;
     }
     if wanted("permissions") {
         permissions::run(report).await?;
