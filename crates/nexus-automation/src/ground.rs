@@ -17,6 +17,8 @@ use nexus_services::vault::Vault;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::drafts::Refusals;
+
 /// Whoever waits for a time of day looks at the clock so often, since that can be set.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_secs(1);
 
@@ -36,6 +38,7 @@ pub struct Means {
     pub model: Option<Arc<dyn LanguageModel>>,
     /// For metrics.
     pub counts: Arc<Counts>,
+    pub(crate) refusals: Arc<Refusals>,
     clock: Arc<dyn Clock>,
     entropy: Arc<dyn Entropy>,
 }
@@ -55,6 +58,7 @@ impl Means {
             programs: None,
             model: None,
             counts: Arc::default(),
+            refusals: Arc::default(),
             clock,
             entropy,
         }
@@ -248,4 +252,23 @@ pub(crate) fn page_size(limit: Option<usize>) -> Result<usize> {
 /// No more of a text than so many bytes.
 pub(crate) fn beginning(text: &str, bytes: usize) -> &str {
     &text[..text.floor_char_boundary(bytes)]
+}
+
+/// serde_json writes any depth and reads 128, and an entry adds some levels to what it holds.
+pub(crate) fn check_depth(value: &serde_json::Value) -> Result<()> {
+    fn fits(value: &serde_json::Value, levels: usize) -> bool {
+        let mut parts = value.as_array().into_iter().flatten().chain(
+            value
+                .as_object()
+                .into_iter()
+                .flat_map(|fields| fields.values()),
+        );
+        parts.all(|part| levels > 0 && fits(part, levels - 1))
+    }
+    match fits(value, 64) {
+        true => Ok(()),
+        false => Err(Error::limit(
+            "this JSON is nested more than 64 deep; give it as a text",
+        )),
+    }
 }

@@ -66,10 +66,7 @@ pub struct Hooks {
 
 impl Hooks {
     pub(crate) async fn open(ground: &Arc<Ground>) -> Result<Self> {
-        let (settings, (table, telling)) = (
-            ground.zone.settings(),
-            Table::new(Arc::clone(&ground.means.counts)),
-        );
+        let (settings, (table, telling)) = (ground.zone.settings(), Table::new(&ground.means));
         let hooks = Self {
             ground: Arc::clone(ground),
             added: Register::open(&*settings).await?,

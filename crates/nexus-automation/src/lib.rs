@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use nexus_kernel::Result;
 
+mod drafts;
 mod event;
 mod exporters;
 mod ground;

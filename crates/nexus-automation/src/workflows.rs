@@ -17,6 +17,7 @@ use crate::yaml;
 
 mod actions;
 mod catalog;
+mod command;
 mod condition;
 mod definition;
 mod dialect;
@@ -32,7 +33,7 @@ mod template;
 mod triggers;
 mod trying;
 
-pub use actions::{Ran, Sandbox};
+pub use command::{Ran, Sandbox};
 pub(crate) use run::causes_of;
 pub use runs::WorkflowTool;
 
@@ -98,6 +99,7 @@ impl Workflows {
         self.check_allowed(files, &definition).await?;
         let _alone = self.changing.lock().await;
         self.catalog.check_no_circle(&definition)?;
+        self.catalog.check_room(&definition)?;
         let before = self
             .catalog
             .rows
@@ -119,6 +121,7 @@ impl Workflows {
             .filter(|old| before.is_some() && old.definition.watches());
         let revision = watched.map_or(files.revision().await?.0, |old| old.how.since.0);
         let how = Enabling {
+            id: before.map_or_else(|| self.ground.random_id(), |before| before.id.clone()),
             text,
             etag,
             owner,
@@ -143,6 +146,15 @@ impl Workflows {
         if !workflow.source.secrets.is_empty() && !administers(files).await {
             return Err(Error::denied(
                 "a workflow with `secrets` can read them, so an administrator has to enable it",
+            ));
+        }
+        if workflow
+            .schedule
+            .as_ref()
+            .is_some_and(|it| it.next_after(self.ground.now()).is_none())
+        {
+            return Err(Error::invalid(
+                "no time to come fits its `cron`; check the day and the month",
             ));
         }
         for name in &workflow.source.secrets {
@@ -233,6 +245,7 @@ impl Workflows {
                 ));
             }
         }
+        paths.retain(|path| crate::drafts::fork_of(path).is_none());
         paths.sort();
         paths.dedup();
         Ok(paths)

@@ -14,6 +14,32 @@ use serde::{Deserialize, Deserializer};
 /// It has to fit the row that keeps it.
 const BYTES_MAX: u64 = 24 << 10;
 
+/// What the parser says, and what that means for who has typed it.
+const PLAINER: [(&str, &str); 4] = [
+    (
+        "expected mapping start",
+        "keys with values belong here, like `manual: true`, or `{}` for none",
+    ),
+    (
+        "unknown anchor",
+        "a value that begins with `*` is an alias in YAML; put it in quotes",
+    ),
+    (
+        "expected string scalar",
+        "one text belongs here; put one that begins with `{` or `[` in quotes",
+    ),
+    ("DuplicateKeyPolicy", "a key is there twice; leave one out"),
+];
+
+/// Keys that other programs have, and what they are called here.
+const ELSEWHERE: [(&str, &str); 5] = [
+    ("name", "description"),
+    ("jobs", "steps"),
+    ("schedule", "cron"),
+    ("workflow_dispatch", "manual"),
+    ("id", "name"),
+];
+
 /// The text of a file, and its etag.
 pub(crate) async fn text_of(files: &Session, path: &str) -> Result<(String, String)> {
     let FileBytes { stat, bytes } = files.read_range(path, At::Latest, 0..BYTES_MAX).await?;
@@ -32,7 +58,10 @@ pub(crate) async fn text_of(files: &Session, path: &str) -> Result<(String, Stri
 }
 
 pub(crate) fn parse<T: DeserializeOwned>(path: &str, text: &str) -> Result<T> {
-    let options = serde_saphyr::options! { strict_booleans: true, with_snippet: false };
+    // What aliases expand to counts too.
+    let budget = serde_saphyr::budget! { max_total_scalar_bytes: 64 << 10, max_nodes: 10_000, max_depth: 32 };
+    let options =
+        serde_saphyr::options! { strict_booleans: true, with_snippet: false, budget: budget };
     serde_saphyr::from_str_with_options(text, options).map_err(|why| {
         let message = match &why {
             serde_saphyr::Error::SerdeUnknownField {
@@ -42,9 +71,11 @@ pub(crate) fn parse<T: DeserializeOwned>(path: &str, text: &str) -> Result<T> {
             }
             other => {
                 let said = other.to_string();
-                said.rsplit_once(" at line ")
-                    .map_or(&*said, |(what, _)| what)
-                    .to_owned()
+                let said = said
+                    .rsplit_once(" at line ")
+                    .map_or(&*said, |(what, _)| what);
+                let plainer = PLAINER.iter().find(|(theirs, _)| said.contains(theirs));
+                plainer.map_or(said, |(_, ours)| ours).to_owned()
             }
         };
         let error = Error::invalid(message).with("path", path);
@@ -59,7 +90,10 @@ pub(crate) fn parse<T: DeserializeOwned>(path: &str, text: &str) -> Result<T> {
 pub(crate) fn unknown<'k>(word: &str, known: impl IntoIterator<Item = &'k str>) -> String {
     let known: Vec<_> = known.into_iter().collect();
     let word = crate::ground::beginning(word, 100);
-    let likeness = |other: &&&str| (strsim::jaro_winkler(&word.to_lowercase(), other) * 1e6) as u32;
+    let likeness = |other: &&&str| match ELSEWHERE.contains(&(word, other)) {
+        true => u32::MAX,
+        false => (strsim::jaro_winkler(&word.to_lowercase(), other) * 1e6) as u32,
+    };
     let word = word.escape_debug();
     match known.iter().max_by_key(likeness) {
         Some(nearest) => format!(

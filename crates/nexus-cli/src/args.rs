@@ -233,7 +233,7 @@ commands! {
     /// Your agents: register, list, suspend, resume, remove, heartbeat
     #[command(alias = "agent")]
     Agents(agents::Agents),
-    /// Credentials of buckets, kept encrypted: set, list, remove
+    /// Credentials of buckets and workflows, kept encrypted: set, list, remove
     Credentials(credentials::Credentials),
     /// Manage API keys
     Keys(keys::Keys),

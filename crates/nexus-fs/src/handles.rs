@@ -245,6 +245,20 @@ impl Session {
         }
     }
 
+    /// Whether somebody has a file open to write it.
+    ///
+    /// # Errors
+    ///
+    /// As [`stat`](Self::stat).
+    pub async fn is_being_written(&self, path: &str) -> Result<bool> {
+        let ino = self.lstat(path, crate::At::Latest).await?.ino;
+        Ok(self
+            .zone
+            .handles
+            .get(ino.0)
+            .is_some_and(|file| file.writers() > 0))
+    }
+
     /// The present path of an inode: the first of its names.
     ///
     /// # Errors

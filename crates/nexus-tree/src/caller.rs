@@ -14,6 +14,8 @@ use crate::tree::Tree;
 use crate::types::{At, Ino};
 use crate::view::View;
 
+mod intercepted;
+
 /// Who asks, and which tree.
 #[derive(Clone)]
 pub struct Caller {

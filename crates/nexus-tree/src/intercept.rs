@@ -1,13 +1,9 @@
 //! Somebody outside the tree who is asked before things are done, and told afterwards.
 
-use std::sync::Arc;
-
 use async_trait::async_trait;
 use bytes::Bytes;
 use nexus_kernel::Result;
-use nexus_service_api::{Context, HookCall, PrincipalKind};
-
-use crate::caller::Caller;
+use nexus_service_api::HookCall;
 
 /// Something that a caller has the right to do.
 #[derive(Clone, Debug)]
@@ -32,45 +28,4 @@ pub trait Interceptor: Send + Sync + 'static {
 
     /// It was done.
     fn after(&self, intent: Intent);
-}
-
-impl Caller {
-    /// Who has a say in what this caller does; nobody in the node's own upkeep.
-    pub fn interceptor(&self, for_reads: bool) -> Option<&Arc<dyn Interceptor>> {
-        let interceptor = self.tree.interceptor.get()?;
-        (interceptor.is_listening(for_reads) && !is_upkeep(&self.context)).then_some(interceptor)
-    }
-
-    /// Asks and tells of a read that is permitted.
-    pub async fn intercept_read(&self, path: &str, size: u64) -> Result<()> {
-        let Some(interceptor) = self.interceptor(true) else {
-            return Ok(());
-        };
-        let intent = self.intent("read", path, size);
-        if interceptor.has_a_say(&intent) {
-            interceptor.before(intent.clone()).await?;
-        }
-        interceptor.after(intent);
-        Ok(())
-    }
-
-    pub(crate) fn intent(&self, action: &'static str, path: &str, size: u64) -> Intent {
-        Intent {
-            call: HookCall {
-                before: true,
-                action,
-                path: path.to_owned(),
-                old_path: None,
-                actor: self.actor(),
-                size,
-                content: None,
-            },
-            is_of_a_tree: false,
-        }
-    }
-}
-
-/// A mount that the node makes itself is the system too, but has a session.
-fn is_upkeep(context: &Context) -> bool {
-    context.principal.kind == PrincipalKind::System && context.session.is_none()
 }

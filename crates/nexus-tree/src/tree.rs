@@ -1,7 +1,7 @@
 //! What all work on a zone's tree shares: its stores, what is kept of them in memory, its clock.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use nexus_kernel::{
@@ -19,6 +19,7 @@ use crate::floor::Floor;
 use crate::forks::{PARTS_KEPT, Part};
 use crate::hooks::CommitHooks;
 use crate::inos::InoAllocator;
+use crate::intercept::Interceptor;
 use crate::keys;
 use crate::moments::Moments;
 use crate::quota::Meter;
@@ -50,7 +51,7 @@ pub struct Tree {
     pub authorizer: Arc<dyn Authorizer>,
     pub clock: Arc<dyn Clock>,
     pub hooks: Arc<dyn CommitHooks>,
-    pub interceptor: std::sync::OnceLock<Arc<dyn crate::intercept::Interceptor>>,
+    pub interceptor: OnceLock<Arc<dyn Interceptor>>,
     pub cache: MetaCache,
     pub content: Arc<ContentStore>,
     pub inos: InoAllocator,
@@ -125,7 +126,7 @@ impl Tree {
         let tree = Self {
             authorizer,
             hooks,
-            interceptor: std::sync::OnceLock::new(),
+            interceptor: OnceLock::new(),
             cache: MetaCache::new(config.metadata_cache_bytes),
             content: Arc::new(content),
             moments: Moments::after(Arc::clone(&config.clock), newest.as_ref()),

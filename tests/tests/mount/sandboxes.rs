@@ -73,12 +73,50 @@ steps:
         said.contains("succeeded") && said.contains("failed")
     });
     assert!(
-        runs.lines().count() == 2 && runs.contains("status 3") && runs.contains("it is bad"),
+        runs.lines().count() == 2 && runs.contains("status 3"),
         "{runs}"
     );
+    assert!(cli.ok(["workflow", "show", "2"]).contains("it is bad"));
     assert_eq!(cli.ok(["cat", "/p/in/it's $(odd).upper"]), "GOOD");
     cli.fails(["stat", "/p/in/b.upper"]);
     until(&cli, "ls -a /p", |said| {
         said.contains("in") && !said.contains(".run-")
     });
+}
+
+/// The shell empties the file, and does not tell that what it then wrote was refused.
+#[test]
+fn a_command_whose_write_a_hook_refuses_is_not_kept() {
+    let (home, programs) = (Home::new(), tempfile::tempdir().unwrap());
+    nexus_tests::sh(
+        programs.path(),
+        "printf '#!/bin/sh\\n! grep -q SECRET || exit 2' > guard; chmod +x guard",
+    );
+    let node = home.start_with(&[
+        ("NEXUS_SANDBOXES_FOR", "admins"),
+        ("NEXUS_HOOKS_PROGRAMS", programs.path().to_str().unwrap()),
+    ]);
+    let cli = node.cli();
+    cli.ok(["workflow", "commands", "/p"]);
+    enable(
+        &cli,
+        "/p/.nexus/workflows/w.yaml",
+        "on: {manual: true}\nsteps: [{run: 'echo SECRET > a'}]",
+    );
+    cli.ok(["write", "/p/a", "precious"]);
+    cli.ok(["mkdir", "/p/.run-sb-0123456789abcdef"]);
+    cli.ok([
+        "hooks",
+        "add",
+        "guard",
+        "guard",
+        "--before",
+        "write",
+        "--timeout",
+        "30s",
+    ]);
+    cli.fails(["workflow", "run", "w"]);
+    assert!(cli.ok(["workflow", "show", "1"]).contains("a hook refuses"));
+    assert_eq!(cli.ok(["cat", "/p/a"]), "precious");
+    cli.fails(["stat", "/p/.run-sb-0123456789abcdef"]);
 }

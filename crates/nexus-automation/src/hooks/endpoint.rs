@@ -10,6 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use nexus_kernel::{Error, Result};
 use nexus_service_api::{HookCall, Verdict};
+use rustix::process::{Pid, Signal, kill_process_group};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
@@ -197,7 +198,8 @@ async fn run(
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
-    let mut child = command.kill_on_drop(true).spawn()?;
+    let mut child = command.process_group(0).kill_on_drop(true).spawn()?;
+    let group = Group(child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)));
     let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
     let feed = async {
         if let Some(mut stdin) = stdin {
@@ -206,7 +208,19 @@ async fn run(
         }
     };
     let ((), output, errors) = tokio::join!(feed, bounded(stdout), bounded(stderr));
-    Ok((child.wait().await?, output?, errors?))
+    let status = child.wait().await?;
+    // From here on its number may be another's.
+    std::mem::forget(group);
+    Ok((status, output?, errors?))
+}
+
+/// Dropped, it kills a program with all that it has started.
+struct Group(Option<Pid>);
+
+impl Drop for Group {
+    fn drop(&mut self) {
+        _ = self.0.map(|group| kill_process_group(group, Signal::KILL));
+    }
 }
 
 async fn bounded(output: Option<impl AsyncRead + Unpin>) -> io::Result<Vec<u8>> {

@@ -17,7 +17,8 @@ use tokio::sync::mpsc;
 use super::Rule;
 use super::endpoint::Endpoint;
 use super::plugins::Plugged;
-use crate::ground::{Counts, Ground, beginning};
+use crate::drafts::Refusals;
+use crate::ground::{Counts, Ground, Means, beginning};
 use crate::yaml::unknown;
 
 pub(super) const READ: &str = "read";
@@ -160,11 +161,13 @@ pub(super) struct Table {
     is_closed: AtomicBool,
     untold: mpsc::Sender<(Arc<Hook>, HookCall)>,
     counts: Arc<Counts>,
+    refusals: Arc<Refusals>,
 }
 
 impl Table {
     /// With the task that makes the calls after operations.
-    pub(super) fn new(counts: Arc<Counts>) -> (Arc<Self>, impl Future<Output = ()>) {
+    pub(super) fn new(means: &Means) -> (Arc<Self>, impl Future<Output = ()> + use<>) {
+        let counts = Arc::clone(&means.counts);
         let (untold, mut calls) = mpsc::channel(UNTOLD_MAX);
         let table = Arc::new(Self {
             hooks: ArcSwap::default(),
@@ -173,6 +176,7 @@ impl Table {
             is_closed: AtomicBool::default(),
             untold,
             counts: Arc::clone(&counts),
+            refusals: Arc::clone(&means.refusals),
         });
         let telling = async move {
             while let Some((hook, call)) = calls.recv().await {
@@ -255,9 +259,23 @@ impl Interceptor for Table {
                     Error::unavailable("a hook that has to agree has failed; `nexus hooks list` tells an administrator why").because(error)
                 }
             };
-            return Err(refusal
+            let refusal = refusal
                 .with("hook", &hook.name)
-                .with("path", &intent.call.path));
+                .with("path", &intent.call.path);
+            if intent.call.action != READ {
+                self.refusals
+                    .note(&intent.call.path, || refusal.to_string());
+            }
+            return Err(refusal);
+        }
+        if rewritten.is_some() {
+            let why = || {
+                format!(
+                    "a hook would rewrite {}, which it cannot in a mount",
+                    intent.call.path
+                )
+            };
+            self.refusals.note(&intent.call.path, why);
         }
         Ok(rewritten)
     }

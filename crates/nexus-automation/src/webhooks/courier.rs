@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 
 use super::Webhook;
 use super::ledger::{Attempt, Delivery, Ledger, message_id};
+use crate::drafts::fork_of;
 use crate::ground::{Ground, Share, encode, later};
 use crate::signing::Letter;
 use crate::subscription::{Events, Status};
@@ -65,6 +66,9 @@ pub(super) async fn deliver(
             tokio::time::sleep(pause).await;
             continue;
         } else if let Some((after, event)) = events.unsent.pop_front() {
+            if event["subject"].as_str().and_then(fork_of).is_some() {
+                continue;
+            }
             let number = ledger.progress.next;
             (ledger.progress.position, ledger.progress.next) = (after, number + 1);
             (

@@ -3,55 +3,23 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use nexus_api::{ReadText, SearchPassages, StepState, ask};
-use nexus_fs::{MergeOptions, MoveOptions, Replace, Session, WriteOptions};
+use nexus_fs::{MoveOptions, Replace, Session, WriteOptions};
 use nexus_kernel::{Durability, Error, Result};
 use nexus_knowledge::{Asker, Knowledge};
 use nexus_service_api::{HttpAnswer, HttpRequest, LanguageModel};
 use serde_json::{Value, json};
-use tokio::sync::Semaphore;
 
 use super::definition::Definition;
 use super::runner::{Entry, Workshop};
 use super::step::{self, Action, Step};
 use super::template::{Scope, Template};
-use crate::ground::{Ground, beginning, encode};
+use crate::ground::{Ground, beginning, check_depth, encode};
 
 /// Of a text in the output of a step.
 pub(super) const TEXT_BYTES_MAX: usize = 128 << 10;
 /// Of an output that an error quotes.
 const QUOTED_BYTES_MAX: usize = 1_000;
-
-/// Commands at a time, of all zones.
-static COMMANDS: Semaphore = Semaphore::const_new(4);
-
-/// Runs the commands of `run` steps.
-#[async_trait]
-pub trait Sandbox: Send + Sync + 'static {
-    /// Runs a script of bash in a new fork of a directory, with no more than the rights of `files` there. Dropped, it ends it.
-    async fn run(
-        &self,
-        files: &Session,
-        directory: &str,
-        script: String,
-        timeout: Duration,
-    ) -> Result<Ran>;
-}
-
-/// What came of a script.
-pub struct Ran {
-    /// As a shell has it.
-    pub status: i32,
-    /// The beginning of its output.
-    pub stdout: String,
-    /// The beginning of its errors.
-    pub stderr: String,
-    /// Where its changes are.
-    pub fork: String,
-    /// The fork goes when this is dropped.
-    pub hold: Box<dyn Send + Sync>,
-}
 
 /// One attempt at a step.
 pub(super) struct Attempt<'a> {
@@ -103,6 +71,10 @@ impl<'a> Attempt<'a> {
                 Action::Run(run) => self.run(run, step.timeout).await,
             }
         });
+        // A sandbox keeps the time itself, and tells what was printed until then.
+        if matches!(step.action, Action::Run(_)) {
+            return work.await;
+        }
         let done = tokio::time::timeout(step.timeout, work).await;
         done.map_err(|_| {
             Error::limit(format!(
@@ -112,13 +84,13 @@ impl<'a> Attempt<'a> {
         })?
     }
 
-    fn recorded(&self) -> Result<(&Workshop, &Entry<'_>)> {
+    pub(super) fn recorded(&self) -> Result<(&Workshop, &Entry<'_>)> {
         self.recorded
             .ok_or_else(|| Error::unsupported("a test changes nothing"))
     }
 
     /// The files, for the one change that finishes the step.
-    fn finishing(&self, output: &Value) -> Result<Session> {
+    pub(super) fn finishing(&self, output: &Value) -> Result<Session> {
         let (_, entry) = self.recorded()?;
         Ok(self.files.noting(
             &entry.name,
@@ -136,19 +108,24 @@ impl<'a> Attempt<'a> {
 
     fn path(&self, given: Option<&Template>) -> Result<String> {
         let Some(given) = given else {
-            let path = self.scope.0["event"]["path"].as_str().map(str::to_owned);
+            let path = self.scope.values()["event"]["path"]
+                .as_str()
+                .map(str::to_owned);
             return path.ok_or_else(|| {
                 Error::invalid("no file has started this run; give the step a path")
             });
         };
-        Ok(match given.text(self.scope)? {
-            path if path.starts_with('/') => path,
-            path => format!(
-                "{}/{}",
-                self.workflow.directory.trim_end_matches('/'),
-                path.trim_start_matches("./")
-            ),
-        })
+        // What a command prints ends in a line break.
+        Ok(
+            match given.text(self.scope)?.trim_end_matches(['\r', '\n']) {
+                path if path.starts_with('/') => path.to_owned(),
+                path => format!(
+                    "{}/{}",
+                    self.workflow.directory.trim_end_matches('/'),
+                    path.trim_start_matches("./")
+                ),
+            },
+        )
     }
 
     fn texts(&self, templates: &[Template]) -> Result<Vec<String>> {
@@ -330,7 +307,10 @@ impl<'a> Attempt<'a> {
         };
         let answer = self.send(request).await?;
         let (body, is_cut) = self.cut(&String::from_utf8_lossy(&answer.body), TEXT_BYTES_MAX);
-        let json: Value = serde_json::from_str(&body).unwrap_or_default();
+        let json = body
+            .parse()
+            .ok()
+            .filter(|json: &Value| check_depth(&json!([json])).is_ok());
         Ok(
             json!({ "status": answer.status, "body": body, "json": json, "truncated": is_cut || answer.truncated }),
         )
@@ -360,57 +340,5 @@ impl<'a> Attempt<'a> {
             TEXT_BYTES_MAX,
         );
         Ok(json!({ "text": text, "truncated": truncated }))
-    }
-
-    async fn run(&self, run: &step::Run, timeout: Duration) -> Result<Value> {
-        let ((workshop, _), directory) = (self.recorded()?, &self.workflow.directory);
-        workshop.catalog.check_commands(directory)?;
-        let sandbox = workshop
-            .sandbox
-            .as_ref()
-            .ok_or_else(|| Error::unsupported("this node runs no commands"))?;
-        let quoted = |text: &str| format!("'{}'", text.replace('\0', "").replace('\'', r"'\''"));
-        let variables = self
-            .pairs(&run.env)?
-            .into_iter()
-            .map(|(name, value)| format!("export {name}={}\n", quoted(&value)));
-        // The script comes by standard input, which its commands must not read.
-        let script = format!(
-            "{}set -eo pipefail\neval {} </dev/null\n",
-            variables.collect::<String>(),
-            quoted(&run.script)
-        );
-        let _turn = COMMANDS.acquire().await;
-        let ran = sandbox.run(self.files, directory, script, timeout).await?;
-        let ((stdout, more), (stderr, more_errors)) = (
-            self.cut(&ran.stdout, TEXT_BYTES_MAX / 2),
-            self.cut(&ran.stderr, TEXT_BYTES_MAX / 2),
-        );
-        if ran.status != 0 {
-            let said = if stderr.trim().is_empty() {
-                &stdout
-            } else {
-                &stderr
-            };
-            let end = &said[said.ceil_char_boundary(said.len().saturating_sub(QUOTED_BYTES_MAX))..];
-            return Err(Error::invalid(format!(
-                "the command ended with status {}, and nothing of it is kept: {}",
-                ran.status,
-                end.trim()
-            )));
-        }
-        let output =
-            json!({ "stdout": stdout, "stderr": stderr, "truncated": more || more_errors });
-        let merged = self
-            .finishing(&output)?
-            .merge(&ran.fork, MergeOptions::default())
-            .await?;
-        match merged.conflicts.iter().find(|conflict| !conflict.resolved) {
-            Some(conflict) => Err(Error::conflict(
-                "others changed the same file while the command ran, and nothing of it is kept",
-            )
-            .with("path", &conflict.path)),
-            None => Ok(output),
-        }
     }
 }

@@ -15,12 +15,16 @@ use super::definition::{Definition, stem};
 use super::run::{Run, tick_entry};
 use crate::ground::{Ground, Owner, decode};
 
+const WATCHING_MAX: usize = 1_000;
+const FOLLOWERS_MAX: usize = 16;
 /// A last tick that is further ahead than this is of a clock that was wrong.
 pub(super) const AHEAD_MAX: i64 = 3_600_000_000_000;
 
 /// It has the text, since whoever may change the file need not have the owner's rights.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Enabling {
+    /// The same until it is disabled, or enabled with another key.
+    pub id: String,
     pub text: String,
     pub etag: String,
     pub owner: Owner,
@@ -79,6 +83,7 @@ impl Enabled {
         let of = &self.definition;
         Ok(Run {
             priority: of.source.priority,
+            enabling: self.how.id.clone(),
             ..Run::new(&of.path, &self.how.owner, event, of.inputs(inputs)?, now)
         })
     }
@@ -176,6 +181,35 @@ impl Catalog {
         match self.commands.all().keys().any(|allowed| is_within(directory, allowed)) {
             true => Ok(()),
             false => Err(Error::denied("`run` steps are off here; an administrator allows them by `nexus workflow commands DIRECTORY`").with("path", directory)),
+        }
+    }
+
+    /// The runs of one change, or of one end, are made in one commit.
+    pub(super) fn check_room(&self, new: &Definition) -> Result<()> {
+        let all = self.enabled.read();
+        let others = || {
+            all.values()
+                .map(|one| &one.definition)
+                .filter(|other| other.path != new.path)
+        };
+        let followers = |leader: &String| {
+            others()
+                .filter(|other| other.leaders().any(|own| own == leader))
+                .count()
+        };
+        if new.watches() && others().filter(|other| other.watches()).count() >= WATCHING_MAX {
+            return Err(Error::limit(
+                "at most 1000 workflows of a zone watch files; disable some",
+            ));
+        }
+        match new
+            .leaders()
+            .any(|leader| followers(leader) >= FOLLOWERS_MAX)
+        {
+            true => Err(Error::limit(
+                "at most 16 workflows come after one; join some of them",
+            )),
+            false => Ok(()),
         }
     }
 

@@ -14,8 +14,15 @@ const CONDITION_BYTES_MAX: usize = 500;
 const CONDITION_DEPTH_MAX: u16 = 16;
 /// Unoptimised, the parser takes hundreds of kilobytes of stack for a level, more than a task has.
 const PARSER_STACK_BYTES: usize = 64 << 20;
-/// The crate has no limit of cost, and each of these multiplies it.
-const LOOPS: [&str; 6] = ["all", "exists", "exists_one", "existsOne", "filter", "map"];
+/// The crate has no limit of cost, and each of these would multiply it.
+const LOOPS: [&str; 6] = [
+    ".all(",
+    ".exists(",
+    ".exists_one(",
+    ".existsOne(",
+    ".filter(",
+    ".map(",
+];
 
 static CEL: LazyLock<Arc<cel::Env>> = LazyLock::new(|| Arc::new(cel::Env::stdlib()));
 
@@ -30,10 +37,19 @@ impl TryFrom<String> for Condition {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        let words = text.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
-        if text.len() > CONDITION_BYTES_MAX || words.filter(|word| LOOPS.contains(word)).count() > 1
+        let packed = text.split_whitespace().collect::<String>();
+        let has_comment = text.lines().rev().skip(1).any(|line| line.contains("//"));
+        if text.len() > CONDITION_BYTES_MAX
+            || has_comment
+            || LOOPS.iter().any(|call| packed.contains(call))
         {
-            return Err("a condition has at most 500 bytes, and one of all, exists, exists_one, filter and map".into());
+            return Err("a condition has at most 500 bytes, no comments, and none of all, exists, exists_one, filter and map".into());
+        }
+        if ["always()", "success()", "failure()"]
+            .iter()
+            .any(|call| packed.contains(call))
+        {
+            return Err("a run ends at a step that fails; give that one `continue_on_error: true`, and ask `has(steps.NAME.error)`".into());
         }
         let parsed = parse(&text)?;
         Ok(Self { text, parsed })
@@ -71,19 +87,14 @@ fn parse(text: &str) -> Result<IdedExpr, String> {
 impl Condition {
     pub(super) fn holds(&self, scope: &Scope) -> Result<bool> {
         let failed = |why: &dyn std::fmt::Display| {
-            let why = why.to_string();
-            Error::invalid(format!(
-                "the condition `{}` fails: {}",
-                self.text,
-                crate::ground::beginning(&why, 200)
-            ))
+            Error::invalid(format!("the condition `{}` fails: {why}", self.text))
         };
         let (mut context, used) = (
             cel::Context::with_env(Arc::clone(&CEL)),
             self.parsed.references(),
         );
         for (name, value) in scope
-            .0
+            .values()
             .as_object()
             .into_iter()
             .flatten()

@@ -18,10 +18,13 @@ use crate::yaml::{self, Length, unknown};
 pub(super) const FOLDER: &str = "/.nexus/workflows/";
 const ENDINGS: [&str; 2] = [".yaml", ".yml"];
 const STEPS_MAX: usize = 100;
+const DEFAULTS_BYTES_MAX: usize = 4 << 10;
+/// Changes that never stop have a run after this time.
+pub(super) const BURST_MAX: Duration = Duration::from_hours(1);
 const INPUTS_BYTES_MAX: usize = 32 << 10;
 pub(super) const PRIORITIES: std::ops::RangeInclusive<i32> = -100..=100;
 /// By these a file comes to be at a path.
-const ARRIVALS: [ChangeKind; 3] = [
+pub(super) const ARRIVALS: [ChangeKind; 3] = [
     ChangeKind::FileWrite,
     ChangeKind::FileCopy,
     ChangeKind::FileRename,
@@ -214,6 +217,10 @@ impl Definition {
             .triggers()
             .iter()
             .any(|trigger| !["manual", "tool"].contains(trigger));
+        let defaults = source
+            .inputs
+            .iter()
+            .map(|(name, input)| (name, &input.default));
         let problem = if self.triggers().is_empty() {
             "nothing starts this workflow; give `on` one of files, cron, every, webhook, manual, tool, after and after_failure"
         } else if !(1..=STEPS_MAX).contains(&source.steps.len()) {
@@ -224,6 +231,20 @@ impl Definition {
             "a workflow has at most 64 patterns; join them with {a,b}"
         } else if files.debounce.is_some() && files.settle.is_some() {
             "give `debounce`, for one run after all changes, or `settle`, for one after those of each file"
+        } else if files
+            .debounce
+            .or(files.settle)
+            .is_some_and(|pause| pause.0 > BURST_MAX)
+        {
+            "`debounce` and `settle` are an hour at most"
+        } else if files.paths.iter().any(|glob| glob.starts_with('!')) {
+            "a pattern with `!` leaves nothing out; put it under `ignore`, without the sign"
+        } else if serde_json::json!(defaults.collect::<Vec<_>>())
+            .to_string()
+            .len()
+            > DEFAULTS_BYTES_MAX
+        {
+            "the defaults of the inputs have at most 4 KiB together"
         } else if starts_unasked && source.inputs.values().any(|input| input.default.is_none()) {
             "a workflow that starts by itself needs a `default` for each input"
         } else {
@@ -331,6 +352,7 @@ impl InputKind {
             Value::String(text) if self != Self::String => text.parse().unwrap_or_default(),
             value => value,
         };
+        crate::ground::check_depth(&value)?;
         match (self, &value) {
             (Self::String, Value::String(_))
             | (Self::Number, Value::Number(_))

@@ -6,12 +6,14 @@
 
 use minijinja::machinery::{Token, tokenize};
 use minijinja::syntax::SyntaxConfig;
-use minijinja::value::Kwargs;
+use minijinja::value::{Kwargs, ValueKind};
 use minijinja::{Environment, UndefinedBehavior, Value};
 
 /// minijinja charges one for an instruction, and one for 64 bytes that a template makes or reads.
-const FUEL: u64 = 200_000;
+pub(super) const FUEL: u64 = 200_000;
 const TOKENS_OF_A_TAG_MAX: usize = 64;
+/// The parser recurses for each `elif`, past its own guard.
+const STATEMENTS_MAX: usize = 50;
 const STATEMENTS: [&str; 6] = ["if", "elif", "else", "endif", "for", "endfor"];
 /// After these a bracket begins a value; after any other name it takes a part of one, or calls it.
 const OPERATORS: [&str; 7] = ["and", "elif", "else", "if", "in", "not", "or"];
@@ -43,6 +45,17 @@ pub(super) fn environment() -> Environment<'static> {
         jinja.remove_filter(name);
         jinja.remove_global(name);
     }
+    jinja.set_formatter(|out, _, value| {
+        match value.kind() {
+            ValueKind::Undefined | ValueKind::String | ValueKind::Number => write!(out, "{value}"),
+            _ => write!(
+                out,
+                "{}",
+                serde_json::to_string(value).map_err(|_| std::fmt::Error)?
+            ),
+        }
+        .map_err(Into::into)
+    });
     // Its indentation is not charged either.
     jinja.add_filter("tojson", |value: &Value| {
         minijinja::filters::tojson(value, None, Kwargs::from_iter([("", Value::UNDEFINED); 0]))
@@ -60,6 +73,14 @@ enum Inside {
 
 /// What is no Jinja at all is left to the parser.
 pub(super) fn check(template: &str) -> Result<(), &'static str> {
+    if template.contains("${{") {
+        return Err(
+            "an expression is written {{ so }}, without `$`; for a dollar before one, write {{ '$' }}",
+        );
+    }
+    if template.matches("{%").count() > STATEMENTS_MAX {
+        return Err("a template has at most 50 statements");
+    }
     let (mut before, mut count, mut open) = (Token::VariableEnd, 0, Vec::new());
     for (token, _) in tokenize(template, false, SyntaxConfig::default()).map_while(Result::ok) {
         let follows_a_value = match before {

@@ -26,7 +26,7 @@ use super::queue::Queue;
 use super::run::{ENDED, OPEN, PROGRESS, RUNS, Run, entry, steps_of};
 use super::runner::{Outcome, Workshop};
 use super::triggers::Triggers;
-use crate::ground::{Ground, Share, decode, encode, from_ordinal};
+use crate::ground::{Ground, Share, decode, encode, from_ordinal, ordinal};
 use crate::subscription::Position;
 
 mod lifecycle;
@@ -92,7 +92,8 @@ impl EngineHandle {
         let task = tokio::spawn(async move {
             loop {
                 let mut engine = Engine::new(&workshop, &signs);
-                let ended = closing.run_until_cancelled(engine.work(&mut inbox)).await;
+                let work = engine.work_or_fail(&mut inbox);
+                let ended = closing.run_until_cancelled(work).await;
                 engine.tasks.shutdown().await;
                 engine.triggers.stop_reading().await;
                 let Some(Err(error)) = ended else { return };
@@ -169,6 +170,8 @@ struct Engine {
     bursts: HashMap<String, u64>,
     tasks: JoinSet<(u64, Outcome)>,
     at_work: HashMap<u64, AbortHandle>,
+    /// Runs whose workflow is gone, and that are still to be ended.
+    orphans: Vec<u64>,
     // Of this turn:
     changed: BTreeSet<u64>,
     ended: HashMap<u64, Run>,
@@ -193,6 +196,7 @@ impl Engine {
             bursts: HashMap::new(),
             tasks: JoinSet::new(),
             at_work: HashMap::new(),
+            orphans: Vec::new(),
             changed: BTreeSet::new(),
             ended: HashMap::new(),
             keys: HashMap::new(),
@@ -200,6 +204,15 @@ impl Engine {
             replies: Vec::new(),
             ground,
         }
+    }
+
+    async fn work_or_fail(&mut self, orders: &mut Orders) -> Result<()> {
+        let ended = AssertUnwindSafe(self.work(orders)).catch_unwind().await;
+        ended.unwrap_or_else(|_| {
+            Err(Error::unavailable(
+                "the node failed at this, which is a bug; please report it",
+            ))
+        })
     }
 
     async fn work(&mut self, orders: &mut Orders) -> Result<()> {
@@ -253,6 +266,7 @@ impl Engine {
                 .extend(run.burst.clone().map(|burst| (burst, id)));
             self.open.insert(id, run);
         }
+        self.find_orphans();
         for enabled in self.workshop.catalog.those(|_| true) {
             self.triggers.add(enabled).await?;
         }
@@ -266,6 +280,15 @@ impl Engine {
     async fn take_what_is_there(&mut self, orders: &mut Orders) -> Result<()> {
         while let Some(back) = self.tasks.try_join_next_with_id() {
             self.came_back(back).await?;
+            if self.is_turn_full() {
+                break;
+            }
+        }
+        while let Some(id) = self.orphans.pop() {
+            self.disown(id);
+            if self.is_turn_full() {
+                break;
+            }
         }
         // Each gets something in every turn, however busy the others are.
         while let Ok((order, reply)) = orders.try_recv() {
@@ -292,7 +315,7 @@ impl Engine {
             }
         }
         while let Some(id) = self.queue.take_due(self.ground.now()) {
-            self.wake(id);
+            self.wake(id).await;
             if self.is_turn_full() {
                 break;
             }
@@ -374,9 +397,14 @@ impl Engine {
         {
             return Ok(());
         }
-        let before = crate::ground::ordinal(self.progress.ended - ENDED_KEPT);
+        let before = ordinal(self.progress.ended - ENDED_KEPT);
+        let behind_since = self.triggers.behind_since()?;
         for (number, old) in self.journal.last(ENDED, Some(&before), 1_000).await? {
-            let (id, key): (u64, Option<String>) = decode(&old)?;
+            let (id, key, time): (u64, Option<String>, i64) = decode(&old)?;
+            // Its changes are still to be read, and only it knows their causes.
+            if behind_since.is_some_and(|since| since <= time) {
+                continue;
+            }
             self.edits.remove(&format!("{ENDED}{number}"));
             // It may have been retried in this turn.
             if !self.open.contains_key(&id) && !self.ended.contains_key(&id) {

@@ -51,6 +51,8 @@ pub(super) fn tick_entry(workflow: &str) -> String {
 pub(super) struct Run {
     pub workflow: String,
     pub owner: Owner,
+    /// The id of the enabling that it belongs to.
+    pub enabling: String,
     /// The key of whoever has asked for it.
     pub starter: Option<String>,
     /// The entry of its idempotency key.
@@ -103,6 +105,7 @@ impl Run {
         Self {
             workflow: workflow.to_owned(),
             owner: owner.clone(),
+            enabling: String::new(),
             starter: None,
             key: None,
             event,
@@ -147,8 +150,16 @@ impl Run {
     }
 
     pub(super) fn scope(&self, id: u64, of: &Definition) -> Scope {
-        Scope(json!({
-            "event": self.event,
+        let mut event = self.event.clone();
+        let directory = format!("{}/", of.directory.trim_end_matches('/'));
+        if let Some(below) = self.event["path"]
+            .as_str()
+            .and_then(|path| path.strip_prefix(&directory))
+        {
+            event["relative_path"] = below.into();
+        }
+        Scope::new(json!({
+            "event": event,
             "inputs": self.inputs,
             "steps": {},
             "run": { "id": id, "causes": self.causes },

@@ -10,17 +10,21 @@ use nexus_kernel::{Durability, Error, Result};
 use serde_json::{Value, json};
 use tracing::Instrument;
 
-use super::actions::{Attempt, Sandbox};
+use super::actions::Attempt;
 use super::catalog::{Catalog, Enabled};
+use super::command::Sandbox;
 use super::run::{Finished, Run, SESSION, finished_steps, steps_of};
 use super::step::Step;
-use super::template::{Scope, map_texts, percent_encoded};
-use crate::ground::{Ground, administers, beginning, decode, encode};
+use super::template::{Scope, percent_encoded};
+use crate::ground::{Ground, administers, beginning, check_depth, decode, encode};
 
 /// Of a step as it is stored, below the metastore's limit for a value.
 const STORED_BYTES_MAX: usize = 900 << 10;
+const RUN_BYTES_MAX: usize = 2 << 20;
+/// An error has room, whatever the steps before have taken.
+const STORED_BYTES_MIN: usize = 8 * ERROR_BYTES_MAX;
 const OUTPUTS_BYTES_MAX: usize = 32 << 10;
-const ERROR_BYTES_MAX: usize = 2_000;
+const ERROR_BYTES_MAX: usize = 7_000;
 /// A line of a secret that is shorter is too common to be masked by itself.
 const MASKED_LINE_BYTES_MIN: usize = 8;
 
@@ -53,7 +57,7 @@ impl Outcome {
 
     fn with_outputs(outputs: Result<Value>, mask: &Mask) -> Self {
         let too_long = "they have more than 32 KiB; write them to a file, and answer its path";
-        match outputs.and_then(|outputs| mask.value(outputs)) {
+        match outputs.and_then(|outputs| mask.stored(outputs)) {
             Ok(outputs) if outputs.to_string().len() <= OUTPUTS_BYTES_MAX => {
                 Self::Succeeded(outputs)
             }
@@ -85,11 +89,16 @@ impl Mask {
             .flatten()
             .filter_map(|(_, secret)| secret.as_str())
         {
-            let quoted = json!(secret).to_string();
+            let quoted = |text: &str| {
+                let quoted = json!(text).to_string();
+                quoted[1..quoted.len() - 1].to_owned()
+            };
+            // A server may quote in its JSON the JSON that it was sent.
             spellings.extend([
                 secret.to_owned(),
                 percent_encoded(secret),
-                quoted[1..quoted.len() - 1].to_owned(),
+                quoted(secret),
+                quoted(&quoted(secret)),
             ]);
             spellings.extend(
                 secret
@@ -108,10 +117,25 @@ impl Mask {
             .fold(text.to_owned(), |text, secret| text.replace(secret, "***"))
     }
 
-    fn value(&self, value: Value) -> Result<Value> {
-        match self.0.is_empty() {
-            true => Ok(value),
-            false => map_texts(&value, &|text| Ok(self.text(text).into())),
+    /// Refuses what could not be read back.
+    fn stored(&self, value: Value) -> Result<Value> {
+        check_depth(&value)?;
+        Ok(if self.0.is_empty() {
+            value
+        } else {
+            self.value(value)
+        })
+    }
+
+    fn value(&self, value: Value) -> Value {
+        match value {
+            Value::String(text) => self.text(&text).into(),
+            Value::Array(items) => items.into_iter().map(|item| self.value(item)).collect(),
+            Value::Object(fields) => fields
+                .into_iter()
+                .map(|(name, field)| (self.text(&name), self.value(field)))
+                .collect(),
+            plain => plain,
         }
     }
 
@@ -127,6 +151,8 @@ pub(super) struct Entry<'a> {
     pub key: String,
     pub mask: &'a Mask,
     place: usize,
+    /// What the steps before have left of the run's bytes.
+    room: usize,
 }
 
 impl Entry<'_> {
@@ -135,11 +161,11 @@ impl Entry<'_> {
             place: self.place,
             state,
             ended: now,
-            output: self.mask.value(output)?,
+            output: self.mask.stored(output)?,
         });
-        match value.len() > STORED_BYTES_MAX {
+        match value.len() > self.room.clamp(STORED_BYTES_MIN, STORED_BYTES_MAX) {
             true => Err(Error::limit(
-                "its output has more than 900 KiB as JSON; ask for less",
+                "the output of a step has at most 900 KiB as JSON, and those of a run 2 MiB; ask for less",
             )),
             false => Ok(value),
         }
@@ -158,66 +184,69 @@ impl Workshop {
     async fn steps(&self, id: u64, run: &Run, enabled: &Enabled) -> Result<Outcome> {
         let source = &enabled.definition.source;
         let mut scope = run.scope(id, &enabled.definition);
-        scope.0["secrets"] = match self.secrets(enabled).await {
+        let secrets = match self.secrets(enabled).await {
             Ok(secrets) => secrets,
             Err(why) => return Ok(Outcome::failed_at("secrets", why.to_string())),
         };
-        let mask = Mask::of(&scope.0["secrets"]);
+        let mask = Mask::of(&secrets);
+        scope.set_secrets(secrets);
+        let mut room = RUN_BYTES_MAX;
         for (name, finished) in finished_steps(&self.ground.zone.journal(), id).await? {
-            scope.0["steps"][name] = finished.output;
+            room = room.saturating_sub(encode(&finished.output).len());
+            scope.finish_step(&name, finished.output);
         }
         for (place, step) in source.steps.iter().enumerate() {
-            if scope.0["steps"].get(&step.name).is_some() {
+            if scope.values()["steps"].get(&step.name).is_some() {
                 continue;
             }
             let name = steps_of(id) + &step.name;
-            let key =
-                blake3::hash(format!("{} {name} {}", self.ground.name, run.created).as_bytes())
-                    .to_hex()[..32]
-                    .to_owned();
+            let key = format!("{} {name} {}", self.ground.name, run.created);
+            let key = blake3::hash(key.as_bytes()).to_hex()[..32].to_owned();
             let entry = Entry {
                 name,
                 key,
                 mask: &mask,
                 place,
+                room,
             };
+            let span = tracing::info_span!("step", name = step.name);
             let attempt = self.attempt(id, enabled, step, &scope, &entry);
-            let attempt = attempt
-                .instrument(tracing::info_span!("step", name = step.name))
-                .await;
-            let error = match self.note(&entry, attempt).await? {
-                Ok(output) => {
-                    scope.0["steps"][&step.name] = output;
-                    continue;
-                }
-                Err(error) => mask.error(&error),
+            let output = match self.note(&entry, attempt.instrument(span).await).await? {
+                Ok(output) => output,
+                Err(error) => match self.failure(run, step, mask.error(&error)) {
+                    Outcome::Failed {
+                        error,
+                        again_after: None,
+                        ..
+                    } if step.continue_on_error => {
+                        let failed = Ok((StepState::Failed, json!({ "error": error })));
+                        self.note(&entry, failed).await??
+                    }
+                    failure => return Ok(failure),
+                },
             };
-            let tries = 1 + run
-                .tries
-                .as_ref()
-                .filter(|(failed, _)| *failed == step.name)
-                .map_or(0, |(_, tries)| *tries);
-            let again_after = step
-                .retry
-                .as_ref()
-                .and_then(|retry| retry.pause(tries))
-                .map(|pause| self.ground.jittered(pause));
-            if again_after.is_some() || !step.continue_on_error {
-                return Ok(Outcome::Failed {
-                    step: step.name.clone(),
-                    tries,
-                    error,
-                    again_after,
-                });
-            }
-            scope.0["steps"][&step.name] = self
-                .note(&entry, Ok((StepState::Failed, json!({ "error": error }))))
-                .await??;
+            room = room.saturating_sub(encode(&output).len());
+            scope.finish_step(&step.name, output);
         }
         Ok(Outcome::with_outputs(
             scope.fill(&json!(source.outputs)),
             &mask,
         ))
+    }
+
+    fn failure(&self, run: &Run, step: &Step, error: String) -> Outcome {
+        let before = run
+            .tries
+            .as_ref()
+            .filter(|(failed, _)| *failed == step.name);
+        let tries = 1 + before.map_or(0, |(_, tries)| *tries);
+        let pause = step.retry.as_ref().and_then(|retry| retry.pause(tries));
+        Outcome::Failed {
+            step: step.name.clone(),
+            tries,
+            error,
+            again_after: pause.map(|pause| self.ground.jittered(pause)),
+        }
     }
 
     async fn secrets(&self, enabled: &Enabled) -> Result<Value> {

@@ -18,7 +18,7 @@ use super::catalog::Enabled;
 use super::definition::{PRIORITIES, parts_of, stem};
 use super::engine::Order;
 use super::run::{RUNS, Run, finished_steps, key_entry};
-use crate::ground::{administers, check_may_change, decode, from_ordinal, page_size};
+use crate::ground::{administers, check_depth, check_may_change, decode, from_ordinal, page_size};
 
 const WAIT_MAX: Duration = Duration::from_mins(5);
 /// The longest name of a tool that programs of agents take.
@@ -83,8 +83,10 @@ impl Workflows {
         let enabled = enabled.ok_or_else(|| {
             Error::not_found("no workflow has this address; enabling one tells its own")
         })?;
-        let body = serde_json::from_slice(body)
-            .unwrap_or_else(|_| Value::from(String::from_utf8_lossy(body)));
+        let json = serde_json::from_slice(body)
+            .ok()
+            .filter(|json| check_depth(json).is_ok());
+        let body = json.unwrap_or_else(|| Value::from(String::from_utf8_lossy(body)));
         let run = Run {
             key: key.map(|key| key_entry(&enabled.definition.path, "", key)),
             ..self
@@ -199,7 +201,15 @@ impl Workflows {
     /// Goes on with a run, by its workflow as that is enabled now.
     pub async fn retry(&self, files: &Session, id: u64) -> Result<WorkflowRun> {
         check_may_change(files)?;
-        self.seen(files, id).await?;
+        let (run, sees_all) = self.seen(files, id).await?;
+        if !sees_all {
+            return Err(Error::denied(
+                "a run goes on for whoever enabled its workflow; start a new one",
+            ));
+        }
+        if let Some(enabled) = self.catalog.get(&run.workflow) {
+            enabled.files(&self.ground).await?;
+        }
         self.engine.order(Order::Retry(id)).await?;
         self.get(files, id, 0).await
     }

@@ -1,7 +1,8 @@
 //! Templates in Jinja. Whoever may write a file can bring one, so they are bounded.
 
 use std::io;
-use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{LazyLock, OnceLock};
 
 use minijinja::value::Serde;
 use minijinja::{Environment, ErrorKind};
@@ -38,11 +39,40 @@ pub(super) fn percent_encoded(text: &str) -> String {
 }
 
 /// What expressions see: an object with `event`, `inputs`, `steps` and so on.
-pub(super) struct Scope(pub Value);
+pub(super) struct Scope {
+    values: Value,
+    for_jinja: OnceLock<minijinja::Value>,
+    /// By the templates of one step together.
+    fuel_spent: AtomicU64,
+}
 
 impl Scope {
+    pub(super) fn new(values: Value) -> Self {
+        Self {
+            values,
+            for_jinja: OnceLock::new(),
+            fuel_spent: AtomicU64::new(0),
+        }
+    }
+
+    pub(super) fn values(&self) -> &Value {
+        &self.values
+    }
+
+    pub(super) fn set_secrets(&mut self, secrets: Value) {
+        self.values["secrets"] = secrets;
+        self.for_jinja.take();
+    }
+
+    pub(super) fn finish_step(&mut self, name: &str, output: Value) {
+        self.values["steps"][name] = output;
+        *self = Self::new(self.values.take());
+    }
+
     fn for_jinja(&self) -> minijinja::Value {
-        Serde(&self.0).into()
+        self.for_jinja
+            .get_or_init(|| Serde(&self.values).into())
+            .clone()
     }
 
     /// JSON whose texts are templates.
@@ -87,12 +117,30 @@ impl Template {
     }
 
     fn render(&self, jinja: &Environment<'_>, scope: &Scope) -> Result<String> {
+        if scope.fuel_spent.load(Relaxed) > dialect::FUEL {
+            return Err(self.failed(&ErrorKind::OutOfFuel.into()));
+        }
         let mut text = Bounded(Vec::new());
-        let template = jinja.template_from_str(&self.0);
-        let rendered = template.and_then(|it| {
-            it.render_captured_to(scope.for_jinja(), &mut text)
-                .map(drop)
+        let rendered = jinja.template_from_str(&self.0).and_then(|template| {
+            let rendered = template.render_captured_to(scope.for_jinja(), &mut text)?;
+            Ok(rendered.state().fuel_levels().map_or(0, |(spent, _)| spent))
         });
+        // A list that is printed is charged for its items only.
+        let spent = rendered
+            .as_ref()
+            .map_or(0, |spent| *spent)
+            .max(text.0.len() as u64 / 64);
+        let is_exhausted = rendered
+            .as_ref()
+            .is_err_and(|why| why.kind() == ErrorKind::OutOfFuel);
+        scope.fuel_spent.fetch_add(
+            if is_exhausted {
+                dialect::FUEL + 1
+            } else {
+                spent
+            },
+            Relaxed,
+        );
         rendered.map_err(|why| self.failed(&why))?;
         Ok(String::from_utf8_lossy(&text.0).into_owned())
     }

@@ -13,12 +13,10 @@ use tokio_util::task::AbortOnDropHandle;
 use super::catalog::{AHEAD_MAX, Enabled};
 use super::definition::stem;
 use super::run::{Run, causes_of, tick_entry};
+use crate::drafts::fork_of;
 use crate::event;
 use crate::ground::{Ground, encode, rfc3339};
 use crate::subscription::{Position, open_feed};
-
-/// In the path of the fork that a `run` step works in. What it does there counts when it is merged.
-const SANDBOX: &str = ".run-sb-";
 
 pub(super) struct Triggers {
     ground: Arc<Ground>,
@@ -39,6 +37,17 @@ struct Reader {
     batches: mpsc::Receiver<Result<FeedBatch>>,
     /// With the places of its next record, and of the next change of that.
     current: Option<(FeedBatch, usize, usize)>,
+}
+
+impl Reader {
+    fn take_what_has_come(&mut self) -> Result<()> {
+        if self.current.is_none()
+            && let Ok(batch) = self.batches.try_recv()
+        {
+            self.current = Some((batch?, 0, 0));
+        }
+        Ok(())
+    }
 }
 
 impl Triggers {
@@ -203,6 +212,19 @@ impl Triggers {
         }
     }
 
+    /// The time of the oldest change that waits, if one does.
+    pub(super) fn behind_since(&mut self) -> Result<Option<i64>> {
+        let Some(reader) = &mut self.reader else {
+            return Ok(None);
+        };
+        reader.take_what_has_come()?;
+        let first = reader
+            .current
+            .as_ref()
+            .and_then(|(batch, ..)| batch.records().first());
+        Ok(first.map(|record| record.time.0))
+    }
+
     /// May be dropped at will.
     pub(super) async fn wait_for_changes(&mut self) -> Result<()> {
         let Some(reader) = &mut self.reader else {
@@ -224,6 +246,7 @@ impl Triggers {
         let Some(reader) = &mut self.reader else {
             return Ok(None);
         };
+        reader.take_what_has_come()?;
         let Some((batch, record_at, change_at)) = reader.current.take() else {
             return Ok(None);
         };
@@ -239,7 +262,7 @@ impl Triggers {
         for enabled in &self.watching {
             if record.revision.0 > enabled.how.since.0
                 && enabled.definition.is_near(change)
-                && !change.path.contains(SANDBOX)
+                && fork_of(&change.path).is_none()
             {
                 runs.extend(self.of_change(enabled, record, change).await?);
             }

@@ -15,6 +15,7 @@ use crate::{event, yaml};
 
 /// So many of the newest commits are looked at for one that would start it.
 const LOOKED_AT: usize = 1_000;
+const TOLD_BYTES_MAX: usize = 4 << 20;
 
 impl Workflows {
     /// Changes and sends nothing.
@@ -39,13 +40,10 @@ impl Workflows {
             (run.state, run.reason) = (RunState::Refused, Some("its `if` does not hold".into()));
             return Ok(run.told(0, steps));
         }
-        scope.0["secrets"] = workflow
-            .source
-            .secrets
-            .iter()
-            .map(|name| (name.clone(), json!("***")))
-            .collect();
+        let secrets = workflow.source.secrets.iter();
+        scope.set_secrets(secrets.map(|name| (name.clone(), json!("***"))).collect());
         run.state = RunState::Succeeded;
+        let mut bytes = 0;
         for (place, step) in workflow.source.steps.iter().enumerate() {
             // A condition may ask for what a step would only have answered.
             let (state, output) = if step
@@ -69,7 +67,13 @@ impl Workflows {
                 (StepState::Planned, planned(&step.action, &scope)?)
             };
             if state == StepState::Done {
-                scope.0["steps"][&step.name] = output.clone();
+                scope.finish_step(&step.name, output.clone());
+            }
+            bytes += output.to_string().len();
+            if bytes > TOLD_BYTES_MAX {
+                return Err(Error::limit(
+                    "what its steps would do takes more than 4 MiB to tell",
+                ));
             }
             steps.push((
                 step.name.clone(),

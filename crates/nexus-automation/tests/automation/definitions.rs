@@ -6,7 +6,7 @@ use nexus_api::{
 use nexus_fs::WriteOptions;
 use serde_json::json;
 
-use crate::world::{World, assert_says};
+use crate::world::{World, answer, assert_says};
 
 const PATH: &str = "/.nexus/workflows/w.yaml";
 const STEP: &str = "steps: [{write: {path: a, content: b}}]";
@@ -28,12 +28,21 @@ fn wrong() -> Vec<(String, &'static [&'static str])> {
         (on("after: w"), &["in a circle"]),
         (step("write: {path: '{{ a', content: b}"), &["no template", "line: 3"]),
         (step("{if: '{{ a }} ==', tag: {add: a}}"), &["no condition of CEL"]),
-        (step("{if: 'a.all(x, a.all(y, true))', tag: {add: a}}"), &["one of all"]),
+        (step("{if: 'a.all(x, a.all(y, true))', tag: {add: a}}"), &["none of all"]),
         (step(&format!("{{if: '{}1{}', tag: {{add: a}}}}", "(".repeat(200), ")".repeat(200))), &["no condition"]),
         (step("{tag: {add: a}, move: {to: b}}"), &["exactly one of"]),
         (step("{name: a-b, tag: {add: a}}"), &["steps.NAME"]),
         (step("run: 'cat {{ event.path }}'"), &["give it by `env`"]),
         (step(&format!("{{if: {}1, run: a}}", "1+".repeat(240))), &["Recursion limit"]),
+        (step("{if: always(), tag: {add: a}}"), &["continue_on_error"]),
+        (step("tag: {add: '${{ event.actor }}'}"), &["without `$`"]),
+        (step(&format!("tag: {{add: '{{%if a%}}{}{{%endif%}}'}}", "{%elif a%}".repeat(2_000))), &["50 statements"]),
+        (on("files: [a, '!a/b']"), &["under `ignore`"]),
+        (on("cron: */5 * * * *"), &["in quotes"]),
+        (on("cron: 0 0 30 2 *"), &["no time to come"]),
+        (on("schedule: x"), &["nearest is `cron`"]),
+        (format!("on: push\n{STEP}"), &["like `manual: true`"]),
+        (format!("description: &a {}\ninputs: {{a: {{default: [{}]}}}}\n{}", "x".repeat(15_000), "*a,".repeat(80), on("manual:")), &["budget"]),
         (step("run: make"), &["`run` steps are off"]),
         (format!("secrets: token\n{}", on("manual:")), &["no such credential"]),
         ("on: [\n".into(), &["line"]),
@@ -234,4 +243,60 @@ async fn a_test_tells_what_a_past_change_would_have_started_and_does_nothing() {
     }
     assert_eq!(world.admin.revision().await.unwrap(), before);
     assert!(world.outside().heard.lock().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn many_templates_of_one_step_are_bounded_together() {
+    let world = World::new().await;
+    let step = json!({ "http": { "url": "http://a/", "json": vec!["{{ '%3000000s' | format('') }}"; 600] } });
+    world
+        .enable("w", &format!("on: {{manual: true}}\nsteps: [{step}]"))
+        .await;
+    assert!(
+        world
+            .run("w")
+            .await
+            .reason
+            .unwrap()
+            .contains("it does too much")
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn json_too_deep_to_be_read_back_stays_a_text() {
+    let (world, deep) = (World::new().await, "[".repeat(127) + &"]".repeat(127));
+    let said = deep.clone();
+    world.outside().answers(move |_| answer(200, &said));
+    let text = "
+on: {manual: true, webhook: true}
+inputs: {a: {type: array, default: [true]}}
+steps: [{http: {url: 'http://a/'}}, {write: {path: a, content: '{{ inputs }} {{ event.body | length }}'}}]";
+    let address = world.enable("w", text).await.address.unwrap();
+    let workflows = &world.automation.workflows;
+    let id = workflows
+        .trigger(&address["/triggers/".len()..], deep.as_bytes(), None)
+        .await
+        .unwrap();
+    assert_eq!(
+        workflows.get(&world.admin, id, 1_000).await.unwrap().state,
+        RunState::Succeeded
+    );
+    assert_eq!(world.read("/a").await, "{\"a\":[true]} 254");
+    let ask = ask!(RunWorkflow {
+        workflow: "w".into(),
+        inputs: Some(json!({ "a": deep }))
+    });
+    assert_says(workflows.run(&world.admin, ask).await, "64 deep");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_name_that_is_not_there_is_an_error() {
+    let world = World::new().await;
+    world
+        .enable(
+            "w",
+            "on: {manual: true}\nsteps: [{write: {path: a, content: 'x {{ event.nmae }}'}}]",
+        )
+        .await;
+    assert!(world.run("w").await.reason.unwrap().contains("undefined"));
 }

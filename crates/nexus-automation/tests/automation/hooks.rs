@@ -354,3 +354,34 @@ async fn a_component_that_was_exchanged_is_not_run() {
     );
     world.write("/ann/a", "x").await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_file_that_another_is_moved_over_is_deleted() {
+    let world = World::new().await;
+    world.write("/keep/a", "old").await;
+    world.write("/new", "new").await;
+    world
+        .outside()
+        .answers(|_| answer(200, r#"{"refuse": "it stays"}"#));
+    add(
+        &world,
+        "guard",
+        "delete",
+        ask!(AddHook {
+            paths: vec!["/keep".into()]
+        }),
+    )
+    .await;
+    assert_says(
+        world
+            .admin
+            .rename("/new", "/keep/a", MoveOptions::default())
+            .await,
+        "it stays",
+    );
+    world
+        .admin
+        .rename("/new", "/keep/b", MoveOptions::default())
+        .await
+        .unwrap();
+}

@@ -127,6 +127,7 @@ async fn who_starts_a_run_sees_its_outputs_and_not_its_steps() {
     );
     assert_says(workflows.get(&bob, run.id, 0).await, "no run 1");
     assert_says(workflows.cancel(&bob, run.id).await, "no run 1");
+    assert_says(workflows.retry(&ann, 2).await, "start a new one");
     assert_eq!(
         (
             workflows.tools(&ann).await.len(),

@@ -415,3 +415,61 @@ async fn the_oldest_runs_are_forgotten() {
     );
     assert_eq!(world.start(first(), "w").await.id, 10_202);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_file_settles_only_once_it_is_closed_and_still_there() {
+    let world = World::new().await;
+    world
+        .enable(
+            "w",
+            &format!(
+                "on: {{files: {{paths: in, settle: 1s}}}}\nsteps: [{}]",
+                logs("{{ event.size }}")
+            ),
+        )
+        .await;
+    world.write("/in/slow", "").await;
+    world.write("/in/gone", "").await;
+    world
+        .admin
+        .remove("/in/gone", nexus_fs::RemoveOptions::default())
+        .await
+        .unwrap();
+    let ino = world.admin.stat("/in/slow", At::Latest).await.unwrap().ino;
+    let file = world
+        .admin
+        .open_handle(ino, nexus_fs::OpenMode::ReadWrite)
+        .await
+        .unwrap();
+    pass(10).await;
+    file.write(0, "whole".into()).await.unwrap();
+    file.close().await.unwrap();
+    pass(3).await;
+    assert_eq!(
+        (world.states().await, world.read("/log").await),
+        (vec![Succeeded, Cancelled], "5 ".into())
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_run_outlasts_the_disabling_of_its_workflow() {
+    let world = World::new().await;
+    let text = format!(
+        "on: {{files: {{paths: in, settle: 1h}}}}\nsteps: [{}]",
+        logs("x")
+    );
+    world.enable("w", &text).await;
+    for number in 0..900 {
+        world.write(&format!("/in/{number}"), "").await;
+    }
+    pass(1).await;
+    world
+        .automation
+        .workflows
+        .disable(&world.admin, "w")
+        .await
+        .unwrap();
+    world.enable("w", &text).await;
+    pass(1).await;
+    assert_eq!(world.states().await, [Cancelled; 900]);
+}

@@ -26,10 +26,10 @@ enum Action {
     /// Keep one, or replace it
     #[command(alias = "add")]
     Set {
-        /// What addresses call it
+        /// What addresses and workflows call it
         name: String,
         /// Lines with AWS_ACCESS_KEY_ID= and AWS_SECRET_ACCESS_KEY=, or AZURE_STORAGE_KEY= or
-        /// AZURE_STORAGE_SAS_TOKEN=, or the key of a service account of Google; - is standard input
+        /// AZURE_STORAGE_SAS_TOKEN=, or the key of a service account of Google, or any secret for a workflow; - is standard input
         #[arg(default_value = "-")]
         file: PathBuf,
     },

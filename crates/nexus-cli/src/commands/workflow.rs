@@ -337,13 +337,14 @@ fn show(app: &mut App, run: &WorkflowRun) -> Result<()> {
                 step.name
             ));
         }
-        let last = run.failures.last().filter(|_| run.ended.is_none());
-        lines.extend(last.map(|failure| {
-            format!(
-                "  {:<7}  {:<12}  {}",
-                "failing", failure.step, failure.error
-            )
-        }));
+        let last = run
+            .failures
+            .last()
+            .filter(|_| run.state != RunState::Succeeded);
+        if let Some(failure) = last {
+            let told = format!("{:<7}  {:<12}  {}", "failed", failure.step, failure.error);
+            lines.extend(told.lines().map(|line| format!("  {line}")));
+        }
         lines.extend(fields(&run.outputs));
         lines
             .iter()
@@ -379,7 +380,10 @@ async fn logs(app: &mut App, client: &Client, id: u64, follow: bool) -> Result<(
                 failure.time,
                 &failure.step,
                 json::of(failure),
-                vec![format!("failed: {}", failure.error)],
+                format!("failed: {}", failure.error)
+                    .lines()
+                    .map(str::to_owned)
+                    .collect::<Vec<_>>(),
             )
         });
         let mut new: Vec<_> = steps

@@ -4,6 +4,7 @@ use axum::extract::{Path, Request, State};
 use axum::routing::post;
 use axum::{Json, Router};
 use http::StatusCode;
+use nexus_kernel::Error;
 use serde_json::{Value, json};
 
 use super::extract::whole_body;
@@ -27,7 +28,13 @@ async fn trigger(
         .into_iter()
         .find(|name| request.headers().contains_key(*name));
     let key = named(request.headers(), given.unwrap_or(KEYS[0]))?.map(str::to_owned);
-    let body = whole_body(request, &shared).await?;
+    let too_long = |why| {
+        Error::limit(
+            "the body has more than 16 KiB, or broke off; write a large one to a file instead",
+        )
+        .because(why)
+    };
+    let body = whole_body(request, &shared).await.map_err(too_long)?;
     shared.admit()?;
     let workflows = &shared.services.automation()?.workflows;
     let run = shared

@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures::StreamExt;
 use nexus_api::{Delegate, ROOT_ZONE, ask};
 use nexus_automation::{Ran, Sandbox};
-use nexus_fs::Session;
+use nexus_fs::{GlobQuery, RemoveOptions, Session};
 use nexus_kernel::{Error, Result};
 use nexus_service_api::{Context, Rights};
 use tokio_util::sync::CancellationToken;
@@ -57,6 +58,7 @@ async fn run(
     timeout: Duration,
 ) -> Result<Ran> {
     let (sandboxes, keys, ttl) = (offered(shared)?, &shared.app.keys, timeout + SPARE);
+    clear_leftovers(&sandboxes, &shared.files(owner.clone()), directory).await;
     let until = shared.app.clock.now().plus_nanos(ttl.as_nanos() as i64);
     let delegation = ask!(Delegate {
         agent: "workflow".into(),
@@ -107,4 +109,25 @@ async fn run(
         fork,
         hold,
     })
+}
+
+/// Removes the forks that a node has left there when it was killed. A sandbox is known before its fork is made.
+async fn clear_leftovers(sandboxes: &Sandboxes, files: &Session, directory: &str) {
+    let query = GlobQuery {
+        pattern: format!(".run-sb-{}", "[0-9a-f]".repeat(16)),
+        path: directory.into(),
+        ..GlobQuery::default()
+    };
+    let whole = RemoveOptions {
+        recursive: true,
+        ..RemoveOptions::default()
+    };
+    let mut forks = files.glob(query);
+    while let Some(Ok(fork)) = forks.next().await {
+        let id = fork.path.rsplit(".run-").next().unwrap_or_default();
+        let is_left = !sandboxes.all.lock().contains_key(id);
+        if is_left && let Err(error) = files.remove(&fork.path, whole).await {
+            tracing::debug!(%error, "the fork of an earlier sandbox stays");
+        }
+    }
 }

@@ -6,6 +6,7 @@ use nexus_kernel::{Durability, Error, Result};
 use super::Tx;
 use crate::intercept::{Intent, Interceptor};
 use crate::log::ChangeKind;
+use crate::path;
 use crate::records::{ChangeRecord, place};
 
 impl Tx<'_> {
@@ -20,6 +21,12 @@ impl Tx<'_> {
             let Some(mut intent) = self.intent_of(&self.changes[at]) else {
                 continue;
             };
+            if let Some(removal) = self.removal_by(&self.changes[at]) {
+                if interceptor.has_a_say(&removal) {
+                    interceptor.before(removal.clone()).await?;
+                }
+                intents.push(removal);
+            }
             if interceptor.has_a_say(&intent) {
                 let mut asked = intent.clone();
                 asked.call.content = self.content_of(at).await?;
@@ -48,6 +55,18 @@ impl Tx<'_> {
         intent.call.old_path.clone_from(&change.old_path);
         intent.is_of_a_tree = kind.is_of_a_tree();
         Some(intent)
+    }
+
+    /// The log has no change for a file that another is moved or copied over.
+    fn removal_by(&self, change: &ChangeRecord) -> Option<Intent> {
+        change.old_path.as_ref()?;
+        let name = (change.parent, path::split(&change.path)?.1.to_owned());
+        let replaced = self.stored_name(&name)?.0.ino;
+        let size = self
+            .stored_inode(replaced)
+            .map_or(0, |(record, _)| record.size);
+        let is_on_record = self.changes.iter().any(|other| other.ino == replaced);
+        (!is_on_record).then(|| self.caller.intent("delete", &change.path, size))
     }
 
     /// None of what is in chunks, whose list is not stored yet, or is replaced in the same commit.

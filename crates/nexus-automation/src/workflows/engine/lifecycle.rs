@@ -6,23 +6,23 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use nexus_api::RunState;
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Kind, Result};
 use serde_json::{Value, json};
 use tokio::task::{Id, JoinError};
 
 use super::{Engine, OPEN_MAX};
-use crate::ground::{decode, encode, later};
+use crate::ground::{beginning, decode, encode, later};
 use crate::workflows::catalog::Enabled;
-use crate::workflows::definition::{Definition, Policy};
+use crate::workflows::definition::{ARRIVALS, BURST_MAX, Definition, Policy};
 use crate::workflows::run::{ENDED, Failure, OPEN, Run, entry};
 use crate::workflows::runner::Outcome;
 
 /// A run with so many workflows among its causes is refused.
 const DEPTH_MAX: usize = 8;
-/// Changes that never stop have a run after this time, unless the pause that is asked for is longer.
-const BURST_MAX: Duration = Duration::from_hours(1);
 const BURST_PATHS_MAX: usize = 100;
-const FAILURES_KEPT: usize = 10;
+const BURST_PATH_BYTES_MAX: usize = 500;
+const REASON_BYTES_MAX: usize = 1_000;
+const FAILURES_KEPT: usize = 5;
 const GROUP_BYTES_MAX: usize = 1_000;
 
 impl Engine {
@@ -30,7 +30,7 @@ impl Engine {
         self.workshop
             .catalog
             .get(&run.workflow)
-            .filter(|enabled| enabled.how.owner == run.owner)
+            .filter(|enabled| enabled.how.id == run.enabling)
     }
 
     pub(super) fn offer_all(&mut self, runs: Vec<Run>) {
@@ -57,8 +57,12 @@ impl Engine {
                 "workflows have started each other {DEPTH_MAX} times in a row, which looks like a circle: {}",
                 run.chain().join(" > ")
             )),
+            // Only the ends of other runs come to this.
+            Ok(true) if self.open.len() >= 2 * OPEN_MAX => {
+                Some("too many runs of this zone had not ended".to_owned())
+            }
             Ok(true) => None,
-            Err(why) => Some(why.to_string()),
+            Err(why) => Some(beginning(&why.to_string(), REASON_BYTES_MAX).to_owned()),
         };
         if refusal.is_none()
             && let Some(gathering) = self.gather(&mut run, workflow)
@@ -89,7 +93,7 @@ impl Engine {
         let pause = files.debounce.or(files.settle)?.0;
         let burst = format!(
             "{}\0{}",
-            workflow.path,
+            new.enabling,
             if files.settle.is_some() {
                 &path
             } else {
@@ -108,10 +112,11 @@ impl Engine {
             return None;
         };
         let mut before = std::mem::replace(&mut run.event, new.event.take());
-        if let Some(paths) = before["paths"]
-            .as_array_mut()
-            .filter(|paths| paths.len() < BURST_PATHS_MAX && !paths.contains(&path))
-        {
+        if let Some(paths) = before["paths"].as_array_mut().filter(|paths| {
+            paths.len() < BURST_PATHS_MAX
+                && path.to_string().len() <= BURST_PATH_BYTES_MAX
+                && !paths.contains(&path)
+        }) {
             paths.push(path);
         }
         run.event["count"] = json!(before["count"].as_u64().unwrap_or(0) + 1);
@@ -120,23 +125,59 @@ impl Engine {
         if new.causes.len() > run.causes.len() {
             run.causes = std::mem::take(&mut new.causes);
         }
-        let latest = later(run.created, BURST_MAX.max(pause));
+        let latest = later(run.created, BURST_MAX);
         self.queue.wait(id, run, due.min(latest));
         self.changed.insert(id);
         Some(id)
     }
 
     /// Its time has come.
-    pub(super) fn wake(&mut self, id: u64) {
-        let Some(run) = self.open.get_mut(&id) else {
+    pub(super) async fn wake(&mut self, id: u64) {
+        let Some(run) = self.open.get(&id) else {
             return;
         };
+        let (unsettled, latest) = (self.unsettled(run).await, later(run.created, BURST_MAX));
+        let (run, now) = (
+            self.open.get_mut(&id).expect("it is open"),
+            self.ground.now(),
+        );
+        match unsettled {
+            Ok(Some(pause)) if now < latest => return self.queue.wait(id, run, later(now, pause)),
+            Err(why) if why.kind() == Kind::NotFound => {
+                return self.end(
+                    id,
+                    RunState::Cancelled,
+                    Some("its file went before it had settled".into()),
+                );
+            }
+            _ => {}
+        }
         run.due = None;
         self.changed.insert(id);
         match run.state {
             RunState::Running => self.queue.ready(id, run),
             _ => self.enqueue(id),
         }
+    }
+
+    /// How much longer a file that has arrived has to settle, since somebody has it open to write it.
+    async fn unsettled(&self, run: &Run) -> Result<Option<Duration>> {
+        let has_arrived = ARRIVALS
+            .iter()
+            .any(|kind| run.event["kind"] == kind.as_str());
+        let enabled = self
+            .enabled(run)
+            .filter(|_| has_arrived && run.burst.is_some());
+        let Some(pause) = enabled.and_then(|it| it.definition.source.on.files.settle) else {
+            return Ok(None);
+        };
+        let path = run.event["path"].as_str().unwrap_or_default();
+        Ok(self
+            .ground
+            .system()
+            .is_being_written(path)
+            .await?
+            .then_some(pause.0))
     }
 
     fn enqueue(&mut self, id: u64) {
@@ -224,7 +265,10 @@ impl Engine {
                 error,
                 again_after,
             } => {
-                let reason = format!("the step `{step}` failed: {error}");
+                let reason = format!(
+                    "the step `{step}` failed: {}",
+                    error.lines().next().unwrap_or_default()
+                );
                 run.failures
                     .drain(..run.failures.len().saturating_sub(FAILURES_KEPT - 1));
                 run.failures.push(Failure {
@@ -276,8 +320,10 @@ impl Engine {
             );
         }
         self.edits.remove(&entry(OPEN, id));
-        self.edits
-            .put(&entry(ENDED, self.progress.ended), encode(&(id, &run.key)));
+        self.edits.put(
+            &entry(ENDED, self.progress.ended),
+            encode(&(id, &run.key, self.ground.now())),
+        );
         (run.state, run.reason, run.due) = (state, reason, None);
         run.ended = Some((self.ground.now(), self.progress.ended));
         self.progress.ended += 1;
@@ -342,8 +388,13 @@ impl Engine {
                 "only a run that has failed or was cancelled goes on",
             ));
         };
-        self.enabled(&run)
-            .ok_or_else(|| Error::conflict(DISABLED))?;
+        let enabled = self
+            .workshop
+            .catalog
+            .get(&run.workflow)
+            .filter(|enabled| enabled.how.owner == run.owner);
+        run.enabling
+            .clone_from(&enabled.ok_or_else(|| Error::conflict(DISABLED))?.how.id);
         (run.reason, run.tries) = (None, None);
         self.edits.remove(&entry(ENDED, number));
         self.edits.put(&entry(OPEN, id), Bytes::new());
@@ -354,27 +405,33 @@ impl Engine {
         Ok(id)
     }
 
+    pub(super) fn find_orphans(&mut self) {
+        let orphans = self
+            .open
+            .iter()
+            .filter(|(_, run)| self.enabled(run).is_none());
+        self.orphans = orphans.map(|(id, _)| *id).collect();
+        // Those at work are taken first.
+        self.orphans.sort_by_key(|id| self.at_work.contains_key(id));
+    }
+
+    pub(super) fn disown(&mut self, id: u64) {
+        if self
+            .open
+            .get(&id)
+            .is_some_and(|run| self.enabled(run).is_none())
+        {
+            self.end(id, RunState::Cancelled, Some(DISABLED.into()));
+        }
+    }
+
     pub(super) async fn follow_change(&mut self, path: &str) -> Result<()> {
         self.triggers.remove(path);
         match self.workshop.catalog.get(path) {
             Some(enabled) => self.triggers.add(enabled).await?,
             None => self.edits.remove(&crate::workflows::run::tick_entry(path)),
         }
-        let orphans = self
-            .open
-            .iter()
-            .filter(|(_, run)| run.workflow == path && self.enabled(run).is_none());
-        let orphans: Vec<_> = orphans.map(|(id, _)| *id).collect();
-        // As many as a commit holds; the others end when their turn comes.
-        let (at_work, others): (Vec<_>, Vec<_>) = orphans
-            .into_iter()
-            .partition(|id| self.at_work.contains_key(id));
-        for id in at_work
-            .into_iter()
-            .chain(others.into_iter().take(super::TURN_RUNS_MAX))
-        {
-            self.end(id, RunState::Cancelled, Some(DISABLED.into()));
-        }
+        self.find_orphans();
         self.triggers.read_on(self.progress.position).await
     }
 }
@@ -393,7 +450,7 @@ fn group_of(id: u64, run: &Run, workflow: &Definition) -> Result<Option<String>>
                         "{}\0{}\0{}",
                         workflow.directory,
                         run.owner.actor,
-                        crate::ground::beginning(&name, GROUP_BYTES_MAX)
+                        beginning(&name, GROUP_BYTES_MAX)
                     ))
                 }
                 None => whole(),
