@@ -57,8 +57,16 @@ impl Exporters {
 
     fn follow(&self, name: &str, exporter: Arc<Exporter>) {
         let ground = Arc::clone(&self.ground);
-        self.tasks.start(name, move |status| {
-            export(Arc::clone(&ground), Arc::clone(&exporter), status)
+        self.tasks.start(name, move |shift| {
+            let (ground, exporter) = (Arc::clone(&ground), Arc::clone(&exporter));
+            async move {
+                let exporting = export(&ground, &exporter, &shift.status);
+                shift
+                    .stop
+                    .run_until_cancelled(exporting)
+                    .await
+                    .unwrap_or(Ok(()))
+            }
         });
     }
 
@@ -134,17 +142,13 @@ async fn connect(ground: &Ground, url: &str) -> Result<Arc<dyn Topic>> {
     brokers.connect(url).await
 }
 
-async fn export(
-    ground: Arc<Ground>,
-    exporter: Arc<Exporter>,
-    status: Arc<Mutex<Status>>,
-) -> Result<()> {
-    let (journal, Exporter(of)) = (ground.zone.journal(), &*exporter);
+async fn export(ground: &Arc<Ground>, exporter: &Exporter, status: &Mutex<Status>) -> Result<()> {
+    let (journal, Exporter(of)) = (ground.zone.journal(), exporter);
     let stored = journal.get(&exporter.entry()).await?;
     let mut stored = stored.map_or(Ok(Position::after(of.since)), |entry| decode(&entry))?;
     status.lock().revision = Some(stored.revision());
-    let topic = connect(&ground, &of.url).await?;
-    let mut events = Events::open(&ground, of, stored, &status).await?;
+    let topic = connect(ground, &of.url).await?;
+    let mut events = Events::open(ground, of, stored, status).await?;
     loop {
         let (position, has_sent) = match events.fill(Duration::from_secs(5)).await? {
             Some(idle) => (idle, false),

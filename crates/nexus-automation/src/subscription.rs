@@ -10,6 +10,7 @@ use nexus_kernel::{Error, Kind, Result, Revision};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::event;
@@ -18,6 +19,8 @@ use crate::workflows::causes_of;
 
 /// Where nothing is to be sent, the position is stored after so many commits.
 const STORED_EVERY: u64 = 10_000;
+/// For saving how far it has come.
+const STOPS_WITHIN: Duration = Duration::from_secs(2);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
 /// Who wants which changes where.
@@ -191,59 +194,81 @@ pub(crate) struct Tasks(Mutex<HashMap<String, Task>>);
 
 struct Task {
     handle: AbortOnDropHandle<()>,
-    status: Arc<Mutex<Status>>,
+    shift: Arc<Shift>,
+}
+
+/// What a task has in common with whoever started it.
+#[derive(Default)]
+pub(crate) struct Shift {
+    pub status: Mutex<Status>,
+    pub stop: CancellationToken,
 }
 
 impl Tasks {
     /// Has `work` done until it ends well. After an error it begins again from what is stored.
-    pub(crate) fn start<F>(
-        &self,
-        name: &str,
-        work: impl Fn(Arc<Mutex<Status>>) -> F + Send + 'static,
-    ) where
+    pub(crate) fn start<F>(&self, name: &str, work: impl Fn(Arc<Shift>) -> F + Send + 'static)
+    where
         F: Future<Output = Result<()>> + Send,
     {
-        let status = Arc::<Mutex<Status>>::default();
-        let (shown, subscription) = (Arc::clone(&status), name.to_owned());
+        let shift = Arc::<Shift>::default();
+        let (own, subscription) = (Arc::clone(&shift), name.to_owned());
         let handle = AbortOnDropHandle::new(tokio::spawn(async move {
             let mut pause = Duration::ZERO;
-            loop {
-                let Err(error) = work(Arc::clone(&shown)).await else {
+            while !own.stop.is_cancelled() {
+                let Err(error) = work(Arc::clone(&own)).await else {
                     return;
                 };
-                if shown.lock().problem.replace(error.to_string()).is_none() {
+                if own
+                    .status
+                    .lock()
+                    .problem
+                    .replace(error.to_string())
+                    .is_none()
+                {
                     tracing::warn!(%error, subscription, "nothing is sent for now");
                     pause = Duration::from_millis(100);
                 }
-                tokio::time::sleep(pause).await;
+                own.stop
+                    .run_until_cancelled(tokio::time::sleep(pause))
+                    .await;
                 pause = (pause * 2).min(PAUSE_MAX);
             }
         }));
         self.0
             .lock()
-            .insert(name.to_owned(), Task { handle, status });
+            .insert(name.to_owned(), Task { handle, shift });
     }
 
     pub(crate) fn status(&self, name: &str) -> Status {
         self.0
             .lock()
             .get(name)
-            .map(|task| task.status.lock().clone())
+            .map(|task| task.shift.status.lock().clone())
             .unwrap_or_default()
     }
 
     pub(crate) async fn stop(&self, name: &str) {
         let task = self.0.lock().remove(name);
         if let Some(task) = task {
-            task.handle.abort();
-            drop(task.handle.await);
+            task.stop().await;
         }
     }
 
     pub(crate) async fn stop_all(&self) {
-        let names: Vec<_> = self.0.lock().keys().cloned().collect();
-        for name in names {
-            self.stop(&name).await;
+        let all = std::mem::take(&mut *self.0.lock());
+        futures::future::join_all(all.into_values().map(Task::stop)).await;
+    }
+}
+
+impl Task {
+    async fn stop(mut self) {
+        self.shift.stop.cancel();
+        if tokio::time::timeout(STOPS_WITHIN, &mut self.handle)
+            .await
+            .is_err()
+        {
+            self.handle.abort();
+            drop(self.handle.await);
         }
     }
 }

@@ -74,8 +74,8 @@ impl Webhooks {
 
     fn follow(&self, name: &str, webhook: Arc<Webhook>) {
         let ground = Arc::clone(&self.ground);
-        self.tasks.start(name, move |status| {
-            courier::deliver(Arc::clone(&ground), Arc::clone(&webhook), status)
+        self.tasks.start(name, move |shift| {
+            courier::deliver(Arc::clone(&ground), Arc::clone(&webhook), shift)
         });
     }
 

@@ -22,6 +22,8 @@ pub struct PathPattern {
     /// The directory that the components are relative to; empty for the root.
     base: String,
     whole: Regex,
+    /// What every match begins with, which is far quicker to rule out by.
+    beginning: String,
     components: Vec<Component>,
     /// The path that is written like it.
     path: String,
@@ -79,6 +81,7 @@ impl PathPattern {
         Ok(Self {
             base: String::new(),
             whole: compiled(&below_root)?,
+            beginning: path.to_owned(),
             components: names.map(Component::Literal).collect(),
             path: path.to_owned(),
             with_trees: false,
@@ -112,20 +115,23 @@ impl PathPattern {
             return Err(refused(error));
         }
         let components = wanted.iter().map(|part| component(part));
-        Ok(Self {
+        let mut pattern = Self {
             base: base.to_owned(),
+            beginning: String::new(),
             whole: compiled(&wanted.join(&Token::Slash)).map_err(refused)?,
             components: components.collect::<Result<_>>().map_err(refused)?,
             path,
             with_trees: false,
-        })
+        };
+        pattern.beginning = pattern.base_dir();
+        Ok(pattern)
     }
 
     /// Whether an absolute, normalised path matches.
     #[must_use]
     pub fn matches(&self, path: &str) -> bool {
-        self.relative(path)
-            .is_some_and(|path| !path.is_empty() && self.whole.is_match(path))
+        let fits = |below: &str| !below.is_empty() && self.whole.is_match(below);
+        path.starts_with(&self.beginning) && self.relative(path).is_some_and(fits)
             || self.is_in_tree(path)
     }
 

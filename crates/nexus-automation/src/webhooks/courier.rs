@@ -6,17 +6,16 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, UNIX_EPOCH};
 
 use nexus_api::DeliveryState;
-use nexus_fs::JournalEdits;
-use nexus_kernel::{Durability, Result};
+use nexus_kernel::Result;
 use nexus_service_api::HttpAnswer;
 use parking_lot::Mutex;
 
 use super::Webhook;
-use super::ledger::{Attempt, Delivery, Ledger, message_id};
+use super::ledger::{Attempt, Delivery, Ledger, Which, message_id};
 use crate::drafts::fork_of;
 use crate::ground::{Ground, Share, encode, later};
 use crate::signing::Letter;
-use crate::subscription::{Events, Status};
+use crate::subscription::{Events, Shift, Status};
 
 /// The pauses between attempts, as Standard Webhooks gives them under "Retries".
 const PAUSES: [Duration; 9] = [
@@ -38,30 +37,44 @@ const ANSWER_BYTES_MAX: usize = 256;
 const IDLE: Duration = Duration::from_secs(5);
 const GONE: u16 = 410;
 
-/// Until the webhook is switched off.
+/// Until the webhook is switched off, or is to stop.
 pub(super) async fn deliver(
     ground: Arc<Ground>,
     webhook: Arc<Webhook>,
-    status: Arc<Mutex<Status>>,
+    shift: Arc<Shift>,
 ) -> Result<()> {
     let mut ledger = Ledger::open(&ground, &webhook.of).await?;
-    let mut stored = ledger.progress.position;
-    let mut events = Events::open(&ground, &webhook.of, stored, &status).await?;
-    let mut pending = Share::of(&ground, |counts| &counts.deliveries_pending);
+    let sending = send_all(&ground, &webhook, &mut ledger, &shift.status);
+    let ended = shift.stop.run_until_cancelled(sending).await;
+    ledger.save().await?;
+    ended.unwrap_or(Ok(()))
+}
+
+async fn send_all(
+    ground: &Arc<Ground>,
+    webhook: &Webhook,
+    ledger: &mut Ledger,
+    status: &Mutex<Status>,
+) -> Result<()> {
+    let mut events = Events::open(ground, &webhook.of, ledger.progress.position, status).await?;
+    let mut pending = Share::of(ground, |counts| &counts.deliveries_pending);
     loop {
+        let until_saved = ledger.save_in_time().await?;
         ledger.show(&mut status.lock());
         pending.set(ledger.due.len());
         if ledger.progress.off.is_some() {
             return Ok(());
         }
         let (now, first) = (ground.now(), ledger.due.first().copied());
-        let pause = first.map_or(IDLE, |(due, _)| ground.pause_until(due));
-        let (number, mut delivery) = if now < ledger.progress.quiet_until {
+        let pause = first
+            .map_or(IDLE, |(due, _)| ground.pause_until(due))
+            .min(until_saved);
+        let (which, mut delivery) = if now < ledger.progress.quiet_until {
             tokio::time::sleep(ground.pause_until(ledger.progress.quiet_until)).await;
             continue;
         } else if let Some((_, number)) = first.filter(|(due, _)| *due <= now) {
             ledger.due.pop_first();
-            (number, ledger.delivery(number).await?)
+            (Which::Again(number), ledger.delivery(number).await?)
         } else if ledger.due.len() >= RETRYING_MAX {
             tokio::time::sleep(pause).await;
             continue;
@@ -69,37 +82,18 @@ pub(super) async fn deliver(
             if event["subject"].as_str().and_then(fork_of).is_some() {
                 continue;
             }
-            let number = ledger.progress.next;
-            (ledger.progress.position, ledger.progress.next) = (after, number + 1);
-            (
-                number,
-                Delivery {
-                    event,
-                    state: DeliveryState::Retrying,
-                    due: None,
-                    failures: 0,
-                    attempts: Vec::new(),
-                },
-            )
+            (Which::New(after), Delivery::of(event))
         } else {
-            ledger.progress.position = events
-                .fill(pause)
-                .await?
-                .unwrap_or(ledger.progress.position);
-            if ledger.progress.position.is_far_from(stored) {
-                ledger
-                    .commit(JournalEdits::default(), Durability::Relaxed)
-                    .await?;
-                stored = ledger.progress.position;
+            if let Some(idle) = events.fill(pause).await? {
+                ledger.pass_to(idle).await?;
             }
             continue;
         };
         // What was read with a key is not sent after its end.
         ground.files_of(&webhook.of.owner)?;
-        let answer = send(&ground, &webhook, &delivery).await;
-        judge(&ground, answer, &mut delivery, &mut ledger);
-        ledger.note(number, &delivery).await?;
-        stored = ledger.progress.position;
+        let answer = send(ground, webhook, &delivery).await;
+        judge(ground, answer, &mut delivery, ledger);
+        ledger.note(which, &delivery).await?;
     }
 }
 

@@ -7,12 +7,14 @@
 //! ```
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use nexus_api::{DeliveryAttempt, DeliveryPage, DeliveryState};
 use nexus_fs::{Journal, JournalEdits};
 use nexus_kernel::{Durability, Error, Result, Revision, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use tokio::time::Instant;
 
 use crate::ground::{Ground, decode, encode, from_ordinal, ordinal};
 use crate::subscription::{Position, Status, Subscribed};
@@ -20,6 +22,8 @@ use crate::subscription::{Position, Status, Subscribed};
 const DELIVERED_KEPT: u64 = 1_000;
 /// With so many it is switched off.
 const DEAD_MAX: u64 = 10_000;
+/// A commit for each delivery would halve what writers get done. What a crash loses of them is sent again.
+const SAVED_EVERY: Duration = Duration::from_secs(1);
 const PAGE: usize = 500;
 
 #[derive(Default, Serialize, Deserialize)]
@@ -57,6 +61,31 @@ pub(super) struct Ledger {
     pub progress: Progress,
     /// The time and the number of each that is to be sent again.
     pub due: BTreeSet<(i64, u64)>,
+    /// What is still to be saved, and of how many deliveries.
+    edits: JournalEdits,
+    unsaved: usize,
+    /// When it was last saved, and with which position.
+    saved: (Instant, Position),
+}
+
+/// What an attempt was for.
+#[derive(Clone, Copy)]
+pub(super) enum Which {
+    /// The next event, with the position after it.
+    New(Position),
+    Again(u64),
+}
+
+impl Delivery {
+    pub(super) fn of(event: Value) -> Self {
+        Self {
+            event,
+            state: DeliveryState::Retrying,
+            due: None,
+            failures: 0,
+            attempts: Vec::new(),
+        }
+    }
 }
 
 impl Ledger {
@@ -66,7 +95,7 @@ impl Ledger {
 
     pub(super) async fn open(ground: &Ground, of: &Subscribed) -> Result<Self> {
         let (journal, prefix) = (ground.zone.journal(), Self::prefix(of));
-        let progress = match journal.get(&format!("{prefix}progress")).await? {
+        let progress: Progress = match journal.get(&format!("{prefix}progress")).await? {
             Some(entry) => decode(&entry)?,
             None => Progress {
                 position: Position::after(of.since),
@@ -80,6 +109,9 @@ impl Ledger {
         Ok(Self {
             journal,
             prefix,
+            edits: JournalEdits::default(),
+            unsaved: 0,
+            saved: (Instant::now(), progress.position),
             progress,
             due,
         })
@@ -102,46 +134,88 @@ impl Ledger {
         })?)
     }
 
-    /// Stores what came of an attempt, with the progress.
-    pub(super) async fn note(&mut self, number: u64, delivery: &Delivery) -> Result<()> {
-        let mut edits = JournalEdits::default();
-        if let Some(old) = number.checked_sub(DELIVERED_KEPT)
-            && let Some(entry) = self.journal.get(&self.entry("sent", old)).await?
-            && decode::<Delivery>(&entry)?.state == DeliveryState::Delivered
-        {
-            edits.remove(&self.entry("sent", old));
-        }
-        self.stage(&mut edits, number, delivery);
+    /// Notes what came of an attempt. A failure is saved at once.
+    pub(super) async fn note(&mut self, which: Which, delivery: &Delivery) -> Result<()> {
+        let number = match which {
+            Which::Again(number) => number,
+            Which::New(after) => {
+                self.forget_oldest().await?;
+                self.progress.position = after;
+                self.progress.next += 1;
+                self.progress.next - 1
+            }
+        };
+        self.stage(number, delivery);
         self.progress.dead += u64::from(delivery.state == DeliveryState::Dead);
         if self.progress.dead >= DEAD_MAX {
             self.progress.off =
                 Some("it is switched off with 10000 dead letters; replay them".into());
         }
-        self.commit(edits, Durability::Relaxed).await
+        match delivery.state == DeliveryState::Delivered && self.unsaved < PAGE {
+            true => Ok(()),
+            false => self.save().await,
+        }
     }
 
-    fn stage(&mut self, edits: &mut JournalEdits, number: u64, delivery: &Delivery) {
-        match delivery.state == DeliveryState::Delivered
-            && number + DELIVERED_KEPT < self.progress.next
+    async fn forget_oldest(&mut self) -> Result<()> {
+        if let Some(old) = self.progress.next.checked_sub(DELIVERED_KEPT)
+            && let Some(entry) = self.journal.get(&self.entry("sent", old)).await?
+            && decode::<Delivery>(&entry)?.state == DeliveryState::Delivered
         {
-            true => edits.remove(&self.entry("sent", number)),
-            false => edits.put(&self.entry("sent", number), encode(delivery)),
+            self.edits.remove(&self.entry("sent", old));
         }
-        match delivery.due {
-            Some(time) => {
-                self.due.insert((time, number));
-                edits.put(&self.entry("retrying", number), encode(&time));
-            }
-            None => edits.remove(&self.entry("retrying", number)),
+        Ok(())
+    }
+
+    fn stage(&mut self, number: u64, delivery: &Delivery) {
+        let (sent, retrying) = (self.entry("sent", number), self.entry("retrying", number));
+        let is_old = number + DELIVERED_KEPT < self.progress.next;
+        match delivery.state == DeliveryState::Delivered && is_old {
+            true => self.edits.remove(&sent),
+            false => self.edits.put(&sent, encode(delivery)),
+        }
+        if let Some(time) = delivery.due {
+            self.due.insert((time, number));
+            self.edits.put(&retrying, encode(&time));
+        } else if delivery.attempts.len() > 1 {
+            self.edits.remove(&retrying);
+        }
+        self.unsaved += 1;
+    }
+
+    /// Nothing up to there is to be sent.
+    pub(super) async fn pass_to(&mut self, position: Position) -> Result<()> {
+        self.progress.position = position;
+        match position.is_far_from(self.saved.1) {
+            true => self.commit(Durability::Relaxed).await,
+            false => Ok(()),
         }
     }
 
-    pub(super) async fn commit(
-        &self,
-        mut edits: JournalEdits,
-        durability: Durability,
-    ) -> Result<()> {
+    /// Answers how soon it is to be asked again.
+    pub(super) async fn save_in_time(&mut self) -> Result<Duration> {
+        let left = SAVED_EVERY.saturating_sub(self.saved.0.elapsed());
+        if left.is_zero() {
+            self.save().await?;
+        }
+        Ok(if self.unsaved == 0 {
+            Duration::MAX
+        } else {
+            left
+        })
+    }
+
+    pub(super) async fn save(&mut self) -> Result<()> {
+        match self.unsaved {
+            0 => Ok(()),
+            _ => self.commit(Durability::Relaxed).await,
+        }
+    }
+
+    async fn commit(&mut self, durability: Durability) -> Result<()> {
+        let mut edits = std::mem::take(&mut self.edits);
         edits.put(&format!("{}progress", self.prefix), encode(&self.progress));
+        (self.unsaved, self.saved) = (0, (Instant::now(), self.progress.position));
         self.journal.commit(edits, durability).await
     }
 
@@ -159,7 +233,6 @@ impl Ledger {
                 .await?
                 .chunks(PAGE)
             {
-                let mut edits = JournalEdits::default();
                 for (number, entry) in page {
                     let old: Delivery = decode(entry)?;
                     if old.state != DeliveryState::Delivered {
@@ -169,17 +242,17 @@ impl Ledger {
                             failures: 0,
                             ..old
                         };
-                        self.stage(&mut edits, from_ordinal(number)?, &again);
+                        self.stage(from_ordinal(number)?, &again);
                     }
                 }
-                self.commit(edits, Durability::Relaxed).await?;
+                self.save().await?;
             }
         }
         (self.progress.off, self.progress.quiet_until) = (None, 0);
         if let Some(after) = after {
             self.progress.position = Position::after(after.0);
         }
-        self.commit(JournalEdits::default(), Durability::Sync).await
+        self.commit(Durability::Sync).await
     }
 }
 

@@ -97,7 +97,7 @@ async fn what_fails_is_sent_by_the_table_then_dead_and_can_be_replayed() {
     subscribe(&world, &world.admin).await;
     world.write("/bad", "").await;
     world.write("/good", "").await;
-    pass(1).await;
+    pass(2).await;
     assert_eq!(subjects(&world), ["/bad", "/good"]);
     for seconds in [
         5.0, 300.0, 1_800.0, 7_200.0, 18_000.0, 36_000.0, 50_400.0, 72_000.0, 86_400.0,
@@ -134,7 +134,7 @@ async fn what_fails_is_sent_by_the_table_then_dead_and_can_be_replayed() {
         )
         .await
         .unwrap();
-    pass(1).await;
+    pass(2).await;
     assert_eq!(deliveries(&world).await[1].state, DeliveryState::Delivered);
     assert_eq!(
         world
@@ -201,7 +201,7 @@ async fn an_address_that_never_answers_is_asked_again_after_a_restart() {
     );
     world.outside().answers(|_| answer(200, ""));
     let world = world.stop().await.open().await;
-    pass(6).await;
+    pass(7).await;
     assert_eq!(deliveries(&world).await[0].state, DeliveryState::Delivered);
 }
 
