@@ -11,7 +11,7 @@ use nexus_services::register::{Register, Registered, check_label};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use crate::ground::{Ground, decode, encode};
+use crate::ground::{Ground, encode, read_entry};
 use crate::subscription::{Events, Position, Status, Subscribed, Tasks, taken};
 
 const EXPORTERS_MAX: usize = 16;
@@ -144,8 +144,8 @@ async fn connect(ground: &Ground, url: &str) -> Result<Arc<dyn Topic>> {
 
 async fn export(ground: &Arc<Ground>, exporter: &Exporter, status: &Mutex<Status>) -> Result<()> {
     let (journal, Exporter(of)) = (ground.zone.journal(), exporter);
-    let stored = journal.get(&exporter.entry()).await?;
-    let mut stored = stored.map_or(Ok(Position::after(of.since)), |entry| decode(&entry))?;
+    let stored = read_entry(&journal, &exporter.entry()).await?;
+    let mut stored = stored.unwrap_or(Position::after(of.since));
     status.lock().revision = Some(stored.revision());
     let topic = connect(ground, &of.url).await?;
     let mut events = Events::open(ground, of, stored, status).await?;

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use nexus_fs::{Session, Zone};
+use nexus_fs::{Journal, Session, Zone};
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_knowledge::Knowledge;
 use nexus_service_api::{
@@ -229,6 +229,14 @@ pub(crate) fn decode<T: DeserializeOwned>(entry: &[u8]) -> Result<T> {
         Error::corrupt("an entry of the journal cannot be read; run the version that wrote it")
             .because(why)
     })
+}
+
+/// What an entry of the journal holds, if there is one.
+pub(crate) async fn read_entry<T: DeserializeOwned>(
+    journal: &Journal,
+    name: &str,
+) -> Result<Option<T>> {
+    journal.get(name).await?.as_deref().map(decode).transpose()
 }
 
 /// A number as part of an entry's name, where it sorts.

@@ -38,7 +38,7 @@ pub(crate) use run::causes_of;
 pub use runs::WorkflowTool;
 
 use catalog::{Catalog, CommandsAllowed, Enabling};
-use definition::{Definition, FOLDER, parts_of, stem};
+use definition::{Definition, FOLDER, is_named, parts_of};
 use engine::{EngineHandle, Order};
 
 const LISTED_MAX: usize = 20_000;
@@ -267,11 +267,10 @@ impl Workflows {
         if given.starts_with('/') {
             return normalize(given).map(str::to_owned);
         }
-        let is_named = |path: &str| parts_of(path).is_some_and(|(_, name)| name == stem(given));
-        let mut found = self.readable(files, is_named).await;
+        let mut found = self.readable(files, |path| is_named(path, given)).await;
         if found.is_empty() {
             found = self.paths(files, "/").await?;
-            found.retain(|path| is_named(path));
+            found.retain(|path| is_named(path, given));
         }
         match &found[..] {
             [path] => Ok(path.clone()),
@@ -287,50 +286,54 @@ impl Workflows {
 
     async fn told(&self, files: &Session, path: &str) -> Result<Workflow> {
         let (file, enabled) = (yaml::text_of(files, path).await, self.catalog.get(path));
-        let (mut state, problem, mut next, read);
-        let definition = if let Some(enabled) = &enabled {
-            let is_edited = file.is_ok_and(|(_, etag)| etag != enabled.how.etag);
-            problem = enabled.files(&self.ground).await.err();
-            (state, next) = (
-                if is_edited {
-                    WorkflowState::Edited
-                } else {
-                    WorkflowState::Enabled
-                },
-                None,
-            );
-            if problem.is_some() {
-                state = WorkflowState::Halted;
-            } else if let Some(schedule) = &enabled.definition.schedule {
-                next = schedule.next_after(enabled.last_tick(&self.ground).await?);
-            }
-            Some(&enabled.definition)
+        let Some(enabled) = enabled else {
+            let read = file.and_then(|(text, _)| Definition::read(path, &text));
+            return Ok(Workflow {
+                problem: read.as_ref().err().map(Error::to_string),
+                ..described(path, read.as_ref().ok())
+            });
+        };
+        let problem = enabled.files(&self.ground).await.err();
+        let state = if problem.is_some() {
+            WorkflowState::Halted
+        } else if file.is_ok_and(|(_, etag)| etag != enabled.how.etag) {
+            WorkflowState::Edited
         } else {
-            (read, problem) = match file.and_then(|(text, _)| Definition::read(path, &text)) {
-                Ok(definition) => (Some(definition), None),
-                Err(why) => (None, Some(why)),
-            };
-            (state, next) = (WorkflowState::Disabled, None);
-            read.as_ref()
+            WorkflowState::Enabled
+        };
+        let next = match &enabled.definition.schedule {
+            Some(schedule) if problem.is_none() => {
+                schedule.next_after(enabled.last_tick(&self.ground).await?)
+            }
+            _ => None,
         };
         Ok(Workflow {
-            path: path.to_owned(),
-            name: parts_of(path)
-                .map(|(_, name)| name.to_owned())
-                .unwrap_or_default(),
             state,
             problem: problem.map(|why| why.to_string()),
-            description: definition.and_then(|read| read.source.description.clone()),
-            triggers: definition
-                .iter()
-                .flat_map(|read| read.triggers())
-                .map(str::to_owned)
-                .collect(),
-            enabled_by: enabled
-                .as_ref()
-                .map(|enabled| enabled.how.owner.actor.clone()),
+            enabled_by: Some(enabled.how.owner.actor.clone()),
             next: next.map(Timestamp),
-            address: None,
+            ..described(path, Some(&enabled.definition))
         })
+    }
+}
+
+/// What its file says of a workflow, as of one that is not enabled.
+fn described(path: &str, definition: Option<&Definition>) -> Workflow {
+    Workflow {
+        path: path.to_owned(),
+        name: parts_of(path)
+            .map(|(_, name)| name.to_owned())
+            .unwrap_or_default(),
+        state: WorkflowState::Disabled,
+        problem: None,
+        description: definition.and_then(|read| read.source.description.clone()),
+        triggers: definition
+            .iter()
+            .flat_map(|read| read.triggers())
+            .map(str::to_owned)
+            .collect(),
+        enabled_by: None,
+        next: None,
+        address: None,
     }
 }

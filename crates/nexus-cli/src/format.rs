@@ -90,6 +90,15 @@ pub(crate) fn printable(text: &str) -> String {
         .collect()
 }
 
+/// Each [`printable`], on a line of its own.
+pub(crate) fn printable_lines(lines: &[String]) -> String {
+    lines
+        .iter()
+        .map(|line| printable(line))
+        .collect::<Vec<_>>()
+        .join("\n")
+}
+
 /// Text as a shell takes it for one word, to be copied.
 pub(crate) fn shell_word(text: &str) -> String {
     let is_plain = |c: char| c.is_alphanumeric() || "/._-+@%:,=".contains(c);

@@ -159,7 +159,7 @@ impl<T: Registered> Register<T> {
 }
 
 /// The beginning of a text from outside, safe to print.
-pub fn shown(text: &str) -> String {
+pub(crate) fn shown(text: &str) -> String {
     let beginning: String = text.chars().take(200).collect();
     beginning.escape_debug().to_string()
 }

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::time::Instant;
 
-use crate::ground::{Ground, decode, encode, from_ordinal, ordinal};
+use crate::ground::{Ground, decode, encode, from_ordinal, ordinal, read_entry};
 use crate::subscription::{Position, Status, Subscribed};
 
 const DELIVERED_KEPT: u64 = 1_000;
@@ -95,13 +95,11 @@ impl Ledger {
 
     pub(super) async fn open(ground: &Ground, of: &Subscribed) -> Result<Self> {
         let (journal, prefix) = (ground.zone.journal(), Self::prefix(of));
-        let progress: Progress = match journal.get(&format!("{prefix}progress")).await? {
-            Some(entry) => decode(&entry)?,
-            None => Progress {
-                position: Position::after(of.since),
-                ..Progress::default()
-            },
-        };
+        let stored = read_entry(&journal, &format!("{prefix}progress")).await?;
+        let progress = stored.unwrap_or_else(|| Progress {
+            position: Position::after(of.since),
+            ..Progress::default()
+        });
         let mut due = BTreeSet::new();
         for (number, time) in journal.all(&format!("{prefix}retrying/")).await? {
             due.insert((decode(&time)?, from_ordinal(&number)?));

@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use super::definition::{Definition, stem};
 use super::run::{Run, tick_entry};
-use crate::ground::{Ground, Owner, decode};
+use crate::ground::{Ground, Owner, read_entry};
 
 const WATCHING_MAX: usize = 1_000;
 const FOLLOWERS_MAX: usize = 16;
@@ -90,17 +90,8 @@ impl Enabled {
 
     /// The last time of its schedule that was seen to.
     pub(super) async fn last_tick(&self, ground: &Ground) -> Result<i64> {
-        let stored = ground
-            .zone
-            .journal()
-            .get(&tick_entry(&self.definition.path))
-            .await?;
-        let (last, now) = (
-            stored
-                .map_or(Ok(0), |entry| decode(&entry))?
-                .max(self.how.since.1),
-            ground.now(),
-        );
+        let stored = read_entry(&ground.zone.journal(), &tick_entry(&self.definition.path)).await?;
+        let (last, now) = (stored.unwrap_or(0).max(self.how.since.1), ground.now());
         Ok(if last > now.saturating_add(AHEAD_MAX) {
             now
         } else {

@@ -158,6 +158,11 @@ pub(super) fn parts_of(path: &str) -> Option<(&str, &str)> {
         .then_some((if directory.is_empty() { "/" } else { directory }, name))
 }
 
+/// Whether the workflow at a path has a name, which may be given with an ending.
+pub(super) fn is_named(path: &str, given: &str) -> bool {
+    parts_of(path).is_some_and(|(_, name)| name == stem(given))
+}
+
 /// The path of a workflow without its ending.
 pub(super) fn stem(path: &str) -> &str {
     ENDINGS

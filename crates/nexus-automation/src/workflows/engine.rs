@@ -26,7 +26,7 @@ use super::queue::Queue;
 use super::run::{ENDED, OPEN, PROGRESS, RUNS, Run, entry, steps_of};
 use super::runner::{Outcome, Workshop};
 use super::triggers::Triggers;
-use crate::ground::{Ground, Share, decode, encode, from_ordinal, ordinal};
+use crate::ground::{Ground, Share, decode, encode, from_ordinal, ordinal, read_entry};
 use crate::subscription::Position;
 
 mod lifecycle;
@@ -242,11 +242,9 @@ impl Engine {
     }
 
     async fn load(&mut self) -> Result<()> {
-        self.stored = self
-            .journal
-            .get(PROGRESS)
+        self.stored = read_entry(&self.journal, PROGRESS)
             .await?
-            .map_or(Ok(Progress::default()), |entry| decode(&entry))?;
+            .unwrap_or_default();
         self.progress = self.stored;
         let mut runs = Vec::new();
         for (id, _) in self.journal.all(OPEN).await? {

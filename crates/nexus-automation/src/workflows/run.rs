@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 
 use super::definition::Definition;
 use super::template::Scope;
-use crate::ground::{Owner, decode, ordinal};
+use crate::ground::{Owner, decode, ordinal, read_entry};
 
 pub(super) const PROGRESS: &str = "workflows/progress";
 pub(super) const RUNS: &str = "workflows/runs/";
@@ -127,11 +127,7 @@ impl Run {
     }
 
     pub(super) async fn get(journal: &Journal, id: u64) -> Result<Option<Self>> {
-        journal
-            .get(&entry(RUNS, id))
-            .await?
-            .map(|entry| decode(&entry))
-            .transpose()
+        read_entry(journal, &entry(RUNS, id)).await
     }
 
     pub(super) fn missing(id: u64) -> Error {

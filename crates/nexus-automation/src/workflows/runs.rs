@@ -15,7 +15,7 @@ use serde_json::{Map, Value, json};
 
 use super::Workflows;
 use super::catalog::Enabled;
-use super::definition::{PRIORITIES, parts_of, stem};
+use super::definition::{PRIORITIES, is_named};
 use super::engine::Order;
 use super::run::{RUNS, Run, finished_steps, key_entry};
 use crate::ground::{administers, check_depth, check_may_change, decode, from_ordinal, page_size};
@@ -153,11 +153,8 @@ impl Workflows {
             administers(files).await,
         );
         let is_meant = |run: &Run| {
-            let is_named = |given: &String| {
-                *given == run.workflow
-                    || parts_of(&run.workflow).is_some_and(|(_, name)| name == stem(given))
-            };
-            ask.workflow.as_ref().is_none_or(is_named)
+            let is_of = |given: &str| given == run.workflow || is_named(&run.workflow, given);
+            ask.workflow.as_deref().is_none_or(is_of)
                 && ask.state.is_none_or(|state| state == run.state)
         };
         let (mut cursor, mut runs) = (ask.cursor.clone(), Vec::new());

@@ -5,7 +5,7 @@ use clap::{Args, Subcommand};
 use nexus_client::{Error, Result};
 
 use crate::app::App;
-use crate::format::printable;
+use crate::format::{printable, printable_lines};
 use crate::json;
 use crate::location::{PastPath, RemotePath};
 use crate::report::done;
@@ -207,12 +207,4 @@ impl Tag {
             .await?;
         done(app, path.as_str(), &changed)
     }
-}
-
-fn printable_lines(lines: &[String]) -> String {
-    lines
-        .iter()
-        .map(|line| printable(line))
-        .collect::<Vec<_>>()
-        .join("\n")
 }

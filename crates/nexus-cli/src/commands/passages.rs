@@ -6,7 +6,7 @@ use nexus_client::Result;
 
 use crate::app::App;
 use crate::exit::Exit;
-use crate::format::{count, printable};
+use crate::format::{count, printable, printable_lines};
 use crate::location::{PastPath, RemotePath};
 use crate::shared_args::{AtArgument, WaitArgument, named};
 use crate::style::{Paint, Style};
@@ -239,9 +239,5 @@ fn told(status: &SearchStatus) -> String {
             .iter()
             .map(|file| format!("{}: {}", file.path, file.why)),
     );
-    lines
-        .iter()
-        .map(|line| printable(line))
-        .collect::<Vec<_>>()
-        .join("\n")
+    printable_lines(&lines)
 }

@@ -9,7 +9,7 @@ use nexus_client::{Client, Error, Result, Revision, Timestamp};
 use serde_json::Value;
 
 use crate::app::App;
-use crate::format::printable;
+use crate::format::{printable, printable_lines};
 use crate::style::Style;
 use crate::{json, points, zones};
 
@@ -346,11 +346,7 @@ fn show(app: &mut App, run: &WorkflowRun) -> Result<()> {
             lines.extend(told.lines().map(|line| format!("  {line}")));
         }
         lines.extend(fields(&run.outputs));
-        lines
-            .iter()
-            .map(|line| printable(line))
-            .collect::<Vec<_>>()
-            .join("\n")
+        printable_lines(&lines)
     };
     app.out.show(|| json::of(run), text)
 }

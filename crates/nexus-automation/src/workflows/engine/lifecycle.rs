@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tokio::task::{Id, JoinError};
 
 use super::{Engine, OPEN_MAX};
-use crate::ground::{beginning, decode, encode, later};
+use crate::ground::{beginning, encode, later, read_entry};
 use crate::workflows::catalog::Enabled;
 use crate::workflows::definition::{ARRIVALS, BURST_MAX, Definition, Policy};
 use crate::workflows::run::{ENDED, Failure, OPEN, Run, entry};
@@ -333,12 +333,7 @@ impl Engine {
     pub(super) async fn start(&mut self, run: Run) -> Result<u64> {
         let key = run.key.clone();
         if let Some(key) = &key {
-            let stored = self
-                .journal
-                .get(key)
-                .await?
-                .map(|id| decode(&id))
-                .transpose()?;
+            let stored = read_entry(&self.journal, key).await?;
             if let Some(id) = stored.or_else(|| self.keys.get(key).copied()) {
                 return Ok(id);
             }
