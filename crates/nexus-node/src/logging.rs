@@ -3,8 +3,10 @@
 use std::io::{IsTerminal, stderr};
 
 use nexus_node::{LogConfig, LogFormat, SpanLayer};
+use tracing::Subscriber;
 use tracing_subscriber::Layer;
-use tracing_subscriber::fmt;
+use tracing_subscriber::filter::{FilterExt, LevelFilter, dynamic_filter_fn};
+use tracing_subscriber::fmt::{self, MakeWriter};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
@@ -15,13 +17,21 @@ pub(crate) fn start(config: &LogConfig) {
 
 /// The same, with spans that go to a collector too.
 pub(crate) fn start_with(config: &LogConfig, spans: Option<SpanLayer>) {
+    subscriber(config, spans, stderr).init();
+}
+
+fn subscriber(
+    config: &LogConfig,
+    spans: Option<SpanLayer>,
+    output: impl for<'a> MakeWriter<'a> + Send + Sync + 'static,
+) -> impl Subscriber + Send + Sync {
     let terminal = stderr().is_terminal();
     let text = match config.format {
         LogFormat::Auto => terminal,
         LogFormat::Text => true,
         LogFormat::Json => false,
     };
-    let lines = fmt::layer().with_writer(stderr);
+    let lines = fmt::layer().with_writer(output);
     let lines = if text {
         // See <https://no-color.org>.
         let uncolored = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
@@ -29,8 +39,13 @@ pub(crate) fn start_with(config: &LogConfig, spans: Option<SpanLayer>) {
     } else {
         lines.json().flatten_event(true).boxed()
     };
+    // Has the filters asked at every event. Otherwise their last "no" on a thread, to a question that no event
+    // followed, swallows the next line: <https://github.com/tokio-rs/tracing/issues/2519>.
+    let afresh = dynamic_filter_fn(|_, _| true).with_max_level_hint(LevelFilter::TRACE);
     tracing_subscriber::registry()
         .with(spans)
-        .with(lines.with_filter(config.levels.clone()))
-        .init();
+        .with(lines.with_filter(config.levels.clone().and(afresh)))
 }
+
+#[cfg(test)]
+mod tests;

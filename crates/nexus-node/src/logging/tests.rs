@@ -1,0 +1,30 @@
+use std::sync::Arc;
+
+use tracing::{Level, Metadata};
+use tracing_subscriber::filter::filter_fn;
+use tracing_subscriber::layer::Identity;
+
+use super::*;
+
+#[test]
+fn no_line_is_lost_after_somebody_has_asked_for_a_level_that_is_off() {
+    let config = LogConfig {
+        levels: "info,other=debug".parse().unwrap(),
+        format: LogFormat::Json,
+    };
+    let traced = filter_fn(|what: &Metadata<'_>| *what.level() <= Level::INFO);
+    for spans in [None, Some(Identity::new().with_filter(traced).boxed())] {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let output = Arc::new(log.reopen().unwrap());
+        tracing::subscriber::with_default(subscriber(&config, spans, output), || {
+            for _ in 0..3 {
+                let _ = tracing::enabled!(Level::DEBUG);
+                tracing::error!("wanted");
+                tracing::debug!("left out");
+            }
+        });
+        let said = std::fs::read_to_string(log.path()).unwrap();
+        assert_eq!(said.matches("wanted").count(), 3, "{said}");
+        assert_eq!(said.lines().count(), 3, "{said}");
+    }
+}
