@@ -28,6 +28,8 @@ use passthrough::{Passthrough, Past};
 #[derive(Default)]
 pub(crate) struct Files {
     open: Mutex<HashMap<u64, Arc<dyn VolumeFile>>>,
+    /// Those of them that run as programs.
+    programs: Mutex<HashMap<u64, Ino>>,
     next: AtomicU64,
     pages: Pages,
     pub(crate) passthrough: Passthrough,
@@ -45,6 +47,9 @@ pub(crate) struct Opened {
 #[derive(Default)]
 struct Pages(Mutex<HashMap<Ino, u64>>);
 
+/// Among the flags of an open by `execve`: `__FMODE_EXEC` in `include/linux/fs.h`.
+const TO_RUN: OFlags = OFlags::from_bits_retain(0x20);
+
 /// Files whose pages are kept track of. Beyond, the kernel reads them again.
 const PAGES_FILES_MAX: usize = 1 << 16;
 
@@ -61,10 +66,23 @@ impl Pages {
 }
 
 impl Files {
-    fn insert(&self, file: Arc<dyn VolumeFile>) -> FileHandle {
+    fn insert(&self, file: Arc<dyn VolumeFile>, flags: OpenFlags) -> FileHandle {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
+        if has(flags, TO_RUN) {
+            self.programs.lock().insert(number, file.ino());
+        }
         self.open.lock().insert(number, file);
         FileHandle(number)
+    }
+
+    /// The kernel keeps writers from a program that runs. But with `O_RDONLY | O_TRUNC` it looks only
+    /// after the open has cut the file (`do_open` in `fs/namei.c`: `vfs_open`, then `handle_truncate`).
+    fn check_cuts_no_program(&self, ino: Ino, flags: OpenFlags) -> Result<(), Errno> {
+        let is_unchecked = has(flags, OFlags::TRUNC) && flags.acc_mode() == OpenAccMode::O_RDONLY;
+        match is_unchecked && self.programs.lock().values().any(|runs| *runs == ino) {
+            true => Err(Errno::ETXTBSY),
+            false => Ok(()),
+        }
     }
 
     /// All that are open of an inode.
@@ -103,6 +121,7 @@ impl Core {
         let (truncate, writable) = (has(flags, OFlags::TRUNC), writes(flags));
         if writable {
             self.check_writable()?;
+            self.files.check_cuts_no_program(Ino(ino.0), flags)?;
         }
         let mode = if writable {
             OpenMode::ReadWrite
@@ -121,7 +140,7 @@ impl Core {
         hints.set(FopenFlags::FOPEN_NOFLUSH, !is_told);
         let past = self.past(&*file).await;
         Ok(Opened {
-            file: self.files.insert(file),
+            file: self.files.insert(file, flags),
             hints,
             past,
         })
@@ -209,6 +228,7 @@ impl Core {
 
     /// After the last close.
     pub(crate) async fn release(&self, file: FileHandle) -> Answer<()> {
+        self.files.programs.lock().remove(&file.0);
         self.unlock_through(file).await;
         let file = self.files.open.lock().remove(&file.0);
         let Some(file) = file else {

@@ -5,8 +5,10 @@ use std::path::Path;
 use std::process::Command;
 
 use nexus_fs::At;
+use rustix::fs::{Mode, OFlags};
+use rustix::io::Errno;
 
-use crate::support::{Mounted, errno, local_stores};
+use crate::support::{Mounted, errno, eventually, local_stores, run};
 
 #[test]
 fn what_is_written_is_read_back() {
@@ -52,6 +54,24 @@ fn appends_land_at_the_end_wherever_it_is() {
     one.seek(SeekFrom::Start(0)).unwrap();
     one.write_all(b"3").unwrap();
     assert_eq!(fs::read(&path).unwrap(), b"123");
+}
+
+#[test]
+fn a_program_that_runs_is_not_cut() {
+    let mounted = Mounted::in_memory();
+    let path = mounted.path("sleep");
+    // By another process: a child of this one could inherit the file, open for writing.
+    run(Command::new("cp").arg("/bin/sleep").arg(&path));
+    let cut = |access| rustix::fs::open(&path, access | OFlags::TRUNC, Mode::empty());
+    let mut program = Command::new(&path).arg("60").spawn().unwrap();
+    let answers = [OFlags::WRONLY, OFlags::RDWR, OFlags::RDONLY].map(|access| cut(access).err());
+    program.kill().unwrap();
+    program.wait().unwrap();
+    assert_eq!(answers, [Some(Errno::TXTBSY); 3]);
+    assert!(fs::read(&path).unwrap() == fs::read("/bin/sleep").unwrap());
+
+    eventually("it can be cut", || cut(OFlags::RDONLY).is_ok());
+    assert_eq!(fs::read(&path).unwrap(), b"");
 }
 
 #[test]
