@@ -7,7 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use nexus_tests::{Home, Process, WORK_MAX, run, suite};
+use nexus_tests::{Home, Process, WORK_MAX, suite};
 use tempfile::TempDir;
 
 /// Any number does; this one is the same at each run, so that a failure comes again.
@@ -45,6 +45,10 @@ impl Expectations {
 struct Report {
     failed_as_expected: BTreeSet<String>,
     left_out: BTreeSet<String>,
+    /// The cases that did not end as listed.
+    surprises: Vec<String>,
+    /// Whether it came to its end, and counted none of those.
+    is_content: bool,
 }
 
 impl Report {
@@ -56,6 +60,10 @@ impl Report {
             if line.ends_with("failed as expected") {
                 report.failed_as_expected.insert(name.to_owned());
             }
+            if line.ends_with("FAILED") || line.ends_with("PASSED UNEXPECTEDLY") {
+                report.surprises.push(name.to_owned());
+            }
+            report.is_content |= line.starts_with("Summary: 0 failed,");
             while line.ends_with("skipped")
                 && let Some(reason) = lines.next_if(|line| line.starts_with('\t'))
             {
@@ -77,8 +85,9 @@ fn every_rule_of_posix_is_kept_but_the_listed_ones() {
     pjdfstest.arg("-c").arg(&expected.file);
     pjdfstest.arg("-p").arg(mounted.root());
     pjdfstest.arg("-s").arg(elsewhere.path());
-    let said = run(&mut pjdfstest);
+    let said = Process::start(&mut pjdfstest).wait_for_last_words(WORK_MAX);
     let report = Report::read(&said);
+    assert!(report.is_content, "{:#?}\n{said}", report.surprises);
     assert_eq!(report.failed_as_expected, expected.failures, "{said}");
     let explained: BTreeSet<_> = expected.left_out.into_keys().collect();
     assert_eq!(report.left_out, explained, "{said}");
