@@ -10,6 +10,7 @@ use nexus_kernel::{Error, Kind, Result, Revision};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -21,7 +22,9 @@ use crate::workflows::causes_of;
 const STORED_EVERY: u64 = 10_000;
 /// For saving how far it has come.
 const STOPS_WITHIN: Duration = Duration::from_secs(2);
+const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
+const RECOVERED_AFTER: Duration = Duration::from_secs(1);
 
 /// Who wants which changes where.
 #[derive(Clone, Serialize, Deserialize)]
@@ -213,25 +216,23 @@ impl Tasks {
         let shift = Arc::<Shift>::default();
         let (own, subscription) = (Arc::clone(&shift), name.to_owned());
         let handle = AbortOnDropHandle::new(tokio::spawn(async move {
-            let mut pause = Duration::ZERO;
+            let mut next_pause = None;
             while !own.stop.is_cancelled() {
+                let begun = Instant::now();
                 let Err(error) = work(Arc::clone(&own)).await else {
                     return;
                 };
-                if own
-                    .status
-                    .lock()
-                    .problem
-                    .replace(error.to_string())
-                    .is_none()
-                {
+                let before = own.status.lock().problem.replace(error.to_string());
+                // One that gets going and fails at once, as on a full disk, has not recovered.
+                let had_recovered = before.is_none() && begun.elapsed() >= RECOVERED_AFTER;
+                let pause = next_pause.filter(|_| !had_recovered).unwrap_or_else(|| {
                     tracing::warn!(%error, subscription, "nothing is sent for now");
-                    pause = Duration::from_millis(100);
-                }
+                    PAUSE_MIN
+                });
                 own.stop
                     .run_until_cancelled(tokio::time::sleep(pause))
                     .await;
-                pause = (pause * 2).min(PAUSE_MAX);
+                next_pause = Some((pause * 2).min(PAUSE_MAX));
             }
         }));
         self.0
@@ -279,3 +280,6 @@ pub(crate) fn taken(noun: &'static str, name: &str) -> Error {
     ))
     .with("name", name)
 }
+
+#[cfg(test)]
+mod tests;
