@@ -1,5 +1,7 @@
 //! What a transaction asks the zone's interceptor. Here all changes pass, by whichever door and path they came.
 
+use std::collections::HashSet;
+
 use bytes::Bytes;
 use nexus_kernel::{Durability, Error, Result};
 
@@ -17,11 +19,13 @@ impl Tx<'_> {
         durability: Durability,
     ) -> Result<Vec<Intent>> {
         let mut intents = Vec::new();
+        // Made only where something is replaced.
+        let mut on_record = None;
         for at in 0..self.changes.len() {
             let Some(mut intent) = self.intent_of(&self.changes[at]) else {
                 continue;
             };
-            if let Some(removal) = self.removal_by(&self.changes[at]) {
+            if let Some(removal) = self.removal_by(&self.changes[at], &mut on_record) {
                 if interceptor.has_a_say(&removal) {
                     interceptor.before(removal.clone()).await?;
                 }
@@ -58,15 +62,20 @@ impl Tx<'_> {
     }
 
     /// The log has no change for a file that another is moved or copied over.
-    fn removal_by(&self, change: &ChangeRecord) -> Option<Intent> {
+    fn removal_by(
+        &self,
+        change: &ChangeRecord,
+        on_record: &mut Option<HashSet<u64>>,
+    ) -> Option<Intent> {
         change.old_path.as_ref()?;
         let name = (change.parent, path::split(&change.path)?.1.to_owned());
         let replaced = self.stored_name(&name)?.0.ino;
         let size = self
             .stored_inode(replaced)
             .map_or(0, |(record, _)| record.size);
-        let is_on_record = self.changes.iter().any(|other| other.ino == replaced);
-        (!is_on_record).then(|| self.caller.intent("delete", &change.path, size))
+        let on_record =
+            on_record.get_or_insert_with(|| self.changes.iter().map(|other| other.ino).collect());
+        (!on_record.contains(&replaced)).then(|| self.caller.intent("delete", &change.path, size))
     }
 
     /// None of what is in chunks, whose list is not stored yet, or is replaced in the same commit.
