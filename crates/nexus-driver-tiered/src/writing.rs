@@ -96,8 +96,9 @@ impl Core {
             size: 0,
             modified: self.clock.now(),
         };
-        // What waits may be durable nearby, and then goes only for something that is, too.
-        let durable_near = !far && (durable || waiting.is_some());
+        // What waits may be durable nearby, as all is that a start has found, and then goes only for
+        // something that is, too.
+        let durable_near = waiting.is_some() || durable && !far;
         let stored = self.put_nearby(key, stored, body, durable_near).await?;
         self.backlog.add(key, stored);
         self.nearby.forget(key);
@@ -177,7 +178,7 @@ impl Core {
         self.nearby.forget(key);
         let place = self.index.remove(key).await?;
         let waiting = self.backlog.find(key);
-        if waiting.is_some() && !self.needs_upload(key) {
+        if waiting.is_some() {
             // Else a crash could bring back what came before the one that waits.
             self.index.sync_removals().await?;
         }

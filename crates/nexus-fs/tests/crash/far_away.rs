@@ -356,3 +356,53 @@ fn what_is_acknowledged_nearby_survives_power_loss() {
 fn what_is_acknowledged_from_afar_survives_power_loss() {
     live(Acknowledge::Far);
 }
+
+/// What a start has found waiting goes only for what came after it: never for what the far store had before.
+#[test]
+fn what_a_start_has_found_does_not_fall_back() {
+    let put = |content, size, durability| {
+        let mode = PutMode::Overwrite;
+        Deed::Put(Some((content, size)), PutOptions { mode, durability })
+    };
+    for seed in 0..120 {
+        let mut machine = Machine::new(seed, Acknowledge::Far);
+        (machine.config.linger, machine.config.linger_max) =
+            (Duration::from_hours(1), Duration::from_hours(1));
+        machine.disks.create_database(&mut machine.random);
+        let last = match seed % 3 {
+            0 => vec![Deed::Delete],
+            times => (0..times as u32)
+                .map(|more| put(3 + more, 400, Durability::Relaxed))
+                .collect(),
+        };
+        let first = vec![
+            put(1, 400, Durability::Sync),
+            put(2, 4, Durability::Relaxed),
+        ];
+        // The second start makes durable what the first has left.
+        for (deeds, loses_power) in [(first, false), (vec![], true), (last, true), (vec![], true)] {
+            runtime().block_on(async {
+                let store = machine.open().await.unwrap();
+                let checked = machine.check(&store).await;
+                checked.unwrap_or_else(|why| panic!("seed {seed}: {why}"));
+                let is_changed = !deeds.is_empty();
+                for deed in deeds {
+                    learn(&mut machine.known[0], deed, perform(&store, 0, deed).await).unwrap();
+                }
+                if loses_power && is_changed {
+                    // In the middle of a flush, when some of it is durable.
+                    machine
+                        .disks
+                        .power
+                        .off_after(machine.random.random_range(0..12));
+                    unless_off(&machine.disks.power, store.sync()).await;
+                }
+            });
+            machine.has_lost_power = loses_power;
+            machine.disks = match loses_power {
+                true => machine.disks.after_power_loss(&mut machine.random),
+                false => machine.disks.after_kill(),
+            };
+        }
+    }
+}
