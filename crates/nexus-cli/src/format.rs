@@ -91,10 +91,10 @@ pub(crate) fn printable(text: &str) -> String {
 }
 
 /// Each [`printable`], on a line of its own.
-pub(crate) fn printable_lines(lines: &[String]) -> String {
+pub(crate) fn printable_lines(lines: impl IntoIterator<Item: AsRef<str>>) -> String {
     lines
-        .iter()
-        .map(|line| printable(line))
+        .into_iter()
+        .map(|line| printable(line.as_ref()))
         .collect::<Vec<_>>()
         .join("\n")
 }

@@ -125,11 +125,13 @@ impl Ledger {
         format!("{}{kind}/{}", self.prefix, ordinal(number))
     }
 
+    async fn sent(&self, number: u64) -> Result<Option<Delivery>> {
+        read_entry(&self.journal, &self.entry("sent", number)).await
+    }
+
     pub(super) async fn delivery(&self, number: u64) -> Result<Delivery> {
-        let entry = self.journal.get(&self.entry("sent", number)).await?;
-        decode(&entry.ok_or_else(|| {
-            Error::corrupt("a delivery that is due is gone; make the webhook anew")
-        })?)
+        let sent = self.sent(number).await?;
+        sent.ok_or_else(|| Error::corrupt("a delivery that is due is gone; make the webhook anew"))
     }
 
     /// Notes what came of an attempt. A failure is saved at once.
@@ -157,8 +159,8 @@ impl Ledger {
 
     async fn forget_oldest(&mut self) -> Result<()> {
         if let Some(old) = self.progress.next.checked_sub(DELIVERED_KEPT)
-            && let Some(entry) = self.journal.get(&self.entry("sent", old)).await?
-            && decode::<Delivery>(&entry)?.state == DeliveryState::Delivered
+            && let Some(oldest) = self.sent(old).await?
+            && oldest.state == DeliveryState::Delivered
         {
             self.edits.remove(&self.entry("sent", old));
         }

@@ -12,7 +12,7 @@ use nexus_client::Result;
 
 use crate::app::App;
 use crate::exit::Exit;
-use crate::format::{count, printable};
+use crate::format::{count, printable, printable_lines};
 use crate::io::{STANDARD, read_text};
 use crate::location::RemotePath;
 use crate::shared_args::{WaitArgument, named};
@@ -260,14 +260,7 @@ impl RecallCommand {
         }
         app.out.show(
             || json::of(&found),
-            |_| {
-                found
-                    .memories
-                    .iter()
-                    .map(|memory| printable(&memory.cited()))
-                    .collect::<Vec<_>>()
-                    .join("\n")
-            },
+            |_| printable_lines(found.memories.iter().map(nexus_api::Memory::cited)),
         )
     }
 }
@@ -460,12 +453,6 @@ async fn graph(app: &mut App, ask: GetMemoryGraph) -> Result<()> {
     });
     app.out.show(
         || json::of(&graph),
-        |_| {
-            entities
-                .chain(relations)
-                .map(|line| printable(&line))
-                .collect::<Vec<_>>()
-                .join("\n")
-        },
+        |_| printable_lines(entities.chain(relations)),
     )
 }

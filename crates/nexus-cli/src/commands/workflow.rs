@@ -9,7 +9,7 @@ use nexus_client::{Client, Error, Result, Revision, Timestamp};
 use serde_json::Value;
 
 use crate::app::App;
-use crate::format::{printable, printable_lines};
+use crate::format::printable_lines;
 use crate::style::Style;
 use crate::{json, points, zones};
 
@@ -389,10 +389,8 @@ async fn logs(app: &mut App, client: &Client, id: u64, follow: bool) -> Result<(
         new.sort_by_key(|(time, ..)| *time);
         for (time, step, json, lines) in new {
             let text = |style: Style| {
-                let lines = lines
-                    .iter()
-                    .map(|line| printable(&format!("{}  {step}  {line}", style.exact_time(time))));
-                lines.collect::<Vec<_>>().join("\n")
+                let time = style.exact_time(time);
+                printable_lines(lines.iter().map(|line| format!("{time}  {step}  {line}")))
             };
             app.out.show(|| json, text)?;
             shown = time;
