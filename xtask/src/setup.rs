@@ -46,8 +46,9 @@ pub(crate) fn install() -> Result<()> {
     installed_program("curl").context("the tests of released routes call them with it")?;
     models().context("search by meaning is tested with them")?;
     redis().context("nexus-driver-redis is tested on it")?;
-    nats().context("nexus-driver-nats is tested on it")?;
+    installed_server("nats-server").context("nexus-driver-nats is tested on it")?;
     postgres().context("nexus-driver-sql is tested on it")?;
+    installed_server("pgbouncer").context("nexus-driver-sql is tested through it")?;
     npm_package(&tools, "azurite", AZURITE).with_context(|| {
         format!("azurite {AZURITE} is missing: nexus-driver-azure is tested on it")
     })?;
@@ -153,13 +154,13 @@ fn redis() -> Result<()> {
     installed_program("redis-server")
 }
 
-/// Debian's folder for it is on the `PATH` of root only.
-fn nats() -> Result<()> {
-    if succeeds("/usr/sbin/nats-server", ["--version"]) {
-        println!("nats-server: there");
+/// Debian's folder for servers is on the `PATH` of root only.
+fn installed_server(name: &str) -> Result<()> {
+    if succeeds(Path::new("/usr/sbin").join(name), ["--version"]) {
+        println!("{name}: there");
         return Ok(());
     }
-    installed_program("nats-server")
+    installed_program(name)
 }
 
 /// Debian keeps the server's programs off the `PATH`.

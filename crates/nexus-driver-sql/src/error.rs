@@ -55,8 +55,15 @@ pub(crate) fn of_postgres(code: &str) -> Error {
             Error::not_found("there is no such database or role; make it, or check the address")
         }
         "42P07" | "42P01" | "42703" => other_tables(),
-        _ => away(),
+        _ => refused(),
     }
+}
+
+/// For a code without a message of its own. PgBouncer sends nearly all of its errors with one code, 08P01.
+pub(crate) fn refused() -> Error {
+    Error::unavailable(
+        "PostgreSQL, or the pooler in front of it, refused the request; the cause and the server's log say why",
+    )
 }
 
 pub(crate) fn away() -> Error {

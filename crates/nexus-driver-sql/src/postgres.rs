@@ -1,21 +1,20 @@
 //! The tables on a server of PostgreSQL, in the first schema of the role's search path.
 
-use std::time::Duration;
-
 use async_trait::async_trait;
 use nexus_kernel::{Error, Kind, Result};
 use nexus_store_api::{QueryLimits, Rows, tables};
 use sea_orm::{ConnectionTrait, DatabaseConnection, SqlxPostgresConnector};
-use sqlx::ConnectOptions;
-use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
+use sqlx::postgres::PgConnectOptions;
 
 use crate::config::PostgresConfig;
 use crate::driver::{SqlRecordStore, answered, row};
 use crate::engine::{Dialect, Engine};
-use crate::error::{no_rights, of_orm, read_only};
+use crate::error::{no_rights, of_orm, of_sqlx, read_only};
 use question::Reader;
+use session::{Settings, parsed};
 
 mod question;
+pub(crate) mod session;
 
 const DIALECT: Dialect = Dialect {
     name: "postgresql",
@@ -34,11 +33,7 @@ const DIALECT: Dialect = Dialect {
     now_ms: Some("(extract(epoch FROM clock_timestamp()) * 1000)::bigint"),
 };
 
-/// sqlx tries a server that refuses connections again and again for so long.
-pub(crate) const CONNECT_WITHIN: Duration = Duration::from_secs(4);
-
-const WRITER: [(&str, &str); 4] = [
-    ("client_min_messages", "error"),
+const WRITER: Settings = &[
     // A node that vanishes in an update does not keep the lease.
     ("idle_in_transaction_session_timeout", "60s"),
     // A plan that was made for an empty table is kept while that grows to millions of rows.
@@ -48,6 +43,7 @@ const WRITER: [(&str, &str); 4] = [
 ];
 
 struct Postgres {
+    address: PgConnectOptions,
     reader: Option<Reader>,
 }
 
@@ -59,10 +55,9 @@ impl SqlRecordStore {
     /// `InvalidArgument` for what is no address.
     pub fn postgres(config: &PostgresConfig) -> Result<Self> {
         let address = parsed(&config.address)?;
-        let pool = || PgPoolOptions::new().acquire_timeout(CONNECT_WITHIN);
-        let writer = pool()
+        let writer = session::pool(WRITER)
             .max_connections(1)
-            .connect_lazy_with(address.clone().options(WRITER));
+            .connect_lazy_with(address.clone());
         let reader = config.reader.as_deref().map(parsed).transpose()?;
         if reader
             .as_ref()
@@ -73,23 +68,14 @@ impl SqlRecordStore {
             ));
         }
         let engine = Postgres {
-            reader: reader.map(|options| Reader::new(pool(), options)),
+            address,
+            reader: reader.map(Reader::new),
         };
         Ok(Self::new(
             SqlxPostgresConnector::from_sqlx_postgres_pool(writer),
             engine,
         ))
     }
-}
-
-pub(crate) fn parsed(address: &str) -> Result<PgConnectOptions> {
-    let options = address.parse::<PgConnectOptions>().map_err(|why| {
-        Error::invalid("an address is like postgresql://ROLE:PASSWORD@HOST:PORT/DATABASE; percent-encode the password")
-            .with("cause", why)
-    })?;
-    Ok(options
-        .application_name("nexus")
-        .disable_statement_logging())
 }
 
 #[async_trait]
@@ -99,6 +85,7 @@ impl Engine for Postgres {
     }
 
     async fn check(&self, writer: &DatabaseConnection) -> Result<bool> {
+        session::refuse_shared_sessions(&self.address, |error| of_sqlx(&error)).await?;
         let writes = "SELECT 1 WHERE current_setting('transaction_read_only') = 'off'";
         row(writer, writes).await?.ok_or_else(read_only)?;
         let creates = "SELECT 1 WHERE has_schema_privilege(current_schema(), 'CREATE')";

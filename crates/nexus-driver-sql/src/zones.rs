@@ -9,36 +9,35 @@ use std::time::Duration;
 
 use nexus_kernel::{Error, Metastore, ObjectStore, Result};
 use parking_lot::Mutex;
-use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
-use sqlx::{Connection, PgConnection, PgPool, Row, query, query_scalar, raw_sql};
-use tokio::time::{Instant, timeout};
+use sqlx::postgres::PgConnectOptions;
+use sqlx::{Connection, PgConnection, Row, query_scalar, raw_sql};
+use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::postgres::{CONNECT_WITHIN, parsed};
+use crate::postgres::session::{self, Settings, parsed};
 use error::failed;
+use readers::Readers;
+use statement::query;
 use writer::Writer;
 
 mod blobs;
 mod error;
+mod readers;
 mod reads;
 mod restoring;
 mod rows;
+mod statement;
 mod transaction;
 mod writer;
 
 const FORMAT: i32 = 1;
-const READERS_MAX: u32 = 8;
 
-const SETTINGS: [(&str, &str); 4] = [
-    ("client_min_messages", "error"),
+const WRITER_SETTINGS: Settings = &[
     ("synchronous_commit", "on"),
     // A plan that was made for an empty table is kept while that grows to millions of rows.
     ("enable_seqscan", "off"),
     ("jit", "off"),
-];
-
-/// The server ends the session of a node that stands still or is cut off, and with it the lock. The first setting is of version 14.
-const WRITER_SETTINGS: [(&str, &str); 2] = [
+    // The server ends the session of a node that stands still or is cut off, and with it the lock. The first setting is of version 14.
     ("idle_session_timeout", "10s"),
     ("idle_in_transaction_session_timeout", "10s"),
 ];
@@ -47,8 +46,7 @@ const WRITER_SETTINGS: [(&str, &str); 2] = [
 #[derive(Clone)]
 pub struct ZoneDatabase {
     writer: Writer,
-    readers: PgPool,
-    address: Arc<PgConnectOptions>,
+    readers: Arc<Readers>,
     /// By the names of zones, what ends the stores that were answered last.
     open: Arc<Mutex<HashMap<String, DropGuard>>>,
 }
@@ -58,12 +56,12 @@ impl ZoneDatabase {
     ///
     /// # Errors
     ///
-    /// `Unavailable` if the server does not answer, `Unsupported` for tables of a newer version; else each says what is wrong with
+    /// `Unavailable` if the server does not answer, `Unsupported` for tables of a newer version or a pooler in transaction mode; else each says what is wrong with
     /// the address or the role.
     pub async fn take(address: &str) -> Result<Option<Self>> {
         const LOCK: &str = "SELECT pg_try_advisory_lock(hashtext('nexus_store'), hashtext(coalesce(current_schema(), '')))";
-        let address = parsed(address)?.options(SETTINGS);
-        let mut session = connect(&address.clone().options(WRITER_SETTINGS)).await?;
+        let address = parsed(address)?;
+        let mut session = connect(&address).await?;
         if !query_scalar::<_, bool>(LOCK)
             .fetch_one(&mut session)
             .await
@@ -74,14 +72,9 @@ impl ZoneDatabase {
             return Ok(None);
         }
         lay_out(&mut session).await?;
-        let readers = PgPoolOptions::new()
-            .max_connections(READERS_MAX)
-            .acquire_timeout(CONNECT_WITHIN)
-            .test_before_acquire(false);
         Ok(Some(Self {
             writer: Writer::start(session),
-            readers: readers.connect_lazy_with(address.clone()),
-            address: Arc::new(address),
+            readers: Arc::new(Readers::new(address)),
             open: Arc::default(),
         }))
     }
@@ -93,7 +86,7 @@ impl ZoneDatabase {
     /// As [`take`](Self::take).
     pub async fn probe(address: &str) -> Result<Duration> {
         const WRITES: &str = "BEGIN; CREATE TABLE nexus_store_probe (); ROLLBACK";
-        let mut session = connect(&parsed(address)?.options(WRITER_SETTINGS)).await?;
+        let mut session = connect(&parsed(address)?).await?;
         sqlx::Executor::execute(&mut session, WRITES)
             .await
             .map_err(failed)?;
@@ -195,9 +188,14 @@ impl ZoneDatabase {
     }
 }
 
+/// A session that is fit to hold the lock.
 async fn connect(address: &PgConnectOptions) -> Result<PgConnection> {
-    let connected = timeout(CONNECT_WITHIN, PgConnection::connect_with(address)).await;
-    connected.map_err(|_| error::away())?.map_err(failed)
+    session::refuse_shared_sessions(address, failed).await?;
+    let mut session = session::connect(address).await.map_err(failed)?;
+    session::configure(&mut session, WRITER_SETTINGS)
+        .await
+        .map_err(failed)?;
+    Ok(session)
 }
 
 async fn lay_out(session: &mut PgConnection) -> Result<()> {

@@ -62,7 +62,35 @@ impl PostgresServer {
     /// Its address for a role.
     #[must_use]
     pub fn uri(&self, role: &str) -> String {
-        format!("postgresql://{role}@127.0.0.1:{}/postgres", self.port)
+        uri(role, self.port)
+    }
+
+    /// The port on which it listens.
+    #[must_use]
+    pub fn port(&self) -> u16 {
+        self.port
+    }
+
+    /// Starts a real PgBouncer in front of the server. `settings` are lines of its section `[pgbouncer]`.
+    #[must_use]
+    pub fn pgbouncer(&self, settings: &str) -> PgBouncer {
+        let users = ["nexus", "reader"].map(|role| format!("\"{role}\" \"\"\n"));
+        std::fs::write(self.folder.path().join("users.txt"), users.concat()).unwrap();
+        let launch = |_| {
+            let (port, server) = (free_port(), self.port);
+            let file = format!("pgbouncer-{port}.ini");
+            let ini = format!(
+                "[databases]\npostgres = host=127.0.0.1 port={server}\n[pgbouncer]\nlisten_addr = 127.0.0.1\n\
+                 listen_port = {port}\nunix_socket_dir =\nauth_type = trust\nauth_file = users.txt\n{settings}\n"
+            );
+            std::fs::write(self.folder.path().join(&file), ini).unwrap();
+            let mut command = self.command("pgbouncer");
+            let process = command.arg(file).stderr(Stdio::piped()).spawn();
+            let process = process.expect("PgBouncer is missing: run `cargo xtask setup`");
+            let mut pooler = PgBouncer { port, process };
+            logs(&mut pooler.process, "process up").then_some(pooler)
+        };
+        (0..TRIES).find_map(launch).expect("PgBouncer finds a port")
     }
 
     /// What `psql` prints: a line for each row, with `|` between values.
@@ -104,13 +132,7 @@ impl PostgresServer {
         let process = self
             .process
             .insert(command.stderr(Stdio::piped()).spawn().unwrap());
-        let mut lines = BufReader::new(process.stderr.take().unwrap())
-            .lines()
-            .map_while(Result::ok);
-        let answers = lines.any(|line| line.contains("ready to accept connections"));
-        // It would wait for a reader of its log.
-        std::thread::spawn(move || lines.count());
-        answers
+        logs(process, "ready to accept connections")
     }
 
     fn command(&self, name: &str) -> Command {
@@ -128,6 +150,44 @@ impl Drop for PostgresServer {
     }
 }
 
+/// A pooler in front of a [`PostgresServer`]. Gone when dropped.
+pub struct PgBouncer {
+    port: u16,
+    process: Child,
+}
+
+impl PgBouncer {
+    /// Its address for a role.
+    #[must_use]
+    pub fn uri(&self, role: &str) -> String {
+        uri(role, self.port)
+    }
+}
+
+impl Drop for PgBouncer {
+    fn drop(&mut self) {
+        _ = self.process.kill();
+        _ = self.process.wait();
+    }
+}
+
+/// The address of the database `postgres` on a port of this machine.
+#[must_use]
+pub fn uri(role: &str, port: u16) -> String {
+    format!("postgresql://{role}@127.0.0.1:{port}/postgres")
+}
+
+/// Waits until the process logs `words`. False if it ends first.
+fn logs(process: &mut Child, words: &str) -> bool {
+    let mut lines = BufReader::new(process.stderr.take().unwrap())
+        .lines()
+        .map_while(Result::ok);
+    let found = lines.any(|line| line.contains(words));
+    // It would wait for a reader of its log.
+    std::thread::spawn(move || lines.count());
+    found
+}
+
 /// Debian keeps the server's programs off the `PATH`.
 fn program(name: &str) -> PathBuf {
     let versions = Path::new("/usr/lib/postgresql")
@@ -137,6 +197,7 @@ fn program(name: &str) -> PathBuf {
         .flatten();
     let found = versions.map(|version| version.path().join("bin").join(name));
     found
+        .chain([Path::new("/usr/sbin").join(name)])
         .filter(|program| program.exists())
         .max()
         .unwrap_or_else(|| name.into())

@@ -9,15 +9,24 @@ use futures::TryStreamExt;
 use nexus_kernel::{Error, Result};
 use nexus_store_api::{Cell, QueryLimits, Rows};
 use sqlx::pool::PoolConnection;
-use sqlx::postgres::{PgConnectOptions, PgConnection, PgPool, PgPoolOptions, PgRow};
+use sqlx::postgres::{PgConnectOptions, PgConnection, PgPool, PgRow};
 use sqlx::{AssertSqlSafe, Column, Executor, Postgres, Row, SqlSafeStr, Statement, TypeInfo};
 use tokio::runtime::Handle;
 
+use super::session::{self, Settings};
 use crate::answer::Answer;
 use crate::error::{away, does_more_than_read, of_sqlx, too_slow, wrong_sql};
 
 /// How much longer than a question may take the server is waited for.
 const GRACE: Duration = Duration::from_secs(10);
+
+/// Behind a pooler, `DISCARD ALL` also resets what sqlx asks for at the login: the last three.
+const SETTINGS: Settings = &[
+    ("cursor_tuple_fraction", "1"),
+    ("client_encoding", "UTF8"),
+    ("DateStyle", "ISO, MDY"),
+    ("TimeZone", "UTC"),
+];
 
 /// Whether the role could change the tables, or reach the server's files; and the process that serves it.
 const WHO_ASKS: &str = "SELECT coalesce(has_table_privilege(to_regclass('nexus_files'), 'INSERT, UPDATE, DELETE'), false) \
@@ -27,19 +36,20 @@ const WHO_ASKS: &str = "SELECT coalesce(has_table_privilege(to_regclass('nexus_f
 pub(super) struct Reader(PgPool);
 
 impl Reader {
-    pub(super) fn new(pool: PgPoolOptions, options: PgConnectOptions) -> Self {
+    pub(super) fn new(options: PgConnectOptions) -> Self {
         // Nothing of a question is left for the next: no setting, no lock, no statement.
-        let pool = pool.after_release(|connection, _| {
-            Box::pin(async move {
+        let pool = session::pool(SETTINGS).after_release(|connection, _| {
+            let reset = async {
                 connection.execute("ROLLBACK").await?;
                 connection.execute("DISCARD ALL").await?;
+                session::configure(connection, SETTINGS).await?;
                 Ok(true)
+            };
+            Box::pin(async {
+                let reset = tokio::time::timeout(GRACE, reset).await;
+                reset.unwrap_or_else(|_| Err(session::timed_out()))
             })
         });
-        let options = options.options([
-            ("cursor_tuple_fraction", "1"),
-            ("client_min_messages", "error"),
-        ]);
         Self(pool.connect_lazy_with(options.statement_cache_capacity(0)))
     }
 
@@ -48,6 +58,9 @@ impl Reader {
     }
 
     pub(super) async fn check(&self) -> Result<()> {
+        session::refuse_shared_sessions(&self.0.connect_options(), |error| of_sqlx(&error))
+            .await
+            .map_err(|error| error.with("role", self.role()))?;
         self.connection().await.map(drop)
     }
 

@@ -10,14 +10,13 @@ use nexus_kernel::{
     Blob, ByteStream, Capabilities, Error, ObjectKey, ObjectMeta, ObjectPage, ObjectStore, PutMode,
     PutOptions, PutOutcome, Result, Timestamp,
 };
-use sqlx::{query, query_as};
+use sqlx::query_as;
 
 use super::ZoneDatabase;
-use super::error::failed;
+use super::statement::{PIECE_BYTES, query};
 
 /// The filesystem's have 4 MiB.
 const BLOB_BYTES_MAX: usize = 32 << 20;
-const PIECE_BYTES: usize = 1 << 20;
 
 macro_rules! facts {
     ($rest:literal) => {
@@ -73,7 +72,7 @@ impl ObjectStore for Blobs {
         let put = query(PUT)
             .bind(self.zone)
             .bind(key.as_str())
-            .bind(content)
+            .bind_bytes(&content)
             .bind(options.mode == PutMode::Overwrite);
         Ok(match self.database.writer.run(put).await? {
             Some(_) => PutOutcome::Stored { size },
@@ -82,29 +81,29 @@ impl ObjectStore for Blobs {
     }
 
     async fn get(&self, key: &ObjectKey, range: Option<Range<u64>>) -> Result<Blob> {
+        // A row for each piece, so that a slow line shows progress. An empty range has one row without a piece.
         const GET: &str = facts!(
-            ", substring(content FROM $3 + 1 FOR $4) FROM nexus_store_blobs WHERE zone = $1 AND key = $2"
+            ", at, substring(content FROM at + 1 FOR least($5, $3 + $4 - at)) FROM nexus_store_blobs \
+            LEFT JOIN generate_series($3, least($3 + $4, octet_length(content)) - 1, $5) at ON true WHERE zone = $1 AND key = $2"
         );
         let wanted = range.clone().unwrap_or(0..u64::MAX);
-        let [start, length] = [wanted.start, wanted.end.saturating_sub(wanted.start)]
+        let length = wanted.end.saturating_sub(wanted.start);
+        let [start, length, piece] = [wanted.start, length, PIECE_BYTES as u64]
             .map(|bytes| (bytes.min(BLOB_BYTES_MAX as u64) as u32).cast_signed());
-        let asked = query_as::<_, (_, _, _, Vec<u8>)>(GET)
+        let asked = query_as::<_, (String, _, _, Option<i32>, Option<Vec<u8>>)>(GET)
             .bind(self.zone)
             .bind(key.as_str())
             .bind(start)
-            .bind(length);
-        let found = asked
-            .fetch_optional(&self.database.readers)
-            .await
-            .map_err(failed)?;
-        let (name, size, modified, content) = found
+            .bind(length)
+            .bind(piece);
+        let mut found = self.database.readers.fetch(asked).await?;
+        found.sort_by_key(|row| row.3);
+        let (name, size, modified, ..) = found
+            .first()
             .ok_or_else(|| Error::not_found("no such blob; check the key").with("key", key))?;
-        let (meta, content) = (meta((name, size, modified))?, Bytes::from(content));
-        let pieces: Vec<_> = content
-            .chunks(PIECE_BYTES)
-            .map(|piece| Ok(content.slice_ref(piece)))
-            .collect();
-        let body = stream::iter(pieces).boxed();
+        let meta = meta((name.clone(), *size, *modified))?;
+        let pieces = found.into_iter().filter_map(|row| row.4);
+        let body = stream::iter(pieces.map(|piece| Ok(Bytes::from(piece)))).boxed();
         Ok(Blob {
             range: meta.select(range)?,
             meta,
@@ -147,10 +146,7 @@ impl ObjectStore for Blobs {
             .bind(prefix)
             .bind(after.map_or("", ObjectKey::as_str))
             .bind(one_more);
-        let found = asked
-            .fetch_all(&self.database.readers)
-            .await
-            .map_err(failed)?;
+        let found = self.database.readers.fetch(asked).await?;
         Ok(ObjectPage {
             more: found.len() > limit,
             objects: found

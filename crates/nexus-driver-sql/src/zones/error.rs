@@ -2,7 +2,7 @@
 
 use nexus_kernel::Error;
 
-use crate::error::{no_rights, of_postgres};
+use crate::error::{no_rights, of_postgres, refused};
 
 #[expect(clippy::needless_pass_by_value, reason = "it is given to `map_err`")]
 pub(super) fn failed(error: sqlx::Error) -> Error {
@@ -18,7 +18,7 @@ pub(super) fn failed(error: sqlx::Error) -> Error {
         "42501" | "3F000" => no_rights(),
         "42P07" | "42P01" | "42703" | "42883" => other_tables(),
         code @ ("28000" | "28P01" | "3D000") => of_postgres(code),
-        _ => away(),
+        _ => refused(),
     }
     .with("cause", said.message())
 }

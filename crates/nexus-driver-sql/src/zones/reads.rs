@@ -4,12 +4,11 @@ use async_trait::async_trait;
 use nexus_kernel::{
     Entry, Limits, MetastoreSnapshot, Page, Result, Revision, Scan, ScanDirection, Value,
 };
-use sqlx::postgres::PgConnectOptions;
-use sqlx::{Executor, PgConnection, PgExecutor, query_as, query_scalar};
+use sqlx::{PgConnection, query_as};
 use tokio::sync::{Mutex, OwnedSemaphorePermit};
 
-use super::connect;
-use super::error::failed;
+use super::error::{away, other_tables};
+use super::readers::{Read, Readers, fetch};
 
 /// One row more than the page takes says that the range goes on. Rows beyond its bytes come without their values.
 macro_rules! page {
@@ -33,8 +32,11 @@ pub(super) fn revision(stored: i64) -> Revision {
     Revision(stored.cast_unsigned())
 }
 
-pub(super) async fn scan(from: impl PgExecutor<'_>, zone: i32, scan: &Scan) -> Result<Page> {
-    type Found = (i64, Option<Vec<u8>>, Option<Vec<u8>>, Option<i64>);
+/// The revision of the zone, then the key, value and revision of a row.
+type Found = (i64, Option<Vec<u8>>, Option<Vec<u8>>, Option<i64>);
+
+/// The statement whose rows make a [`page`].
+pub(super) fn scan(zone: i32, scan: &Scan) -> Result<Read<'_, Found>> {
     Limits::STANDARD.check_scan(scan)?;
     let sql = match scan.direction {
         ScanDirection::Forward => page!("ASC"),
@@ -42,13 +44,15 @@ pub(super) async fn scan(from: impl PgExecutor<'_>, zone: i32, scan: &Scan) -> R
     };
     let [limit, bytes_max] =
         [scan.limit, scan.bytes_max].map(|most| i64::try_from(most).unwrap_or(i64::MAX));
-    let asked = query_as::<_, Found>(sql)
+    Ok(query_as(sql)
         .bind(zone)
         .bind(&*scan.range.start)
         .bind(&*scan.range.end)
         .bind(limit)
-        .bind(bytes_max);
-    let found = asked.fetch_all(from).await.map_err(failed)?;
+        .bind(bytes_max))
+}
+
+pub(super) fn page(found: Vec<Found>, scan: &Scan) -> Page {
     let (state, in_range) = (
         found.first().map_or(0, |row| row.0),
         found.iter().filter(|row| row.1.is_some()).count(),
@@ -68,16 +72,17 @@ pub(super) async fn scan(from: impl PgExecutor<'_>, zone: i32, scan: &Scan) -> R
         .take(scan.limit)
         .map_while(entry)
         .collect();
-    Ok(Page {
+    Page {
         more: in_range > entries.len(),
         entries,
         revision: revision(state),
-    })
+    }
 }
 
 /// A transaction on a connection of its own, which ends with it.
 pub(super) struct Snapshot {
-    session: Mutex<PgConnection>,
+    /// None once a read has failed.
+    session: Mutex<Option<PgConnection>>,
     zone: i32,
     revision: Revision,
     _place: OwnedSemaphorePermit,
@@ -85,20 +90,19 @@ pub(super) struct Snapshot {
 
 impl Snapshot {
     pub(super) async fn take(
-        address: &PgConnectOptions,
+        readers: &Readers,
         zone: i32,
         place: OwnedSemaphorePermit,
     ) -> Result<Self> {
-        let mut session = connect(address).await?;
-        session
-            .execute("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
-            .await
-            .map_err(failed)?;
-        let newest =
-            query_scalar("SELECT revision FROM nexus_store_zones WHERE zone = $1").bind(zone);
+        const BEGIN: &str = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY";
+        let mut session = readers.connect().await?;
+        fetch::<()>(&mut session, query_as(BEGIN)).await?;
+        let newest = query_as("SELECT revision FROM nexus_store_zones WHERE zone = $1").bind(zone);
+        let mut found = fetch(&mut session, newest).await?;
+        let (newest,) = found.pop().ok_or_else(other_tables)?;
         Ok(Self {
-            revision: revision(newest.fetch_one(&mut session).await.map_err(failed)?),
-            session: Mutex::new(session),
+            revision: revision(newest),
+            session: Mutex::new(Some(session)),
             zone,
             _place: place,
         })
@@ -112,6 +116,8 @@ impl MetastoreSnapshot for Snapshot {
     }
 
     async fn scan(&self, asked: Scan) -> Result<Page> {
-        scan(&mut *self.session.lock().await, self.zone, &asked).await
+        let (read, mut held) = (scan(self.zone, &asked)?, self.session.lock().await);
+        let found = fetch(held.as_mut().ok_or_else(away)?, read).await;
+        Ok(page(found.inspect_err(|_| *held = None)?, &asked))
     }
 }

@@ -1,9 +1,8 @@
 //! The steps of a restore as statements. Each answers a row if it was taken.
 
 use nexus_kernel::{RestoreStep, Restoring};
-use sqlx::query;
 
-use super::writer::Statement;
+use super::statement::{Statement, query};
 
 /// The rows of one that is abandoned have to be gone before.
 pub(super) fn statement(zone: i32, step: &RestoreStep) -> Statement {
@@ -30,9 +29,9 @@ pub(super) fn statement(zone: i32, step: &RestoreStep) -> Statement {
             query(ROWS)
                 .bind(zone)
                 .bind(&**note)
-                .bind(keys)
-                .bind(values)
-                .bind(revisions)
+                .bind_array(&keys, |key| key.len())
+                .bind_array(&values, |value| value.len())
+                .bind_array(&revisions, size_of_val)
         }
         RestoreStep::Finish => query(FINISH).bind(zone),
         RestoreStep::Abandon => query(ABANDON).bind(zone),

@@ -11,11 +11,12 @@ use nexus_kernel::{
 };
 use parking_lot::RwLock;
 use sqlx::postgres::PgRow;
-use sqlx::{Row, query, query_as};
+use sqlx::{Row, query_as};
 use tokio::sync::{Mutex, Semaphore, watch};
 
-use super::error::{failed, lost};
+use super::error::lost;
 use super::reads::{self, Snapshot, revision};
+use super::statement::query;
 use super::{ZoneDatabase, restoring, transaction};
 
 pub(super) struct Rows {
@@ -124,10 +125,7 @@ impl Metastore for Rows {
         let asked = query_as::<_, (Vec<u8>, Vec<u8>, i64)>(ROWS)
             .bind(self.zone)
             .bind(keys.iter().map(|key| &**key).collect::<Vec<_>>());
-        let found = asked
-            .fetch_all(&self.database.readers)
-            .await
-            .map_err(failed)?;
+        let found = self.database.readers.fetch(asked).await?;
         self.known
             .saw(revision(found.iter().map(|row| row.2).max().unwrap_or(0)));
         let value = |(key, value, written): (_, Vec<u8>, _)| {
@@ -145,7 +143,8 @@ impl Metastore for Rows {
 
     async fn scan(&self, scan: Scan, freshness: Freshness) -> Result<Page> {
         self.reach(freshness).await?;
-        let page = reads::scan(&self.database.readers, self.zone, &scan).await?;
+        let found = self.database.readers.fetch(reads::scan(self.zone, &scan)?);
+        let page = reads::page(found.await?, &scan);
         self.known.saw(page.revision);
         Ok(page)
     }
@@ -193,7 +192,7 @@ impl Metastore for Rows {
                     .with("most", self.limits().snapshots_max)
             })?;
         Ok(Arc::new(
-            Snapshot::take(&self.database.address, self.zone, place).await?,
+            Snapshot::take(&self.database.readers, self.zone, place).await?,
         ))
     }
 

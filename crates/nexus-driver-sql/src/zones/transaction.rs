@@ -1,11 +1,11 @@
 //! A transaction as a call of `nexus_store_commit`, and what that answers.
 
 use nexus_kernel::{Commit, Error, Guard, Op, Restoring, Result, Revision, Txn};
+use sqlx::Row;
 use sqlx::postgres::PgRow;
-use sqlx::{Row, query};
 
 use super::error::{failed, other_tables};
-use super::writer::Statement;
+use super::statement::{Statement, query};
 
 /// A kind, a key, a value or the end of a range, and a number.
 type Item<'a> = (&'static str, &'a [u8], &'a [u8], i64);
@@ -37,10 +37,10 @@ pub(super) fn call(zone: i32, txn: &Txn) -> Statement {
     query("SELECT * FROM nexus_store_commit($1, $2, $3, $4, $5, $6)")
         .bind(zone)
         .bind(id)
-        .bind(kinds)
-        .bind(keys)
-        .bind(others)
-        .bind(numbers)
+        .bind_array(&kinds, |kind| kind.len())
+        .bind_array(&keys, |key| key.len())
+        .bind_array(&others, |other| other.len())
+        .bind_array(&numbers, size_of_val)
 }
 
 pub(super) fn outcome(answer: Option<PgRow>, txn: &Txn) -> Result<Commit> {

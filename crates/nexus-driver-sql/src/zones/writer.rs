@@ -6,21 +6,22 @@ use std::time::Duration;
 
 use nexus_kernel::{Error, Result};
 use parking_lot::Mutex;
-use sqlx::postgres::{PgArguments, PgRow};
-use sqlx::{Executor, PgConnection, Postgres, query};
+use sqlx::postgres::PgRow;
+use sqlx::{Executor, PgConnection};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::error::{failed, lost};
+use super::statement::{Statement, query};
 
 /// Each commit is a subtransaction, and the server is quick with up to 64 of them.
 const AT_ONCE: usize = 64;
 /// A tenth of the time after which the server ends a silent session.
 const PING_EVERY: Duration = Duration::from_secs(1);
+/// For each round trip, not for a whole transaction.
 const ANSWER_WITHIN: Duration = Duration::from_secs(120);
 
-pub(super) type Statement = sqlx::query::Query<'static, Postgres, PgArguments>;
 /// The first row of a statement that is durable.
 type Answer = Result<Option<PgRow>>;
 type Tell = Box<dyn FnOnce(Answer) + Send>;
@@ -135,7 +136,7 @@ async fn write(
             continue;
         }
         let began = Instant::now();
-        match in_time(together(&mut session, statements)).await {
+        match together(&mut session, statements).await {
             Ok(rows) => {
                 *confirmed.lock() = Some(began);
                 tells
@@ -177,17 +178,24 @@ async fn in_time<T>(call: impl Future<Output = sqlx::Result<T>>) -> Result<T, Fa
 async fn together(
     session: &mut PgConnection,
     statements: Vec<Statement>,
-) -> sqlx::Result<Vec<Option<PgRow>>> {
-    let (are_several, mut rows) = (statements.len() > 1, Vec::with_capacity(statements.len()));
+) -> Result<Vec<Option<PgRow>>, Failure> {
+    let are_several = statements.len() > 1 || statements.iter().any(Statement::has_pieces);
+    let mut rows = Vec::with_capacity(statements.len());
     if are_several {
-        session.execute("BEGIN").await?;
+        in_time(session.execute("BEGIN")).await?;
     }
     for statement in statements {
+        let queries = statement.into_queries();
+        let (pieces, last) = queries.map_err(|error| Failure::Refused(failed(error)))?;
+        for piece in pieces {
+            in_time(piece.execute(&mut *session)).await?;
+        }
         // Not `fetch_optional`, which may answer with the first row, before the commit.
-        rows.push(statement.fetch_all(&mut *session).await?.into_iter().next());
+        let found = in_time(last.fetch_all(&mut *session)).await?;
+        rows.push(found.into_iter().next());
     }
     if are_several {
-        session.execute("COMMIT").await?;
+        in_time(session.execute("COMMIT")).await?;
     }
     Ok(rows)
 }

@@ -1,0 +1,116 @@
+//! Opens and configures sessions with PostgreSQL, directly or through a pooler such as PgBouncer.
+
+use std::time::Duration;
+
+use nexus_kernel::{Error, Result};
+use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
+use sqlx::{AssertSqlSafe, ConnectOptions, Connection, Executor, PgConnection, Row};
+use tokio::time::timeout;
+
+/// sqlx retries a server that refuses connections for this long.
+const CONNECT_WITHIN: Duration = Duration::from_secs(4);
+/// A connection that takes longer to answer a ping is replaced.
+const PING_WITHIN: Duration = Duration::from_secs(2);
+
+/// Names and values of run-time parameters.
+pub(crate) type Settings = &'static [(&'static str, &'static str)];
+
+/// sqlx cannot turn on TCP keepalive, so the server sends the probes. They keep load balancers from dropping an idle
+/// connection (Azure's does after four minutes), and end the session of a machine that is gone.
+const COMMON: Settings = &[
+    ("client_min_messages", "error"),
+    ("tcp_keepalives_idle", "30"),
+    ("tcp_keepalives_interval", "10"),
+    ("tcp_keepalives_count", "6"),
+];
+
+/// Parses a connection URL.
+///
+/// PgBouncer refuses the startup parameters `options` and `extra_float_digits`, or drops them when told to ignore them.
+/// So neither is sent, and [`configure`] applies the settings after the login.
+pub(crate) fn parsed(address: &str) -> Result<PgConnectOptions> {
+    let options = address.parse::<PgConnectOptions>().map_err(|why| {
+        Error::invalid("invalid PostgreSQL URL; expected postgresql://ROLE:PASSWORD@HOST:PORT/DATABASE, with the password percent-encoded")
+            .with("cause", why)
+    })?;
+    Ok(options
+        .application_name("nexus")
+        .extra_float_digits(None)
+        .disable_statement_logging())
+}
+
+/// Opens a connection with the server's default settings.
+pub(crate) async fn connect(address: &PgConnectOptions) -> sqlx::Result<PgConnection> {
+    timeout(CONNECT_WITHIN, PgConnection::connect_with(address))
+        .await
+        .map_err(|_| timed_out())?
+}
+
+/// Applies `settings`, and those that every session has, in one round trip.
+pub(crate) async fn configure(session: &mut PgConnection, settings: Settings) -> sqlx::Result<()> {
+    let sql: String = (COMMON.iter().chain(settings))
+        .map(|(name, value)| format!("SET {name} = '{value}';"))
+        .collect();
+    timeout(CONNECT_WITHIN, session.execute(AssertSqlSafe(sql)))
+        .await
+        .map_err(|_| timed_out())?
+        .map(drop)
+}
+
+/// Whether the server still answers. A load balancer may drop a connection without telling either side.
+pub(crate) async fn is_alive(session: &mut PgConnection) -> bool {
+    matches!(timeout(PING_WITHIN, session.ping()).await, Ok(Ok(())))
+}
+
+/// A pool whose connections have `settings`, and are pinged before each use.
+pub(crate) fn pool(settings: Settings) -> PgPoolOptions {
+    PgPoolOptions::new()
+        .acquire_timeout(CONNECT_WITHIN + PING_WITHIN)
+        .test_before_acquire(false)
+        .before_acquire(|session, _| Box::pin(async { Ok(is_alive(session).await) }))
+        // sqlx pings a returned connection without a timeout, so a dead one would keep its place in the pool.
+        .after_release(|session, _| Box::pin(async { Ok(is_alive(session).await) }))
+        .after_connect(move |session, _| Box::pin(configure(session, settings)))
+}
+
+/// Refuses an address that leads to a pooler in transaction or statement mode, where locks and settings would pass from
+/// one client to another. `failed` translates what the server says.
+///
+/// Such a pooler gives two clients the same server process, or one client different processes. Which of the two happens
+/// depends on the order in which it reuses idle connections, so both are checked.
+pub(crate) async fn refuse_shared_sessions(
+    address: &PgConnectOptions,
+    failed: fn(sqlx::Error) -> Error,
+) -> Result<()> {
+    const ROUNDS: usize = 2;
+    let compare = async {
+        let mut sessions = [connect(address).await?, connect(address).await?];
+        let mut processes: [Vec<i32>; 2] = Default::default();
+        for client in [0, 0, 1, 1].repeat(ROUNDS) {
+            let row = sessions[client].fetch_one("SELECT pg_backend_pid()");
+            processes[client].push(row.await?.try_get(0)?);
+        }
+        for session in sessions {
+            session.close().await?;
+        }
+        processes.iter_mut().for_each(Vec::dedup);
+        let [first, second] = processes;
+        Ok(first.len() == 1 && second.len() == 1 && first != second)
+    };
+    let compared = timeout(3 * CONNECT_WITHIN, compare).await;
+    if compared
+        .unwrap_or_else(|_| Err(timed_out()))
+        .map_err(failed)?
+    {
+        return Ok(());
+    }
+    Err(Error::unsupported(
+        "the PostgreSQL URL leads to a pooler that shares server sessions between clients, and Nexus needs sessions of its own; \
+         connect to the server directly, or set PgBouncer's `pool_mode = session`",
+    ))
+}
+
+/// The error for a server that stays silent.
+pub(crate) fn timed_out() -> sqlx::Error {
+    sqlx::Error::Io(std::io::ErrorKind::TimedOut.into())
+}

@@ -1,0 +1,99 @@
+//! The connections that serve reads. A read fails when no row has arrived for a while, however long all of it takes.
+//!
+//! sqlx's pool does not fit: it limits the wait for a free connection, which slow but healthy reads exceed, and it pings
+//! a returned connection without a timeout, so a dead one keeps its place.
+
+use std::time::Duration;
+
+use futures::TryStreamExt;
+use nexus_kernel::Result;
+use parking_lot::Mutex;
+use sqlx::postgres::{PgArguments, PgConnectOptions, PgRow};
+use sqlx::query::QueryAs;
+use sqlx::{FromRow, PgConnection, Postgres};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout};
+
+use super::error::failed;
+use crate::postgres::session::{self, Settings};
+
+const CONNECTIONS_MAX: usize = 8;
+/// A connection that was idle for longer is pinged before it is used.
+const TRUSTED_FOR: Duration = Duration::from_secs(1);
+/// The longest wait for the next row. A row has 1 MiB at most.
+const ROW_WITHIN: Duration = Duration::from_secs(30);
+
+const SETTINGS: Settings = &[
+    // A plan that was made for an empty table is kept while that grows to millions of rows.
+    ("enable_seqscan", "off"),
+    ("jit", "off"),
+];
+
+pub(super) type Read<'q, T> = QueryAs<'q, Postgres, T, PgArguments>;
+
+pub(super) struct Readers {
+    address: PgConnectOptions,
+    places: Semaphore,
+    /// With the time of their last use, the newest last.
+    idle: Mutex<Vec<(PgConnection, Instant)>>,
+}
+
+impl Readers {
+    pub(super) fn new(address: PgConnectOptions) -> Self {
+        Self {
+            address,
+            places: Semaphore::new(CONNECTIONS_MAX),
+            idle: Mutex::default(),
+        }
+    }
+
+    /// All rows of `read`. If it fails or is cancelled, its connection is closed.
+    pub(super) async fn fetch<T>(&self, read: Read<'_, T>) -> Result<Vec<T>>
+    where
+        T: for<'r> FromRow<'r, PgRow> + Send + Unpin + 'static,
+    {
+        let _place = self.places.acquire().await;
+        let mut session = match self.reuse().await {
+            Some(session) => session,
+            None => self.connect().await?,
+        };
+        let rows = fetch(&mut session, read).await?;
+        self.idle.lock().push((session, Instant::now()));
+        Ok(rows)
+    }
+
+    /// A connection for the caller alone.
+    pub(super) async fn connect(&self) -> Result<PgConnection> {
+        let mut session = session::connect(&self.address).await.map_err(failed)?;
+        session::configure(&mut session, SETTINGS)
+            .await
+            .map_err(failed)?;
+        Ok(session)
+    }
+
+    async fn reuse(&self) -> Option<PgConnection> {
+        let (mut session, used) = self.idle.lock().pop()?;
+        if used.elapsed() < TRUSTED_FOR || session::is_alive(&mut session).await {
+            return Some(session);
+        }
+        // Whatever dropped this connection has dropped those that were idle for longer.
+        self.idle.lock().retain(|(_, other)| *other > used);
+        None
+    }
+}
+
+/// All rows of `read`, for as long as they keep arriving.
+pub(super) async fn fetch<T>(session: &mut PgConnection, read: Read<'_, T>) -> Result<Vec<T>>
+where
+    T: for<'r> FromRow<'r, PgRow> + Send + Unpin + 'static,
+{
+    let (mut arriving, mut rows) = (read.fetch(session), Vec::new());
+    loop {
+        let next = timeout(ROW_WITHIN, arriving.try_next()).await;
+        let next = next.unwrap_or_else(|_| Err(session::timed_out()));
+        match next.map_err(failed)? {
+            Some(row) => rows.push(row),
+            None => return Ok(rows),
+        }
+    }
+}
