@@ -8,11 +8,11 @@ use anyhow::{Context, Result, bail};
 
 use crate::shell::{Cargo, output, root, run};
 
+mod debian;
 mod manual;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const PROGRAMS: [&str; 2] = ["nexus", "nexus-node"];
-const UNITS: [&str; 2] = ["nexus-node.service", "nexus-mount@.service"];
 const DRIVERS: [&str; 12] = [
     "azure", "endpoint", "gcs", "nats", "oidc", "onnx", "otlp", "postgres", "raft", "redis", "s3",
     "wasm",
@@ -66,7 +66,7 @@ pub(crate) fn make(cargo: Cargo, from: Option<PathBuf>) -> Result<()> {
     )?;
     fs::create_dir(&package)?;
     fs::rename(&tree, package.join("usr"))?;
-    debian_package(&package, &glibc, &out)?;
+    debian::pack(&package, &glibc, &out)?;
     fs::remove_dir_all(&package)?;
     fs::copy(
         root().join("deploy/Containerfile"),
@@ -160,41 +160,4 @@ fn glibc_needed(programs: &Path) -> Result<String> {
             .last()
             .context("the programs are not linked with glibc")?
     ))
-}
-
-/// It starts nothing: a node shows its admin key at its first start, and somebody should be looking.
-fn debian_package(package: &Path, glibc: &str, out: &Path) -> Result<()> {
-    for unit in UNITS {
-        let text = fs::read_to_string(root().join("deploy").join(unit))?;
-        let settings = text
-            .split_at(text.find("[Unit]").context("it is a unit")?)
-            .1;
-        write(
-            &package.join("usr/lib/systemd/system").join(unit),
-            settings.replace("/usr/local/bin/", "/usr/bin/"),
-        )?;
-    }
-    let architecture = output("dpkg", ["--print-architecture"])?;
-    let control = format!(
-        "Package: nexus\nVersion: {VERSION}\nArchitecture: {}\nMaintainer: The Nexus developers\n\
-         Depends: libc6 (>= {glibc}), libgcc-s1\nRecommends: fuse3, ca-certificates\nSection: utils\nPriority: optional\n\
-         Description: filesystem for AI agents\n \
-         Every change is durable, attributed, permissioned, versioned and undoable.\n",
-        architecture.trim()
-    );
-    write(&package.join("DEBIAN/control"), control)?;
-    run(
-        "chmod",
-        ["-R".as_ref(), "u=rwX,go=rX".as_ref(), package.as_os_str()],
-    )?;
-    run(
-        "dpkg-deb",
-        [
-            "--root-owner-group".as_ref(),
-            "-Zgzip".as_ref(),
-            "--build".as_ref(),
-            package.as_os_str(),
-            out.as_os_str(),
-        ],
-    )
 }

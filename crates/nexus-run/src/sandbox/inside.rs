@@ -50,7 +50,7 @@ pub(super) fn forbidden(reason: &io::Error) -> String {
     format!(
         "this system does not let a run have namespaces of its own ({reason}). In a container, start it \
          with --device /dev/fuse and --security-opt seccomp=unconfined, apparmor=unconfined and \
-         systempaths=unconfined; on Ubuntu, give nexus an AppArmor profile with `userns`; else see the \
+         systempaths=unconfined; on Ubuntu, load the AppArmor profile deploy/apparmor/nexus; else see the \
          settings user.max_user_namespaces and kernel.unprivileged_userns_clone"
     )
 }
