@@ -17,6 +17,7 @@ use tokio::runtime::Runtime;
 mod credentials;
 mod damage;
 mod outage;
+mod owner;
 
 /// A server of S3, and another program that uses its bucket.
 struct S3 {

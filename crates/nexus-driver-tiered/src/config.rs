@@ -46,6 +46,17 @@ pub struct TieredConfig {
     pub sweep_every: Duration,
     /// Takes over what another node, which is gone for good, stored in the far store.
     pub adopt: bool,
+    /// Whether adopted blobs are protected: they can be read, but are neither listed nor deleted, because
+    /// metadata that this node lacks may refer to them. One start with false ends the protection.
+    pub keep_adopted: bool,
+    /// The metadata that refers to the stored blobs is missing, so all of them count as adopted.
+    pub lacks_metadata: bool,
+    /// Reads the far store without owning it, and refuses changes. The store needs a near store and an index
+    /// that are used for nothing else.
+    pub read_only: bool,
+    /// What tells the index from a copy of it, such as the inode of its file. After an unclean stop, only an
+    /// index with the same identity still owns the far store.
+    pub identity: String,
 }
 
 impl TieredConfig {
@@ -78,6 +89,10 @@ impl Default for TieredConfig {
             pause: Duration::from_millis(500),
             sweep_every: Duration::from_secs(60),
             adopt: false,
+            keep_adopted: true,
+            lacks_metadata: false,
+            read_only: false,
+            identity: String::new(),
         }
     }
 }

@@ -17,9 +17,11 @@ use tokio::task::JoinHandle;
 
 use crate::backlog::Backlog;
 use crate::config::{Acknowledge, TieredConfig};
-use crate::error::missing;
+use crate::error::{missing, read_only};
+use crate::fencing::Tenure;
 use crate::index::Index;
 use crate::nearby::{Nearby, Removals, has_name};
+use crate::owner::{self, Survey, Verdict};
 use crate::{sweeper, uploads};
 
 /// Blobs in packs of a far store, and those in use nearby.
@@ -46,6 +48,8 @@ pub struct TieredStats {
     pub near_reads: u64,
     /// Reads that went to the far store.
     pub far_reads: u64,
+    /// Bytes of adopted packs that are [protected](TieredConfig::keep_adopted).
+    pub protected_bytes: u64,
 }
 
 pub(crate) struct Core {
@@ -53,6 +57,7 @@ pub(crate) struct Core {
     pub(crate) far: Arc<dyn ObjectStore>,
     pub(crate) index: Index,
     pub(crate) config: TieredConfig,
+    pub(crate) tenure: Tenure,
     pub(crate) backlog: Arc<Backlog>,
     pub(crate) nearby: Nearby,
     pub(crate) removals: Arc<Removals>,
@@ -90,13 +95,13 @@ impl Counters {
 }
 
 impl TieredStore {
-    /// Opens the store. `near` and `rows` belong to it alone; in `far` it has what lies at `packs/` and
-    /// one more object.
+    /// Opens the store. `near` and `rows` belong to it alone; in `far` it touches only `packs/`,
+    /// `owners/` and `nexus-store`.
     ///
     /// # Errors
     ///
-    /// `Conflict` if `far` has the contents of another node, `Corrupt` if it has not what this one
-    /// stored there; whatever the three answer.
+    /// `Conflict` if another node owns `far` or `rows` are a stale copy, `Corrupt` if `far` has not what
+    /// this one stored there; whatever the three answer.
     pub async fn open(
         near: Arc<dyn ObjectStore>,
         far: Arc<dyn ObjectStore>,
@@ -106,7 +111,8 @@ impl TieredStore {
     ) -> Result<Self> {
         let removals = Arc::new(Removals::new(Arc::clone(&near)));
         rows.set_barrier(removals.clone());
-        let core = Core {
+        let mut core = Core {
+            tenure: Tenure::default(),
             near,
             removals,
             far,
@@ -123,11 +129,63 @@ impl TieredStore {
         };
         core.take_up(entropy).await?;
         let core = Arc::new(core);
-        let tasks = vec![
-            tokio::spawn(uploads::run(Arc::clone(&core))),
-            tokio::spawn(sweeper::run(Arc::clone(&core))),
-        ];
+        let tasks = match core.config.read_only {
+            true => Vec::new(),
+            false => vec![
+                tokio::spawn(uploads::run(Arc::clone(&core))),
+                tokio::spawn(sweeper::run(Arc::clone(&core))),
+            ],
+        };
         Ok(Self { core, tasks })
+    }
+
+    /// Whether the index in `rows` owns `far`. Changes neither.
+    ///
+    /// # Errors
+    ///
+    /// Whatever the two answer.
+    pub async fn owns(
+        far: &dyn ObjectStore,
+        rows: Arc<dyn Metastore>,
+        config: &TieredConfig,
+    ) -> Result<bool> {
+        let survey = Survey::of(far, &Index::new(rows), config).await?;
+        Ok(matches!(survey.verdict, Verdict::Own))
+    }
+
+    /// Deletes every object in `far`, also those that no store wrote. No store may be open on it.
+    ///
+    /// # Errors
+    ///
+    /// `Conflict` if another index than that in `rows` owns it, unless `config` adopts; whatever the two answer.
+    pub async fn erase(
+        far: &dyn ObjectStore,
+        rows: Arc<dyn Metastore>,
+        config: &TieredConfig,
+    ) -> Result<()> {
+        match Survey::of(far, &Index::new(rows), config).await?.verdict {
+            _ if config.read_only => Err(read_only()),
+            Verdict::Foreign(refusal) if !config.adopt => Err(refusal),
+            _ => owner::erase(far).await,
+        }
+    }
+
+    /// Asks the far store whether this store still owns it.
+    ///
+    /// # Errors
+    ///
+    /// `Conflict` if another has taken it over, `Unsupported` if this one is read-only; whatever it answers.
+    pub async fn check_owner(&self) -> Result<()> {
+        self.core.check_owner().await
+    }
+
+    /// Waits until the far store has every blob that was put before, whoever [acknowledges](Acknowledge).
+    ///
+    /// # Errors
+    ///
+    /// `Unavailable` if that takes longer than [`TieredConfig::patience`].
+    pub async fn upload_all(&self) -> Result<()> {
+        self.core.uploaded(self.core.backlog.ask_all()).await
     }
 
     /// What the store did so far.
@@ -144,6 +202,7 @@ impl TieredStore {
             packs_bytes: count(&counters.packs_bytes),
             near_reads: count(&counters.near_reads),
             far_reads: count(&counters.far_reads),
+            protected_bytes: self.core.tenure.protected_bytes,
         }
     }
 
@@ -160,7 +219,9 @@ impl TieredStore {
         let idle = tokio::time::timeout(self.core.config.patience, uploads.acquire_many(all));
         drop(idle.await);
         uploads.close();
+        self.tasks.iter().for_each(JoinHandle::abort);
         self.core.near.sync().await?;
+        self.core.end_tenure().await?;
         self.core.index.sync().await
     }
 }
@@ -248,8 +309,7 @@ impl ObjectStore for TieredStore {
         let after = after.map(ObjectKey::as_str);
         let wanted = limit.saturating_add(1);
         let mut blobs = self.core.backlog.list(prefix, after, wanted);
-        let packed = self.core.index.list(prefix, after, wanted).await?;
-        blobs.extend(packed.into_iter().map(|(key, place)| (key, place.stored())));
+        blobs.extend(self.core.list_packed(prefix, after, wanted).await?);
         // Of a key in both, the one that waits is the later, and comes first.
         blobs.sort_by(|(one, _), (other, _)| one.cmp(other));
         blobs.dedup_by(|(one, _), (other, _)| one == other);

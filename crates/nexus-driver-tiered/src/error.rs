@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use nexus_kernel::{Error, ObjectKey};
 
+const WAYS_ON: &str = "start the newest data folder instead, or read this one with --set \
+    read_only=true. If the other node is gone for good, start once with --set object_adopt=true";
+
 pub(crate) fn damaged(what: &'static str) -> Error {
     Error::corrupt(
         "a pack of the far store is damaged; restore it there, from a version or a backup",
@@ -41,9 +44,34 @@ pub(crate) fn moved_wrong(key: &ObjectKey) -> Error {
 
 pub(crate) fn of_another() -> Error {
     Error::conflict(
-        "this place in the far store has the contents of another node; choose another prefix, or \
-         adopt them if that node is gone for good",
+        "this bucket prefix has the contents of another node, and this data folder lacks their \
+         metadata; choose another prefix, or restore that node's backup. If that node is gone for \
+         good, start once with --set object_adopt=true",
     )
+}
+
+pub(crate) fn stale() -> Error {
+    Error::conflict(format!(
+        "this data folder is a stale copy: another node has used its bucket prefix since; {WAYS_ON}"
+    ))
+}
+
+pub(crate) fn copied_while_running() -> Error {
+    Error::conflict(format!(
+        "this data folder was copied from a node that had not been stopped, and that node owns the \
+         bucket prefix; {WAYS_ON}"
+    ))
+}
+
+pub(crate) fn superseded() -> Error {
+    Error::conflict(
+        "another node has taken over this node's bucket prefix, or the owner record was deleted; \
+         stop this node, and use the other one",
+    )
+}
+
+pub(crate) fn read_only() -> Error {
+    Error::unsupported("the bucket is open read-only; make changes on the node that owns it")
 }
 
 pub(crate) fn emptied() -> Error {

@@ -10,9 +10,10 @@
 //!
 //! | row | value |
 //! | --- | --- |
-//! | `o` | whose store this is |
-//! | `c` | whose it was going to be, before the far store was marked with it |
-//! | `r` | how often it was opened |
+//! | `w` | its [`Ownership`] of the far store, as JSON |
+//! | `h` | the highest number of a pack whose upload may have begun |
+//! | `r` | the number of the last run |
+//! | `o`, `c` | the id that versions without owner records marked the far store with, or were about to |
 //!
 //! Rows are committed without a flush; who needs them durable calls [`sync`](Index::sync). Nobody relies on
 //! a pack before its rows are.
@@ -29,10 +30,13 @@ use nexus_kernel::{
 
 use crate::backlog::Stored;
 use crate::error::damaged;
+use crate::owner::Ownership;
 use crate::pack::{PackId, Packed};
 
 const OWNER: &[u8] = b"o";
 const CLAIM: &[u8] = b"c";
+const OWNERSHIP: &[u8] = b"w";
+const ANNOUNCED: &[u8] = b"h";
 const RUNS: &[u8] = b"r";
 const PAGE: usize = 5_000;
 
@@ -298,36 +302,49 @@ impl Index {
         }
     }
 
-    pub(crate) async fn owner(&self) -> Result<Option<Bytes>> {
-        let row = self.rows.get(OWNER, Freshness::Linearizable).await?;
-        Ok(row.map(|value| value.bytes))
+    /// What a version without owner records may have marked the far store with.
+    pub(crate) async fn legacy_ids(&self) -> Result<Vec<Bytes>> {
+        let keys = [OWNER.into(), CLAIM.into()];
+        let rows = self.rows.get_many(&keys, Freshness::Linearizable).await?;
+        Ok(rows.into_iter().flatten().map(|row| row.bytes).collect())
     }
 
-    pub(crate) async fn claim(&self) -> Result<Option<Bytes>> {
-        let row = self.rows.get(CLAIM, Freshness::Linearizable).await?;
-        Ok(row.map(|value| value.bytes))
+    pub(crate) async fn ownership(&self) -> Result<Ownership> {
+        let Some(row) = self.rows.get(OWNERSHIP, Freshness::Linearizable).await? else {
+            return Ok(Ownership::default());
+        };
+        serde_json::from_slice(&row.bytes).map_err(|why| damaged("a row of its index").because(why))
     }
 
-    pub(crate) async fn set_claim(&self, owner: Bytes) -> Result<()> {
-        self.apply(vec![Op::Put(CLAIM.into(), owner)]).await?;
-        self.sync().await
+    pub(crate) async fn set_ownership(&self, ownership: &Ownership) -> Result<()> {
+        self.apply(vec![set_ownership(ownership)]).await
     }
 
-    pub(crate) async fn set_owner(&self, owner: Bytes) -> Result<()> {
-        self.apply(vec![Op::Put(OWNER.into(), owner)]).await?;
-        self.sync().await
+    /// The last pack whose upload may have begun. None before the first run with an owner record.
+    pub(crate) async fn announced(&self) -> Result<Option<PackId>> {
+        let row = self.rows.get(ANNOUNCED, Freshness::Linearizable).await?;
+        row.map(|row| number(&row.bytes).map(PackId)).transpose()
+    }
+
+    pub(crate) async fn announce(&self, pack: PackId) -> Result<()> {
+        self.apply(vec![set_number(ANNOUNCED, pack.0)]).await
     }
 
     /// The number of the last run.
-    pub(crate) async fn last_run(&self) -> Result<u64> {
+    pub(crate) async fn last_run(&self) -> Result<u32> {
         let last = self.rows.get(RUNS, Freshness::Linearizable).await?;
-        last.map_or(Ok(0), |value| number(&value.bytes))
+        let last = last.map_or(Ok(0), |value| number(&value.bytes))?;
+        u32::try_from(last).map_err(|_| damaged("a row of its index"))
     }
 
     /// Makes everything before durable, and that this run has begun.
-    pub(crate) async fn begin_run(&self, run: u64) -> Result<()> {
-        let counted = Op::Put(RUNS.into(), run.to_be_bytes().to_vec().into());
-        self.apply(vec![counted]).await?;
+    pub(crate) async fn begin_run(&self, run: u32, ownership: &Ownership) -> Result<()> {
+        self.apply(vec![
+            set_number(RUNS, run.into()),
+            set_number(ANNOUNCED, PackId::first_of(run).0),
+            set_ownership(ownership),
+        ])
+        .await?;
         self.sync().await
     }
 
@@ -368,6 +385,15 @@ fn set_pack(pack: PackId, state: PackState, bytes: u64) -> Op {
     };
     let value = [&[state][..], &bytes.to_be_bytes()].concat();
     Op::Put(pack_row(b'p', pack), value.into())
+}
+
+fn set_number(row: &'static [u8], number: u64) -> Op {
+    Op::Put(row.into(), number.to_be_bytes().to_vec().into())
+}
+
+fn set_ownership(ownership: &Ownership) -> Op {
+    let value = serde_json::to_vec(ownership).expect("it is plain data");
+    Op::Put(OWNERSHIP.into(), value.into())
 }
 
 fn use_bytes(pack: PackId, change: i64) -> Op {

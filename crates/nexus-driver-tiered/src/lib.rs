@@ -10,6 +10,7 @@
 //! | `driver.rs` | the store: the `ObjectStore` trait and its parts |
 //! | `writing.rs`, `reading.rs` | what it does with each part |
 //! | `opening.rs` | what an earlier run left: packs, blobs that wait, blobs that are kept |
+//! | `owner.rs`, `fencing.rs` | which index owns the far store, and the checks of an open store |
 //! | `backlog.rs` | blobs that are nearby only and wait for their pack |
 //! | `uploads.rs` | makes packs of them |
 //! | `pack.rs` | what a pack looks like |
@@ -32,10 +33,12 @@ mod config;
 mod driver;
 mod ending;
 mod error;
+mod fencing;
 mod index;
 mod moving;
 mod nearby;
 mod opening;
+mod owner;
 mod pack;
 mod reading;
 mod sweeper;

@@ -1,106 +1,146 @@
 //! What an earlier run left.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
+use std::ops::Range;
 use std::sync::atomic::Ordering;
 
-use bytes::Bytes;
 use futures::{StreamExt, stream};
-use nexus_kernel::{Durability, Kind, ObjectKey, PutMode, PutOptions, PutOutcome, Result};
+use nexus_kernel::{Kind, ObjectKey, Result};
 use nexus_service_api::Entropy;
 
 use crate::backlog::Stored;
 use crate::driver::Core;
-use crate::error::{emptied, of_another};
+use crate::error::emptied;
 use crate::index::{PackState, Place};
 use crate::nearby::parse_name;
-use crate::pack::{self, PackId};
-use crate::reading::collect;
+use crate::owner::{self, Ownership, Record, Survey, Verdict};
+use crate::pack::PackId;
 
-/// The object that says whose packs these are.
-const OWNER: &str = "nexus-store";
 const PAGE: usize = 1_000;
 const TABLES_AT_A_TIME: usize = 16;
-/// Numbers have the run in their upper half.
-const RUN_BITS: u32 = 32;
 
 impl Core {
-    pub(crate) async fn take_up(&self, entropy: &dyn Entropy) -> Result<()> {
-        self.check_owner(entropy).await?;
-        let packs = self.packs_there().await?;
-        let newest = packs.last().map_or(0, |(pack, _)| pack.0 >> RUN_BITS);
-        let last = self.index.last_run().await?;
-        self.take_up_packs(&packs, newest > last).await?;
-        let run = last.max(newest) + 1;
-        self.index.begin_run(run).await?;
-        self.numbers.store(run << RUN_BITS, Ordering::Relaxed);
+    pub(crate) async fn take_up(&mut self, entropy: &dyn Entropy) -> Result<()> {
+        if self.config.read_only {
+            owner::check_used(&*self.far).await?;
+            let packs = owner::packs(&*self.far, None).await?;
+            self.read_packs(self.unread(&packs, PackId(0)).await?)
+                .await?;
+            return self.take_up_nearby().await;
+        }
+        let (mut ownership, record) = self.claim(entropy).await?;
+        let first = PackId::first_of(record.generation);
+        self.take_up_packs(&mut ownership, first).await?;
+        ownership.is_taking_over = false;
+        self.index.begin_run(record.generation, &ownership).await?;
+        self.numbers.store(first.0, Ordering::Relaxed);
+        self.tenure.protected = ownership.protected;
+        self.tenure.last_token = entropy.id();
+        *self.tenure.record.get_mut() = Some(record);
+        *self.tenure.announced.get_mut() = first.0;
+        let packs = self.index.packs().await?;
+        let protected = packs.iter().filter(|pack| self.is_protected(pack.id));
+        self.tenure.protected_bytes = protected.map(|pack| pack.bytes).sum();
         self.take_up_nearby().await
     }
 
-    /// Two nodes at one place would each remove what the other stored.
-    async fn check_owner(&self, entropy: &dyn Entropy) -> Result<()> {
-        let here = self.index.owner().await?;
-        let mark = ObjectKey::new(OWNER).expect("it is a legal key");
-        let there = match self.far.get(&mark, None).await {
-            Ok(blob) => Some(collect(blob.body).await?),
-            Err(error) if error.kind() == Kind::NotFound => None,
-            Err(error) => return Err(error),
+    /// Becomes the owner of the far store. Two owners would each delete what the other stored.
+    async fn claim(&self, entropy: &dyn Entropy) -> Result<(Ownership, Record)> {
+        let survey = Survey::of(&*self.far, &self.index, &self.config).await?;
+        let mut ownership = survey.ownership;
+        match survey.verdict {
+            Verdict::Vacant if self.index.last_run().await? > 0 => return Err(emptied()),
+            Verdict::Vacant | Verdict::Own => {}
+            Verdict::Foreign(_) if self.config.adopt => {
+                tracing::warn!("taking over the bucket prefix from another node");
+                ownership.is_taking_over = true;
+            }
+            Verdict::Foreign(refusal) => return Err(refusal),
+        }
+        ownership.running_as = Some(self.config.identity.clone());
+        let record = Record::new(survey.next, entropy.id());
+        let claim = ownership.claim(&*self.far, &self.index, &record, survey.newest);
+        claim.await?;
+        if !survey.is_marked {
+            owner::write_mark(&*self.far).await?;
+        }
+        Ok((ownership, record))
+    }
+
+    /// Brings the index up to date with the packs before `first`, and protects those that other metadata than
+    /// this node's may refer to.
+    async fn take_up_packs(&self, ownership: &mut Ownership, first: PackId) -> Result<()> {
+        // After the claim: a previous owner acknowledges nothing that is uploaded later.
+        let packs = owner::packs(&*self.far, None).await?;
+        let own_until = match self.index.announced().await? {
+            _ if ownership.is_taking_over => PackId(0),
+            Some(announced) => announced,
+            None => PackId::first_of(self.index.last_run().await?),
         };
-        match (here, there) {
-            (Some(here), Some(there)) if here == there => Ok(()),
-            (Some(_), None) => Err(emptied()),
-            (None, Some(there)) => {
-                // A start that had marked the place may have ended before it knew.
-                let is_own = self.index.claim().await?.as_ref() == Some(&there);
-                match self.config.adopt || is_own {
-                    true => self.index.set_owner(there).await,
-                    false => Err(of_another()),
-                }
-            }
-            (Some(_), Some(_)) => Err(of_another()),
-            (None, None) => {
-                let owner = Bytes::from(format!("{:032x}", entropy.id()));
-                self.index.set_claim(owner.clone()).await?;
-                let options = PutOptions {
-                    mode: PutMode::IfAbsent,
-                    durability: Durability::Sync,
-                };
-                let body = stream::iter([Ok(owner.clone())]).boxed();
-                match self.far.put(&mark, body, options).await? {
-                    PutOutcome::Stored { .. } => self.index.set_owner(owner).await,
-                    PutOutcome::AlreadyExists => Err(of_another()),
-                }
-            }
+        let unread = self.unread(&packs, own_until).await?;
+        let adopted = match ownership.is_taking_over || self.config.lacks_metadata {
+            true => packs.first(),
+            false => unread.iter().find(|(pack, _)| *pack > own_until),
+        };
+        if !self.config.keep_adopted {
+            ownership.protected = Range::default();
+        } else if let Some((oldest, _)) = adopted {
+            let start = match ownership.protected.is_empty() {
+                true => oldest.0,
+                false => oldest.0.min(ownership.protected.start),
+            };
+            ownership.protected = start..first.0;
         }
+        self.index.set_ownership(ownership).await?;
+        if ownership.is_taking_over {
+            self.forget_vanished(&packs).await?;
+        }
+        self.read_packs(unread).await
     }
 
-    /// The packs in the order of their age, and their sizes.
-    async fn packs_there(&self) -> Result<Vec<(PackId, u64)>> {
-        let mut packs = Vec::new();
-        let mut after = None;
-        loop {
-            let page = self.far.list(pack::PREFIX, after.as_ref(), PAGE).await?;
-            let known = page.objects.iter();
-            packs.extend(known.filter_map(|pack| Some((PackId::parse(&pack.key)?, pack.size))));
-            match page.objects.last().filter(|_| page.more) {
-                Some(last) => after = Some(last.key.clone()),
-                None => return Ok(packs),
-            }
-        }
-    }
-
-    /// Packs that the index does not know were never acknowledged, whenever they arrived, and go. Unless the
-    /// index is `behind`: another one has written to this place since. Then the packs tell what they have.
-    async fn take_up_packs(&self, packs: &[(PackId, u64)], behind: bool) -> Result<()> {
+    /// The packs whose tables have to be read. An unknown pack up to `own_until` is an upload of this index
+    /// that was never acknowledged, whenever it arrived, and is given up.
+    async fn unread(
+        &self,
+        packs: &[(PackId, u64)],
+        own_until: PackId,
+    ) -> Result<Vec<(PackId, u64)>> {
         let known = self.index.packs().await?;
         let known: HashMap<_, _> = known.iter().map(|pack| (pack.id, pack.state)).collect();
         let mut unread = Vec::new();
         for &(pack, size) in packs {
             match known.get(&pack) {
-                None if !behind => self.index.set_pack(pack, PackState::GivenUp, 0).await?,
+                None if pack <= own_until => {
+                    self.index.set_pack(pack, PackState::GivenUp, 0).await?;
+                }
                 None | Some(PackState::Unreadable) => unread.push((pack, size)),
                 Some(PackState::Whole | PackState::GivenUp) => {}
             }
         }
+        Ok(unread)
+    }
+
+    /// Forgets the blobs of packs that the previous owner deleted. A later put of the same key would otherwise
+    /// be skipped as a duplicate, and lost.
+    async fn forget_vanished(&self, packs: &[(PackId, u64)]) -> Result<()> {
+        let present: HashSet<_> = packs.iter().map(|(pack, _)| *pack).collect();
+        let mut after = None;
+        loop {
+            let page = self.index.list("", after.as_deref(), PAGE).await?;
+            for (key, place) in &page {
+                if !present.contains(&place.pack) {
+                    self.index.remove(key).await?;
+                }
+            }
+            match page.last() {
+                Some((last, _)) => after = Some(last.to_string()),
+                None => return Ok(()),
+            }
+        }
+    }
+
+    /// Adds the blobs of packs to the index, from the packs' own tables.
+    async fn read_packs(&self, unread: Vec<(PackId, u64)>) -> Result<()> {
         let read = |(pack, size)| async move { (pack, self.read_table(pack, size).await) };
         let mut tables = stream::iter(unread.into_iter().map(read)).buffered(TABLES_AT_A_TIME);
         while let Some((pack, blobs)) = tables.next().await {
@@ -109,6 +149,8 @@ impl Core {
                     tracing::error!(%failure, "what only this pack has is lost; it stays for a closer look");
                     self.index.set_pack(pack, PackState::Unreadable, 0).await?;
                 }
+                // Its owner deleted it after it was listed.
+                Err(failure) if failure.kind() == Kind::NotFound => {}
                 blobs => {
                     let blobs = blobs?;
                     let used: Vec<_> = blobs.iter().collect();

@@ -21,6 +21,15 @@ const TABLE_BYTES_MAX: u64 = 256 << 20;
 pub(crate) struct PackId(pub(crate) u64);
 
 impl PackId {
+    /// The first number of a run. Numbers have the run in their upper half.
+    pub(crate) fn first_of(run: u32) -> Self {
+        Self(u64::from(run) << u32::BITS)
+    }
+
+    pub(crate) fn run(self) -> u32 {
+        (self.0 >> u32::BITS) as u32
+    }
+
     pub(crate) fn key(self) -> ObjectKey {
         ObjectKey::new(format!("{PREFIX}{:016x}", self.0)).expect("a number is a legal key")
     }

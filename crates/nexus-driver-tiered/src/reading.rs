@@ -29,6 +29,29 @@ impl Core {
         Ok(place.map(|place| place.stored()))
     }
 
+    /// Up to `limit` uploaded blobs that are not protected, in the order of their keys.
+    pub(crate) async fn list_packed(
+        &self,
+        prefix: &str,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<(ObjectKey, Stored)>> {
+        let (mut blobs, mut after) = (Vec::new(), after.map(str::to_owned));
+        loop {
+            let page = self.index.list(prefix, after.as_deref(), limit).await?;
+            let is_last = page.len() < limit;
+            after = page.last().map(|(key, _)| key.to_string());
+            let listed = page
+                .into_iter()
+                .filter(|(_, at)| !self.is_protected(at.pack));
+            blobs.extend(listed.map(|(key, place)| (key, place.stored())));
+            if is_last || blobs.len() >= limit {
+                blobs.truncate(limit);
+                return Ok(blobs);
+            }
+        }
+    }
+
     pub(crate) async fn open(
         self: &Arc<Self>,
         key: &ObjectKey,
@@ -131,8 +154,11 @@ impl Core {
             return Ok(Bytes::new());
         }
         let length = (range.end - range.start) as usize;
-        let blob = self.far.get(&pack.key(), Some(range)).await?;
-        let bytes = collect(blob.body).await?;
+        let bytes = match self.far.get(&pack.key(), Some(range)).await {
+            // The range begins beyond the end of a pack that was cut short.
+            Err(error) if error.kind() == Kind::InvalidArgument => Bytes::new(),
+            opened => collect(opened?.body).await?,
+        };
         match bytes.len() == length {
             true => Ok(bytes),
             false => Err(damaged("it is too short").with("pack", pack.key())),

@@ -29,6 +29,7 @@ impl Core {
         for pack in packs {
             let used = used.get(&pack.id).copied().unwrap_or(0);
             match pack.state {
+                _ if self.is_protected(pack.id) => {}
                 PackState::Unreadable => {}
                 PackState::Whole if used > 0 => {
                     if used < pack.bytes / 2 {
@@ -44,6 +45,7 @@ impl Core {
         // A crash must not bring back rows that refer to them.
         self.index.sync().await?;
         for pack in dead {
+            self.check_owner().await?;
             self.far.delete(&pack.key()).await?;
             self.index.forget_pack(pack).await?;
         }

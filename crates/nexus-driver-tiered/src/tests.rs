@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use crate::{Acknowledge, TieredConfig, TieredStore};
 
 mod late;
+mod owner;
 
 mod near {
     use super::*;
@@ -156,6 +157,25 @@ async fn a_far_store_that_lost_everything_is_noticed() {
     };
     let refused = emptied.try_open(config(Acknowledge::Far)).await;
     assert_eq!(refused.err().map(|error| error.kind()), Some(Kind::Corrupt));
+}
+
+#[tokio::test]
+async fn a_blob_of_a_pack_that_was_cut_short_is_damaged() {
+    let parts = Parts::new();
+    put_all(&parts.open(config(Acknowledge::Far)).await).await;
+    for pack in parts.far.list("packs/", None, 100).await.unwrap().objects {
+        let cut = parts.far.put(&pack.key, body("x"), PutOptions::default());
+        cut.await.unwrap();
+    }
+    let uncached = Parts {
+        near: Parts::new().near,
+        ..parts
+    };
+    let store = uncached.open(config(Acknowledge::Far)).await;
+    for number in 0..BLOBS {
+        let read = store.get(&key(&number.to_string()), None).await;
+        assert_eq!(read.err().map(|error| error.kind()), Some(Kind::Corrupt));
+    }
 }
 
 /// While the far store is away, writes that this machine acknowledges go on, and so do reads of what

@@ -55,14 +55,21 @@ impl Core {
         if waiting.is_empty() {
             return Ok(());
         }
+        self.check_writable().await?;
         let pack = PackId(self.next_number());
+        self.announce(pack).await?;
         let packed = Arc::default();
         let body = self.body(waiting, Arc::clone(&packed));
         let options = PutOptions {
             mode: PutMode::IfAbsent,
             durability: Durability::Sync,
         };
-        match self.far.put(&pack.key(), body, options).await {
+        let upload = async {
+            let outcome = self.far.put(&pack.key(), body, options).await?;
+            // A node that took over before the pack arrived would delete it.
+            self.check_owner().await.map(|()| outcome)
+        };
+        match upload.await {
             Ok(PutOutcome::Stored { size }) => self.counters.uploaded(size),
             Ok(PutOutcome::AlreadyExists) => {
                 return Err(Error::conflict(

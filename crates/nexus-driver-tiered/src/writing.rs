@@ -13,7 +13,7 @@ use crate::backlog::Stored;
 use crate::config::Acknowledge;
 use crate::driver::Core;
 use crate::ending::ToItsEnd;
-use crate::error::{falls_behind, not_uploaded};
+use crate::error::{falls_behind, not_uploaded, superseded};
 use crate::nearby::unnamed;
 
 /// More of a body is not held in memory.
@@ -33,6 +33,7 @@ impl Core {
         body: ByteStream,
         options: PutOptions,
     ) -> Result<PutOutcome> {
+        self.check_writable().await?;
         if options.mode == PutMode::IfAbsent {
             // Spares the body, and sees a delete that is on its way as done.
             drop(self.backlog.turn(key).await);
@@ -154,7 +155,12 @@ impl Core {
     ) -> Result<()> {
         let patience = self.config.patience;
         let all = futures::future::join_all(asked);
-        let all = tokio::time::timeout(patience, all).await;
+        let mut is_superseded = self.tenure.is_superseded.subscribe();
+        let all = tokio::select! {
+            biased;
+            all = tokio::time::timeout(patience, all) => all,
+            _ = is_superseded.wait_for(|is| *is) => return Err(superseded().outcome_unknown()),
+        };
         let all = all.map_err(|_| not_uploaded(patience))?;
         if all.iter().any(Result::is_err) {
             // It was deleted, and what it had replaced may not come back.
@@ -164,6 +170,13 @@ impl Core {
     }
 
     pub(crate) async fn delete(self: &Arc<Self>, key: &ObjectKey) -> Result<bool> {
+        self.check_writable().await?;
+        if !self.tenure.protected.is_empty()
+            && let Some(place) = self.index.find(key).await?
+            && self.is_protected(place.pack)
+        {
+            return Ok(false);
+        }
         let turn = self.backlog.turn_to_delete(key).await;
         let (core, key) = (Arc::clone(self), key.clone());
         let removal = ToItsEnd::new(async move {

@@ -61,6 +61,12 @@ pub struct Config {
     pub objects_from: Option<StoreUri>,
     /// What of them is on this machine, too, if they are in a bucket.
     pub object_cache: CacheConfig,
+    /// Whether contents that were adopted with a bucket are protected from deletion.
+    pub keeps_adopted: bool,
+    /// The zone's metastore is empty, so contents in its bucket belong to metadata that was lost.
+    pub(crate) lacks_metadata: bool,
+    /// Whether the node refuses all changes, and reads its bucket without owning it.
+    pub read_only: bool,
     /// Where the tables for SQL are; none to let the node choose.
     pub record_store: Option<StoreUri>,
     /// The same database for a role that can only read.
@@ -274,6 +280,9 @@ impl Config {
             },
             objects_from: raw.read(&set::OBJECT_STORE_FROM, values::maybe_store)?,
             object_cache: cache(raw)?,
+            keeps_adopted: raw.read(&set::OBJECT_KEEP_ADOPTED, values::boolean)?,
+            lacks_metadata: false,
+            read_only: raw.read(&set::READ_ONLY, values::boolean)?,
             record_store: raw.read(&set::RECORD_STORE, values::record_store)?,
             record_reader: raw.read(&set::RECORD_READER, values::maybe_store)?,
             automation: automation::AutomationConfig::read(raw)?,

@@ -26,6 +26,7 @@ pub(crate) mod automation;
 mod azure;
 #[cfg(feature = "bucket")]
 mod bucket;
+mod contents;
 #[cfg(feature = "driver-postgres")]
 mod database;
 #[cfg(feature = "driver-folder")]
@@ -46,6 +47,7 @@ mod moving;
 #[cfg_attr(not(feature = "driver-nats"), path = "drivers/no_nats.rs")]
 mod nats;
 mod part;
+mod read_only;
 mod records;
 #[cfg(feature = "driver-redb")]
 mod redb;
@@ -62,6 +64,7 @@ mod wasm;
 
 use mounts::Opener;
 
+pub(crate) use contents::erase_bucket;
 pub(crate) use mounts::Mounts;
 
 #[cfg(test)]
@@ -229,7 +232,7 @@ pub(crate) struct Drivers {
     pub(crate) records: Option<Arc<dyn RecordStore>>,
     /// What may be forgotten.
     pub(crate) cache: Arc<dyn CacheStore>,
-    /// Another node changes them, and this one only reads.
+    /// This node only reads them.
     pub(crate) are_followed: bool,
     parts: Vec<Arc<dyn Part>>,
 }
@@ -278,6 +281,7 @@ pub(crate) fn check(config: &Config) -> Result<()> {
     }
     available(&stores.metastore, Pillar::Metastore)?;
     check_database(config)?;
+    read_only::check(config)?;
     available(&record_store(config), Pillar::Records)?;
     available(&config.cache_store, Pillar::Cache)?;
     #[cfg(feature = "driver-redis")]
@@ -379,30 +383,22 @@ pub(crate) async fn open(
         folder,
         clock,
     };
-    let records = from.records()?;
-    let (metastore, one) = from.metastore()?;
-    let (objects, other) = from.objects(&config.stores.objects, "bucket-cache").await?;
-    #[cfg_attr(
-        not(feature = "bucket"),
-        expect(unused_mut, reason = "nothing moves in such builds")
-    )]
-    let (mut objects, mut parts) = (objects, Vec::from_iter([one, other].into_iter().flatten()));
-    #[cfg(feature = "bucket")]
-    if let Some(old) = &config.objects_from {
-        let (old, part) = from.objects(old, "bucket-cache-before").await?;
-        let moving = Arc::new(nexus_driver_tiered::MovingStore::start(old, objects));
-        objects = moving.clone();
-        // It stops before they close.
-        parts.insert(0, moving);
-        parts.extend(part);
-    }
+    // The tables may be those of the node that a read-only one is a copy of.
+    let records = from.records()?.filter(|_| !config.read_only);
+    let (metastore, part) = from.metastore()?;
+    let (objects, others) = Box::pin(contents::open(&from, &*metastore)).await?;
+    let mut parts = Vec::from_iter(part.into_iter().chain(others));
     let (cache, part) = from.cache().await?;
     parts.extend(part);
+    let stores = Stores { metastore, objects };
     Ok(Drivers {
-        stores: Stores { metastore, objects },
+        stores: match config.read_only {
+            true => read_only::of(stores),
+            false => stores,
+        },
         records,
         cache,
-        are_followed: false,
+        are_followed: config.read_only,
         parts,
     })
 }
@@ -507,7 +503,9 @@ impl Opening<'_> {
                 Ok((store.clone(), Some(store)))
             }
             #[cfg(feature = "bucket")]
-            _ if let Some(far) = bare_bucket(uri).await? => bucket::open(self, far, cache).await,
+            _ if let Some(far) = bare_bucket(uri).await? => {
+                bucket::open(self, uri, far, cache).await
+            }
             _ => Err(missing(uri, Pillar::Objects)),
         }
     }

@@ -254,15 +254,12 @@ impl ZoneHost for ZoneStores {
         let Some(folder) = self.folder_of(zone).filter(|folder| folder.exists()) else {
             return Ok(());
         };
-        if let Some(bucket) = drivers::bare_bucket(&self.config_of(zone)?.stores.objects).await? {
-            let mut page = bucket.list("", None, 1_000).await?;
-            while let Some(last) = page.objects.last() {
-                for object in &page.objects {
-                    bucket.delete(&object.key).await?;
-                }
-                page = bucket.list("", Some(&last.key), 1_000).await?;
-            }
-        }
+        let from = Opening {
+            config: &self.config_of(zone)?,
+            folder: &folder,
+            clock: &self.environment.clock,
+        };
+        drivers::erase_bucket(&from).await?;
         remove_folder(folder).await
     }
 }

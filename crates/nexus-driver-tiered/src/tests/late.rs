@@ -11,7 +11,7 @@ use tokio::sync::Semaphore;
 
 use super::*;
 
-/// A far store that has taken what it was sent, and shows it only later, whoever still waits for that.
+/// A far store that has taken the packs it was sent, and shows them only later, whoever still waits for that.
 struct Late {
     inner: Arc<MemoryObjectStore>,
     /// Puts that may end.
@@ -31,6 +31,9 @@ impl ObjectStore for Late {
         sent: ByteStream,
         options: PutOptions,
     ) -> Result<PutOutcome> {
+        if !key.as_str().starts_with(crate::pack::PREFIX) {
+            return self.inner.put(key, sent, options).await;
+        }
         let bytes = crate::reading::collect(sent).await?;
         let (inner, ends, key) = (self.inner.clone(), self.ends.clone(), key.clone());
         let stored = tokio::spawn(async move {

@@ -78,8 +78,15 @@ settings! {
     /// this machine has it (journal). With journal, a machine that is lost takes along what it has not
     /// uploaded yet.
     OBJECT_DURABILITY: "object_durability" = "remote";
-    /// Whether to take over what a node that is gone for good has stored in the bucket.
+    /// Whether to take the bucket prefix over from another node, which can then no longer write to it. Set it
+    /// for one start, when that node is gone for good.
     OBJECT_ADOPT: "object_adopt" = "false";
+    /// Whether the contents that a prefix had when it was taken over are protected from deletion. One start
+    /// with false lets gc delete those that this node's metadata does not refer to.
+    OBJECT_KEEP_ADOPTED: "object_keep_adopted" = "true";
+    /// Whether the node refuses all changes. It then reads its bucket without owning it, so a copy of a data
+    /// folder can be opened while the original runs.
+    READ_ONLY: "read_only" = "false";
     /// Where the tables for `nexus sql` are kept: sqlite:FILE, postgresql://ROLE:PASSWORD@HOST:PORT/DATABASE
     /// (in builds that have it), none, or auto: SQLite in the data folder, and none for a metastore in
     /// memory or a build without SQLite.

@@ -1,47 +1,116 @@
 //! Objects in a bucket, with those in use on this machine, too.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use nexus_driver_local::{LocalConfig, LocalObjectStore};
-use nexus_driver_redb::{RedbConfig, RedbMetastore};
+use nexus_driver_redb::RedbMetastore;
 use nexus_driver_tiered::{Acknowledge, TieredConfig, TieredStore};
 use nexus_kernel::{ObjectStore, Result};
 use nexus_server::Sample;
 use nexus_service_api::SystemEntropy;
 
+use super::contents::CACHE;
 use super::part::Value::{Now, Total};
 use super::part::{Part, samples};
-use super::{Opened, Opening};
+use super::{Opened, Opening, bare_bucket};
+use crate::config::StoreUri;
 
-/// Memory for the pages of the index of packs.
-const INDEX_CACHE_BYTES: usize = 16 << 20;
+mod index;
 
-/// Opens what lies between the filesystem and a bucket, in a folder of this name.
-pub(super) async fn open(
-    from: &Opening<'_>,
-    far: Arc<dyn ObjectStore>,
-    name: &str,
-) -> Result<Opened<dyn ObjectStore>> {
+/// The name of the cache folder for a second bucket, while contents move.
+const OTHER_CACHE: &str = "bucket-cache-before";
+
+/// The names of the caches for `object_store` and `object_store_from`. A bucket keeps the cache whose index owns
+/// it, whichever of the two settings names it.
+pub(super) async fn caches(from: &Opening<'_>) -> Result<[&'static str; 2]> {
+    let (store, old) = (&from.config.stores.objects, &from.config.objects_from);
+    for (uri, cache) in [(Some(store), OTHER_CACHE), (old.as_ref(), CACHE)] {
+        if let Some(uri) = uri
+            && owns(from, uri, cache).await?
+        {
+            return Ok([OTHER_CACHE, CACHE]);
+        }
+    }
+    Ok([CACHE, OTHER_CACHE])
+}
+
+async fn owns(from: &Opening<'_>, uri: &StoreUri, cache: &str) -> Result<bool> {
+    if from.config.read_only || !index::exists(from, cache) {
+        return Ok(false);
+    }
+    let Some(far) = bare_bucket(uri).await? else {
+        return Ok(false);
+    };
+    let (rows, identity) = index::open(from, cache).await?;
+    let owns = TieredStore::owns(&*far, rows.clone(), &config(from, identity)).await;
+    Part::close(rows).await.and(owns)
+}
+
+pub(super) async fn erase(from: &Opening<'_>) -> Result<()> {
+    let uri = &from.config.stores.objects;
+    let Some(far) = bare_bucket(uri).await? else {
+        return Ok(());
+    };
+    let (rows, identity) = index::open(from, CACHE).await?;
+    let erased = TieredStore::erase(&*far, rows.clone(), &config(from, identity)).await;
+    let erased = erased.map_err(|error| error.with("store", uri));
+    Part::close(rows).await.and(erased)
+}
+
+/// A read-only node has a cache of its own: the configured one may be the owner's.
+fn cache_folder(from: &Opening<'_>, cache: &str) -> PathBuf {
+    match &from.config.object_cache.folder {
+        _ if from.config.read_only => from.folder.join(format!("{cache}-read-only")),
+        Some(folder) => folder.join(cache),
+        None => from.folder.join(cache),
+    }
+}
+
+fn config(from: &Opening<'_>, identity: String) -> TieredConfig {
     let cache = &from.config.object_cache;
-    let folder = cache.folder.clone();
-    let folder = folder.unwrap_or_else(|| from.folder.to_owned()).join(name);
-    let near = LocalConfig::new(folder.join("objects"));
-    let reserve = from.config.disk_reserve_bytes;
-    let near = LocalObjectStore::open_with_reserve(near, Arc::clone(from.clock), reserve)?;
-    let mut rows = RedbConfig::new(folder.join("packs.redb"));
-    rows.cache_bytes = INDEX_CACHE_BYTES;
-    rows.free_bytes_min = reserve;
-    let (near, rows) = (Arc::new(near), RedbMetastore::open(&rows)?);
     let mut config = TieredConfig::default();
     config.kept_bytes_max = cache.bytes_max;
     config.adopt = cache.adopts;
+    config.keep_adopted = from.config.keeps_adopted;
+    config.lacks_metadata = from.config.lacks_metadata;
+    config.read_only = from.config.read_only;
+    config.identity = identity;
     config.acknowledge = match cache.acknowledges {
         true => Acknowledge::Near,
         false => Acknowledge::Far,
     };
+    config
+}
+
+/// Opens what lies between the filesystem and the bucket at `uri`, with the cache of this name.
+pub(super) async fn open(
+    from: &Opening<'_>,
+    uri: &StoreUri,
+    far: Arc<dyn ObjectStore>,
+    cache: &str,
+) -> Result<Opened<dyn ObjectStore>> {
+    let near = LocalConfig::new(cache_folder(from, cache).join("objects"));
+    let reserve = from.config.disk_reserve_bytes;
+    let near = LocalObjectStore::open_with_reserve(near, Arc::clone(from.clock), reserve)?;
+    let (near, (rows, identity)) = (Arc::new(near), index::open(from, cache).await?);
     let world = (Arc::clone(from.clock), &SystemEntropy as _);
-    let store = TieredStore::open(near.clone(), far, rows.clone(), config, world).await?;
+    let store = TieredStore::open(
+        near.clone(),
+        far,
+        rows.clone(),
+        config(from, identity),
+        world,
+    );
+    let store = store.await.map_err(|error| error.with("prefix", uri))?;
+    if let bytes @ 1.. = store.stats().protected_bytes {
+        tracing::warn!(
+            bytes,
+            store = %uri,
+            "adopted contents are protected from gc and erase; if no other data folder or backup needs them, start once with --set object_keep_adopted=false"
+        );
+    }
     let store = Arc::new(store);
     let part = Bucket {
         store: Arc::clone(&store),
@@ -73,6 +142,11 @@ impl Part for Bucket {
                 "Bytes of the bucket that are on this machine, too",
                 Now(s.kept_bytes),
             ),
+            (
+                "bucket_protected_bytes",
+                "Bytes of adopted contents that are never deleted",
+                Now(s.protected_bytes),
+            ),
             ("bucket_packs", "Objects uploaded", Total(s.packs)),
             ("bucket_packs_bytes", "Their bytes", Total(s.packs_bytes)),
             (
@@ -86,6 +160,10 @@ impl Part for Bucket {
                 Total(s.far_reads),
             ),
         ])
+    }
+
+    fn has_protected(&self) -> bool {
+        self.store.stats().protected_bytes > 0
     }
 
     async fn close(self: Arc<Self>) -> Result<()> {

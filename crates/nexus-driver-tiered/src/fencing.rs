@@ -1,0 +1,98 @@
+//! Keeps an open store from changing a far store that it no longer owns.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use nexus_kernel::{Kind, Result};
+use tokio::sync::{Mutex, watch};
+
+use crate::driver::Core;
+use crate::error::read_only;
+use crate::owner::Record;
+use crate::pack::PackId;
+
+/// How long a stop waits for the far store to take a new owner record.
+const STOP_WITHIN: Duration = Duration::from_secs(5);
+
+/// What an open store holds of the far store.
+#[derive(Default)]
+pub(crate) struct Tenure {
+    /// The record that names this store as the owner. None if it is read-only.
+    pub(crate) record: parking_lot::Mutex<Option<Record>>,
+    /// The token of the record that a clean stop writes.
+    pub(crate) last_token: u128,
+    /// The numbers of the packs that nothing is deleted from.
+    pub(crate) protected: Range<u64>,
+    /// The bytes in those packs.
+    pub(crate) protected_bytes: u64,
+    /// Whether the last check found another owner.
+    pub(crate) is_superseded: watch::Sender<bool>,
+    /// The highest pack number that the index has announced.
+    pub(crate) announced: Mutex<u64>,
+}
+
+impl Core {
+    /// Asks the far store whether this store still owns it.
+    pub(crate) async fn check_owner(&self) -> Result<()> {
+        let record = self.tenure.record.lock().clone().ok_or_else(read_only)?;
+        let checked = record.check(&*self.far).await;
+        let is_superseded = match &checked {
+            Ok(()) => false,
+            Err(error) if error.kind() == Kind::Conflict => true,
+            Err(_) => return checked,
+        };
+        if !self.tenure.is_superseded.send_replace(is_superseded) && is_superseded {
+            tracing::error!("another node has taken over the bucket prefix; stop this node");
+        }
+        checked
+    }
+
+    /// The same, but it asks only if the last check failed: a rival may have withdrawn since.
+    pub(crate) async fn check_writable(&self) -> Result<()> {
+        let is_superseded = *self.tenure.is_superseded.borrow();
+        match is_superseded || self.config.read_only {
+            true => self.check_owner().await,
+            false => Ok(()),
+        }
+    }
+
+    /// Notes durably that a pack is about to be uploaded. A pack beyond those announced proves at a later start
+    /// that the index is a stale copy.
+    pub(crate) async fn announce(&self, pack: PackId) -> Result<()> {
+        let mut announced = self.tenure.announced.lock().await;
+        if pack.0 > *announced {
+            self.index.announce(pack).await?;
+            self.index.sync().await?;
+            *announced = pack.0;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn is_protected(&self, pack: PackId) -> bool {
+        self.tenure.protected.contains(&pack.0)
+    }
+
+    /// Writes a last owner record, which makes the copies stale that were taken while the store was open.
+    pub(crate) async fn end_tenure(&self) -> Result<()> {
+        let Some(held) = self.tenure.record.lock().clone() else {
+            return Ok(());
+        };
+        let mut ownership = self.index.ownership().await?;
+        if ownership.running_as.take().is_none() {
+            return Ok(());
+        }
+        self.index.set_ownership(&ownership).await?;
+        let last = Record::new(held.generation.saturating_add(1), self.tenure.last_token);
+        let renewal = async {
+            self.check_owner().await?;
+            let claim = ownership.claim(&*self.far, &self.index, &last, held.generation);
+            claim.await
+        };
+        match tokio::time::timeout(STOP_WITHIN, renewal).await {
+            Ok(Ok(())) => *self.tenure.record.lock() = Some(last),
+            Ok(Err(failure)) => tracing::warn!(%failure, "the owner record was not renewed"),
+            Err(_) => tracing::warn!("the owner record was not renewed: the bucket is too slow"),
+        }
+        Ok(())
+    }
+}
