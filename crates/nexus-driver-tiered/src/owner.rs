@@ -11,7 +11,7 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use futures::{StreamExt, stream};
+use futures::{StreamExt, TryStreamExt, stream};
 use nexus_kernel::{
     Durability, Error, Kind, ObjectKey, ObjectMeta, ObjectStore, PutMode, PutOptions, Result,
 };
@@ -21,7 +21,6 @@ use crate::config::TieredConfig;
 use crate::error::{copied_while_running, emptied, of_another, stale, superseded};
 use crate::index::Index;
 use crate::pack::{self, PackId};
-use crate::reading::collect;
 
 const RECORDS: &str = "owners/";
 /// Versions without owner records keep the id of their index in this object, and refuse any other content.
@@ -256,7 +255,9 @@ async fn list<T>(
 
 async fn read_mark(far: &dyn ObjectStore) -> Result<Option<Bytes>> {
     match far.get(&ObjectKey::new(MARK)?, None).await {
-        Ok(blob) => collect(blob.body).await.map(Some),
+        Ok(blob) => Ok(Some(
+            blob.body.try_collect::<Vec<_>>().await?.concat().into(),
+        )),
         Err(error) if error.kind() == Kind::NotFound => Ok(None),
         Err(error) => Err(error),
     }

@@ -26,6 +26,7 @@ pub(crate) mod automation;
 mod azure;
 #[cfg(feature = "bucket")]
 mod bucket;
+#[cfg_attr(not(feature = "bucket"), path = "drivers/no_bucket.rs")]
 mod contents;
 #[cfg(feature = "driver-postgres")]
 mod database;
@@ -491,7 +492,7 @@ impl Opening<'_> {
         cache: &str,
     ) -> Result<Opened<dyn ObjectStore>> {
         #[cfg(not(feature = "bucket"))]
-        let _ = cache;
+        let _ = (cache, self.config.lacks_metadata);
         match uri.scheme() {
             "memory" => Ok((
                 Arc::new(MemoryObjectStore::new(Arc::clone(self.clock))),

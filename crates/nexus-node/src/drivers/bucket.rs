@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use nexus_driver_local::{LocalConfig, LocalObjectStore};
 use nexus_driver_redb::RedbMetastore;
 use nexus_driver_tiered::{Acknowledge, TieredConfig, TieredStore};
-use nexus_kernel::{ObjectStore, Result};
+use nexus_kernel::{Error, ObjectStore, Result};
 use nexus_server::Sample;
 use nexus_service_api::SystemEntropy;
 
@@ -105,6 +105,12 @@ pub(super) async fn open(
     );
     let store = store.await.map_err(|error| error.with("prefix", uri))?;
     if let bytes @ 1.. = store.stats().protected_bytes {
+        if from.config.objects_from.as_ref() == Some(uri) {
+            return Err(Error::conflict(
+                "adopted contents of this bucket are protected, and would not move; if this node has all their metadata, start once with --set object_keep_adopted=false",
+            )
+            .with("store", uri));
+        }
         tracing::warn!(
             bytes,
             store = %uri,
@@ -160,10 +166,6 @@ impl Part for Bucket {
                 Total(s.far_reads),
             ),
         ])
-    }
-
-    fn has_protected(&self) -> bool {
-        self.store.stats().protected_bytes > 0
     }
 
     async fn close(self: Arc<Self>) -> Result<()> {

@@ -25,11 +25,7 @@ pub(super) async fn open(from: &Opening<'_>, metastore: &dyn Metastore) -> Resul
 
 /// Deletes everything in the bucket prefix of a closed zone, if it has one. Fails unless its folder owns the prefix.
 pub(crate) async fn erase_bucket(from: &Opening<'_>) -> Result<()> {
-    #[cfg(feature = "bucket")]
-    super::bucket::erase(from).await?;
-    #[cfg(not(feature = "bucket"))]
-    let _ = from;
-    Ok(())
+    super::bucket::erase(from).await
 }
 
 async fn is_empty(metastore: &dyn Metastore) -> Result<bool> {
@@ -45,13 +41,6 @@ async fn is_empty(metastore: &dyn Metastore) -> Result<bool> {
     Ok(page.entries.is_empty())
 }
 
-#[cfg(not(feature = "bucket"))]
-async fn open_stores(from: &Opening<'_>) -> Result<Contents> {
-    let (objects, part) = from.objects(&from.config.stores.objects, CACHE).await?;
-    Ok((objects, Vec::from_iter(part)))
-}
-
-#[cfg(feature = "bucket")]
 async fn open_stores(from: &Opening<'_>) -> Result<Contents> {
     let [cache, old_cache] = super::bucket::caches(from).await?;
     let (objects, part) = from.objects(&from.config.stores.objects, cache).await?;
@@ -59,12 +48,6 @@ async fn open_stores(from: &Opening<'_>) -> Result<Contents> {
         return Ok((objects, Vec::from_iter(part)));
     };
     let (old, old_part) = from.objects(uri, old_cache).await?;
-    if old_part.as_ref().is_some_and(|part| part.has_protected()) {
-        return Err(nexus_kernel::Error::conflict(
-            "adopted contents of this bucket are protected, and would stay behind; if this node has all their metadata, start once with --set object_keep_adopted=false",
-        )
-        .with("store", uri));
-    }
     let moving = Arc::new(nexus_driver_tiered::MovingStore::start(old, objects));
     // The move stops before the stores close.
     let parts = [Some(moving.clone() as Arc<dyn Part>), part, old_part];

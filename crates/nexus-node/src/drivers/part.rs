@@ -17,12 +17,6 @@ pub(crate) trait Part: Send + Sync + 'static {
         false
     }
 
-    /// Whether it has adopted contents that it neither lists nor deletes.
-    #[cfg(feature = "bucket")]
-    fn has_protected(&self) -> bool {
-        false
-    }
-
     /// Makes everything durable and lets go of its files.
     async fn close(self: Arc<Self>) -> Result<()>;
 }
