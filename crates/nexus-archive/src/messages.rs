@@ -1,5 +1,7 @@
 //! What is in a block, as Protocol Buffers: fields may be added, numbers are never reused.
 
+use std::fmt;
+
 use bytes::Bytes;
 use nexus_kernel::{Entry, Revision, Timestamp, Value};
 use prost::Message;
@@ -96,6 +98,35 @@ pub(crate) struct Row {
 pub(crate) struct BlobsBlock {
     #[prost(message, repeated, tag = "1")]
     pub(crate) blobs: Vec<Blob>,
+    /// The names of blobs that are left out. They come after `blobs` in the order of names.
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub(crate) missing: Vec<Bytes>,
+    #[prost(message, repeated, tag = "3")]
+    pub(crate) damaged_files: Vec<DamagedFile>,
+}
+
+/// A version of a file whose content is damaged or lost, in whole or in part.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct DamagedFile {
+    /// Where the file is, or was when it was deleted.
+    #[prost(string, tag = "1")]
+    pub path: String,
+    /// Its version.
+    #[prost(uint64, tag = "2")]
+    pub version: u64,
+    /// False if that version has been replaced or deleted.
+    #[prost(bool, tag = "3")]
+    pub is_current: bool,
+}
+
+impl fmt::Display for DamagedFile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}, version {}", self.path, self.version)?;
+        match self.is_current {
+            true => Ok(()),
+            false => f.write_str(" (only in history)"),
+        }
+    }
 }
 
 #[derive(Clone, PartialEq, Message)]

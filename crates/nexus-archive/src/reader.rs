@@ -11,7 +11,7 @@ use crate::chain::{
     self, ChainHash, HASH_LEN, HEAD_LEN, Kind, PAYLOAD_BYTES_MAX, PREAMBLE_LEN, check_items,
     too_large,
 };
-use crate::messages::{BlobsBlock, HashAlgorithm, Header, Rows, RowsBlock, Trailer};
+use crate::messages::{BlobsBlock, DamagedFile, HashAlgorithm, Header, Rows, RowsBlock, Trailer};
 use crate::tally::{Progress, Tally, damaged};
 
 /// Reads an archive block by block. What it answers is checked: the hash of the block and of all
@@ -24,6 +24,8 @@ pub struct Reader<R> {
     progress: Progress,
     tally: Tally,
     ended: bool,
+    missing: Vec<BlobName>,
+    damaged_files: Vec<DamagedFile>,
 }
 
 /// A part of an archive.
@@ -33,7 +35,7 @@ pub enum Block {
     Rows(Vec<Entry>),
     /// There are no more rows.
     RowsEnd(Rows),
-    /// Blobs, in the order of their names.
+    /// Blobs, in the order of their names. [`Reader::missing`] has those that were left out.
     Blobs(Vec<(BlobName, Bytes)>),
     /// The archive is whole; nothing follows.
     End(Trailer),
@@ -77,6 +79,8 @@ impl<R: AsyncRead + Unpin> Reader<R> {
             progress: before,
             tally: Tally::new(),
             ended: false,
+            missing: Vec::new(),
+            damaged_files: Vec::new(),
         })
     }
 
@@ -92,6 +96,18 @@ impl<R: AsyncRead + Unpin> Reader<R> {
         &self.progress
     }
 
+    /// The blobs that the last block lists as missing: the rows name them, and the archive lacks their bytes.
+    #[must_use]
+    pub fn missing(&self) -> &[BlobName] {
+        &self.missing
+    }
+
+    /// The files that the last block lists as using missing blobs.
+    #[must_use]
+    pub fn damaged_files(&self) -> &[DamagedFile] {
+        &self.damaged_files
+    }
+
     /// The next block; none after the last.
     ///
     /// # Errors
@@ -99,6 +115,8 @@ impl<R: AsyncRead + Unpin> Reader<R> {
     /// `Corrupt` for an archive that is cut short or not what was written, `Unavailable` when it
     /// cannot be read.
     pub async fn next(&mut self) -> Result<Option<Block>> {
+        self.missing.clear();
+        self.damaged_files.clear();
         if self.ended {
             return Ok(None);
         }
@@ -148,6 +166,12 @@ impl<R: AsyncRead + Unpin> Reader<R> {
             self.tally.blob(name, &blob.bytes, progress)?;
             blobs.push((name, blob.bytes));
         }
+        for name in block.missing {
+            let name = BlobName::new(&name)?;
+            self.tally.name(name, progress)?;
+            self.missing.push(name);
+        }
+        self.damaged_files = block.damaged_files;
         Ok(Block::Blobs(blobs))
     }
 

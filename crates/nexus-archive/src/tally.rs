@@ -24,7 +24,7 @@ pub struct Progress {
     pub blobs_named: u64,
     /// Whether these are all rows.
     pub has_all_rows: bool,
-    /// Blobs so far.
+    /// Blobs so far, including those that are listed as missing.
     pub blobs: u64,
     /// Their bytes.
     pub blob_bytes: u64,
@@ -80,16 +80,22 @@ impl Tally {
         bytes: &[u8],
         progress: &mut Progress,
     ) -> Result<()> {
-        if self.last_blob.is_some_and(|last| name <= last) {
-            return Err(damaged("its blobs are not in order"));
-        }
+        self.name(name, progress)?;
         if !name.is_of(bytes) {
             return Err(damaged("a blob is not what its name says").with("blob", name));
+        }
+        progress.blob_bytes += bytes.len() as u64;
+        Ok(())
+    }
+
+    /// The name of the next blob, whether its bytes follow or are missing.
+    pub(crate) fn name(&mut self, name: BlobName, progress: &mut Progress) -> Result<()> {
+        if self.last_blob.is_some_and(|last| name <= last) {
+            return Err(damaged("its blobs are not in order"));
         }
         self.last_blob = Some(name);
         self.found.update(name.as_bytes());
         progress.blobs += 1;
-        progress.blob_bytes += bytes.len() as u64;
         Ok(())
     }
 

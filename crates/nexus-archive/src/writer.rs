@@ -6,7 +6,7 @@ use prost::Message;
 
 use crate::blob::{BlobName, blob_named_by};
 use crate::chain::{self, ChainHash, Kind, check_items, frame};
-use crate::messages::{Blob, BlobsBlock, Header, Rows, RowsBlock, Trailer};
+use crate::messages::{Blob, BlobsBlock, DamagedFile, Header, Rows, RowsBlock, Trailer};
 use crate::tally::Progress;
 
 /// Makes the blocks of an archive, one after the other: rows in key order, then
@@ -111,7 +111,41 @@ impl Writer {
         self.progress.blobs += blobs.len() as u64;
         let bytes = blobs.iter().map(|blob| blob.bytes.len() as u64);
         self.progress.blob_bytes += bytes.sum::<u64>();
-        self.block(Kind::Blobs, &BlobsBlock { blobs })
+        let block = BlobsBlock {
+            blobs,
+            ..BlobsBlock::default()
+        };
+        self.block(Kind::Blobs, &block)
+    }
+
+    /// A block that stands in for blobs that are left out, at their place in the order of names.
+    ///
+    /// # Errors
+    ///
+    /// `LimitExceeded` for more than a block takes.
+    pub fn missing(&mut self, names: Vec<BlobName>) -> Result<Bytes> {
+        check_items(names.len())?;
+        self.progress.blobs += names.len() as u64;
+        let bytes = |name: BlobName| Bytes::copy_from_slice(name.as_bytes());
+        let block = BlobsBlock {
+            missing: names.into_iter().map(bytes).collect(),
+            ..BlobsBlock::default()
+        };
+        self.block(Kind::Blobs, &block)
+    }
+
+    /// A block after the last blob that lists files whose blobs are [missing](Self::missing).
+    ///
+    /// # Errors
+    ///
+    /// `LimitExceeded` for more than a block takes.
+    pub fn damaged_files(&mut self, damaged_files: Vec<DamagedFile>) -> Result<Bytes> {
+        check_items(damaged_files.len())?;
+        let block = BlobsBlock {
+            damaged_files,
+            ..BlobsBlock::default()
+        };
+        self.block(Kind::Blobs, &block)
     }
 
     /// The last block.

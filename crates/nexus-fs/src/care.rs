@@ -5,28 +5,28 @@ use std::collections::HashMap;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use nexus_kernel::{
-    Commit, Durability, Error, Guard, KeyRange, Kind, Op, Result, Revision, Txn, Value,
-};
+use nexus_kernel::{Commit, Durability, Error, Guard, Kind, Op, Result, Txn, Value};
 
 use crate::checkpoint::Checkpoint;
 use crate::content::{BLOB_PREFIX, blob_key, parse_blob_key};
 use crate::etag::Etag;
 use crate::fork::WHITEOUT;
 use crate::keys;
-use crate::records::{self, Ended, InodeRecord, ManifestPage, place};
-use crate::retention::Manner;
+pub(crate) use crate::manifests::chunks;
+use crate::manifests::{PAGE, manifest_release, page};
+use crate::records::{self, InodeRecord, place};
+use crate::retention::{Manner, Places};
 use crate::session::Session;
 use crate::types::{At, FileKind};
-use crate::view::{View, next_key};
+use crate::view::View;
 
+mod damage;
 mod duplicates;
 
+pub(crate) use damage::{DAMAGED_MAX, DamageSearch};
+use damage::{ino_of, name_of, record_of};
 pub use duplicates::Duplicates;
 pub use nexus_api::{GcReport, VerifyProgress};
-
-/// Rows or blobs read at a time.
-const PAGE: usize = 500;
 
 /// How far a collection is.
 #[derive(Clone, Copy, Debug)]
@@ -173,7 +173,7 @@ impl Session {
 
     /// Checks everything: the metastore, that its disk holds what was written; every inode, past and
     /// present, that its content is there; every blob, that its hash is right; every name, that its
-    /// inode exists. Reports problems as it finds them, and how far it is now and then. A damaged
+    /// inode exists. Reports each problem by path and version, and how far it is now and then. A damaged
     /// metastore ends it with `Corrupt`.
     ///
     /// Until it reports checked files it holds a snapshot of the metastore, of which there are few.
@@ -212,70 +212,98 @@ impl Session {
                 }
                 range.start = next;
             }
-            let mut range = keys::all_references();
-            while let Some((entries, next)) = page(&session.zone.view(At::Latest).await?, &range).await? {
-                for entry in entries.iter().filter(|entry| !is_zero(&entry.value)) {
-                    let etag = keys::parse_references(&entry.key)?;
-                    let problem = match session.zone.content.verify_blob(&etag).await {
-                        Ok(bytes) => {
-                            progress.checked_bytes += bytes.len() as u64;
-                            None
-                        }
-                        Err(error) if error.kind() == Kind::Corrupt => Some(error.to_string()),
-                        // It lost its last use since its count was read.
-                        Err(error) if error.kind() == Kind::NotFound => None,
-                        Err(error) => Err(error)?,
-                    };
-                    progress.checked_blobs += 1;
-                    if problem.is_some() {
-                        yield VerifyProgress { problem, ..progress.clone() };
-                    }
-                }
-                range.start = next;
-                yield progress.clone();
+            for await report in session.verify_blobs(progress) {
+                yield report?;
             }
-            yield VerifyProgress { done: true, ..progress };
         };
         stream.boxed()
     }
 
-    async fn check_inode(&self, key: &Bytes, value: Bytes, past: bool) -> Result<Option<String>> {
-        if value == WHITEOUT {
-            return Ok(None);
-        }
-        let record = if past {
-            match records::decode::<Ended>(value) {
-                Ok(ended) if ended.collected().is_some() => return Ok(None),
-                Ok(ended) => ended.into_state(Revision(keys::last_number(key))),
-                Err(error) => Err(error),
+    /// The last part of a verification. Damaged blobs are reported together, because finding their files
+    /// takes a pass over all inodes.
+    fn verify_blobs(&self, mut progress: VerifyProgress) -> BoxStream<'_, Result<VerifyProgress>> {
+        let stream = async_stream::try_stream! {
+            let (mut range, mut damaged) = (keys::all_references(), HashMap::new());
+            while !progress.done {
+                let rows = page(&self.zone.view(At::Latest).await?, &range).await?;
+                let is_last = rows.is_none();
+                if let Some((entries, next)) = rows {
+                    self.check_blobs(&entries, &mut progress, &mut damaged).await?;
+                    range.start = next;
+                }
+                if is_last || damaged.len() >= DAMAGED_MAX {
+                    let mut search = DamageSearch::new(&self.zone, damaged.keys().copied());
+                    while let Some(files) = search.next().await? {
+                        for (file, blob) in files {
+                            let problem = Some(format!("{file}: {}", damaged[&blob]));
+                            yield VerifyProgress { problem, ..progress.clone() };
+                        }
+                        yield progress.clone();
+                    }
+                    for (blob, problem) in damaged.drain() {
+                        if !search.has_named(&blob) {
+                            yield VerifyProgress { problem: Some(problem), ..progress.clone() };
+                        }
+                    }
+                }
+                progress.done = is_last;
+                yield progress.clone();
             }
-        } else {
-            Ok(value)
         };
-        let record = record.and_then(records::decode::<InodeRecord>);
-        let ino = key
-            .get(1..9)
-            .and_then(|b| b.first_chunk())
-            .map_or(0, |b| u64::from_be_bytes(*b));
-        let named = |what: &str| Some(format!("inode {ino}: {what}"));
-        let Ok(record) = record else {
-            return Ok(named("its record cannot be read"));
+        stream.boxed()
+    }
+
+    /// Reads the blobs that these reference counts say are in use, and notes what is wrong with each.
+    async fn check_blobs(
+        &self,
+        counts: &[nexus_kernel::Entry],
+        progress: &mut VerifyProgress,
+        damaged: &mut HashMap<Etag, String>,
+    ) -> Result<()> {
+        for entry in counts.iter().filter(|entry| !is_zero(&entry.value)) {
+            let etag = keys::parse_references(&entry.key)?;
+            match self.zone.content.verify_blob(&etag).await {
+                Ok(bytes) => progress.checked_bytes += bytes.len() as u64,
+                Err(error) if error.kind() == Kind::Corrupt => {
+                    damaged.insert(etag, error.to_string());
+                }
+                // It lost its last use since its count was read.
+                Err(error) if error.kind() == Kind::NotFound => {}
+                Err(error) => return Err(error),
+            }
+            progress.checked_blobs += 1;
+        }
+        Ok(())
+    }
+
+    async fn check_inode(&self, key: &Bytes, value: Bytes, past: bool) -> Result<Option<String>> {
+        let problem = match record_of(key, value, past) {
+            Ok(None) => None,
+            Ok(Some(record)) => {
+                let problem = self.check_content(&record).await?;
+                problem.map(|problem| format!(", version {}: {problem}", record.version))
+            }
+            Err(_) => Some(": its record cannot be read".to_owned()),
         };
+        let Some(problem) = problem else {
+            return Ok(None);
+        };
+        let name = name_of(&self.zone, &mut Places::default(), ino_of(key)).await;
+        Ok(Some(name + &problem))
+    }
+
+    async fn check_content(&self, record: &InodeRecord) -> Result<Option<&'static str>> {
         if record.file_kind() != FileKind::File {
             return Ok(None);
         }
         let Ok(Some(etag)) = record.content_etag() else {
-            return Ok(named("it has no content hash"));
+            return Ok(Some("it has no content hash"));
         };
         let view = self.zone.view(At::Latest).await?;
         let count = match record.place {
             place::INLINE => {
                 let whole = Etag::of(etag.algorithm, &record.inline) == etag;
-                return Ok(if whole {
-                    None
-                } else {
-                    named("its content is damaged")
-                });
+                return Ok((!whole).then_some("its content is damaged"));
             }
             // That is for its store to keep.
             place::EXTERNAL => return Ok(None),
@@ -287,17 +315,13 @@ impl Session {
                     .map(|(size, _)| u64::from(*size))
                     .sum();
                 if size != record.size {
-                    return Ok(named("its list of chunks is not complete"));
+                    return Ok(Some("its list of chunks is not complete"));
                 }
                 view.get(&keys::manifest_references(&etag)).await?
             }
         };
         let counted = count.is_some_and(|count| !is_zero(&count));
-        Ok(if counted {
-            None
-        } else {
-            named("nothing counts its use of its content")
-        })
+        Ok((!counted).then_some("nothing counts its use of its content"))
     }
 
     async fn check_dentries(&self, entries: Vec<nexus_kernel::Entry>) -> Result<Vec<String>> {
@@ -311,12 +335,10 @@ impl Session {
             // It may have gone between the two reads; then its name went with it.
             let still = view.get(&entry.key).await?;
             if still.is_some_and(|still| still.revision == entry.value.revision) {
-                let name =
-                    String::from_utf8_lossy(entry.key.get(9..).unwrap_or_default()).into_owned();
-                problems.push(format!(
-                    "name {name:?}: its inode {} is missing",
-                    dentry.ino
-                ));
+                let name = String::from_utf8_lossy(entry.key.get(9..).unwrap_or_default());
+                let parent = name_of(&self.zone, &mut Places::default(), ino_of(&entry.key)).await;
+                let path = crate::path::join(&parent, &name);
+                problems.push(format!("{path}: its inode {} is missing", dentry.ino));
             }
         }
         Ok(problems)
@@ -331,48 +353,6 @@ async fn has_inode(view: &View<'_>, ino: u64) -> Result<bool> {
     }
 }
 
-type Rows = (Vec<nexus_kernel::Entry>, Bytes);
-
-/// A page of a range and where the next begins; none at the end.
-async fn page(view: &View<'_>, range: &KeyRange) -> Result<Option<Rows>> {
-    let page = view.scan(range.clone(), PAGE).await?;
-    let Some(last) = page.entries.last() else {
-        return Ok(None);
-    };
-    let next = next_key(&last.key);
-    Ok(Some((page.entries, next)))
-}
-
-/// What removes a manifest, with its references to chunks.
-pub(crate) async fn manifest_release(view: &View<'_>, etag: &Etag) -> Result<Vec<Op>> {
-    let mut counts: HashMap<Bytes, i64> = HashMap::new();
-    for (_, chunk) in chunks(view, etag).await? {
-        *counts.entry(keys::references(&chunk)).or_default() -= 1;
-    }
-    let mut ops: Vec<Op> = counts
-        .into_iter()
-        .map(|(key, delta)| Op::Add(key, delta))
-        .collect();
-    ops.push(Op::DeleteRange(keys::manifest(etag)));
-    Ok(ops)
-}
-
-/// Sizes and etags of the chunks of a content.
-pub(crate) async fn chunks(view: &View<'_>, etag: &Etag) -> Result<Vec<(u32, Etag)>> {
-    let mut range = keys::manifest(etag);
-    let mut chunks = Vec::new();
-    while let Some((entries, next)) = page(view, &range).await? {
-        for entry in entries {
-            let manifest: ManifestPage = records::decode(entry.value.bytes)?;
-            for chunk in manifest.chunks {
-                chunks.push((chunk.size, Etag::from_bytes(&chunk.etag)?));
-            }
-        }
-        range.start = next;
-    }
-    Ok(chunks)
-}
-
-fn is_zero(count: &Value) -> bool {
+pub(crate) fn is_zero(count: &Value) -> bool {
     count.bytes.iter().all(|byte| *byte == 0)
 }

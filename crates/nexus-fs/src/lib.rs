@@ -78,6 +78,7 @@ mod lineage;
 mod list;
 mod locks;
 mod log;
+mod manifests;
 mod meta;
 mod mounted;
 mod once;

@@ -50,6 +50,7 @@ mod rows;
 mod step;
 
 pub(crate) use contents::Released;
+pub(crate) use places::Places;
 
 pub(crate) use collector::{Manner, run, run_once};
 pub use nexus_api::{CompactReport, RetentionLimits, RetentionPolicy};

@@ -108,7 +108,10 @@ impl Node {
             if import.anew && stores.metastore.restoring().await?.is_some() {
                 Zone::abandon_import(stores).await?;
             }
-            Zone::import(stores, archive, |_, progress| watch(progress.bytes)).await
+            Zone::import_skipping_ahead(stores, archive, clock.now(), |_, progress| {
+                watch(progress.bytes);
+            })
+            .await
         };
         let imported = imported.await;
         let closed = drivers.close().await;

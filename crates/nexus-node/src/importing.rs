@@ -47,14 +47,17 @@ pub(crate) fn text(imported: &Imported, as_json: bool) -> String {
         header,
         progress,
         resumed_after_bytes,
+        missing_blobs,
     } = imported;
+    let blobs = progress.blobs - missing_blobs;
     if as_json {
         let value = json!({
             "zone": header.zone,
             "revision": progress.revision.0,
             "secrets": header.secrets,
             "rows": progress.rows,
-            "blobs": progress.blobs,
+            "blobs": blobs,
+            "missing_blobs": missing_blobs,
             "blob_bytes": progress.blob_bytes,
             "bytes": progress.bytes,
             "hash": progress.chain.to_string(),
@@ -62,8 +65,12 @@ pub(crate) fn text(imported: &Imported, as_json: bool) -> String {
         });
         return format!("{value}\n");
     }
+    let missing = match missing_blobs {
+        0 => String::new(),
+        _ => format!("warning: damaged blobs that the archive lacks: {missing_blobs}\n"),
+    };
     format!(
-        "imported zone {} at revision {}: {} rows, {} blobs, {} bytes\nstart a node on it, then check it with `nexus verify`\n",
-        header.zone, progress.revision, progress.rows, progress.blobs, progress.bytes
+        "imported zone {} at revision {}: {} rows, {blobs} blobs, {} bytes\n{missing}start a node on it, then check it with `nexus verify`\n",
+        header.zone, progress.revision, progress.rows, progress.bytes
     )
 }

@@ -4,21 +4,19 @@ use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use nexus_archive::{Header, Progress as Archived, Reader};
 use nexus_client::{Error, Result};
-use serde_json::json;
 use tokio::fs::File;
 use tokio::io::BufReader;
 
 use crate::app::App;
-use crate::format;
 use crate::io::{io_error, is_standard};
-use crate::transfer::Progress;
 
+mod checked;
 mod export;
 mod manage;
 mod part;
 
+use checked::Checked;
 use export::Export;
 
 /// How much of a file is read at once.
@@ -67,7 +65,7 @@ impl Zone {
 Example:
   nexus zone verify zone.nxz
 
-Needs no node and no key. Ends with 8 if the archive is cut short or damaged.")]
+Needs no node and no key. Ends with 8 if the archive is cut short or damaged, or lacks contents.")]
 struct Verify {
     /// The archive; - for standard input
     file: PathBuf,
@@ -77,59 +75,6 @@ impl Verify {
     async fn run(self, app: &mut App) -> Result<()> {
         let checked = Checked::read(&self.file, !app.out.is_json()).await?;
         checked.show(app, &self.file, 0)
-    }
-}
-
-/// An archive that was read to its end.
-struct Checked {
-    header: Header,
-    archived: Archived,
-}
-
-impl Checked {
-    async fn read(path: &Path, watch: bool) -> Result<Self> {
-        let mut reader = Reader::begin(open(path).await?).await?;
-        let len = tokio::fs::metadata(path).await.map_or(0, |file| file.len());
-        let bar = Progress::bar(watch, len);
-        let mut before = 0;
-        while reader.next().await?.is_some() {
-            let bytes = reader.progress().bytes;
-            bar.advance(bytes - before);
-            before = bytes;
-        }
-        bar.end();
-        Ok(Self {
-            header: reader.header().clone(),
-            archived: *reader.progress(),
-        })
-    }
-
-    fn show(&self, app: &mut App, file: &Path, resumed_after: u64) -> Result<()> {
-        let Self { header, archived } = self;
-        app.out.show(
-            || {
-                json!({
-                    "file": file.display().to_string(),
-                    "zone": header.zone,
-                    "revision": archived.revision.0,
-                    "secrets": header.secrets,
-                    "rows": archived.rows,
-                    "blobs": archived.blobs,
-                    "blob_bytes": archived.blob_bytes,
-                    "bytes": archived.bytes,
-                    "hash": archived.chain.to_string(),
-                    "resumed_after_bytes": resumed_after,
-                })
-            },
-            |_| {
-                let rows = format::count(archived.rows, "row");
-                let blobs = format::count(archived.blobs, "blob");
-                let size = format::size(archived.bytes);
-                let (zone, revision) = (&header.zone, archived.revision);
-                let file = file.display();
-                format!("{file}: zone {zone} at r{revision}, {rows}, {blobs}, {size}")
-            },
-        )
     }
 }
 

@@ -13,10 +13,12 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::timeout;
 
 use super::{PAGE, STALLED_MAX};
-use crate::content::{Pinned, blob_key};
+use crate::care::{DAMAGED_MAX, DamageSearch, is_zero};
+use crate::content::Pinned;
 use crate::etag::{Etag, HashAlgorithm};
 use crate::keys;
 use crate::session::Session;
+use crate::types::At;
 use crate::uploads::is_of_upload;
 use crate::view::next_key;
 
@@ -41,11 +43,13 @@ impl Session {
     /// is collected before the stream has ended or is dropped. It ends with an error when nobody
     /// takes from it for five minutes.
     ///
+    /// A blob that is lost or damaged is no error. The archive lists it as
+    /// [missing](nexus_archive::Reader::missing), with the files that use it.
+    ///
     /// # Errors
     ///
     /// `PermissionDenied` without the right to administer the whole zone, `LimitExceeded` while
-    /// [`EXPORTS_MAX`] others are under way, `Corrupt` for content that is lost or damaged;
-    /// whatever the stores answer.
+    /// [`EXPORTS_MAX`] others are under way; whatever the stores answer.
     pub async fn export_zone(&self, options: ExportOptions) -> Result<ByteStream> {
         let held = self.hold_content().await?;
         let snapshot = self.zone.metastore.snapshot().await?;
@@ -78,7 +82,7 @@ impl Session {
             let names = blobs
                 .map_ok(|names| stream::iter(names).map(Ok))
                 .try_flatten();
-            export.blobs(names.boxed(), Gone::Collected).await?;
+            export.blobs(names.boxed()).await?;
             export.finish().await
         }))
     }
@@ -127,6 +131,7 @@ impl Session {
             session: self.clone(),
             writer,
             out,
+            missing: Vec::new(),
             _held: Arc::new(held),
         };
         let work = work(export);
@@ -146,20 +151,13 @@ struct Held {
     _pinned: Pinned,
 }
 
-/// What it means that a blob is not there.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Gone {
-    /// It was held: the store has lost it.
-    Lost,
-    /// Nobody held it for some time.
-    Collected,
-}
-
 /// An export under way.
 struct Export {
     session: Session,
     writer: Writer,
     out: mpsc::Sender<Result<Bytes>>,
+    /// Blobs that were left out, and whose files are still to be listed.
+    missing: Vec<Etag>,
     _held: Arc<Held>,
 }
 
@@ -210,64 +208,90 @@ impl Export {
                 .iter()
                 .filter_map(|row| blob_named_by(row).transpose())
                 .collect();
-            self.blobs(stream::iter(names).boxed(), Gone::Lost).await?;
+            self.blobs(stream::iter(names).boxed()).await?;
         }
         Ok(())
     }
 
-    async fn blobs(&mut self, names: BoxStream<'_, Result<BlobName>>, gone: Gone) -> Result<()> {
+    async fn blobs(&mut self, names: BoxStream<'_, Result<BlobName>>) -> Result<()> {
         let session = self.session.clone();
         let read = |name: BlobName| {
             let session = session.clone();
-            async move { Ok((name, session.blob_to_export(name, gone).await?)) }
+            async move { Ok((name, session.blob_to_export(name).await?)) }
         };
         let mut blobs = names.map_ok(read).try_buffered(READ_AHEAD);
         let mut block = Gathered::default();
         while let Some((name, bytes)) = blobs.try_next().await? {
-            let len = bytes.len();
-            if let Some(blobs) = block.add((name, bytes), len) {
-                let block = self.writer.blobs(blobs)?;
-                self.send(block).await?;
+            if let Some(bytes) = bytes {
+                let len = bytes.len();
+                self.send_blobs(block.add((name, bytes), len)).await?;
+            } else {
+                self.send_blobs(block.rest()).await?;
+                self.leave_out(name).await?;
             }
         }
-        if let Some(blobs) = block.rest() {
-            let block = self.writer.blobs(blobs)?;
-            self.send(block).await?;
+        self.send_blobs(block.rest()).await
+    }
+
+    async fn send_blobs(&mut self, blobs: Option<Vec<(BlobName, Bytes)>>) -> Result<()> {
+        let Some(blobs) = blobs else {
+            return Ok(());
+        };
+        let block = self.writer.blobs(blobs)?;
+        self.send(block).await
+    }
+
+    async fn leave_out(&mut self, name: BlobName) -> Result<()> {
+        let block = self.writer.missing(vec![name])?;
+        self.send(block).await?;
+        self.missing.push(Etag::from_bytes(name.as_bytes())?);
+        if self.missing.len() >= DAMAGED_MAX {
+            self.list_damaged_files().await?;
         }
         Ok(())
     }
 
-    async fn finish(self) -> Result<()> {
-        let Self {
-            session,
-            writer,
-            out,
-            _held,
-        } = self;
-        let last = writer.finish()?;
-        session.caller.check_goes_on()?;
+    async fn list_damaged_files(&mut self) -> Result<()> {
+        let session = self.session.clone();
+        let mut search = DamageSearch::new(&session.zone, std::mem::take(&mut self.missing));
+        while let Some(files) = search.next().await? {
+            if !files.is_empty() {
+                let files = files.into_iter().map(|(file, _)| file).collect();
+                let block = self.writer.damaged_files(files)?;
+                self.send(block).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn finish(mut self) -> Result<()> {
+        self.list_damaged_files().await?;
+        let last = self.writer.finish()?;
+        self.session.caller.check_goes_on()?;
         // Who has gone does not mind.
-        let _ = timeout(STALLED_MAX, out.send(Ok(last))).await;
+        let _ = timeout(STALLED_MAX, self.out.send(Ok(last))).await;
         Ok(())
     }
 }
 
 impl Session {
-    async fn blob_to_export(&self, name: BlobName, gone: Gone) -> Result<Bytes> {
-        let content = &self.zone.content;
+    /// None if the blob is damaged or lost.
+    async fn blob_to_export(&self, name: BlobName) -> Result<Option<Bytes>> {
         let etag = Etag::from_bytes(name.as_bytes())?;
-        if gone == Gone::Collected
-            && let Err(error) = content.objects.head(&blob_key(&etag)).await
-        {
-            return Err(match error.kind() {
-                Kind::NotFound => Error::conflict(
-                    "a content of the archive has been collected since it was begun; export the zone anew",
-                )
-                .with("content", etag),
-                _ => error,
-            });
+        let damage = match self.zone.content.read_blob(&etag).await {
+            Err(error) if matches!(error.kind(), Kind::Corrupt | Kind::NotFound) => error,
+            read => return read.map(Some),
+        };
+        let view = self.zone.view(At::Latest).await?;
+        let count = view.get(&keys::references(&etag)).await?;
+        if count.is_none_or(|count| is_zero(&count)) {
+            return Err(Error::conflict(
+                "a content of the archive has been collected since it was begun; export the zone anew",
+            )
+            .with("content", etag));
         }
-        content.read_blob(&etag).await
+        tracing::error!(%damage, "an export leaves out a damaged content; `nexus verify` names its files");
+        Ok(None)
     }
 }
 

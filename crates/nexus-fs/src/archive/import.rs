@@ -4,7 +4,7 @@ use bytes::Bytes;
 use nexus_archive::{BlobName, Block, ChainHash, Header, Progress, Reader};
 use nexus_kernel::{
     Durability, Entry, Error, Kind, Metastore, ObjectStore, PutMode, PutOptions, PutOutcome,
-    RestoreStep, Restoring, Result, Revision,
+    RestoreStep, Restoring, Result, Revision, Timestamp,
 };
 use prost::Message;
 use tokio::io::AsyncRead;
@@ -19,6 +19,11 @@ use crate::zone::Zone;
 /// Bytes of blobs after which what was stored becomes durable and is noted.
 const NOTE_EVERY: u64 = 64 << 20;
 
+/// The least number of revisions that a restore skips.
+const REVISIONS_SKIPPED: u64 = 1_000_000_000;
+/// It skips one more for each such time since the archive was made: longer than a commit takes on average.
+const NANOS_PER_REVISION: u64 = 100_000;
+
 /// What was imported.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Imported {
@@ -28,6 +33,8 @@ pub struct Imported {
     pub progress: Progress,
     /// How much of it an earlier import had brought in already.
     pub resumed_after_bytes: u64,
+    /// Blobs that the archive lists as missing. The files that use them cannot be read.
+    pub missing_blobs: u64,
 }
 
 impl Zone {
@@ -46,21 +53,25 @@ impl Zone {
     pub async fn import(
         stores: &Stores,
         archive: impl AsyncRead + Unpin,
-        mut watch: impl FnMut(&Header, &Progress),
+        watch: impl FnMut(&Header, &Progress),
     ) -> Result<Imported> {
-        let mut reader = Reader::begin(archive).await?;
-        let header = reader.header().clone();
-        let mut import = Import::begin(stores, &header, reader.progress()).await?;
-        import.check_note(reader.progress())?;
-        while let Some(block) = reader.next().await? {
-            import.take(block, reader.progress()).await?;
-            watch(&header, reader.progress());
-        }
-        Ok(Imported {
-            header,
-            progress: *reader.progress(),
-            resumed_after_bytes: import.noted.bytes,
-        })
+        import(stores, archive, None, watch).await
+    }
+
+    /// As [`import`](Self::import), for a zone that went on after the archive was made. Its clients may hold
+    /// later revisions as cursors and fencing tokens, so new commits must not get those again. This skips a
+    /// billion revisions, and more the older the archive is `now`, so that a second restore lands beyond the first.
+    ///
+    /// # Errors
+    ///
+    /// As [`import`](Self::import).
+    pub async fn import_skipping_ahead(
+        stores: &Stores,
+        archive: impl AsyncRead + Unpin,
+        now: Timestamp,
+        watch: impl FnMut(&Header, &Progress),
+    ) -> Result<Imported> {
+        import(stores, archive, Some(now), watch).await
     }
 
     /// Removes what an import has brought in that has not ended, so that another archive may be
@@ -74,6 +85,41 @@ impl Zone {
     }
 }
 
+async fn import(
+    stores: &Stores,
+    archive: impl AsyncRead + Unpin,
+    skip_until: Option<Timestamp>,
+    mut watch: impl FnMut(&Header, &Progress),
+) -> Result<Imported> {
+    let mut reader = Reader::begin(archive).await?;
+    let header = reader.header().clone();
+    let revision = skip_until.map_or(Ok(header.revision()), |now| skipped(&header, now))?;
+    let mut import = Import::begin(stores, &header, revision, reader.progress()).await?;
+    import.check_note(reader.progress())?;
+    let mut missing_blobs = 0;
+    while let Some(block) = reader.next().await? {
+        missing_blobs += reader.missing().len() as u64;
+        import.take(block, reader.progress()).await?;
+        watch(&header, reader.progress());
+    }
+    Ok(Imported {
+        header,
+        progress: *reader.progress(),
+        resumed_after_bytes: import.noted.bytes,
+        missing_blobs,
+    })
+}
+
+/// The revision at which a zone resumes that is restored `now`.
+fn skipped(header: &Header, now: Timestamp) -> Result<Revision> {
+    let age = u64::try_from(now.0.saturating_sub(header.created_ns)).unwrap_or(0);
+    let skip = REVISIONS_SKIPPED + age / NANOS_PER_REVISION;
+    let revision = header.revision_number.checked_add(skip).map(Revision);
+    revision.ok_or_else(|| {
+        Error::corrupt("the archive has a revision that no zone reaches; export the zone again")
+    })
+}
+
 /// How far an import has come, as its metastore remembers it.
 #[derive(Clone, PartialEq, Message)]
 struct Note {
@@ -83,6 +129,9 @@ struct Note {
     bytes: u64,
     #[prost(bytes = "bytes", tag = "3")]
     chain: Bytes,
+    /// That of the archive. Versions that skipped no revisions did not note it.
+    #[prost(uint64, optional, tag = "4")]
+    revision: Option<u64>,
 }
 
 impl Note {
@@ -91,6 +140,7 @@ impl Note {
             blocks: progress.blocks,
             bytes: progress.bytes,
             chain: Bytes::copy_from_slice(progress.chain.as_bytes()),
+            revision: Some(progress.revision.0),
         }
     }
 }
@@ -106,14 +156,19 @@ struct Import<'a> {
 }
 
 impl<'a> Import<'a> {
-    async fn begin(stores: &'a Stores, header: &Header, at: &Progress) -> Result<Self> {
+    async fn begin(
+        stores: &'a Stores,
+        header: &Header,
+        revision: Revision,
+        at: &Progress,
+    ) -> Result<Self> {
         let metastore = &*stores.metastore;
         let noted = match metastore.restoring().await? {
             Some(begun) => go_on(&begun, header.revision())?,
             None => {
                 let note = Note::of(at);
                 let begin = RestoreStep::Begin {
-                    revision: header.revision(),
+                    revision,
                     note: encode(&note),
                 };
                 metastore.restore(begin).await?;
@@ -218,7 +273,7 @@ impl<'a> Import<'a> {
 
 fn go_on(begun: &Restoring, revision: Revision) -> Result<Note> {
     let note = Note::decode(begun.note.clone()).map_err(|_| another_archive())?;
-    if begun.revision != revision {
+    if note.revision.map_or(begun.revision, Revision) != revision {
         return Err(another_archive());
     }
     Ok(note)

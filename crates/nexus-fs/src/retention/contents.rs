@@ -6,10 +6,10 @@ use bytes::Bytes;
 use nexus_kernel::{Guard, Kind, Op, Result, Value};
 use tokio::sync::OwnedRwLockWriteGuard;
 
-use crate::care::{chunks, manifest_release};
 use crate::content::blob_key;
 use crate::etag::Etag;
 use crate::keys;
+use crate::manifests::{chunks, manifest_release};
 use crate::records::{InodeRecord, place};
 use crate::shared::Shared;
 use crate::types::At;

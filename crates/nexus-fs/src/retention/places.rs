@@ -18,7 +18,7 @@ const DIRECTORIES_MAX: usize = 10_000;
 /// Paths by the first names of inodes, as their newest records tell them. A directory that is
 /// gone, or detached and still to be cleared away, is where it was last.
 #[derive(Default)]
-pub(super) struct Places {
+pub(crate) struct Places {
     /// None for one that leads nowhere.
     directories: HashMap<u64, Option<String>>,
     /// Where they were, as of the last directory that moved before.
@@ -46,7 +46,7 @@ impl Places {
     }
 
     /// Where an inode is that is known by its number only.
-    pub(super) async fn path_of(&mut self, zone: &Shared, ino: u64) -> Result<Option<String>> {
+    pub(crate) async fn path_of(&mut self, zone: &Shared, ino: u64) -> Result<Option<String>> {
         match newest_record(zone, ino).await? {
             Some(_) if ino == Ino::ROOT.0 => Ok(Some("/".into())),
             Some(record) => self.path(zone, &record).await,

@@ -1,6 +1,7 @@
 //! A whole zone as an archive, and back.
 
 mod companions;
+mod damaged;
 mod faults;
 mod forged;
 mod interrupted;
@@ -286,10 +287,9 @@ async fn an_archive_with_its_rows_is_gone_on_with_later() {
     let copy = import(&memory_stores(), &joined).await;
     assert_eq!(problems(&system(&copy)).await, Vec::<String>::new());
 
-    let gone = stores.objects.list("b/", None, 100).await.unwrap();
-    for blob in gone.objects {
-        stores.objects.delete(&blob.key).await.unwrap();
-    }
+    // In another zone nothing refers to these contents, as after their collection.
+    let zone = open(&memory_stores()).await;
+    let files = system(&zone);
     let body = files.export_rest(good, rest(missing)).await.unwrap();
     let refused = body.try_collect::<Vec<_>>().await.unwrap_err();
     assert_eq!(refused.kind(), Kind::Conflict);

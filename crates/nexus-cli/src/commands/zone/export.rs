@@ -6,11 +6,13 @@ use clap::Args;
 use futures::TryStreamExt;
 use nexus_api::{DescribeZone, ask};
 use nexus_client::{Error, ExportOptions, Result};
+use tokio::io::AsyncWriteExt;
 
 use super::part::{Found, Part};
-use super::{Checked, cannot};
+use super::{BUFFER_BYTES, Checked, cannot};
 use crate::app::App;
-use crate::io::is_standard;
+use crate::io::{io_error, is_standard};
+use crate::report;
 use crate::transfer::Progress;
 
 #[derive(Args, Debug)]
@@ -22,7 +24,11 @@ Examples:
 
 Needs an admin key. Until it is whole and was checked, the archive is FILE.part. After a break
 --resume goes on with the contents it has, at the same revision; an archive whose rows were not
-complete is begun anew. What goes to standard output is not checked: `nexus zone verify -` does.")]
+complete is begun anew. Only you can read the file (mode 0600).
+
+Damaged contents are left out, and their files are listed by path and version. The archive is still
+written and can be imported, and the command ends with 8. An archive that --force would replace by
+such a one is kept as FILE.previous.")]
 pub(super) struct Export {
     /// The archive to write; - for standard output
     file: PathBuf,
@@ -65,7 +71,7 @@ impl Export {
         };
         let resumed_after = self.complete(app, &mut part, found, watch).await?;
         let checked = Checked::read(&part.path, watch).await?;
-        self.publish(&part.path)?;
+        self.publish(&part.path, &checked)?;
         checked.show(app, &self.file, resumed_after)
     }
 
@@ -77,9 +83,19 @@ impl Export {
             ));
         }
         let mut archive = app.client().await?.export_zone(self.options()).await?;
-        while let Some(piece) = archive.try_next().await? {
-            app.out.bytes(&piece)?;
-        }
+        let (mut copy, copied) = tokio::io::duplex(BUFFER_BYTES);
+        let out = &mut app.out;
+        let printing = async move {
+            while let Some(piece) = archive.try_next().await? {
+                out.bytes(&piece)?;
+                let checked = copy.write_all(&piece).await;
+                checked.map_err(|error| io_error("could not check the archive", &error))?;
+            }
+            Ok(())
+        };
+        let checking = Checked::read_from(copied, Progress::spinner(false));
+        let (checked, ()) = futures::try_join!(checking, printing)?;
+        checked.report_damage(app);
         Ok(())
     }
 
@@ -132,8 +148,17 @@ impl Export {
         Ok(after)
     }
 
-    fn publish(&self, part: &Path) -> Result<()> {
-        std::fs::rename(part, &self.file)
-            .map_err(|error| cannot("could not write the archive", &self.file, &error))
+    fn publish(&self, part: &Path, checked: &Checked) -> Result<()> {
+        let failed = |error| cannot("could not write the archive", &self.file, &error);
+        // The archive that is replaced may have the only good copy of what is damaged now.
+        let previous = self.file.with_added_extension("previous");
+        if !checked.is_complete() && self.file.exists() && !previous.exists() {
+            std::fs::rename(&self.file, &previous).map_err(failed)?;
+            report::warn(&format!(
+                "the earlier archive is kept as {}",
+                previous.display()
+            ));
+        }
+        std::fs::rename(part, &self.file).map_err(failed)
     }
 }

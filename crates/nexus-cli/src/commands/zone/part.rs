@@ -1,5 +1,7 @@
 //! The part of an archive that an export has written so far.
 
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use futures::stream::{self, BoxStream, StreamExt};
@@ -9,7 +11,11 @@ use tokio::fs::{File, OpenOptions};
 use tokio::io::{AsyncSeekExt, AsyncWriteExt, BufReader};
 
 use super::{cannot, open};
+use crate::report;
 use crate::transfer::Progress;
+
+/// An archive has everybody's files, and may have secrets.
+const PRIVATE: u32 = 0o600;
 
 /// A file beside the archive, which gets its name when it is whole.
 pub(super) struct Part {
@@ -37,8 +43,15 @@ impl Part {
     pub(super) async fn open(path: PathBuf) -> Result<Self> {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false);
-        let file = options.open(&path).await;
+        let file = options.mode(PRIVATE).open(&path).await;
         let file = file.map_err(|error| cannot("could not write the archive", &path, &error))?;
+        // A part that was there already has kept its mode.
+        if let Err(error) = file.set_permissions(Permissions::from_mode(PRIVATE)).await {
+            report::warn(&format!(
+                "others may be able to read {}: {error}",
+                path.display()
+            ));
+        }
         Ok(Self { path, file })
     }
 
@@ -47,14 +60,14 @@ impl Part {
         let Ok(mut reader) = Reader::begin(open(&self.path).await?).await else {
             return Ok(Found::Nothing);
         };
+        let mut good = *reader.progress();
         loop {
             match reader.next().await {
-                Ok(Some(_)) => {}
-                Ok(None) => return Ok(Found::Whole(*reader.progress())),
-                Err(_) if reader.progress().has_all_rows => {
-                    return Ok(Found::Rows(*reader.progress()));
-                }
-                Err(_) => return Ok(Found::Nothing),
+                Ok(Some(_)) if reader.missing().is_empty() => good = *reader.progress(),
+                Ok(None) => return Ok(Found::Whole(good)),
+                // Missing blobs are asked for again, so that the node lists their files.
+                _ if good.has_all_rows => return Ok(Found::Rows(good)),
+                _ => return Ok(Found::Nothing),
             }
         }
     }

@@ -1,0 +1,149 @@
+//! Finds the files that damaged blobs belong to.
+
+use std::collections::{HashMap, HashSet};
+
+use bytes::Bytes;
+use nexus_archive::DamagedFile;
+use nexus_kernel::{Entry, KeyRange, Result, Revision};
+
+use super::{chunks, page};
+use crate::etag::Etag;
+use crate::fork::WHITEOUT;
+use crate::keys;
+use crate::records::{self, Ended, InodeRecord, place};
+use crate::retention::Places;
+use crate::shared::Shared;
+use crate::types::{At, FileKind};
+use crate::view::View;
+
+/// Most damaged blobs that one search holds in memory, and most versions that it remembers having found.
+pub(crate) const DAMAGED_MAX: usize = 100_000;
+
+/// One pass over all inodes, present and past, for the versions of files that use certain blobs.
+pub(crate) struct DamageSearch<'a> {
+    zone: &'a Shared,
+    /// The blobs, and whether a file was found for each.
+    blobs: HashMap<Etag, bool>,
+    /// What is left to read, last first, and whether it is history.
+    ranges: Vec<(KeyRange, bool)>,
+    /// Inodes and versions. A version has a row for each change of its attributes.
+    found: HashSet<(u64, u64)>,
+    places: Places,
+}
+
+impl<'a> DamageSearch<'a> {
+    pub(crate) fn new(zone: &'a Shared, blobs: impl IntoIterator<Item = Etag>) -> Self {
+        let blobs: HashMap<_, _> = blobs.into_iter().map(|etag| (etag, false)).collect();
+        let ranges = match blobs.is_empty() {
+            true => Vec::new(),
+            false => vec![
+                (keys::all_inode_history(), true),
+                (keys::all_inodes(), false),
+            ],
+        };
+        Self {
+            zone,
+            blobs,
+            ranges,
+            found: HashSet::new(),
+            places: Places::default(),
+        }
+    }
+
+    /// The versions in the next page of inodes, each with one of its damaged blobs. None at the end.
+    pub(crate) async fn next(&mut self) -> Result<Option<Vec<(DamagedFile, Etag)>>> {
+        let Some((mut range, past)) = self.ranges.pop() else {
+            return Ok(None);
+        };
+        let (zone, mut files) = (self.zone, Vec::new());
+        let view = zone.view(At::Latest).await?;
+        if let Some((entries, next)) = page(&view, &range).await? {
+            range.start = next;
+            self.ranges.push((range, past));
+            for entry in entries {
+                files.extend(self.check(&view, entry, past).await?);
+            }
+        }
+        Ok(Some(files))
+    }
+
+    /// Whether a file was found that uses this blob.
+    pub(crate) fn has_named(&self, blob: &Etag) -> bool {
+        self.blobs.get(blob) == Some(&true)
+    }
+
+    async fn check(
+        &mut self,
+        view: &View<'_>,
+        entry: Entry,
+        past: bool,
+    ) -> Result<Option<(DamagedFile, Etag)>> {
+        // A record that cannot be read is a problem of its own.
+        let Ok(Some(record)) = record_of(&entry.key, entry.value.bytes, past) else {
+            return Ok(None);
+        };
+        let mut damaged = None;
+        for blob in blobs_of(view, &record).await? {
+            if let Some(is_named) = self.blobs.get_mut(&blob) {
+                *is_named = true;
+                damaged.get_or_insert(blob);
+            }
+        }
+        let (ino, version) = (ino_of(&entry.key), record.version);
+        let Some(blob) = damaged.filter(|_| !self.found.contains(&(ino, version))) else {
+            return Ok(None);
+        };
+        if self.found.len() < DAMAGED_MAX {
+            self.found.insert((ino, version));
+        }
+        let file = DamagedFile {
+            path: name_of(self.zone, &mut self.places, ino).await,
+            version,
+            is_current: !past && view.path_of(ino).await?.is_some(),
+        };
+        Ok(Some((file, blob)))
+    }
+}
+
+/// The path that an inode has, or had last. Its number if damage or retention has left no path.
+pub(super) async fn name_of(zone: &Shared, places: &mut Places, ino: u64) -> String {
+    match places.path_of(zone, ino).await {
+        Ok(Some(path)) => path,
+        Ok(None) | Err(_) => format!("inode {ino}"),
+    }
+}
+
+/// The inode number in the key of an inode, of its history, or of a name in it.
+pub(super) fn ino_of(key: &[u8]) -> u64 {
+    let number = key.get(1..).and_then(<[u8]>::first_chunk);
+    number.map_or(0, |bytes| u64::from_be_bytes(*bytes))
+}
+
+/// The record in a row of an inode or, if `past`, of its history. None if the row only marks an absence.
+pub(super) fn record_of(key: &[u8], value: Bytes, past: bool) -> Result<Option<InodeRecord>> {
+    if value == WHITEOUT {
+        return Ok(None);
+    }
+    if !past {
+        return records::decode(value).map(Some);
+    }
+    let ended: Ended = records::decode(value)?;
+    if ended.collected().is_some() {
+        return Ok(None);
+    }
+    records::decode(ended.into_state(Revision(keys::last_number(key)))?).map(Some)
+}
+
+async fn blobs_of(view: &View<'_>, record: &InodeRecord) -> Result<Vec<Etag>> {
+    let (FileKind::File, Ok(Some(etag))) = (record.file_kind(), record.content_etag()) else {
+        return Ok(Vec::new());
+    };
+    Ok(match record.place {
+        place::BLOB => vec![etag],
+        place::CHUNKS => {
+            let chunks = chunks(view, &etag).await?;
+            chunks.into_iter().map(|(_, chunk)| chunk).collect()
+        }
+        _ => Vec::new(),
+    })
+}

@@ -1,0 +1,56 @@
+//! Reads the chunk lists of large contents, a page of rows at a time.
+
+use std::collections::HashMap;
+
+use bytes::Bytes;
+use nexus_kernel::{Entry, KeyRange, Op, Result};
+
+use crate::etag::Etag;
+use crate::keys;
+use crate::records::{self, ManifestPage};
+use crate::view::{View, next_key};
+
+/// Rows or blobs read at a time.
+pub(crate) const PAGE: usize = 500;
+
+type Rows = (Vec<Entry>, Bytes);
+
+/// A page of a range and where the next begins; none at the end.
+pub(crate) async fn page(view: &View<'_>, range: &KeyRange) -> Result<Option<Rows>> {
+    let page = view.scan(range.clone(), PAGE).await?;
+    let Some(last) = page.entries.last() else {
+        return Ok(None);
+    };
+    let next = next_key(&last.key);
+    Ok(Some((page.entries, next)))
+}
+
+/// What removes a manifest, with its references to chunks.
+pub(crate) async fn manifest_release(view: &View<'_>, etag: &Etag) -> Result<Vec<Op>> {
+    let mut counts: HashMap<Bytes, i64> = HashMap::new();
+    for (_, chunk) in chunks(view, etag).await? {
+        *counts.entry(keys::references(&chunk)).or_default() -= 1;
+    }
+    let mut ops: Vec<Op> = counts
+        .into_iter()
+        .map(|(key, delta)| Op::Add(key, delta))
+        .collect();
+    ops.push(Op::DeleteRange(keys::manifest(etag)));
+    Ok(ops)
+}
+
+/// Sizes and etags of the chunks of a content.
+pub(crate) async fn chunks(view: &View<'_>, etag: &Etag) -> Result<Vec<(u32, Etag)>> {
+    let mut range = keys::manifest(etag);
+    let mut chunks = Vec::new();
+    while let Some((entries, next)) = page(view, &range).await? {
+        for entry in entries {
+            let manifest: ManifestPage = records::decode(entry.value.bytes)?;
+            for chunk in manifest.chunks {
+                chunks.push((chunk.size, Etag::from_bytes(&chunk.etag)?));
+            }
+        }
+        range.start = next;
+    }
+    Ok(chunks)
+}
