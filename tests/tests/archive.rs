@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
 use bytes::Bytes;
-use nexus_tests::{Cli, Home, Http, Node, Process, Random, WAIT_MAX, binary};
+use nexus_tests::{Cli, Home, Http, Node, Process, Random, WAIT_MAX, binary, sh};
 use serde_json::Value;
 
 /// Bytes that do not compress and differ by seed.
@@ -245,6 +245,109 @@ fn an_archive_is_imported_only_where_nothing_is() {
     assert_eq!(node.cli().ok(["cat", "/mine.txt"]), "kept");
 }
 
+#[test]
+fn a_watcher_that_resumes_after_a_restore_misses_no_new_change() {
+    let home = Home::new();
+    let node = home.start();
+    let cli = node.cli();
+    cli.ok(["zone", "export", "zone.nxz"]);
+    cli.ok(["write", "/lost", "x"]);
+    let mut seen = node.http().revision();
+    // The same archive twice: the second restore must not repeat the revisions of the first.
+    for _ in 0..2 {
+        let other = Home::new();
+        imported(&import(&other, &in_folder(&cli, "zone.nxz"), &["--json"]));
+        let restored = other.start();
+        assert!(restored.http().revision() > seen.max(1_000_000_000));
+        let cli = restored.cli();
+        cli.ok(["write", "/new", "x"]);
+        let watch = Process::start(&mut cli.command(["watch", "/", "--after", &seen.to_string()]));
+        watch.wait_for_line("the new file", WAIT_MAX, |line| {
+            line.contains("/new").then_some(())
+        });
+        seen = restored.http().revision();
+    }
+}
+
+#[test]
+fn an_export_leaves_out_a_damaged_content_and_names_its_file() {
+    let home = Home::new();
+    let node = home.start();
+    fill(&node, 3);
+    let cli = node.cli();
+    cli.ok(["zone", "export", "zone.nxz"]);
+    let sound = fs::read(in_folder(&cli, "zone.nxz")).unwrap();
+    let stat = json(&cli.ok(["stat", "/large/1", "--json"]));
+    assert!(node.stop().success());
+    let etag = stat["etag"].as_str().unwrap();
+    let damage = "-print -exec dd status=none if=/dev/zero of={} seek=9 count=1 conv=notrunc ';'";
+    sh(
+        &home.data(),
+        &format!("find objects -name '{etag}*' {damage} | grep ."),
+    );
+
+    let node = home.start();
+    let cli = node.cli();
+    fs::write(in_folder(&cli, "zone.nxz"), &sound).unwrap();
+    let named = |line: &str| {
+        let output = cli.run(line.split(' '));
+        let said = [&output.stdout[..], &output.stderr].concat();
+        assert_eq!(output.status.code(), Some(8), "{line}");
+        assert!(
+            String::from_utf8_lossy(&said).contains("/large/1, version 1"),
+            "{line}"
+        );
+        output.stdout
+    };
+    named("verify");
+    named("zone export zone.nxz --force");
+    assert!(fs::read(in_folder(&cli, "zone.nxz.previous")).unwrap() == sound);
+    let checked: Value = serde_json::from_slice(&named("zone verify zone.nxz --json")).unwrap();
+    assert_eq!(checked["damaged_files"][0]["path"], "/large/1");
+    assert_eq!(
+        (&checked["blobs"], &checked["missing_blobs"]),
+        (&2.into(), &1.into())
+    );
+    let printed = named("zone export -");
+    fs::write(
+        in_folder(&cli, "resumed.nxz.part"),
+        &printed[..printed.len() - 80],
+    )
+    .unwrap();
+    named("zone export resumed.nxz --resume");
+
+    let other = Home::new();
+    let result = import(&other, &in_folder(&cli, "resumed.nxz"), &["--json"]);
+    assert_eq!(imported(&result)["missing_blobs"], 1);
+    let moved = other.start();
+    assert!(moved.http().read("/large/2").ok().body == noise(2, 500_000));
+    assert_eq!(moved.cli().run(["cat", "/large/1"]).status.code(), Some(8));
+    moved.http().write("/again", noise(1, 500_000)).ok();
+    moved.cli().ok(["verify"]);
+}
+
+/// Also under a umask that takes nothing away, and where a part of an archive was open to others before.
+#[test]
+fn files_with_secrets_are_for_their_owner_only() {
+    let home = Home::new();
+    let open = ["sh", "-c", "umask 0; exec \"$0\" \"$@\""];
+    let node = home.start_through(&open);
+    fill(&node, 1);
+    let cli = node.cli();
+    cli.ok(["zone", "create", "acme"]);
+    let (nexus, url, key) = (binary("nexus"), node.url(), node.key());
+    let script = format!(
+        "umask 0; export HOME=$PWD XDG_CONFIG_HOME=$PWD/config NEXUS_URL={url} NEXUS_API_KEY={key}
+        {0} zone export --secrets new.nxz
+        touch old.nxz.part; {0} zone export --secrets --force old.nxz
+        {0} export / tree.tar",
+        nexus.display()
+    );
+    sh(home.folder(), &script);
+    assert!(node.stop().success());
+    assert_eq!(sh(home.folder(), "find . -mindepth 1 -perm /077"), "");
+}
+
 /// Only an admin key may export.
 #[test]
 fn only_an_administrator_may_export() {
@@ -325,6 +428,21 @@ fn a_zone_of_format_5_opens() {
     assert_eq!(cli.ok(["ls", "/shared"]).trim(), "theirs.txt");
     let refused = cli.fails(["cat", "/shared/theirs.txt"]);
     assert!(refused.contains("mounted"), "{refused}");
+}
+
+#[test]
+fn a_stored_archive_with_a_missing_blob_opens() {
+    let archive = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/samples/archive-with-missing-blob.archive"
+    );
+    let home = Home::new();
+    let result = import(&home, Path::new(archive), &["--json"]);
+    assert_eq!(imported(&result)["missing_blobs"], 1);
+    let node = home.start();
+    let cli = node.cli();
+    assert_eq!(cli.ok(["cat", "/sound.txt"]).lines().count(), 3_000);
+    assert!(cli.fails(["cat", "/damaged.txt"]).contains("missing"));
 }
 
 #[test]
