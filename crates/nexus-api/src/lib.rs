@@ -6,6 +6,7 @@
 #![deny(missing_docs)]
 
 mod audit;
+mod backups;
 mod care;
 mod changes;
 mod cluster;
@@ -44,6 +45,7 @@ mod workspaces;
 mod zones;
 
 pub use audit::*;
+pub use backups::*;
 pub use care::*;
 pub use changes::*;
 pub use cluster::*;

@@ -28,6 +28,7 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
         API | ARCHIVE | DOCUMENTS | STORE_API | "nexus-relations" => &[KERNEL],
         SERVICE_API => &[KERNEL, API],
         "nexus-proto" => &[KERNEL, API],
+        "nexus-backup" => &[KERNEL, API, ARCHIVE],
         "nexus-tree" => &[KERNEL, API, SERVICE_API],
         FS => &[
             KERNEL,
@@ -62,6 +63,7 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
             API,
             SERVICE_API,
             ARCHIVE,
+            "nexus-backup",
             "nexus-proto",
             "nexus-client",
             "nexus-fuse",

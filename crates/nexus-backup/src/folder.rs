@@ -1,0 +1,133 @@
+//! A destination in a folder. Backups hold secrets, so only their owner may read them.
+
+use std::fs::{self, DirBuilder, File, TryLockError};
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use nexus_kernel::{Error, Kind, Result};
+
+use crate::names::{LOCKS, PARTIAL, ROOT};
+use crate::storage::{Storage, in_use};
+
+pub(crate) struct Folder(pub(crate) PathBuf);
+
+impl Folder {
+    async fn at<T: Send + 'static>(
+        &self,
+        key: &str,
+        work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let (path, shown) = (self.0.join(key), self.0.join(key));
+        let done = tokio::task::spawn_blocking(move || work(&path)).await;
+        let done = done.unwrap_or_else(|stopped| Err(stopped.into()));
+        done.map_err(|error| {
+            let kind = match error.kind() {
+                ErrorKind::NotFound => Kind::NotFound,
+                ErrorKind::PermissionDenied => Kind::PermissionDenied,
+                ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Kind::LimitExceeded,
+                _ => Kind::Unavailable,
+            };
+            let message = "the backup folder cannot be used; check its disk and permissions";
+            Error::new(kind, message)
+                .with("path", shown.display())
+                .with("cause", error)
+        })
+    }
+}
+
+#[async_trait]
+impl Storage for Folder {
+    async fn put(&self, key: &str, bytes: Bytes) -> Result<()> {
+        self.at(key, move |path| {
+            let partial = path.with_added_extension(PARTIAL);
+            let mut file = create(&partial)?;
+            file.write_all(&bytes)?;
+            file.sync_all()?;
+            fs::rename(partial, path)
+        })
+        .await
+    }
+
+    async fn get(&self, key: &str) -> Result<Bytes> {
+        self.at(key, |path| fs::read(path).map(Bytes::from)).await
+    }
+
+    async fn list(&self, folder: &str) -> Result<Vec<String>> {
+        let base = self.0.clone();
+        self.at(folder, move |path| {
+            let (files, _) = walk(path)?;
+            let key = |file: &PathBuf| Some(file.strip_prefix(&base).ok()?.to_str()?.to_owned());
+            Ok(files.iter().filter_map(key).collect())
+        })
+        .await
+    }
+
+    async fn delete(&self, key: &str) -> Result<()> {
+        self.at(key, |path| match fs::remove_file(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            removed => removed,
+        })
+        .await
+    }
+
+    /// Each file was flushed by its put. This flushes their names.
+    async fn sync(&self) -> Result<()> {
+        self.at(ROOT, |path| {
+            let (_, folders) = walk(path)?;
+            let mut all = folders.iter().map(PathBuf::as_path).chain(path.parent());
+            all.try_for_each(|folder| File::open(folder)?.sync_all())
+        })
+        .await
+    }
+
+    /// The system releases the lock of a process that dies.
+    async fn exclusively(&self, work: BoxFuture<'_, ()>) -> Result<()> {
+        let lock = self.at(LOCKS, |path| {
+            let file = create(&path.join("folder"))?;
+            match file.try_lock() {
+                Ok(()) => Ok(Some(file)),
+                Err(TryLockError::WouldBlock) => Ok(None),
+                Err(TryLockError::Error(error)) => Err(error),
+            }
+        });
+        let _lock = lock.await?.ok_or_else(in_use)?;
+        work.await;
+        Ok(())
+    }
+}
+
+fn create(path: &Path) -> io::Result<File> {
+    if let Some(folder) = path.parent() {
+        DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(folder)?;
+    }
+    let mut options = File::options();
+    options.write(true).create(true).truncate(true).mode(0o600);
+    options.open(path)
+}
+
+/// The files and the folders below `top`, with `top` itself if it exists.
+fn walk(top: &Path) -> io::Result<(Vec<PathBuf>, Vec<PathBuf>)> {
+    let (mut files, mut folders, mut unread) = (Vec::new(), Vec::new(), vec![top.to_owned()]);
+    while let Some(folder) = unread.pop() {
+        let entries = match fs::read_dir(&folder) {
+            Err(error) if error.kind() == ErrorKind::NotFound => continue,
+            entries => entries?,
+        };
+        for entry in entries {
+            let entry = entry?;
+            match entry.file_type()?.is_dir() {
+                true => unread.push(entry.path()),
+                false => files.push(entry.path()),
+            }
+        }
+        folders.push(folder);
+    }
+    Ok((files, folders))
+}

@@ -1,0 +1,162 @@
+//! The archive of a zone, put together from a backup.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use bytes::Bytes;
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use nexus_archive::{BLOCK_BYTES, BlobName, Writer};
+use nexus_kernel::{ByteStream, Error, ObjectKey, ObjectStore, Result};
+
+use crate::bucket;
+use crate::manifest::ZoneBackup;
+use crate::names::blob_key;
+use crate::repository::{AT_ONCE, Repository, is_loss};
+
+/// Where a zone's object store has its blobs.
+const BLOBS: &str = "b";
+
+/// Where the contents of an archive come from.
+#[derive(Clone)]
+pub enum Contents {
+    /// From the backup itself.
+    Stored,
+    /// From the object store that the zone had.
+    CopiedFrom(Arc<dyn ObjectStore>),
+    /// The zone is restored onto this object store, which has them. The archive lists them as missing.
+    LeftIn(Arc<dyn ObjectStore>),
+}
+
+/// Counts the contents that a restore found damaged or missing.
+#[derive(Clone, Default)]
+pub struct Lost(Arc<AtomicU64>);
+
+impl Lost {
+    /// What to report once the archive has been read.
+    #[must_use]
+    pub fn problem(&self) -> Option<String> {
+        let count = self.0.load(Ordering::Relaxed);
+        (count > 0).then(|| Self::problem_of(count))
+    }
+
+    /// The same of an archive that lists so many contents as missing.
+    #[must_use]
+    pub fn problem_of(count: u64) -> String {
+        format!(
+            "contents that are damaged or missing in the backup: {count}; `nexus verify` in the restored zone names their files"
+        )
+    }
+}
+
+impl Repository {
+    /// The archive of a zone. It is the same each time, so an interrupted import can resume.
+    ///
+    /// # Errors
+    ///
+    /// `InvalidArgument` for [`Contents::Stored`] if the backup has only metadata. The stream ends with `Corrupt`
+    /// if rows are damaged.
+    pub fn archive(&self, zone: &ZoneBackup, contents: Contents) -> Result<(ByteStream, Lost)> {
+        if zone.zone.id_in_bucket.is_some() && matches!(contents, Contents::Stored) {
+            return Err(Error::invalid(
+                "this backup has only metadata, and its contents are in the bucket that it was made in; name that bucket",
+            )
+            .with("destination", &self.name));
+        }
+        let (repository, zone, lost) = (self.clone(), zone.clone(), Lost::default());
+        let counted = lost.clone();
+        let archive = async_stream::try_stream! {
+            let (mut writer, first) = Writer::begin(&zone.header())?;
+            yield first;
+            for chunk in &zone.chunks {
+                let rows = repository.rows_of(chunk).await?;
+                yield writer.rows(rows)?;
+            }
+            yield writer.rows_end()?;
+            let mut block = Gathered::default();
+            for chunk in &zone.chunks {
+                if !chunk.names_blobs {
+                    continue;
+                }
+                let mut reads = Vec::new();
+                for name in repository.blobs_of(chunk).await? {
+                    reads.push(repository.content(name, &contents, &counted).boxed());
+                }
+                let mut reads = stream::iter(reads).buffered(AT_ONCE);
+                while let Some((name, bytes)) = reads.try_next().await? {
+                    if let Some(full) = block.add(&mut writer, name, bytes)? {
+                        yield full;
+                    }
+                }
+            }
+            if let Some(rest) = block.finish(&mut writer)? {
+                yield rest;
+            }
+            yield writer.finish()?;
+        };
+        Ok((archive.boxed(), lost))
+    }
+
+    /// Without bytes if the archive is to list it as missing.
+    async fn content(
+        &self,
+        name: BlobName,
+        contents: &Contents,
+        lost: &Lost,
+    ) -> Result<(BlobName, Option<Bytes>)> {
+        let key = blob_key(BLOBS, name);
+        let read = match contents {
+            Contents::Stored => self.object(name).await.map(Some),
+            Contents::CopiedFrom(store) => match bucket::read(&**store, &key).await {
+                Ok(bytes) if !name.is_of(&bytes) => Err(Error::corrupt("the content is damaged")),
+                read => read.map(Some),
+            },
+            Contents::LeftIn(store) => store.head(&ObjectKey::new(key)?).await.map(|_| None),
+        };
+        match read {
+            Err(error) if is_loss(&error) => {
+                lost.0.fetch_add(1, Ordering::Relaxed);
+                Ok((name, None))
+            }
+            read => Ok((name, read?)),
+        }
+    }
+}
+
+/// The next block: blobs, or the names of missing ones.
+#[derive(Default)]
+struct Gathered {
+    blobs: Vec<(BlobName, Bytes)>,
+    missing: Vec<BlobName>,
+    bytes: usize,
+}
+
+impl Gathered {
+    /// Returns the previous block if this blob begins a new one.
+    fn add(
+        &mut self,
+        writer: &mut Writer,
+        name: BlobName,
+        bytes: Option<Bytes>,
+    ) -> Result<Option<Bytes>> {
+        let is_other_kind = bytes.is_some() == self.blobs.is_empty();
+        let full = match is_other_kind || self.bytes >= BLOCK_BYTES {
+            true => self.finish(writer)?,
+            false => None,
+        };
+        self.bytes += name.as_bytes().len() + bytes.as_ref().map_or(0, Bytes::len);
+        match bytes {
+            Some(bytes) => self.blobs.push((name, bytes)),
+            None => self.missing.push(name),
+        }
+        Ok(full)
+    }
+
+    fn finish(&mut self, writer: &mut Writer) -> Result<Option<Bytes>> {
+        let Self { blobs, missing, .. } = std::mem::take(self);
+        match (blobs.is_empty(), missing.is_empty()) {
+            (true, true) => Ok(None),
+            (true, false) => writer.missing(missing).map(Some),
+            (false, _) => writer.blobs(blobs).map(Some),
+        }
+    }
+}

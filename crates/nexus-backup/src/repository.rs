@@ -1,0 +1,275 @@
+//! The backups in one destination.
+
+use std::collections::HashSet;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use nexus_api::{BackupInfo, PrunedBackups};
+use nexus_archive::{BlobName, blob_named_by};
+use nexus_kernel::{Entry, Error, Kind, ObjectStore, Result, Timestamp};
+
+use crate::bucket::Bucket;
+use crate::chunks;
+use crate::folder::Folder;
+use crate::manifest::{ChunkName, Manifest, ZoneBackup};
+use crate::names::{DATA, MANIFESTS, PARTIAL, blob_key, blob_of, manifest_id};
+use crate::storage::Storage;
+
+/// Requests to the destination at a time.
+pub(crate) const AT_ONCE: usize = 8;
+
+/// The backups in one folder or bucket. Cheap to clone.
+#[derive(Clone)]
+pub struct Repository {
+    pub(crate) storage: Arc<dyn Storage>,
+    /// The destination, as it is shown.
+    pub(crate) name: String,
+}
+
+/// Whether a destination names a bucket, and not a folder.
+#[must_use]
+pub fn is_url(destination: &str) -> bool {
+    let scheme = destination.split_once("://");
+    scheme.is_some_and(|(scheme, _)| !scheme.contains('/'))
+}
+
+impl Repository {
+    /// In a folder, which the first backup creates.
+    #[must_use]
+    pub fn in_folder(path: PathBuf) -> Self {
+        let path = std::path::absolute(&path).unwrap_or(path);
+        Self {
+            name: path.display().to_string(),
+            storage: Arc::new(Folder(path)),
+        }
+    }
+
+    /// In a bucket. `holder` names this node's lock there; it may be left out if nobody else writes to the bucket.
+    /// Within one holder, the caller runs one backup or prune at a time.
+    #[must_use]
+    pub fn in_bucket(store: Arc<dyn ObjectStore>, name: String, holder: Option<&str>) -> Self {
+        let holder = holder.map(|holder| blake3::hash(holder.as_bytes()).to_hex()[..16].to_owned());
+        Self {
+            storage: Arc::new(Bucket { store, holder }),
+            name,
+        }
+    }
+
+    /// All backups, oldest first. One whose manifest is damaged has only its number and that problem.
+    ///
+    /// # Errors
+    ///
+    /// Those of the destination.
+    pub async fn list(&self) -> Result<Vec<BackupInfo>> {
+        let mut all = Vec::new();
+        for (id, key) in self.manifest_keys().await? {
+            all.push(match self.manifest(&key).await {
+                Ok(manifest) => self.info(&manifest),
+                // It was pruned meanwhile.
+                Err(error) if error.kind() == Kind::NotFound => continue,
+                Err(error) if error.kind() == Kind::Corrupt => BackupInfo {
+                    id,
+                    destination: self.name.clone(),
+                    problems: vec![error.to_string()],
+                    ..BackupInfo::default()
+                },
+                Err(error) => return Err(error),
+            });
+        }
+        Ok(all)
+    }
+
+    /// What is shown of a backup.
+    #[must_use]
+    pub fn info(&self, manifest: &Manifest) -> BackupInfo {
+        manifest.info(&self.name)
+    }
+
+    /// The backup of this number, or the newest.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` if there is none, `Corrupt` for a damaged manifest.
+    pub async fn find(&self, id: Option<u64>) -> Result<Manifest> {
+        let mut keys = self.manifest_keys().await?;
+        keys.retain(|(number, _)| id.is_none_or(|id| id == *number));
+        let message = match (keys.last(), id) {
+            (Some((_, key)), _) => return self.manifest(key).await,
+            (None, None) => "there is no finished backup in this destination; check its name",
+            (None, Some(_)) => "there is no backup of this number; `nexus backup list` shows them",
+        };
+        Err(Error::not_found(message).with("destination", &self.name))
+    }
+
+    /// All backups that can be restored, oldest first.
+    ///
+    /// # Errors
+    ///
+    /// Those of the destination.
+    pub async fn manifests(&self) -> Result<Vec<Manifest>> {
+        let mut all = Vec::new();
+        for (_, key) in self.manifest_keys().await? {
+            all.extend(self.sound_manifest(&key).await?);
+        }
+        Ok(all)
+    }
+
+    /// The blobs that the rows of these zones name.
+    ///
+    /// # Errors
+    ///
+    /// `Corrupt` for damaged rows, and those of the destination.
+    pub async fn blobs_named(&self, zones: &[&ZoneBackup]) -> Result<HashSet<BlobName>> {
+        let (mut read, mut named) = (HashSet::new(), HashSet::new());
+        for zone in zones {
+            for chunk in &zone.chunks {
+                if chunk.names_blobs && read.insert(&chunk.name) {
+                    named.extend(self.blobs_of(chunk).await?);
+                }
+            }
+        }
+        Ok(named)
+    }
+
+    /// Removes all but the newest `keep` backups, and all data that those do not need.
+    ///
+    /// # Errors
+    ///
+    /// `Conflict` while another backup or prune runs, `Corrupt` if a backup that is to be kept is damaged.
+    pub async fn prune(&self, keep: usize) -> Result<PrunedBackups> {
+        if self.manifest_keys().await?.is_empty() && self.storage.list(DATA).await?.is_empty() {
+            return Ok(PrunedBackups::default());
+        }
+        self.exclusively(self.prune_locked(keep)).await
+    }
+
+    async fn prune_locked(&self, keep: usize) -> Result<PrunedBackups> {
+        let keys = self.manifest_keys().await?;
+        let (old, kept) = keys.split_at(keys.len().saturating_sub(keep));
+        let mut manifests = Vec::new();
+        for (_, key) in kept {
+            manifests.push(self.manifest(key).await?);
+        }
+        let needed = self.needed_by(&manifests).await?;
+        for (_, key) in old {
+            self.storage.delete(key).await?;
+        }
+        // No crash may bring back a manifest whose data is gone.
+        self.storage.sync().await?;
+        let mut unused = self.storage.list(DATA).await?;
+        unused.retain(|key| match blob_of(key) {
+            Some(name) => !needed.contains(&name),
+            None => key.ends_with(PARTIAL),
+        });
+        let deletes: Vec<_> = unused.iter().map(|key| self.storage.delete(key)).collect();
+        let deletes = stream::iter(deletes).buffer_unordered(AT_ONCE);
+        deletes.try_collect::<()>().await?;
+        Ok(PrunedBackups {
+            removed: old.len() as u64,
+            kept: kept.len() as u64,
+            objects: unused.len() as u64,
+        })
+    }
+
+    async fn needed_by(&self, manifests: &[Manifest]) -> Result<HashSet<BlobName>> {
+        let (mut chunks, mut with_contents) = (HashSet::new(), Vec::new());
+        for manifest in manifests {
+            for zone in &manifest.zones {
+                for chunk in &zone.chunks {
+                    chunks.insert(chunk.blob()?);
+                }
+                if zone.zone.id_in_bucket.is_none() {
+                    with_contents.push(zone);
+                }
+            }
+        }
+        let mut needed = self.blobs_named(&with_contents).await?;
+        needed.extend(chunks);
+        Ok(needed)
+    }
+
+    /// The newest backup that can be read.
+    ///
+    /// # Errors
+    ///
+    /// `Conflict` if another node made it. Backups of two nodes in one destination would prune each other.
+    pub async fn newest_of(&self, origin: Timestamp) -> Result<Option<Manifest>> {
+        for (_, key) in self.manifest_keys().await?.iter().rev() {
+            match self.sound_manifest(key).await? {
+                None => {}
+                Some(manifest) if manifest.origin_ns == origin.0 => return Ok(Some(manifest)),
+                Some(_) => {
+                    return Err(Error::conflict(
+                        "this destination holds the backups of another node; restore them with `nexus-node restore`, name another destination, or remove them with `nexus backup prune --keep 0`",
+                    )
+                    .with("destination", &self.name));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    pub(crate) async fn exclusively<T: Send>(
+        &self,
+        work: impl Future<Output = Result<T>> + Send,
+    ) -> Result<T> {
+        let mut done = None;
+        let work = async { done = Some(work.await) };
+        let locked = self.storage.exclusively(work.boxed()).await;
+        locked.map_err(|error| error.with("destination", &self.name))?;
+        done.expect("the work ends unless the lock fails")
+    }
+
+    /// By number.
+    pub(crate) async fn manifest_keys(&self) -> Result<Vec<(u64, String)>> {
+        let keys = self.storage.list(MANIFESTS).await?.into_iter();
+        let mut keys: Vec<_> = keys
+            .filter_map(|key| Some((manifest_id(&key)?, key)))
+            .collect();
+        keys.sort();
+        Ok(keys)
+    }
+
+    async fn manifest(&self, key: &str) -> Result<Manifest> {
+        Manifest::decode(key, &self.storage.get(key).await?)
+    }
+
+    async fn sound_manifest(&self, key: &str) -> Result<Option<Manifest>> {
+        match self.manifest(key).await {
+            Err(error) if is_loss(&error) => Ok(None),
+            manifest => manifest.map(Some),
+        }
+    }
+
+    /// Checked against its hash.
+    pub(crate) async fn object(&self, name: BlobName) -> Result<Bytes> {
+        let key = blob_key(DATA, name);
+        let message = match self.storage.get(&key).await {
+            Ok(bytes) if name.is_of(&bytes) => return Ok(bytes),
+            Ok(_) => "an object of the backup is damaged; remove it, and back up again",
+            Err(error) if error.kind() != Kind::NotFound => return Err(error),
+            Err(_) => "an object of the backup is missing; back up again",
+        };
+        Err(Error::corrupt(message).with("object", key))
+    }
+
+    pub(crate) async fn rows_of(&self, chunk: &ChunkName) -> Result<Vec<Entry>> {
+        chunks::decode(self.object(chunk.blob()?).await?)
+    }
+
+    pub(crate) async fn blobs_of(&self, chunk: &ChunkName) -> Result<Vec<BlobName>> {
+        named_by(&self.rows_of(chunk).await?)
+    }
+}
+
+pub(crate) fn named_by(rows: &[Entry]) -> Result<Vec<BlobName>> {
+    let names = rows.iter().filter_map(|row| blob_named_by(row).transpose());
+    names.collect()
+}
+
+/// Whether asking again cannot help.
+pub(crate) fn is_loss(error: &Error) -> bool {
+    [Kind::NotFound, Kind::Corrupt].contains(&error.kind())
+}

@@ -1,0 +1,281 @@
+//! Making a backup.
+
+use std::collections::HashSet;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt, stream};
+use nexus_api::ROOT_ZONE;
+use nexus_archive::{BlobName, Block, Header, Progress, Reader, Writer, blob_named_by};
+use nexus_kernel::{ByteStream, Entry, Error, Kind, Result, Timestamp};
+
+use crate::chunks::{self, Chunker};
+use crate::input::{input, of_stream};
+use crate::manifest::{ChunkName, FORMAT, Manifest, SourceZone, ZoneBackup};
+use crate::names::{DATA, blob_key, blob_of, manifest_key, name_of};
+use crate::repository::{AT_ONCE, Repository, named_by};
+
+/// A zone is tried again if a content was collected between its two exports, or other exports are under way.
+const TRIES_MAX: u32 = 4;
+const PAUSE: Duration = Duration::from_millis(250);
+const PROBLEMS_MAX: usize = 20;
+/// Objects are gathered until they have so many bytes, and then stored together.
+const PENDING_BYTES_MAX: usize = 8 << 20;
+const ROWS_PER_BLOCK: usize = 10_000;
+
+/// The node or cluster that is backed up.
+#[async_trait]
+pub trait Source: Send + Sync {
+    /// When the root zone was created. A restored node has the same.
+    async fn origin(&self) -> Result<Timestamp>;
+
+    /// All zones, the root zone first.
+    async fn zones(&self) -> Result<Vec<SourceZone>>;
+
+    /// The archive of a zone, with its secrets. Only its rows are read.
+    async fn export(&self, zone: &SourceZone) -> Result<ByteStream>;
+
+    /// The rest of an archive, with these blobs.
+    async fn export_rest(
+        &self,
+        zone: &SourceZone,
+        progress: Progress,
+        blobs: Vec<BlobName>,
+    ) -> Result<ByteStream>;
+
+    /// Called before the manifest is written. Makes sure that the bucket has the contents that were not copied.
+    async fn confirm(&self) -> Result<()> {
+        Ok(())
+    }
+}
+
+impl Repository {
+    /// Backs up all zones. A zone that has not changed since `last`, which this process made, is not read again.
+    ///
+    /// A zone beside the root zone that cannot be read keeps its previous backup, and is named among the problems.
+    ///
+    /// # Errors
+    ///
+    /// `Conflict` if the destination is in use or holds the backups of another node; those of the source and of
+    /// the destination.
+    pub async fn back_up(
+        &self,
+        source: &dyn Source,
+        now: Timestamp,
+        last: Option<&Manifest>,
+    ) -> Result<Manifest> {
+        // A caller without the right to back up is refused before the destination is touched.
+        let (zones, origin) = (source.zones().await?, source.origin().await?);
+        let work = async {
+            let previous = self.newest_of(origin).await?;
+            let keys = self.storage.list(DATA).await?;
+            let mut run = Run {
+                repository: self,
+                source,
+                stored: keys.iter().filter_map(|key| blob_of(key)).collect(),
+                pending: Vec::new(),
+                added_bytes: 0,
+                problems: Vec::new(),
+            };
+            drop(keys);
+            let zones = run.all(zones, previous.as_ref(), last).await?;
+            source.confirm().await?;
+            self.storage.sync().await?;
+            let newest = self.manifest_keys().await?.pop();
+            run.problems.truncate(PROBLEMS_MAX);
+            let manifest = Manifest {
+                format: FORMAT,
+                id: newest.map_or(0, |(id, _)| id) + 1,
+                origin_ns: origin.0,
+                created_ns: now.0,
+                added_bytes: run.added_bytes,
+                problems: run.problems,
+                zones,
+            };
+            let bytes = serde_json::to_vec(&manifest).expect("it is plain data");
+            let key = manifest_key(manifest.id, &bytes);
+            self.storage.put(&key, bytes.into()).await?;
+            self.storage.sync().await?;
+            Ok(manifest)
+        };
+        self.exclusively(work).await
+    }
+}
+
+struct Run<'a> {
+    repository: &'a Repository,
+    source: &'a dyn Source,
+    stored: HashSet<BlobName>,
+    pending: Vec<(BlobName, Bytes)>,
+    added_bytes: u64,
+    problems: Vec<String>,
+}
+
+impl Run<'_> {
+    async fn all(
+        &mut self,
+        zones: Vec<SourceZone>,
+        previous: Option<&Manifest>,
+        last: Option<&Manifest>,
+    ) -> Result<Vec<ZoneBackup>> {
+        let mut done = Vec::new();
+        for zone in zones {
+            let last = last.and_then(|last| last.zone(&zone.name).ok());
+            let error = match self.zone_with_retries(&zone, last).await {
+                Ok(backup) => {
+                    done.push(backup);
+                    continue;
+                }
+                Err(error) if zone.name == ROOT_ZONE => return Err(error),
+                Err(error) => error,
+            };
+            // These fail if the fault is the destination's or the whole node's.
+            self.flush().await?;
+            let listed = self.source.zones().await?;
+            if listed.iter().any(|listed| listed.name == zone.name) {
+                let earlier = previous.and_then(|previous| previous.zone(&zone.name).ok());
+                let outcome = earlier.map_or("is left out", |_| "keeps its previous backup");
+                let problem = format!("zone {} cannot be read and {outcome}: {error}", zone.name);
+                self.problems.push(problem);
+                done.extend(earlier.cloned());
+            }
+        }
+        Ok(done)
+    }
+
+    async fn zone_with_retries(
+        &mut self,
+        zone: &SourceZone,
+        last: Option<&ZoneBackup>,
+    ) -> Result<ZoneBackup> {
+        let may_pass =
+            |error: &Error| [Kind::Conflict, Kind::LimitExceeded].contains(&error.kind());
+        for attempt in 1..TRIES_MAX {
+            match self.zone(zone, last).await {
+                Err(error) if may_pass(&error) => tokio::time::sleep(PAUSE * attempt).await,
+                done => return done,
+            }
+        }
+        self.zone(zone, last).await
+    }
+
+    async fn zone(&mut self, zone: &SourceZone, last: Option<&ZoneBackup>) -> Result<ZoneBackup> {
+        let export = input(self.source.export(zone).await?);
+        let mut archive = of_stream(Reader::begin(export).await)?;
+        let header = archive.header().clone();
+        if let Some(last) = last.filter(|last| self.is_current(last, zone, &header)) {
+            return Ok(last.clone());
+        }
+        let (mut chunker, mut chunks, mut wanted) = (Chunker::default(), Vec::new(), Vec::new());
+        while let Some(Block::Rows(rows)) = of_stream(archive.next().await)? {
+            for row in rows {
+                let copied = blob_named_by(&row)?.filter(|_| zone.id_in_bucket.is_none());
+                if copied.is_some_and(|name| !self.stored.contains(&name)) {
+                    // A copy, so that the block that the row is a part of can be freed.
+                    let mut own = row.clone();
+                    own.key = Bytes::copy_from_slice(&row.key);
+                    own.value.bytes = Bytes::copy_from_slice(&row.value.bytes);
+                    wanted.push(own);
+                }
+                if let Some(rows) = chunker.add(row) {
+                    chunks.push(self.chunk(rows).await?);
+                }
+            }
+        }
+        drop(archive);
+        if let Some(rows) = chunker.rest() {
+            chunks.push(self.chunk(rows).await?);
+        }
+        if !wanted.is_empty() {
+            self.blobs(zone, &header, wanted).await?;
+        }
+        self.flush().await?;
+        Ok(ZoneBackup {
+            zone: zone.clone(),
+            revision: header.revision_number,
+            hash: header.hash,
+            created_ns: header.created_ns,
+            program: header.program,
+            chunks,
+        })
+    }
+
+    fn is_current(&self, last: &ZoneBackup, zone: &SourceZone, header: &Header) -> bool {
+        let is_stored =
+            |chunk: &ChunkName| chunk.blob().is_ok_and(|name| self.stored.contains(&name));
+        // Only the id tells a zone from an earlier one of the same name.
+        zone.id_in_bucket.is_some()
+            && last.zone == *zone
+            && last.revision == header.revision_number
+            && last.chunks.iter().all(is_stored)
+    }
+
+    async fn chunk(&mut self, rows: Vec<Entry>) -> Result<ChunkName> {
+        let names_blobs = !named_by(&rows)?.is_empty();
+        let bytes = chunks::encode(rows);
+        let name = name_of(&bytes);
+        self.store(name, bytes).await?;
+        Ok(ChunkName {
+            name: name.to_string(),
+            names_blobs,
+        })
+    }
+
+    /// Begins an archive with only the rows of the wanted blobs, and has the node complete it.
+    async fn blobs(&mut self, zone: &SourceZone, header: &Header, rows: Vec<Entry>) -> Result<()> {
+        let (mut writer, first) = Writer::begin(header)?;
+        let mut beginning = vec![Ok(first)];
+        for block in rows.chunks(ROWS_PER_BLOCK) {
+            beginning.push(writer.rows(block.to_vec()));
+        }
+        beginning.push(writer.rows_end());
+        let (progress, names) = (*writer.progress(), named_by(&rows)?);
+        drop(rows);
+        let rest = self.source.export_rest(zone, progress, names).await?;
+        let whole = input(stream::iter(beginning).chain(rest).boxed());
+        let mut archive = of_stream(Reader::begin(whole).await)?;
+        let mut missing = 0;
+        while let Some(block) = of_stream(archive.next().await)? {
+            missing += archive.missing().len();
+            if let Block::Blobs(blobs) = block {
+                for (name, bytes) in blobs {
+                    self.store(name, bytes).await?;
+                }
+            }
+        }
+        if missing > 0 {
+            self.problems.push(format!(
+                "damaged contents of zone {} that are left out: {missing}; `nexus verify` names their files",
+                zone.name
+            ));
+        }
+        Ok(())
+    }
+
+    async fn store(&mut self, name: BlobName, bytes: Bytes) -> Result<()> {
+        if self.stored.insert(name) {
+            self.pending.push((name, bytes));
+        }
+        let size: usize = self.pending.iter().map(|(_, bytes)| bytes.len()).sum();
+        match size >= PENDING_BYTES_MAX {
+            true => self.flush().await,
+            false => Ok(()),
+        }
+    }
+
+    /// After a failure the objects are still pending, so no manifest is written without them.
+    async fn flush(&mut self) -> Result<()> {
+        let (storage, mut puts, mut size) = (&*self.repository.storage, Vec::new(), 0);
+        for (name, bytes) in &self.pending {
+            let (key, bytes) = (blob_key(DATA, *name), bytes.clone());
+            size += bytes.len() as u64;
+            puts.push(async move { storage.put(&key, bytes).await });
+        }
+        let puts = stream::iter(puts).buffer_unordered(AT_ONCE);
+        puts.try_collect::<()>().await?;
+        self.added_bytes += size;
+        self.pending.clear();
+        Ok(())
+    }
+}
