@@ -191,7 +191,10 @@ commands! {
     Export(archive::Export),
     /// Bring an archive file or a folder into the node
     Import(archive::Import),
-    /// Zones: create, list, show, set, destroy, export, verify
+    /// Back up all zones to a folder or bucket; list, check, prune, status
+    #[command(alias = "backups")]
+    Backup(crate::commands::backup::Backup),
+    /// Zones: create, list, show, set, destroy, export, verify, restore
     #[command(alias = "zones")]
     Zone(zone::Zone),
     /// The cluster of a data folder: init, invite, join, status, remove, transfer, drain, check, recover

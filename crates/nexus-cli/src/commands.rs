@@ -2,6 +2,7 @@
 
 pub(crate) mod agents;
 pub(crate) mod archive;
+pub(crate) mod backup;
 pub(crate) mod care;
 pub(crate) mod cluster;
 pub(crate) mod completions;

@@ -1,7 +1,10 @@
 //! The archive of a whole zone.
 
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
 use bytes::Bytes;
-use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
+use futures::stream::{self, BoxStream, Stream, StreamExt, TryStreamExt};
 use nexus_archive::{BlobName, Progress};
 use nexus_kernel::{ByteStream, Result};
 use nexus_proto::v1::export_request::Part;
@@ -70,11 +73,22 @@ impl Client {
     async fn export(&self, requests: BoxStream<'static, ExportRequest>) -> Result<ByteStream> {
         let answer = self
             .archives()
-            .export(requests)
+            .export(Requests(requests))
             .await
             .map_err(from_status)?;
         let pieces = answer.into_inner().map_err(from_status);
         Ok(Box::pin(pieces.map_ok(|piece| piece.data)))
+    }
+}
+
+/// Hides the lifetime of the trait object, with which the compiler cannot prove that the call is `Send`.
+struct Requests(BoxStream<'static, ExportRequest>);
+
+impl Stream for Requests {
+    type Item = ExportRequest;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        self.0.poll_next_unpin(context)
     }
 }
 

@@ -166,6 +166,19 @@ impl Client {
         client
     }
 
+    /// The same connection, in another zone. Only the key of an administrator of the root zone enters one.
+    ///
+    /// # Errors
+    ///
+    /// `InvalidArgument` for a name that no zone can have.
+    pub fn in_zone(&self, zone: &str) -> Result<Self> {
+        let name = zone.parse().map_err(|_| not_ascii(ZONE))?;
+        let mut client = self.clone();
+        client.credentials.0.retain(|(header, _)| *header != ZONE);
+        client.credentials.0.push((ZONE, name));
+        Ok(client)
+    }
+
     /// The same connection, with calls that wait their turn where a rate limit would refuse them.
     #[must_use]
     pub fn patient(&self) -> Self {

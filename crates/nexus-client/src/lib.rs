@@ -42,6 +42,7 @@ mod dialing;
 mod error;
 mod feed;
 mod history;
+mod import;
 mod inodes;
 mod locks;
 mod options;

@@ -123,6 +123,13 @@ impl Session {
         if count.as_ref().is_some_and(|count| !is_zero(count)) {
             return Ok(false);
         }
+        if let Some(retained) = self.zone.retained.get()
+            && retained
+                .is_needed(nexus_archive::BlobName::new(&etag.to_bytes())?, dry_run)
+                .await?
+        {
+            return Ok(false);
+        }
         if dry_run {
             return Ok(true);
         }

@@ -88,6 +88,7 @@ mod pattern;
 mod projection;
 mod purge;
 mod read;
+mod retained;
 mod retention;
 mod search;
 mod service_rows;
@@ -158,6 +159,7 @@ pub use path::{DEPTH_MAX, NAME_BYTES_MAX, PATH_BYTES_MAX, is_within, normalize};
 pub use pattern::PathPattern;
 pub use projection::{NameChange, NameChanges, NamedFile};
 pub use read::READ_WHOLE_BYTES_MAX;
+pub use retained::RetainedContents;
 pub use retention::{
     CompactReport, RETENTION_AGE_MAX, RETENTION_AGE_MIN, RETENTION_DEFAULT, RETENTION_POLICIES_MAX,
     RetentionLimits, RetentionPolicy,

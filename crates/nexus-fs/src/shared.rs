@@ -12,6 +12,7 @@ use crate::handles::open_inodes::OpenInodes;
 use crate::locks::memory::LocksInMemory;
 use crate::mounted::registry::MountedStores;
 use crate::path_locks::PathLocks;
+use crate::retained::RetainedContents;
 use crate::retention::memory::RetentionInMemory;
 use crate::tree::Tree;
 use crate::undo::held::HeldTrees;
@@ -30,6 +31,8 @@ pub(crate) struct Shared {
     pub retention: RetentionInMemory,
     /// A place for each export that may be under way.
     pub exports: Arc<Semaphore>,
+    /// Says which unused blobs a backup still needs.
+    pub retained: OnceLock<Arc<dyn RetainedContents>>,
     /// Deleted trees that are not to be cleared away now.
     pub held_trees: HeldTrees,
     /// Who is at an upload.

@@ -26,6 +26,7 @@ use crate::locks::memory::LocksInMemory;
 use crate::mounted::registry::all_mounts;
 use crate::path_locks::PathLocks;
 use crate::projection::Projection;
+use crate::retained::RetainedContents;
 use crate::retention::memory::RetentionInMemory;
 use crate::session::Session;
 use crate::settings::ZoneSettings;
@@ -195,6 +196,16 @@ impl Zone {
         set.map_err(|_| Error::already_exists("a zone has one interceptor"))
     }
 
+    /// From now on garbage collection keeps the blobs that `retained` needs.
+    ///
+    /// # Errors
+    ///
+    /// `AlreadyExists` if this was called before.
+    pub fn retain_contents(&self, retained: Arc<dyn RetainedContents>) -> Result<()> {
+        let set = self.shared.retained.set(retained);
+        set.map_err(|_| Error::already_exists("this zone already retains contents"))
+    }
+
     /// Finds files for services that go by inodes.
     #[must_use]
     pub fn places(&self) -> Arc<dyn Places> {
@@ -261,6 +272,7 @@ async fn open_shared(
         locks: LocksInMemory::default(),
         file_locks: FileLocks::default(),
         exports: Arc::new(Semaphore::new(EXPORTS_MAX)),
+        retained: OnceLock::new(),
         held_trees: HeldTrees::default(),
         uploads: Turns::default(),
         tail: Tail::default(),

@@ -76,8 +76,12 @@ pub(crate) enum Command {
     AdminKey,
     /// Bring an archive that `nexus zone export` wrote into a data folder that no node has used yet,
     /// as a zone with the same files, history and revisions. The node must not run. Interrupted, it
-    /// goes on when it is run again.
+    /// goes on when it is run again. For a running node, use `nexus zone restore`.
     ImportZone(ImportZone),
+    /// Restore all zones of a backup into a data folder that no node has used yet. Without a source it uses the
+    /// scheduled backups in the bucket that `object_store` names, and takes that prefix over: a node that still
+    /// runs on it can no longer write there. Interrupted, it resumes when it is run again.
+    Restore(Restore),
     /// Move all contents from `object_store_from` to `object_store`, and end. The node must not run; it
     /// does the same while it runs, as long as it has both settings.
     CopyBlobs,
@@ -96,6 +100,24 @@ pub(crate) struct ImportZone {
     /// Throw away what an interrupted import of another archive has left behind.
     #[arg(long)]
     pub(crate) anew: bool,
+    /// Print the result as JSON.
+    #[arg(long)]
+    pub(crate) json: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Restore {
+    /// The folder or the URL of the bucket that holds the backups.
+    pub(crate) source: Option<String>,
+    /// Which backup; by default, the newest.
+    #[arg(long, value_name = "NUMBER")]
+    pub(crate) backup: Option<u64>,
+    /// Only restore into a temporary folder, and verify it there. This disturbs no node.
+    #[arg(long)]
+    pub(crate) check: bool,
+    /// Only list the backups.
+    #[arg(long, conflicts_with_all = ["backup", "check"])]
+    pub(crate) list: bool,
     /// Print the result as JSON.
     #[arg(long)]
     pub(crate) json: bool,

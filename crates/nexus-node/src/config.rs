@@ -19,6 +19,7 @@ pub use store_uri::StoreUri;
 pub(crate) use values::some_time;
 
 mod automation;
+mod backup;
 mod key_source;
 mod member;
 mod observing;
@@ -67,6 +68,8 @@ pub struct Config {
     pub(crate) lacks_metadata: bool,
     /// Whether the node refuses all changes, and reads its bucket without owning it.
     pub read_only: bool,
+    /// How often the metadata is backed up into the bucket.
+    pub(crate) backup: backup::BackupConfig,
     /// Where the tables for SQL are; none to let the node choose.
     pub record_store: Option<StoreUri>,
     /// The same database for a role that can only read.
@@ -283,6 +286,7 @@ impl Config {
             keeps_adopted: raw.read(&set::OBJECT_KEEP_ADOPTED, values::boolean)?,
             lacks_metadata: false,
             read_only: raw.read(&set::READ_ONLY, values::boolean)?,
+            backup: backup::BackupConfig::read(raw)?,
             record_store: raw.read(&set::RECORD_STORE, values::record_store)?,
             record_reader: raw.read(&set::RECORD_READER, values::maybe_store)?,
             automation: automation::AutomationConfig::read(raw)?,

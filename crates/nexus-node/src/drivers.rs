@@ -6,11 +6,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use nexus_driver_memory::{MemoryCacheStore, MemoryMetastore, MemoryObjectStore, NoCacheStore};
 use nexus_fs::Stores;
 use nexus_kernel::{Error, Metastore, ObjectStore, Result};
-use nexus_server::Gate;
 use nexus_service_api::{Clock, IdentityProvider};
 use nexus_store_api::{CacheStore, DerivedStore, RecordStore};
 use tokio_util::sync::CancellationToken;
@@ -47,6 +45,7 @@ mod mounts;
 mod moving;
 #[cfg_attr(not(feature = "driver-nats"), path = "drivers/no_nats.rs")]
 mod nats;
+mod owner;
 mod part;
 mod read_only;
 mod records;
@@ -58,6 +57,7 @@ mod redis;
 pub(crate) mod replicated;
 #[cfg(feature = "driver-s3")]
 mod s3;
+mod shared_zones;
 #[cfg_attr(not(feature = "driver-otlp"), path = "drivers/no_traces.rs")]
 pub(crate) mod traces;
 #[cfg_attr(not(feature = "driver-wasm"), path = "drivers/no_wasm.rs")]
@@ -67,6 +67,8 @@ use mounts::Opener;
 
 pub(crate) use contents::erase_bucket;
 pub(crate) use mounts::Mounts;
+pub(crate) use owner::Owner;
+pub(crate) use shared_zones::Replicated;
 
 #[cfg(test)]
 mod tests;
@@ -349,22 +351,6 @@ pub(crate) async fn take_database(config: &Config) -> Result<Option<Database>> {
 #[expect(clippy::unused_async, reason = "as in builds that have it")]
 pub(crate) async fn probe_database(config: &Config) -> Result<std::time::Duration> {
     Err(missing(&config.stores.metastore, Pillar::Metastore))
-}
-
-/// The stores of zones, by their ids, where several nodes keep them. The root zone's id is empty.
-#[async_trait]
-pub(crate) trait Replicated: Send + Sync + 'static {
-    async fn found(&self, id: &str) -> Result<()>;
-
-    /// They serve for as long as the gate lets requests pass.
-    async fn open(
-        &self,
-        id: &str,
-        name: &str,
-        from: &Opening<'_>,
-    ) -> Result<(Drivers, Arc<dyn Gate>)>;
-
-    async fn erase(&self, id: &str) -> Result<()>;
 }
 
 /// Opens the stores; those without a place of their own lie in `folder`. Blocks, after an

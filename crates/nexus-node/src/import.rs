@@ -8,15 +8,14 @@ use nexus_archive::Reader;
 use nexus_fs::{Imported, Zone};
 use nexus_kernel::{Error, Result};
 use nexus_service_api::{Clock, SystemClock};
-use nexus_services::zones::{ListedZone, SERVICE};
+use nexus_services::zones::{ListedZone, SERVICE, ZoneList};
 use tokio::fs::File;
 use tokio::io::{AsyncBufReadExt, BufReader};
 
+use crate::backups::check_zone;
 use crate::config::Config;
-use crate::data_folder::DataFolder;
-use crate::drivers::{self, Drivers, Opening};
 use crate::node::Node;
-use crate::{database, zones};
+use crate::offline::Offline;
 
 /// How much of the archive is read at once.
 const BUFFER_BYTES: usize = 1 << 20;
@@ -57,58 +56,29 @@ impl Node {
         zone: &str,
         mut watch: impl FnMut(u64),
     ) -> Result<Imported> {
-        drivers::check(config)?;
-        if !drivers::needs_data_folder(config) {
-            return Err(Error::invalid(
-                "these stores forget what they hold when the import ends; name others",
-            ));
-        }
+        Offline::check(config)?;
         let mut archive = open(&import.archive).await?;
         if zone != ROOT_ZONE {
-            check_zone(&mut archive, zone).await?;
+            // Before a place is made, which a node would take for an empty zone.
+            let beginning = archive.fill_buf().await.map_err(|error| {
+                Error::invalid("the archive cannot be read; name a file").with("cause", error)
+            })?;
+            check_zone(Reader::begin(beginning).await?.header(), zone)?;
         }
-        let folder = DataFolder::open(&config.data)?;
-        database::check_folder(config, folder.path())?;
-        let (database, clock) = (
-            database::take(config).await?,
-            Arc::new(SystemClock) as Arc<dyn Clock>,
-        );
-        let among = database.as_ref().map(|database| &*database.zones);
-        let from = Opening {
-            config,
-            folder: folder.path(),
-            clock: &clock,
-        };
-        let (mut drivers, _) = database::open_stores(among, "", ROOT_ZONE, &from).await?;
-        if zone != ROOT_ZONE {
-            let id = listed_id(drivers, zone).await?;
-            let (config, folder) = (
-                &zones::config_of(config, &id, None)?,
-                from.folder.join(zones::FOLDER).join(&id),
-            );
-            zones::make_folder(Some(folder.clone())).await?;
-            if let Some(among) = among {
-                among.found(&id).await?;
+        let offline = Offline::open(config.clone()).await?;
+        let drivers = match zone {
+            ROOT_ZONE => offline.root().await?,
+            _ => {
+                let listed = Box::pin(place_of(&offline, zone)).await?;
+                offline.zone(&listed).await?
             }
-            drivers = database::open_stores(
-                among,
-                &id,
-                zone,
-                &Opening {
-                    config,
-                    folder: &folder,
-                    ..from
-                },
-            )
-            .await?
-            .0;
-        }
+        };
         let stores = &drivers.stores;
         let imported = async {
             if import.anew && stores.metastore.restoring().await?.is_some() {
                 Zone::abandon_import(stores).await?;
             }
-            Zone::import_skipping_ahead(stores, archive, clock.now(), |_, progress| {
+            Zone::import_skipping_ahead(stores, archive, SystemClock.now(), |_, progress| {
                 watch(progress.bytes);
             })
             .await
@@ -119,43 +89,31 @@ impl Node {
     }
 }
 
-/// By its header, which stays to be read. Before a place is made, which a node would take for an empty zone.
-async fn check_zone(archive: &mut BufReader<File>, name: &str) -> Result<()> {
-    let beginning = archive.fill_buf().await.map_err(|error| {
-        Error::invalid("the archive cannot be read; name a file").with("cause", error)
-    })?;
-    match &Reader::begin(beginning).await?.header().zone {
-        own if own == name => Ok(()),
-        own => Err(
-            Error::invalid("this is the archive of another zone; name that one")
-                .with("zone", own.escape_debug()),
-        ),
-    }
-}
-
-/// Closes the root zone's stores.
-async fn listed_id(root: Drivers, name: &str) -> Result<String> {
+/// The entry of a zone in the root zone's list. A zone that has no stores here yet gets this node's bucket, or none,
+/// since the listed one may still be another node's.
+async fn place_of(offline: &Offline, name: &str) -> Result<Arc<ListedZone>> {
+    let root = offline.root().await?;
     let rows = nexus_fs::stored_service_rows(&*root.stores.metastore, SERVICE).await;
     root.close().await?;
     let listed = rows?
         .iter()
         .map(ListedZone::read)
         .collect::<Result<Vec<_>>>()?;
-    let error = match listed
+    let listed = listed
         .into_iter()
-        .find(|zone| zone.name == name && !zone.destroyed)
-    {
-        Some(ListedZone {
-            id, bucket: None, ..
-        }) => return Ok(id),
-        Some(_) => Error::unsupported(
-            "this zone is listed with a bucket, which another node may still use; import it as the root zone of a node of its own",
-        ),
-        None => Error::not_found(
-            "the root zone lists no such zone; import its archive first, one that was exported with --secrets",
-        ),
-    };
-    Err(error.with("zone", name.escape_debug()))
+        .find(|zone| zone.name == name && !zone.destroyed);
+    let listed = listed.ok_or_else(|| {
+        Error::not_found(
+            "the root zone lists no such zone; import its archive first, one that was exported with --secrets, or start the node and use `nexus zone restore`",
+        )
+        .with("zone", name.escape_debug())
+    })?;
+    let bucket = offline.bucket();
+    if listed.bucket == bucket || offline.has_folder_of(&listed) {
+        return Ok(Arc::new(listed));
+    }
+    let relist = async |list: &ZoneList| list.relist(name, |zone| zone.bucket = bucket).await;
+    offline.change_list(relist).await
 }
 
 async fn open(path: &Path) -> Result<BufReader<File>> {

@@ -13,6 +13,7 @@
 //! ```
 #![deny(missing_docs)]
 
+mod backups;
 mod certificate;
 mod cluster;
 mod config;
@@ -22,12 +23,16 @@ mod doors;
 mod drivers;
 mod import;
 mod node;
+mod offline;
 mod open_zone;
 mod probe;
 mod programs;
+mod restore;
 mod sandboxes;
 mod system_files;
 mod traces;
+mod unfinished_restore;
+mod zone_places;
 mod zones;
 
 pub use cluster::ClusterCommand;
@@ -40,4 +45,5 @@ pub use data_folder::DataFolder;
 pub use import::ImportConfig;
 pub use node::{MountedZone, Node, RunningNode};
 pub use probe::{Probe, Probed};
+pub use restore::{RestoreConfig, Restored};
 pub use traces::{SpanLayer, Traces};

@@ -19,6 +19,7 @@ mod descriptors;
 mod importing;
 mod logging;
 mod parsing;
+mod restoring;
 mod signals;
 mod welcome;
 
@@ -51,6 +52,11 @@ fn run(cli: Cli) -> Result<()> {
         }
         Some(Command::AdminKey) => make_admin_key(&raw),
         Some(Command::ImportZone(command)) => import_zone(&raw, command),
+        Some(Command::Restore(command)) => {
+            let config = Config::new(&raw)?;
+            logging::start(&config.log);
+            runtime()?.block_on(restoring::run(&config, command))
+        }
         Some(Command::CopyBlobs) => copy_blobs(&raw),
         Some(Command::Mount(command)) => mount(&raw, command.directory),
         Some(Command::Config {

@@ -389,6 +389,9 @@ impl Parts {
         place
             .map(|folder| database::check_folder(config, folder))
             .transpose()?;
+        place
+            .map(crate::unfinished_restore::check_finished)
+            .transpose()?;
         let from = Opening {
             config,
             folder: place.unwrap_or(Path::new("")),

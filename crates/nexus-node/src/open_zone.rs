@@ -20,6 +20,7 @@ use nexus_services::sharing::{self, Shares, SharingAuthorizer};
 use nexus_services::vault::{MasterKeys, Vault};
 use tokio_util::sync::CancellationToken;
 
+use crate::backups::OwnBucket;
 use crate::config::Config;
 use crate::drivers::{self, Drivers, Mounts};
 use crate::system_files;
@@ -31,6 +32,8 @@ pub(crate) struct Environment {
     pub entropy: Arc<dyn Entropy>,
     /// None until the root zone has opened the cache store.
     pub rates: Option<Arc<Rates>>,
+    /// Where the scheduled backups are.
+    pub own_bucket: Option<Arc<OwnBucket>>,
     masters: MasterKeys,
     means: Option<Means>,
     automation: nexus_automation::Means,
@@ -65,6 +68,7 @@ impl Environment {
             automation,
             entropy,
             rates: None,
+            own_bucket: OwnBucket::of(config),
             masters: masters.transpose()?.unwrap_or_default(),
             provider: provider.transpose()?,
             public_url: config.public_url.clone(),
@@ -113,6 +117,9 @@ impl OpenZone {
             true => Zone::open_to_read(stores, policy, zone_config).await?,
             false => Zone::open_metered(stores, policy, zone_config, quota).await?,
         };
+        if let Some(own) = &environment.own_bucket {
+            zone.retain_contents(own.retained_of(name))?;
+        }
         let parts = KeyParts {
             zone: name.into(),
             settings: zone.settings(),
@@ -236,6 +243,10 @@ impl OpenZone {
             closing: CancellationToken::new(),
         };
         Ok((app, services))
+    }
+
+    pub(crate) fn owner(&self) -> drivers::Owner {
+        self.drivers.owner()
     }
 
     /// Everything is closed, whatever fails on the way; the first error is returned.

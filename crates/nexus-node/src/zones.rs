@@ -1,30 +1,25 @@
-//! Where the zones beside the root zone are stored: each in a folder `zones/ID` of the data folder, and with a
-//! bucket in one of the same name there.
+//! Opens, imports and erases the stores of the zones beside the root zone.
 
 use std::collections::HashMap;
-use std::fs::{self, DirBuilder, File};
-use std::io;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use nexus_kernel::{Error, Result};
+use nexus_api::RestoreReport;
+use nexus_kernel::{ByteStream, Error, Result};
 use nexus_server::{App, Gate, Services, ZoneHost, Zones};
+use nexus_service_api::Clock;
 use nexus_services::zones::{ListedZone, ZoneList};
 use tokio::sync::{Mutex, RwLock};
 use tokio::task::JoinSet;
 
+use crate::backups::{self, NodeBackups, OwnBucket};
 use crate::config::{Config, StoreUri};
 use crate::database;
-use crate::drivers::{self, Drivers, Opening, Replicated};
+use crate::drivers::{self, Drivers, Opening, Owner, Replicated};
 use crate::open_zone::{Environment, OpenZone};
-
-/// The caches of such a zone may take this part of what those of the root zone may.
-const CACHE_SHARE: u64 = 4;
-
-pub(crate) const FOLDER: &str = "zones";
+use crate::zone_places::{FOLDER, bucket_of, config_of, make_folder, missing, remove_folder};
 
 pub(crate) struct ZoneStores {
     cluster: Option<Arc<dyn Replicated>>,
@@ -63,7 +58,10 @@ impl ZoneStores {
         self: &Arc<Self>,
         root: &mut OpenZone,
     ) -> Result<(App, Services)> {
-        let (app, mut services) = root.start_services(&self.environment).await?;
+        let (mut app, mut services) = root.start_services(&self.environment).await?;
+        let backups = Box::pin(NodeBackups::open(Arc::clone(self), root)).await?;
+        app.gauges = backups.status.beside(app.gauges);
+        services.backups = Some(Arc::new(backups));
         let list = ZoneList::open(root.parts.clone()).await?;
         for zone in self
             .root
@@ -87,6 +85,38 @@ impl ZoneStores {
         let open = std::mem::take(&mut *self.open.lock().await);
         let closing: JoinSet<_> = open.into_values().map(OpenZone::close).collect();
         closing.join_all().await.into_iter().collect()
+    }
+
+    /// That of the root zone.
+    pub(crate) fn config(&self) -> &Config {
+        &self.root
+    }
+
+    /// The data folder; none on a node in memory, and on a follower.
+    pub(crate) fn data(&self) -> Option<&Path> {
+        self.folder.as_deref()?.parent()
+    }
+
+    pub(crate) fn clock(&self) -> &dyn Clock {
+        &*self.environment.clock
+    }
+
+    pub(crate) fn own_bucket(&self) -> Option<&Arc<OwnBucket>> {
+        self.environment.own_bucket.as_ref()
+    }
+
+    /// Of the zones that are open.
+    pub(crate) async fn owners(&self) -> Vec<Owner> {
+        let open = self.open.lock().await;
+        open.values().map(OpenZone::owner).collect()
+    }
+
+    /// The contents of such a zone are removed with the last backup that refers to them.
+    async fn is_in_a_backup(&self, zone: &ListedZone) -> Result<bool> {
+        match self.own_bucket().filter(|_| zone.bucket.is_some()) {
+            Some(own) => own.refers_to(&zone.id).await,
+            None => Ok(false),
+        }
     }
 
     fn folder_of(&self, zone: &ListedZone) -> Option<PathBuf> {
@@ -127,69 +157,10 @@ impl ZoneStores {
     }
 }
 
-pub(crate) fn missing(id: &str) -> Error {
-    Error::unavailable("the folder of this zone is missing from `zones` in the data folder; put it back, or destroy the zone").with("folder", id)
-}
-
-/// The settings of a zone, from those of the root zone.
-pub(crate) fn config_of(root: &Config, id: &str, bucket: Option<&str>) -> Result<Config> {
-    let uri = |text: &str| text.parse::<StoreUri>().map_err(Error::corrupt);
-    let mut config = root.clone();
-    config.is_one_of_many = true;
-    let stores = &mut config.stores;
-    stores.metastore = uri(&format!("{}:", stores.metastore.scheme()))?;
-    stores.objects = match bucket {
-        Some(bucket) => {
-            let (place, options) = bucket.split_at(bucket.find('?').unwrap_or(bucket.len()));
-            uri(&format!(
-                "{}/zones/{id}{options}",
-                place.trim_end_matches('/')
-            ))?
-        }
-        None if stores.objects.scheme() == "memory" => uri("memory:")?,
-        None => uri("local:")?,
-    };
-    // A database holds the tables of one zone.
-    config
-        .record_store
-        .take_if(|store| store.scheme() != "none");
-    (config.objects_from, config.object_cache.folder) = (None, None);
-    // Rates are counted in that of the root zone.
-    config.cache_store = uri("none:")?;
-    config.object_cache.bytes_max /= CACHE_SHARE;
-    config.memory.metastore_bytes /= CACHE_SHARE;
-    config.memory.metadata_bytes /= CACHE_SHARE;
-    config.memory.content_bytes /= CACHE_SHARE;
-    Ok(config)
-}
-
-/// Durably, and the folder above it.
-pub(crate) async fn make_folder(folder: Option<PathBuf>) -> Result<()> {
-    on_disk(folder, |folder| {
-        DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(folder)?;
-        let mut above = folder.ancestors().skip(1).take(2);
-        above.try_for_each(|above| File::open(above)?.sync_all())
-    })
-    .await
-}
-
-pub(crate) async fn remove_folder(folder: PathBuf) -> Result<()> {
-    on_disk(Some(folder).filter(|folder| folder.exists()), |folder| {
-        fs::remove_dir_all(folder)
-    })
-    .await
-}
-
 #[async_trait]
 impl ZoneHost for ZoneStores {
     fn bucket(&self) -> Option<String> {
-        let store = &self.root.stores.objects;
-        let is_bucket =
-            !["local", "memory"].contains(&store.scheme()) && !drivers::is_database(store);
-        is_bucket.then(|| store.unmasked())
+        bucket_of(&self.root).map(StoreUri::unmasked)
     }
 
     async fn lay_out(&self, zone: &ListedZone) -> Result<()> {
@@ -236,6 +207,43 @@ impl ZoneHost for ZoneStores {
         self.close_one(zone).await;
     }
 
+    async fn import(
+        &self,
+        staged: &ListedZone,
+        name: &str,
+        archive: ByteStream,
+    ) -> Result<RestoreReport> {
+        let stores = [&self.root.stores.metastore, &self.root.stores.objects];
+        let is_durable = stores.iter().all(|store| store.scheme() != "memory");
+        let Some(folder) = self.folder_of(staged).filter(|_| is_durable) else {
+            return Err(Error::unsupported(
+                "this node keeps its zones in memory, and cannot restore one; use a node with a data folder",
+            ));
+        };
+        let from = Opening {
+            config: &self.config_of(staged)?,
+            folder: &folder,
+            clock: &self.environment.clock,
+        };
+        let drivers = match &self.cluster {
+            Some(cluster) => cluster.stage(&staged.id, name, &from).await?,
+            None => {
+                make_folder(Some(folder.clone())).await?;
+                drivers::open(from.config, from.folder, from.clock).await?
+            }
+        };
+        let report = backups::import(&drivers.stores, name, archive).await;
+        let closed = drivers.close().await;
+        report.and_then(|report| closed.map(|()| report))
+    }
+
+    async fn replicate(&self, staged: &ListedZone) -> Result<()> {
+        match &self.cluster {
+            Some(cluster) => cluster.replicate(&staged.id).await,
+            None => Ok(()),
+        }
+    }
+
     async fn erase(&self, zone: &ListedZone) -> Result<()> {
         self.close_one(zone).await;
         if let Some(cluster) = &self.cluster {
@@ -259,18 +267,9 @@ impl ZoneHost for ZoneStores {
             folder: &folder,
             clock: &self.environment.clock,
         };
-        drivers::erase_bucket(&from).await?;
+        if !self.is_in_a_backup(zone).await? {
+            drivers::erase_bucket(&from).await?;
+        }
         remove_folder(folder).await
     }
-}
-
-async fn on_disk(folder: Option<PathBuf>, work: fn(&Path) -> io::Result<()>) -> Result<()> {
-    let done = tokio::task::spawn_blocking(move || folder.as_deref().map_or(Ok(()), work)).await;
-    done.unwrap_or_else(|stopped| Err(stopped.into()))
-        .map_err(|why| {
-            Error::unavailable(
-                "the folder of a zone cannot be made or removed; check the disk of the data folder",
-            )
-            .with("cause", why)
-        })
 }

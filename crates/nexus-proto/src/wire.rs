@@ -7,6 +7,7 @@ use nexus_kernel::{Durability, Error, Result, Revision, Timestamp};
 use prost::Message;
 
 mod audit;
+mod backups;
 mod changes;
 mod contexts;
 mod credentials;
@@ -347,6 +348,8 @@ lists! {
     Job = ListJobsResponse { jobs };
     Group = ListGroupsResponse { groups };
     ZoneInfo = ListZonesResponse { zones };
+    BackupInfo = ListBackupsResponse { backups };
+    RestoreReport = CheckBackupResponse { zones };
     User = ListUsersResponse { users };
     Agent = ListAgentsResponse { agents };
     PublicLink = ListPublicLinksResponse { links };

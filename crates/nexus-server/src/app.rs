@@ -79,6 +79,8 @@ pub struct Services {
     pub system_files: Option<Arc<SystemFiles>>,
     /// Of a root zone, the other zones on the same port.
     pub zones: Option<Arc<Zones>>,
+    /// Of a root zone, the backups of all zones.
+    pub backups: Option<Arc<dyn crate::Backups>>,
     /// The origins of pages that may call the node, like `https://app.example`.
     pub origins: Vec<String>,
     /// The URL by which browsers reach the node, without a slash at its end.

@@ -28,6 +28,7 @@ use crate::operations::Served;
 mod archive;
 mod content;
 mod convert;
+mod import;
 mod incoming;
 mod inodes;
 mod operations;

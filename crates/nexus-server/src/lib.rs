@@ -11,6 +11,7 @@ mod asked;
 mod audit;
 mod auth;
 mod authzen;
+mod backups;
 mod base64;
 mod browsers;
 mod credential;
@@ -47,6 +48,7 @@ mod zones;
 use nexus_service_api::wrong_json;
 
 pub use app::{App, Limits, Services};
+pub use backups::{Backups, ServedZones};
 pub use following::Reader;
 pub use gate::Gate;
 pub use jobs::Jobs;

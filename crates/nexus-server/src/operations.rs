@@ -23,6 +23,7 @@ use crate::once::Once;
 use crate::wrong_json::in_words;
 
 mod automation;
+mod backups;
 mod care;
 mod catalog;
 mod changes;
@@ -128,6 +129,7 @@ pub(crate) static TABLE: LazyLock<Vec<Arc<Served>>> = LazyLock::new(|| {
     jobs::serve(&mut table);
     people::serve(&mut table);
     zones::serve(&mut table);
+    backups::serve(&mut table);
     knowledge::serve(&mut table);
     table.0.into_iter().map(Arc::new).collect()
 });

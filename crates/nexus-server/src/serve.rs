@@ -101,6 +101,7 @@ async fn serve_all(
     if let Some(zones) = &shared.services.zones {
         tokio::spawn(Arc::clone(zones).open_all(shared.clone()));
         tokio::spawn(Arc::clone(zones).close_idle(closing.clone()));
+        shared.start_backups();
     }
     let connections = GracefulShutdown::new();
     let cut_off = CancellationToken::new();

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use nexus_api::{CreateZone, DestroyZone, UpdateZone, ZoneInfo};
-use nexus_kernel::{Error, Kind, Result, Timestamp};
+use nexus_api::{CreateZone, DestroyZone, RestoreReport, UpdateZone, ZoneInfo};
+use nexus_kernel::{ByteStream, Error, Kind, Result, Timestamp};
 use nexus_service_api::{Context, CreatedKey, NewKey, PrincipalKind, RETRY_AFTER_MS, Rate, Rights};
 use nexus_services::rates::Rates;
 use nexus_services::task::to_the_end;
@@ -21,6 +21,7 @@ use crate::app::{App, Services, Shared};
 use crate::gate::Passage;
 
 mod doors;
+mod restoring;
 
 pub(crate) use doors::Doors;
 
@@ -48,6 +49,23 @@ pub trait ZoneHost: Send + Sync + 'static {
 
     /// It is opened again at its next request.
     async fn close_unused(&self, _zone: &ListedZone) {}
+
+    /// Makes the stores of a staged zone, and fills them from the archive of the zone `name`.
+    async fn import(
+        &self,
+        _staged: &ListedZone,
+        _name: &str,
+        _archive: ByteStream,
+    ) -> Result<RestoreReport> {
+        Err(Error::unsupported(
+            "this server restores no zones while it runs; use `nexus-node import-zone`",
+        ))
+    }
+
+    /// Where zones are [replicated](Self::is_replicated): waits until a quorum has what was imported.
+    async fn replicate(&self, _staged: &ListedZone) -> Result<()> {
+        Ok(())
+    }
 
     /// Closes a zone if it is open, and removes what is left of it.
     async fn erase(&self, zone: &ListedZone) -> Result<()>;
@@ -289,7 +307,7 @@ impl Zones {
         let all = self.list.all();
         Ok(all
             .iter()
-            .filter(|zone| !zone.destroyed)
+            .filter(|zone| !zone.destroyed && !zone.is_staged())
             .map(|zone| self.told(zone))
             .collect())
     }

@@ -94,48 +94,55 @@ impl<T: Registered> Register<T> {
         name: &str,
         make: impl FnOnce() -> Result<T>,
     ) -> Result<Arc<T>> {
-        let stored = self.change(who, name, || make().map(Some)).await?;
+        let mut stored = None;
+        let change = || {
+            let entry = stored.insert(Arc::new(make()?));
+            Ok(vec![(name.to_owned(), Some(Arc::clone(entry)))])
+        };
+        self.change_all(who, change).await?;
         Ok(stored.expect("there is what was made"))
     }
 
     /// Forgets one.
     pub async fn remove(&self, who: &Context, name: &str) -> Result<()> {
-        self.change(who, name, || Ok(None)).await.map(drop)
+        self.change_all(who, || Ok(vec![(name.to_owned(), None)]))
+            .await
     }
 
-    async fn change(
+    /// Stores or removes the entries that `make` names, in one commit.
+    pub(crate) async fn change_all(
         &self,
         who: &Context,
-        name: &str,
-        make: impl FnOnce() -> Result<Option<T>>,
-    ) -> Result<Option<Arc<T>>> {
+        make: impl FnOnce() -> Result<Vec<(String, Option<Arc<T>>)>>,
+    ) -> Result<()> {
         let turn = Arc::clone(&self.turns).lock_owned().await;
-        let entry = make()?.map(Arc::new);
-        let mut after = Entries::clone(&self.all());
-        match &entry {
-            Some(entry) => after.insert(name.to_owned(), Arc::clone(entry)),
-            None => after.remove(name),
-        };
+        let (mut after, mut changes) = (Entries::clone(&self.all()), Vec::new());
+        for (name, entry) in make()? {
+            let value = entry
+                .as_deref()
+                .map(|entry| serde_json::to_vec(entry).expect("it is plain data"));
+            if value
+                .as_ref()
+                .is_some_and(|value| value.len() > ENTRY_BYTES_MAX)
+            {
+                return Err(Error::limit("its texts are too long; shorten them")
+                    .with(T::NOUN, shown(&name))
+                    .with("bytes_max", ENTRY_BYTES_MAX));
+            }
+            match entry {
+                Some(entry) => after.insert(name.clone(), entry),
+                None => after.remove(&name),
+            };
+            changes.push(RowChange {
+                name,
+                value: value.map(Into::into),
+                expect: Expect::Any,
+            });
+        }
         if after.len() > ENTRIES_MAX {
             let message = format!("there are too many {}; remove some", T::SERVICE.name);
             return Err(Error::limit(message).with("most", ENTRIES_MAX));
         }
-        let value = entry
-            .as_deref()
-            .map(|entry| serde_json::to_vec(entry).expect("it is plain data"));
-        if value
-            .as_ref()
-            .is_some_and(|value| value.len() > ENTRY_BYTES_MAX)
-        {
-            return Err(Error::limit("its texts are too long; shorten them")
-                .with(T::NOUN, shown(name))
-                .with("bytes_max", ENTRY_BYTES_MAX));
-        }
-        let change = RowChange {
-            name: name.to_owned(),
-            value: value.map(Into::into),
-            expect: Expect::Any,
-        };
         let (rows, entries, who) = (
             Arc::clone(&self.rows),
             Arc::clone(&self.entries),
@@ -143,7 +150,7 @@ impl<T: Registered> Register<T> {
         );
         to_the_end(async move {
             let _turn = turn;
-            let stored = rows.commit(&who, &[change]).await;
+            let stored = rows.commit(&who, &changes).await;
             // In doubt, what was asked for holds: it may have been to keep somebody out.
             if stored
                 .as_ref()
@@ -152,7 +159,7 @@ impl<T: Registered> Register<T> {
             {
                 entries.store(Arc::new(after));
             }
-            stored.map(|_| entry)
+            stored.map(drop)
         })
         .await
     }

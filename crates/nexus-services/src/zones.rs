@@ -14,6 +14,8 @@ use crate::authorizer::administer;
 use crate::identity::{KeyParts, random_text};
 use crate::register::{Register, Registered, check_label, shown};
 
+mod restoring;
+
 /// A zone as it is listed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -127,14 +129,10 @@ impl ZoneList {
         let name = &ask.name;
         check_name(name)?;
         let zone = ListedZone {
-            name: name.clone(),
-            id: format!("{name}-{}", &random_text(&*self.root.entropy)[..12]),
-            bucket,
             description: ask.description.unwrap_or_default(),
             quota: changed(Quota::default(), ask.quota),
-            created: self.root.clock.now().0,
-            destroyed: false,
             unfinished,
+            ..self.new_entry(name, bucket)
         };
         let added = self.zones.put(who, name, || match self.zones.get(name) {
             Some(_) => Err(Error::already_exists(
@@ -144,6 +142,19 @@ impl ZoneList {
             None => Ok(zone),
         });
         added.await
+    }
+
+    fn new_entry(&self, name: &str, bucket: Option<String>) -> ListedZone {
+        ListedZone {
+            name: name.to_owned(),
+            id: format!("{name}-{}", &random_text(&*self.root.entropy)[..12]),
+            bucket,
+            description: String::new(),
+            quota: Quota::default(),
+            created: self.root.clock.now().0,
+            destroyed: false,
+            unfinished: false,
+        }
     }
 
     /// Changes one.

@@ -15,6 +15,7 @@ mod checked;
 mod export;
 mod manage;
 mod part;
+mod restore;
 
 use checked::Checked;
 use export::Export;
@@ -31,6 +32,7 @@ Examples:
   nexus zone export zone.nxz --resume      Go on after a break
   nexus zone export - | ssh backup 'cat > zone.nxz'
   nexus zone verify zone.nxz               Check an archive, without a node
+  nexus zone restore acme --from acme.nxz  Bring one zone back while the node runs
   nexus-node import-zone zone.nxz --data ./other-data
 
 An archive is imported by `nexus-node import-zone` into a data folder that no node has used yet; the
@@ -48,6 +50,8 @@ enum Action {
     Export(Export),
     /// Read an archive file to its end and check everything that it has
     Verify(Verify),
+    /// Restore one zone into the running node, from an archive or a backup
+    Restore(restore::Restore),
 }
 
 impl Zone {
@@ -56,6 +60,7 @@ impl Zone {
             Action::Manage(manage) => manage.run(app).await,
             Action::Export(export) => export.run(app).await,
             Action::Verify(verify) => verify.run(app).await,
+            Action::Restore(restore) => restore.run(app).await,
         }
     }
 }

@@ -17,7 +17,7 @@ use crate::data_folder::DataFolder;
 use crate::drivers::replicated::{FOLDER, MemberDisk};
 use crate::drivers::{self, Opening};
 use crate::open_zone::{Environment, OpenZone};
-use crate::zones;
+use crate::zone_places;
 
 /// What to tell who asked.
 pub(crate) async fn run(config: &Config, command: ClusterCommand) -> Result<String> {
@@ -148,6 +148,7 @@ fn prepare(config: &Config, address: &str) -> Result<DataFolder> {
         return Err(Error::conflict(message).with("folder", config.data.display()));
     }
     let folder = DataFolder::open(&config.data)?;
+    crate::unfinished_restore::check_finished(folder.path())?;
     let own = folder.path().join(FOLDER);
     let cleared = if own.exists() {
         fs::remove_dir_all(&own)
@@ -186,7 +187,7 @@ async fn init(
     // Before a first key is made, which would never be shown.
     Credentials::check_address(address).await?;
     if restored && !MemberDisk::is_used(&opening(config, environment)) {
-        let message = "nothing was restored to this data folder; run `nexus-node import-zone` first, or leave out --restored";
+        let message = "nothing was restored to this data folder; run `nexus-node restore` or `nexus-node import-zone` first, or leave out --restored";
         return Err(Error::invalid(message).with("folder", config.data.display()));
     }
     let stores = drivers::open(config, folder.path(), &environment.clock).await?;
@@ -231,7 +232,12 @@ async fn init(
 async fn forget_absent_zones(root: &OpenZone, folder: &DataFolder) -> Result<String> {
     let (list, mut said) = (ZoneList::open(root.parts.clone()).await?, String::new());
     for zone in list.all() {
-        if !folder.path().join(zones::FOLDER).join(&zone.id).exists() {
+        if !folder
+            .path()
+            .join(zone_places::FOLDER)
+            .join(&zone.id)
+            .exists()
+        {
             list.forget(&zone).await?;
             said.extend([
                 "the zone ",

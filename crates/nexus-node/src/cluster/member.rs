@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
 use nexus_api::ROOT_ZONE;
 use nexus_driver_raft::{Cluster, Leadership};
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Kind, Result};
 use nexus_server::{Gate, Limits, Reader, Relay, Stream, Tls};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
@@ -24,8 +24,9 @@ use crate::certificate;
 use crate::config::Config;
 use crate::data_folder::DataFolder;
 use crate::drivers::replicated::{self, MemberDisk};
-use crate::drivers::{Drivers, Opening, Replicated};
+use crate::drivers::{self, Drivers, Opening, Replicated};
 use crate::open_zone::{Environment, OpenZone};
+use crate::zone_places;
 use crate::zones::ZoneStores;
 
 /// How long requests under way have to be told that the term has ended.
@@ -189,6 +190,27 @@ impl Replicated for Led {
 
     async fn erase(&self, id: &str) -> Result<()> {
         self.cluster.erase_zone(id).await
+    }
+
+    /// They are this node's own until the zone is founded on them.
+    async fn stage(&self, _: &str, _: &str, from: &Opening<'_>) -> Result<Drivers> {
+        zone_places::make_folder(Some(from.folder.to_owned())).await?;
+        drivers::open(from.config, from.folder, from.clock).await
+    }
+
+    /// The other members fetch the zone as a snapshot. This node gets a term of it once most of them have it.
+    async fn replicate(&self, id: &str) -> Result<()> {
+        self.cluster.found_zone(id).await?;
+        loop {
+            match self.cluster.zone(&self.root, id).await {
+                Err(error) if error.kind() == Kind::Unavailable => {
+                    self.root.confirm().await?;
+                    tracing::info!(id, %error, "waiting for the other members to fetch a restored zone");
+                    tokio::time::sleep(ELECTION_WITHIN).await;
+                }
+                led => return led.map(drop),
+            }
+        }
     }
 }
 

@@ -87,6 +87,11 @@ settings! {
     /// Whether the node refuses all changes. It then reads its bucket without owning it, so a copy of a data
     /// folder can be opened while the original runs.
     READ_ONLY: "read_only" = "false";
+    /// With contents in a bucket: the time between two backups of the metadata into that bucket, from 1s to
+    /// 24h, or off.
+    BACKUP_EVERY: "backup.every" = "5m";
+    /// How many of those backups are kept. The contents that they refer to stay in the bucket as long.
+    BACKUP_KEEP: "backup.keep" = "12";
     /// Where the tables for `nexus sql` are kept: sqlite:FILE, postgresql://ROLE:PASSWORD@HOST:PORT/DATABASE
     /// (in builds that have it), none, or auto: SQLite in the data folder, and none for a metastore in
     /// memory or a build without SQLite.

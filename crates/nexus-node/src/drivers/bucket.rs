@@ -168,6 +168,14 @@ impl Part for Bucket {
         ])
     }
 
+    async fn check_owner(&self) -> Result<()> {
+        self.store.check_owner().await
+    }
+
+    async fn upload_all(&self) -> Result<()> {
+        self.store.upload_all().await
+    }
+
     async fn close(self: Arc<Self>) -> Result<()> {
         let closed = self.store.close().await;
         let (near, rows) = (Arc::clone(&self.near), Arc::clone(&self.rows));

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::{Database, Drivers, Opening, Replicated};
 use crate::config::Config;
-use crate::zones;
+use crate::zone_places;
 
 #[derive(Clone)]
 struct Taken {
@@ -32,7 +32,7 @@ pub(crate) async fn take(config: &Config) -> Result<Option<Database>> {
             lost: database.lost(),
             zones: Arc::new(Taken {
                 database,
-                folder: config.data.join(zones::FOLDER),
+                folder: config.data.join(zone_places::FOLDER),
             }),
         }))
 }
@@ -57,7 +57,8 @@ impl Replicated for Taken {
             let message = "this zone is listed, and is not in the database; import its archive with --zone, or destroy it";
             return Err(Error::unavailable(message).with("id", id));
         }
-        zones::make_folder(Some(from.folder.to_owned()).filter(|folder| !folder.exists())).await?;
+        zone_places::make_folder(Some(from.folder.to_owned()).filter(|folder| !folder.exists()))
+            .await?;
         let (metastore, objects) = self.database.zone(id).await?;
         Ok((
             from.beside(Stores { metastore, objects }).await?,
@@ -67,7 +68,7 @@ impl Replicated for Taken {
 
     async fn erase(&self, id: &str) -> Result<()> {
         self.database.erase(id).await?;
-        zones::remove_folder(self.folder.join(id)).await
+        zone_places::remove_folder(self.folder.join(id)).await
     }
 }
 

@@ -17,6 +17,16 @@ pub(crate) trait Part: Send + Sync + 'static {
         false
     }
 
+    /// Fails if it is a bucket prefix that another node has taken over.
+    async fn check_owner(&self) -> Result<()> {
+        Ok(())
+    }
+
+    /// If it is a bucket, waits until that has every content.
+    async fn upload_all(&self) -> Result<()> {
+        Ok(())
+    }
+
     /// Makes everything durable and lets go of its files.
     async fn close(self: Arc<Self>) -> Result<()>;
 }

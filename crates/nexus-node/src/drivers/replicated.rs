@@ -27,7 +27,7 @@ use tokio::sync::{Mutex, OnceCell};
 use super::part::Part;
 use super::{Drivers, Opening, local, redb};
 use crate::config::Config;
-use crate::zones;
+use crate::zone_places;
 
 pub(crate) const FOLDER: &str = "cluster";
 
@@ -87,23 +87,23 @@ impl MemberDisk {
     }
 
     fn folder_of(&self, zone: &str) -> PathBuf {
-        self.config.data.join(zones::FOLDER).join(zone)
+        self.config.data.join(zone_places::FOLDER).join(zone)
     }
 
     async fn open_files(&self, zone: &str) -> Result<Arc<ZoneFiles>> {
         let (config, folder) = match zone {
             ROOT => (self.config.clone(), self.config.data.clone()),
             _ => (
-                zones::config_of(&self.config, zone, None)?,
+                zone_places::config_of(&self.config, zone, None)?,
                 self.folder_of(zone),
             ),
         };
         if self.is_founding && !folder.is_dir() {
-            return Err(zones::missing(zone));
+            return Err(zone_places::missing(zone));
         }
         if !folder.join(FOLDER).exists() {
-            zones::make_folder(Some(folder.clone())).await?;
-            zones::make_folder(Some(folder.join(FOLDER))).await?;
+            zone_places::make_folder(Some(folder.clone())).await?;
+            zone_places::make_folder(Some(folder.join(FOLDER))).await?;
         }
         let (clock, is_founding) = (Arc::clone(&self.clock), self.is_founding);
         let reserve_bytes = self.reserve_bytes;
@@ -174,7 +174,7 @@ impl Disk for MemberDisk {
         if let Err(error) = self.close(zone).await {
             tracing::warn!(?error, zone, "a zone that is destroyed did not close well");
         }
-        zones::remove_folder(self.folder_of(zone)).await
+        zone_places::remove_folder(self.folder_of(zone)).await
     }
 
     async fn listed_zones(&self, root: &dyn Metastore) -> Result<Vec<String>> {

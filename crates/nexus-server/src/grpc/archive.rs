@@ -5,9 +5,13 @@ use futures::stream::{self, StreamExt, TryStreamExt};
 use nexus_archive::{BlobName, ChainHash, Progress};
 use nexus_fs::ExportOptions;
 use nexus_kernel::{ByteStream, Error, Result, Revision};
+use nexus_proto::Wire;
 use nexus_proto::v1::archive_server::Archive;
 use nexus_proto::v1::export_request::Part;
-use nexus_proto::v1::{BlobNames, ExportBegin, ExportRequest, ExportResponse, ExportResume};
+use nexus_proto::v1::{
+    BlobNames, ExportBegin, ExportRequest, ExportResponse, ExportResume, ImportRequest,
+    RestoreReport,
+};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::incoming::{broken_off, cut};
@@ -22,6 +26,15 @@ const NAMES_MAX: usize = 1000;
 #[tonic::async_trait]
 impl Archive for ArchiveDoor {
     type ExportStream = Answers<ExportResponse>;
+
+    async fn import(
+        &self,
+        request: Request<Streaming<ImportRequest>>,
+    ) -> Result<Response<RestoreReport>, Status> {
+        let (context, messages) = caller(request)?;
+        let report = super::import::import(&self.0, &context, messages).await;
+        Ok(Response::new(report.map_err(status)?.into_message()))
+    }
 
     async fn export(
         &self,

@@ -1,0 +1,232 @@
+//! `backup`. This program reads and writes folders itself. It asks the node for buckets.
+
+use clap::{Args, Subcommand};
+use nexus_api::{
+    BackupInfo, CheckBackup, CreateBackup, GetBackupStatus, ListBackups, PruneBackups,
+    PrunedBackups, RestoreReport, ask,
+};
+use nexus_client::Result;
+
+use crate::app::App;
+use crate::exit::Exit;
+use crate::style::Style;
+use crate::transfer::Progress;
+use crate::{format, json, report};
+
+pub(crate) mod folder;
+
+#[derive(Args, Debug)]
+#[command(
+    args_conflicts_with_subcommands = true,
+    after_help = "\
+Examples:
+  nexus backup /mnt/backups --keep 7       All zones into a folder of this machine
+  nexus backup s3://my-bucket/backups      The node writes to a bucket, with its own credentials
+  nexus backup                             Now, the metadata of a node whose contents are in a bucket
+  nexus backup list /mnt/backups
+  nexus backup check /mnt/backups          Restore into a scratch folder on the node, and verify
+  nexus zone restore acme --from /mnt/backups --replace
+  nexus-node restore /mnt/backups --data ./new
+
+Needs an admin key of the root zone. Only what the destination lacks is stored. An interrupted backup
+is never listed, and the next one reuses its data. Ends with 8 if anything could not be backed up."
+)]
+pub struct Backup {
+    #[command(subcommand)]
+    action: Option<Action>,
+    #[command(flatten)]
+    place: Place,
+    /// Then remove all but the newest COUNT backups
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
+    keep: Option<u32>,
+    /// Then check the new backup by restoring it, before any is removed
+    #[arg(long)]
+    check: bool,
+}
+
+#[derive(Args, Debug)]
+struct Place {
+    /// A folder, or the URL of a bucket; by default, the bucket with the node's contents
+    destination: Option<String>,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// List the backups of a destination, oldest first
+    #[command(alias = "ls")]
+    List(Place),
+    /// Restore a backup into a scratch folder on the node, and verify it
+    Check {
+        #[command(flatten)]
+        place: Place,
+        /// Which backup; by default, the newest
+        #[arg(long, value_name = "NUMBER")]
+        backup: Option<u64>,
+    },
+    /// Remove old backups, with the data that only they need
+    Prune {
+        #[command(flatten)]
+        place: Place,
+        /// How many of the newest remain; 0 removes all
+        #[arg(long, value_name = "COUNT")]
+        keep: u32,
+    },
+    /// Show when the node was last backed up
+    Status,
+}
+
+impl Backup {
+    pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+        match self.action {
+            None => {}
+            Some(Action::List(place)) => return place.list(app).await,
+            Some(Action::Check { place, backup }) => return place.check(app, backup).await,
+            Some(Action::Prune { place, keep }) => return place.prune(app, keep).await,
+            Some(Action::Status) => return status(app).await,
+        }
+        let made = Box::pin(self.place.create(app)).await?;
+        show(app, std::slice::from_ref(&made))?;
+        if !made.problems.is_empty() {
+            app.exit = Exit::Corrupt;
+        }
+        if self.check {
+            self.place.check(app, Some(made.id)).await?;
+        }
+        match self.keep {
+            Some(keep) if app.exit == Exit::Ok => self.place.prune(app, keep).await,
+            Some(_) => {
+                report::warn("no backup was removed, because the new one has problems");
+                Ok(())
+            }
+            None => Ok(()),
+        }
+    }
+}
+
+impl Place {
+    fn folder(&self) -> Option<nexus_backup::Repository> {
+        folder::named(self.destination.as_deref())
+    }
+
+    async fn create(&self, app: &mut App) -> Result<BackupInfo> {
+        let (client, destination) = (app.client().await?, self.destination.clone());
+        let bar = Progress::spinner(!app.out.is_json());
+        bar.say("backing up");
+        let made = match self.folder() {
+            Some(folder) => folder::back_up(&client, &folder, &bar).await,
+            None => client.call(ask!(CreateBackup { destination })).await,
+        };
+        bar.end();
+        made
+    }
+
+    async fn list(&self, app: &mut App) -> Result<()> {
+        let destination = self.destination.clone();
+        let all = match self.folder() {
+            Some(folder) => folder.list().await?,
+            None => {
+                let client = app.client().await?;
+                client.call(ask!(ListBackups { destination })).await?
+            }
+        };
+        if all.is_empty() {
+            report::note("there is no finished backup in this destination");
+        }
+        show(app, &all)
+    }
+
+    async fn check(&self, app: &mut App, id: Option<u64>) -> Result<()> {
+        let (client, destination) = (app.client().await?, self.destination.clone());
+        let bar = Progress::spinner(!app.out.is_json());
+        bar.say("restoring and verifying");
+        let reports = match self.folder() {
+            Some(folder) => Box::pin(folder::check(&client, &folder, id)).await,
+            None => client.call(ask!(CheckBackup { destination, id })).await,
+        };
+        bar.end();
+        show_reports(app, &reports?, "checked")
+    }
+
+    async fn prune(&self, app: &mut App, keep: u32) -> Result<()> {
+        let pruned = match self.folder() {
+            Some(folder) => Box::pin(folder.prune(keep as usize)).await?,
+            None => {
+                let (destination, keep) = (self.destination.clone(), Some(keep));
+                let client = app.client().await?;
+                client
+                    .call(ask!(PruneBackups { destination, keep }))
+                    .await?
+            }
+        };
+        app.out.show_each(&[pruned], |pruned: &PrunedBackups, _| {
+            let removed = format::count(pruned.removed, "backup");
+            let objects = format::count(pruned.objects, "object");
+            format!("removed {removed} and {objects}, kept {}", pruned.kept)
+        })
+    }
+}
+
+async fn status(app: &mut App) -> Result<()> {
+    let status = app.client().await?.call(GetBackupStatus::default()).await?;
+    let text = |style| {
+        let mut lines = match &status.last {
+            Some(last) => {
+                let mut lines = lines(last, style);
+                lines.insert(1, format!("in {}", last.destination));
+                lines
+            }
+            None => vec!["no backup has been made; run `nexus backup FOLDER`".into()],
+        };
+        let every = status.every_seconds;
+        lines.extend(every.map(|every| format!("the metadata is backed up every {every} s")));
+        let error = status.error.as_ref();
+        lines.extend(error.map(|error| format!("the last attempt failed: {error}")));
+        format::printable_lines(lines)
+    };
+    app.out.show(|| json::of(&status), text)
+}
+
+fn show(app: &mut App, backups: &[BackupInfo]) -> Result<()> {
+    backups.iter().try_for_each(|backup| {
+        let text = |style| format::printable_lines(lines(backup, style));
+        app.out.show(|| json::of(backup), text)
+    })
+}
+
+fn lines(backup: &BackupInfo, style: Style) -> Vec<String> {
+    let first = format!(
+        "backup {}  {}  {}, {} added{}",
+        backup.id,
+        style.time(backup.created),
+        format::count(backup.zones, "zone"),
+        format::size(backup.added_bytes),
+        if backup.metadata_only {
+            ", metadata only"
+        } else {
+            ""
+        },
+    );
+    with_problems(first, &backup.problems)
+}
+
+/// Any problem makes the command end with 8.
+pub(crate) fn show_reports(app: &mut App, reports: &[RestoreReport], verb: &str) -> Result<()> {
+    for one in reports {
+        let outcome = match one.problems.len() {
+            0 => format!("at r{}", one.revision),
+            count => format!("with {}", format::count(count as u64, "problem")),
+        };
+        let first = format!("{verb} zone {} {outcome}", one.zone);
+        let text = |_| format::printable_lines(with_problems(first, &one.problems));
+        app.out.show(|| json::of(one), text)?;
+        if !one.problems.is_empty() {
+            app.exit = Exit::Corrupt;
+        }
+    }
+    Ok(())
+}
+
+fn with_problems(first: String, problems: &[String]) -> Vec<String> {
+    let problems = problems.iter().map(|problem| format!("  {problem}"));
+    [first].into_iter().chain(problems).collect()
+}

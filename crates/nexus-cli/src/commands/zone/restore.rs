@@ -1,0 +1,93 @@
+//! `zone restore`.
+
+use std::path::Path;
+
+use clap::Args;
+use futures::TryStreamExt;
+use nexus_api::{ImportZone, RestoreReport, RestoreZone, ask};
+use nexus_client::{Client, Error, Result};
+use tokio_util::io::ReaderStream;
+
+use super::{BUFFER_BYTES, open};
+use crate::app::App;
+use crate::commands::backup::{folder, show_reports};
+use crate::io::{io_error, is_standard};
+use crate::report;
+use crate::transfer::Progress;
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  nexus zone restore acme --from acme.nxz                   From an archive
+  nexus zone restore acme --from /mnt/backups --replace     From the newest backup in a folder
+  nexus zone restore acme --from s3://my-bucket/backups --backup 12
+  nexus zone restore acme --replace                         From the node's scheduled backups
+
+Needs an admin key of the root zone. The other zones are not touched. A zone that is replaced is served
+until the restored one is complete, and stays as it is if the restore fails.")]
+pub(super) struct Restore {
+    /// The zone
+    name: String,
+    /// An archive (- for standard input), or a folder or bucket with backups; by default, the bucket with the node's contents
+    #[arg(long = "from", value_name = "SOURCE")]
+    source: Option<String>,
+    /// Which backup; by default, the newest
+    #[arg(long, value_name = "NUMBER")]
+    backup: Option<u64>,
+    /// Replace the zone if it exists; its later changes are lost
+    #[arg(long)]
+    replace: bool,
+}
+
+impl Restore {
+    pub(super) async fn run(self, app: &mut App) -> Result<()> {
+        let client = app.client().await?;
+        let bar = Progress::spinner(!app.out.is_json());
+        bar.say("restoring");
+        let restored = Box::pin(self.restore(&client)).await;
+        bar.end();
+        let restored = restored?;
+        if !restored.secrets {
+            report::warn(&format!(
+                "the archive has no keys or users; make a key with `nexus --zone {} keys create NAME --rights admin`",
+                restored.zone
+            ));
+        }
+        show_reports(app, &[restored], "restored")
+    }
+
+    async fn restore(self, client: &Client) -> Result<RestoreReport> {
+        let Self {
+            name,
+            source,
+            backup: id,
+            replace,
+        } = self;
+        let Some(backups) = folder::named(source.as_deref()) else {
+            let destination = source;
+            return client
+                .call(ask!(RestoreZone {
+                    name,
+                    destination,
+                    id,
+                    replace
+                }))
+                .await;
+        };
+        let path = Path::new(source.as_deref().unwrap_or_default());
+        if path.is_dir() && !is_standard(path) {
+            let (manifest, how) = (backups.find(id).await?, ask!(ImportZone { replace }));
+            return folder::send(client, &backups, manifest.zone(&name)?, how).await;
+        }
+        let archive = ReaderStream::with_capacity(open(path).await?, BUFFER_BYTES);
+        if id.is_some() {
+            return Err(Error::invalid(
+                "an archive holds one state of a zone; leave out --backup, or name a folder with backups",
+            ));
+        }
+        let archive = archive.map_err(|error| io_error("could not read the archive", &error));
+        client
+            .import_zone(ask!(ImportZone { name, replace }), Box::pin(archive))
+            .await
+    }
+}

@@ -1,0 +1,54 @@
+//! Sending the archive of a zone to a running node.
+
+use bytes::Bytes;
+use futures::stream::{self, StreamExt};
+use nexus_api::{ImportZone, RestoreReport};
+use nexus_kernel::{ByteStream, Result};
+use nexus_proto::Wire;
+use nexus_proto::v1::ImportRequest;
+use nexus_proto::v1::import_request::Part;
+use tokio::sync::mpsc;
+
+use crate::connection::Client;
+use crate::error::{from_status_of_change, understood};
+
+/// Well below the largest message that the node takes.
+const PIECE_BYTES_MAX: usize = 256 << 10;
+
+impl Client {
+    /// Restores a zone from its archive, or checks that it could be restored. The other zones are not touched.
+    ///
+    /// # Errors
+    ///
+    /// `PermissionDenied` for all but administrators of the root zone, `AlreadyExists` for a zone that is not to be
+    /// replaced, `Corrupt` for a damaged archive, and the error that ends `archive`.
+    pub async fn import_zone(&self, ask: ImportZone, archive: ByteStream) -> Result<RestoreReport> {
+        let (failed, mut failure) = mpsc::channel(1);
+        let data = archive.flat_map(move |piece| {
+            let piece = piece.unwrap_or_else(|error| {
+                // Only the first error is reported.
+                let _ = failed.try_send(error);
+                Bytes::new()
+            });
+            stream::iter(cut(piece).map(Part::Data))
+        });
+        let parts = stream::iter([Part::Begin(ask.into_message())]).chain(data);
+        let requests = parts.map(|part| ImportRequest { part: Some(part) }).boxed();
+        let mut archives = self.archives();
+        tokio::select! {
+            biased;
+            Some(error) = failure.recv() => Err(error),
+            answer = archives.import(requests) => {
+                let report = answer.map_err(from_status_of_change)?.into_inner();
+                understood(RestoreReport::from_message(report))
+            }
+        }
+    }
+}
+
+fn cut(mut piece: Bytes) -> impl Iterator<Item = Bytes> {
+    std::iter::from_fn(move || {
+        let length = piece.len().min(PIECE_BYTES_MAX);
+        (length > 0).then(|| piece.split_to(length))
+    })
+}

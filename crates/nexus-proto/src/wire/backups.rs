@@ -1,0 +1,23 @@
+//! Backups of all zones.
+
+use super::{messages, requests};
+
+messages! {
+    BackupInfo = BackupInfo {
+        id, destination, created = created_ns, zones, metadata_only, added_bytes, problems,
+    }
+    BackupStatus = BackupStatus { last, every_seconds, error, }
+    PrunedBackups = PrunedBackups { removed, kept, objects, }
+    RestoreReport = RestoreReport { zone, revision, secrets, problems, }
+}
+
+requests! {
+    CreateBackup = CreateBackupRequest { destination, }
+    ListBackups = ListBackupsRequest { destination, }
+    PruneBackups = PruneBackupsRequest { destination, keep, }
+    CheckBackup = CheckBackupRequest { destination, id, }
+    RestoreZone = RestoreZoneRequest { name, destination, id, replace, }
+    ImportZone = ImportBegin { name, replace, check, description, quota, }
+    GetBackupStatus = GetBackupStatusRequest { }
+    RecordBackup = RecordBackupRequest { backup, }
+}

@@ -1,0 +1,113 @@
+//! The entries of zones that are restored.
+//!
+//! A running node restores a zone into new stores, which are listed under a staging name. One commit then swaps
+//! that entry with the zone's own. Whatever is left under the staging name is erased, also after a crash.
+
+use std::sync::Arc;
+
+use nexus_api::{ImportZone, Quota, ROOT_ZONE};
+use nexus_kernel::{Error, Result};
+use nexus_service_api::Context;
+
+use super::{ListedZone, ZoneList, changed, check_name};
+
+/// No zone's name begins with this, so no request can enter a staged zone.
+const STAGING: &str = "~";
+
+impl ListedZone {
+    /// Whether this entry holds the stores of a restore, or those that a restore has replaced.
+    #[must_use]
+    pub fn is_staged(&self) -> bool {
+        self.name.starts_with(STAGING)
+    }
+}
+
+impl ZoneList {
+    /// Lists new stores for a restore.
+    ///
+    /// # Errors
+    ///
+    /// `AlreadyExists` for a zone that exists and is not to be replaced.
+    pub async fn stage(
+        &self,
+        who: &Context,
+        ask: &ImportZone,
+        bucket: Option<String>,
+    ) -> Result<Arc<ListedZone>> {
+        self.permit(who).await?;
+        self.replaced_by(ask)?;
+        let mut zone = self.new_entry(&ask.name, bucket);
+        let name = format!("{STAGING}{}", zone.id);
+        zone.name.clone_from(&name);
+        zone.description.clone_from(&ask.description);
+        zone.quota = changed(Quota::default(), ask.quota);
+        zone.destroyed = true;
+        self.zones.put(who, &name, || Ok(zone)).await
+    }
+
+    /// Lets the members of a cluster replicate the staged stores.
+    pub async fn announce(&self, who: &Context, staged: &ListedZone) -> Result<()> {
+        let zone = ListedZone {
+            destroyed: false,
+            unfinished: true,
+            ..staged.clone()
+        };
+        self.zones.put(who, &staged.name, || Ok(zone)).await?;
+        Ok(())
+    }
+
+    /// Makes the staged stores those of the zone. The zone's previous stores take the staging name.
+    pub async fn swap(&self, who: &Context, staged: &ListedZone, ask: &ImportZone) -> Result<()> {
+        let swapped = || {
+            let old = self.replaced_by(ask)?;
+            let new = ListedZone {
+                name: ask.name.clone(),
+                id: staged.id.clone(),
+                bucket: staged.bucket.clone(),
+                destroyed: false,
+                unfinished: false,
+                ..old.as_deref().unwrap_or(staged).clone()
+            };
+            let old = old.map(|old| ListedZone {
+                name: staged.name.clone(),
+                destroyed: true,
+                ..Arc::unwrap_or_clone(old)
+            });
+            Ok(vec![
+                (ask.name.clone(), Some(Arc::new(new))),
+                (staged.name.clone(), old.map(Arc::new)),
+            ])
+        };
+        self.zones.change_all(who, swapped).await
+    }
+
+    /// For a node that does not run: applies `change` to the entry of a zone, or to a new entry.
+    pub async fn relist(
+        &self,
+        name: &str,
+        change: impl FnOnce(&mut ListedZone),
+    ) -> Result<Arc<ListedZone>> {
+        check_name(name)?;
+        let listed = self.zones.get(name).filter(|zone| !zone.destroyed);
+        let mut zone = listed.map_or_else(|| self.new_entry(name, None), Arc::unwrap_or_clone);
+        zone.unfinished = false;
+        change(&mut zone);
+        self.zones.put(&Context::system(), name, || Ok(zone)).await
+    }
+
+    fn replaced_by(&self, ask: &ImportZone) -> Result<Option<Arc<ListedZone>>> {
+        if ask.name == ROOT_ZONE {
+            return Err(Error::invalid(
+                "the root zone cannot be restored into a running node; use `nexus-node restore` on a new data folder",
+            ));
+        }
+        check_name(&ask.name)?;
+        match self.zones.get(&ask.name) {
+            Some(old) if !ask.replace && !old.destroyed => Err(Error::already_exists(
+                "this zone exists; add --replace to discard it and use the restored zone instead",
+            )
+            .with("zone", &ask.name)),
+            old => Ok(old),
+        }
+    }
+}
