@@ -2,6 +2,7 @@
 
 mod archive;
 mod automation;
+mod backup;
 mod based_on;
 mod buckets;
 mod clocks;

@@ -1,0 +1,70 @@
+//! One zone is restored into a running node.
+
+use std::fs;
+
+use nexus_testkit::postgres_server::PostgresServer;
+use nexus_tests::Home;
+
+use super::{Folder, assert_filled, fill, json, json_lines, restored};
+
+#[test]
+fn a_zone_is_replaced_from_its_archive_while_the_others_stay_as_they_are() {
+    let home = Home::new();
+    let node = home.start();
+    let cli = node.cli();
+    let tenant = node.cli_with(&fill(&cli));
+    cli.ok("--zone acme zone export acme.nxz --secrets".split(' '));
+    cli.ok("zone export root.nxz --secrets".split(' '));
+    cli.ok("zone create other".split(' '));
+    cli.ok("write /zone:other/f stays".split(' '));
+    cli.ok("zone set acme --files 900".split(' '));
+    let lost = json(&tenant, &["write", "/small", "vandalised"])["revision"].as_u64();
+    let archive = fs::read(cli.folder().join("acme.nxz")).unwrap();
+    fs::write(cli.folder().join("cut.nxz"), &archive[..archive.len() - 9]).unwrap();
+
+    for (line, why) in [
+        ("acme --from acme.nxz", "--replace"),
+        ("acme --from cut.nxz --replace", "cut short"),
+        ("other --from acme.nxz --replace", "another zone"),
+        ("root --from root.nxz --replace", "nexus-node restore"),
+        ("acme --from acme.nxz --replace --backup 1", "--backup"),
+        ("acme --replace", "no bucket"),
+    ] {
+        let refusal = cli.fails(format!("zone restore {line}").split(' '));
+        assert!(refusal.contains(why), "{line}: {refusal}");
+    }
+    assert_eq!(tenant.ok(["cat", "/small"]), "vandalised");
+
+    cli.ok("zone restore acme --from acme.nxz --replace".split(' '));
+    assert_filled(&tenant, 2);
+    assert!(json(&tenant, &["write", "/new", "x"])["revision"].as_u64() > lost);
+    assert_eq!(json(&cli, &["zone", "show", "acme"])["quota"]["files"], 900);
+    assert_eq!(cli.ok(["cat", "/zone:other/f"]), "stays");
+    assert_eq!(json_lines(&cli, &["zone", "list"]).len(), 2);
+    let folders = fs::read_dir(home.data().join("zones")).unwrap();
+    assert_eq!(folders.count(), 2, "no stores are left behind");
+    node.kill();
+    assert_eq!(home.start().cli().ok(["cat", "/zone:acme/new"]), "x");
+}
+
+#[test]
+fn a_backup_moves_into_postgresql_and_a_zone_is_restored_there_while_the_node_runs() {
+    let (home, folder, server) = (Home::new(), Folder::new(), PostgresServer::start());
+    let old = home.start();
+    let tenant = fill(&old.cli());
+    old.cli().ok(["backup", folder.name()]);
+    let address = server.uri("nexus");
+    let settings = [
+        ("NEXUS_METASTORE", &*address),
+        ("NEXUS_OBJECT_STORE", "postgresql:"),
+    ];
+    let new = restored(old.key(), &settings, &[folder.name()]);
+    let node = new.start_with(&settings);
+    let cli = node.cli();
+    assert_filled(&node.cli_with(&tenant), 2);
+    cli.ok(["backup", folder.name(), "--check"]);
+    cli.ok("zone destroy acme --confirm acme".split(' '));
+    cli.ok(["zone", "restore", "acme", "--from", folder.name()]);
+    assert_filled(&node.cli_with(&tenant), 2);
+    assert_eq!(json(&cli, &["zone", "show", "acme"])["quota"]["files"], 500);
+}
