@@ -129,6 +129,7 @@ fn a_backup_in_a_folder_restores_all_zones_with_keys_quotas_and_history() {
     let node = home.start();
     let (cli, tenant) = (node.cli(), fill(&node.cli()));
     assert_eq!(json(&cli, &["backup", "status"])["last"], Value::Null);
+    assert!(cli.fails(["backup", "restore"]).contains("./NAME"));
     let checked = cli.ok(["backup", folder.name(), "--check"]);
     assert!(checked.contains("checked zone acme at"), "{checked}");
     cli.ok(["write", "/later", "not in the backup"]);
@@ -333,4 +334,23 @@ fn only_administrators_of_the_root_zone_back_up_and_no_node_uses_anothers_folder
         .cli()
         .fails(["backup", "prune", folder.name(), "--keep", "0"]);
     assert!(refusal.contains("another backup"), "{refusal}");
+}
+
+#[test]
+fn a_backup_of_format_1_restores() {
+    let home = Home::new();
+    let sample = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/samples/backup-format-1.tar.gz"
+    );
+    let mut tar = Command::new("tar");
+    nexus_tests::run(tar.args(["-xzf", sample]).current_dir(home.folder()));
+    nexus_tests::run(node_command(&home, &[], &["restore"]).arg(home.folder()));
+    let made = nexus_tests::run(&mut node_command(&home, &[], &["admin-key"]));
+    let key = made.split_whitespace().find(|word| word.starts_with("sk-"));
+    home.knows_admin_key(key.unwrap());
+    let node = home.start();
+    assert_eq!(node.cli().ok(["cat", "/small.txt"]), "small");
+    let blob = node.cli().ok(["cat", "/zone:team/blob.txt"]);
+    assert!(blob == "blob\n".repeat(4_000));
 }

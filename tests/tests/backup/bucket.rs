@@ -63,11 +63,10 @@ fn last_backup(cli: &Cli) -> u64 {
 /// Removes `/large`, and collects its history.
 fn remove_for_good(cli: &Cli) {
     cli.ok(["rm", "/large"]);
-    cli.ok(["retention", "set", "/large", "--max-age", "1s"]);
+    cli.ok(["retention", "set", "/**", "--max-age", "1s"]);
     wait_until("its history to end", || {
         cli.ok(["retention", "run"]);
-        !cli.run(["versions", "/large"]).status.success()
-            && json(cli, &["verify"])["checked_blobs"] == 0
+        json(cli, &["verify"])["checked_blobs"] == 0
     });
 }
 

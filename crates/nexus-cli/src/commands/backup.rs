@@ -1,11 +1,13 @@
 //! `backup`. This program reads and writes folders itself. It asks the node for buckets.
 
+use std::path::Path;
+
 use clap::{Args, Subcommand};
 use nexus_api::{
     BackupInfo, CheckBackup, CreateBackup, GetBackupStatus, ListBackups, PruneBackups,
     PrunedBackups, RestoreReport, ask,
 };
-use nexus_client::Result;
+use nexus_client::{Error, Result};
 
 use crate::app::App;
 use crate::exit::Exit;
@@ -16,9 +18,7 @@ use crate::{format, json, report};
 pub(crate) mod folder;
 
 #[derive(Args, Debug)]
-#[command(
-    args_conflicts_with_subcommands = true,
-    after_help = "\
+#[command(after_help = "\
 Examples:
   nexus backup /mnt/backups --keep 7       All zones into a folder of this machine
   nexus backup s3://my-bucket/backups      The node writes to a bucket, with its own credentials
@@ -29,8 +29,7 @@ Examples:
   nexus-node restore /mnt/backups --data ./new
 
 Needs an admin key of the root zone. Only what the destination lacks is stored. An interrupted backup
-is never listed, and the next one reuses its data. Ends with 8 if anything could not be backed up."
-)]
+is never listed, and the next one reuses its data. Ends with 8 if anything could not be backed up.")]
 pub struct Backup {
     #[command(subcommand)]
     action: Option<Action>,
@@ -77,8 +76,14 @@ enum Action {
 
 impl Backup {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+        let is_for_new = self.place.destination.is_some() || self.keep.is_some() || self.check;
         match self.action {
-            None => {}
+            None => self.place.check_is_no_typo()?,
+            Some(_) if is_for_new => {
+                return Err(Error::invalid(
+                    "write the destination and the options after the subcommand, like `nexus backup prune DEST --keep 7`",
+                ));
+            }
             Some(Action::List(place)) => return place.list(app).await,
             Some(Action::Check { place, backup }) => return place.check(app, backup).await,
             Some(Action::Prune { place, keep }) => return place.prune(app, keep).await,
@@ -106,6 +111,17 @@ impl Backup {
 impl Place {
     fn folder(&self) -> Option<nexus_backup::Repository> {
         folder::named(self.destination.as_deref())
+    }
+
+    /// `nexus backup restore` must not write all secrets into a new folder of that name.
+    fn check_is_no_typo(&self) -> Result<()> {
+        match self.destination.as_deref() {
+            Some(word) if !word.contains('/') && !Path::new(word).is_dir() => Err(Error::invalid(
+                "this is neither a subcommand nor a folder; see `nexus backup --help`, or write ./NAME for a new folder",
+            )
+            .with("destination", word.escape_debug())),
+            _ => Ok(()),
+        }
     }
 
     async fn create(&self, app: &mut App) -> Result<BackupInfo> {

@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use nexus_archive::{BlobName, Progress};
 use nexus_backup::{Source, SourceZone};
-use nexus_kernel::{ByteStream, Result, Timestamp};
+use nexus_kernel::{ByteStream, Error, Result, Timestamp};
 use nexus_server::ServedZones;
 
 use super::{NodeBackups, OwnBucket, is_same_place};
@@ -67,7 +67,7 @@ impl Source for NodeSource<'_> {
             let mut listed = self.zones().await?.into_iter();
             if !listed.any(|now| now.id_in_bucket == zone.id_in_bucket) {
                 let message = "the zone was replaced during the backup";
-                return Err(nexus_kernel::Error::unavailable(message));
+                return Err(Error::unavailable(message));
             }
         }
         Ok(archive)
