@@ -153,6 +153,26 @@ fn gc_keeps_what_a_backup_refers_to_until_that_backup_is_pruned() {
 }
 
 #[test]
+fn the_schedule_collects_what_gc_had_to_leave_once_its_backups_are_gone() {
+    let (s3, home) = (S3::start(), Home::new());
+    let schedule = [("NEXUS_BACKUP_EVERY", "1s"), ("NEXUS_BACKUP_KEEP", "1000")];
+    let node = home.start_with(&s3.settings(&schedule));
+    let cli = node.cli();
+    cli.ok_with_input(["write", "/large"], &large(1));
+    cli.ok(["backup"]);
+    remove_for_good(&cli);
+    assert_eq!(json(&cli, &["gc"])["blobs"], 0);
+    cli.ok(["backup", "--keep", "1"]);
+    let wanted = last_backup(&cli) + 2;
+    wait_until("a whole round", || last_backup(&cli) >= wanted);
+    assert!(node.stop().success());
+
+    let node = home.start_with(&s3.settings(&[]));
+    node.cli().ok(["backup", "prune", "--keep", "0"]);
+    assert_eq!(json(&node.cli(), &["gc"])["blobs"], 0, "nothing was left");
+}
+
+#[test]
 fn a_replaced_or_destroyed_zone_comes_back_until_its_last_backup_is_pruned() {
     let (s3, home) = (S3::start(), Home::new());
     let node = home.start_with(&s3.settings(&[]));
