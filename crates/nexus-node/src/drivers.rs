@@ -6,11 +6,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use nexus_driver_memory::{MemoryCacheStore, MemoryMetastore, MemoryObjectStore, NoCacheStore};
 use nexus_fs::Stores;
 use nexus_kernel::{Error, Metastore, ObjectStore, Result};
-use nexus_server::Gate;
 use nexus_service_api::{Clock, IdentityProvider};
 use nexus_store_api::{CacheStore, DerivedStore, RecordStore};
 use tokio_util::sync::CancellationToken;
@@ -26,6 +24,8 @@ pub(crate) mod automation;
 mod azure;
 #[cfg(feature = "bucket")]
 mod bucket;
+#[cfg_attr(not(feature = "bucket"), path = "drivers/no_bucket.rs")]
+mod contents;
 #[cfg(feature = "driver-postgres")]
 mod database;
 #[cfg(feature = "driver-folder")]
@@ -45,7 +45,9 @@ mod mounts;
 mod moving;
 #[cfg_attr(not(feature = "driver-nats"), path = "drivers/no_nats.rs")]
 mod nats;
+mod owner;
 mod part;
+mod read_only;
 mod records;
 #[cfg(feature = "driver-redb")]
 mod redb;
@@ -55,6 +57,7 @@ mod redis;
 pub(crate) mod replicated;
 #[cfg(feature = "driver-s3")]
 mod s3;
+mod shared_zones;
 #[cfg_attr(not(feature = "driver-otlp"), path = "drivers/no_traces.rs")]
 pub(crate) mod traces;
 #[cfg_attr(not(feature = "driver-wasm"), path = "drivers/no_wasm.rs")]
@@ -62,7 +65,10 @@ mod wasm;
 
 use mounts::Opener;
 
+pub(crate) use contents::erase_bucket;
 pub(crate) use mounts::Mounts;
+pub(crate) use owner::Owner;
+pub(crate) use shared_zones::Replicated;
 
 #[cfg(test)]
 mod tests;
@@ -229,7 +235,7 @@ pub(crate) struct Drivers {
     pub(crate) records: Option<Arc<dyn RecordStore>>,
     /// What may be forgotten.
     pub(crate) cache: Arc<dyn CacheStore>,
-    /// Another node changes them, and this one only reads.
+    /// This node only reads them.
     pub(crate) are_followed: bool,
     parts: Vec<Arc<dyn Part>>,
 }
@@ -278,6 +284,7 @@ pub(crate) fn check(config: &Config) -> Result<()> {
     }
     available(&stores.metastore, Pillar::Metastore)?;
     check_database(config)?;
+    read_only::check(config)?;
     available(&record_store(config), Pillar::Records)?;
     available(&config.cache_store, Pillar::Cache)?;
     #[cfg(feature = "driver-redis")]
@@ -346,22 +353,6 @@ pub(crate) async fn probe_database(config: &Config) -> Result<std::time::Duratio
     Err(missing(&config.stores.metastore, Pillar::Metastore))
 }
 
-/// The stores of zones, by their ids, where several nodes keep them. The root zone's id is empty.
-#[async_trait]
-pub(crate) trait Replicated: Send + Sync + 'static {
-    async fn found(&self, id: &str) -> Result<()>;
-
-    /// They serve for as long as the gate lets requests pass.
-    async fn open(
-        &self,
-        id: &str,
-        name: &str,
-        from: &Opening<'_>,
-    ) -> Result<(Drivers, Arc<dyn Gate>)>;
-
-    async fn erase(&self, id: &str) -> Result<()>;
-}
-
 /// Opens the stores; those without a place of their own lie in `folder`. Blocks, after an
 /// unclean stop for as long as recovery takes.
 ///
@@ -379,30 +370,22 @@ pub(crate) async fn open(
         folder,
         clock,
     };
-    let records = from.records()?;
-    let (metastore, one) = from.metastore()?;
-    let (objects, other) = from.objects(&config.stores.objects, "bucket-cache").await?;
-    #[cfg_attr(
-        not(feature = "bucket"),
-        expect(unused_mut, reason = "nothing moves in such builds")
-    )]
-    let (mut objects, mut parts) = (objects, Vec::from_iter([one, other].into_iter().flatten()));
-    #[cfg(feature = "bucket")]
-    if let Some(old) = &config.objects_from {
-        let (old, part) = from.objects(old, "bucket-cache-before").await?;
-        let moving = Arc::new(nexus_driver_tiered::MovingStore::start(old, objects));
-        objects = moving.clone();
-        // It stops before they close.
-        parts.insert(0, moving);
-        parts.extend(part);
-    }
+    // The tables may be those of the node that a read-only one is a copy of.
+    let records = from.records()?.filter(|_| !config.read_only);
+    let (metastore, part) = from.metastore()?;
+    let (objects, others) = Box::pin(contents::open(&from, &*metastore)).await?;
+    let mut parts = Vec::from_iter(part.into_iter().chain(others));
     let (cache, part) = from.cache().await?;
     parts.extend(part);
+    let stores = Stores { metastore, objects };
     Ok(Drivers {
-        stores: Stores { metastore, objects },
+        stores: match config.read_only {
+            true => read_only::of(stores),
+            false => stores,
+        },
         records,
         cache,
-        are_followed: false,
+        are_followed: config.read_only,
         parts,
     })
 }
@@ -495,7 +478,7 @@ impl Opening<'_> {
         cache: &str,
     ) -> Result<Opened<dyn ObjectStore>> {
         #[cfg(not(feature = "bucket"))]
-        let _ = cache;
+        let _ = (cache, self.config.lacks_metadata);
         match uri.scheme() {
             "memory" => Ok((
                 Arc::new(MemoryObjectStore::new(Arc::clone(self.clock))),
@@ -507,7 +490,9 @@ impl Opening<'_> {
                 Ok((store.clone(), Some(store)))
             }
             #[cfg(feature = "bucket")]
-            _ if let Some(far) = bare_bucket(uri).await? => bucket::open(self, far, cache).await,
+            _ if let Some(far) = bare_bucket(uri).await? => {
+                bucket::open(self, uri, far, cache).await
+            }
             _ => Err(missing(uri, Pillar::Objects)),
         }
     }
