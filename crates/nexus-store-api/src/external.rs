@@ -123,13 +123,30 @@ pub trait ExternalStore: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Removes a folder with nothing in it: in a bucket, the object that some programs make for it.
+    /// Makes a folder that others see although it stays empty: in a bucket, the marker object `key/`.
+    async fn mark_folder(&self, key: &str) -> Result<()> {
+        if self.has_empty_folders() {
+            return self.make_folder(key).await;
+        }
+        let (marker, empty) = (format!("{key}/"), Box::pin(futures::stream::empty()));
+        self.put(&marker, empty, &Condition::Absent).await.map(drop)
+    }
+
+    /// Removes a folder with nothing in it. In a bucket that removes its markers: the object `key/`, and the
+    /// object `key` if it is empty.
     async fn remove_folder(&self, key: &str) -> Result<()> {
-        let marker = format!("{key}/");
-        match self.delete(&marker, &Condition::None).await {
-            // The store holds no object of such a name.
-            Err(error) if error.kind() == Kind::InvalidArgument => Ok(()),
-            removed => removed.map(drop),
+        // `InvalidArgument`: the store holds no object of such a name.
+        match self.delete(&format!("{key}/"), &Condition::None).await {
+            Err(error) if error.kind() != Kind::InvalidArgument => return Err(error),
+            _ => {}
+        }
+        match self.head(key).await {
+            Ok(Some(marker)) if marker.size == 0 => {
+                let unchanged = Condition::Etag(marker.etag);
+                self.delete(key, &unchanged).await.map(drop)
+            }
+            Err(error) if error.kind() != Kind::InvalidArgument => Err(error),
+            _ => Ok(()),
         }
     }
 }

@@ -5,6 +5,7 @@
 //! * [`CacheStore`]: what may be forgotten: counters, copies, wake-ups.
 //! * [`DerivedStore`]: texts, indexes and vectors that were worked out of contents.
 //! * [`Listeners`] and [`Turns`]: for drivers; the latter so that changes of one object arrive in the order they were made.
+//! * [`Attempts`] and [`Progress`]: for drivers; timeouts that measure time without progress.
 //! * [`list_blobs`] and [`check_blob_prefix`]: for drivers that keep blobs in a bucket.
 #![deny(missing_docs)]
 
@@ -13,6 +14,7 @@ mod cache;
 mod derived;
 mod external;
 mod listeners;
+mod progress;
 mod records;
 mod turns;
 
@@ -26,6 +28,7 @@ pub use external::{
     KEY_BYTES_MAX, ListRequest, Listing, OpenExternal, check_key,
 };
 pub use listeners::Listeners;
+pub use progress::{Attempts, Progress, to_its_end};
 pub use records::{
     CLAIM_EVERY, Cell, Claim, Edit, Fit, Mark, QueryLimits, RecordSource, RecordStore, Rows,
     ServiceTable, Update, tables,

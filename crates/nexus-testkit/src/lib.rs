@@ -11,6 +11,7 @@ pub mod oidc_server;
 pub mod postgres_server;
 pub mod power_loss;
 pub mod redis_server;
+pub mod slow_line;
 
 /// So many seeds in `ci`, and a multiple by `cargo xtask wide`.
 #[must_use]
