@@ -1,6 +1,7 @@
 //! A bucket that is connected to, and what is asked of it. Both drivers stand on this.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use aws_config::environment::EnvironmentVariableRegionProvider;
@@ -14,19 +15,18 @@ use aws_sdk_s3::config::{
     BehaviorVersion, Config, Region, RequestChecksumCalculation, ResponseChecksumValidation,
     SharedHttpClient, StalledStreamProtectionConfig,
 };
-use aws_sdk_s3::error::DisplayErrorContext;
 use aws_sdk_s3::operation::head_object::HeadObjectOutput;
 use aws_sdk_s3::primitives::DateTime;
 use aws_smithy_http_client::tls::{Provider, rustls_provider::CryptoMode};
 use futures::future::BoxFuture;
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_service_api::Entropy;
-use nexus_store_api::{ExternalObject, KEY_BYTES_MAX, check_key};
+use nexus_store_api::{ExternalObject, KEY_BYTES_MAX, Turns, check_key, to_its_end};
 
 use crate::calls::Calls;
 use crate::config::S3Config;
 use crate::credentials::{Renewable, Source};
-use nexus_store_api::Turns;
+use crate::transfer::ReportProgress;
 
 /// The metadata under which a put marks what it stores, so that it knows it again when its answer was lost.
 pub(crate) const MARK: &str = "nexus-put";
@@ -50,6 +50,10 @@ pub(crate) struct Bucket {
     pub(crate) holds_blobs: bool,
     /// Whether the store checks conditions of deletes.
     pub(crate) checks_deletes: bool,
+    /// Whether the `If-Match` of a change must be sent without quotes.
+    pub(crate) bare_etags: bool,
+    /// Whether uploads must carry `Content-MD5`.
+    pub(crate) needs_checksums: Arc<AtomicBool>,
 }
 
 impl Bucket {
@@ -70,17 +74,12 @@ impl Bucket {
         };
         let address = format!("s3://{}/{prefix}", config.bucket);
         let address = address.trim_end_matches('/').to_owned();
-        let credentials = Renewable::load(source.clone()).await.map_err(|error| {
-            Error::denied(
-                "there are no credentials for the store; set AWS_ACCESS_KEY_ID and \
-                 AWS_SECRET_ACCESS_KEY, or a profile",
-            )
-            .with("store", &address)
-            .because(DisplayErrorContext(error).to_string())
-        })?;
+        let credentials = Renewable::load(source.clone()).await;
+        let credentials = credentials.map_err(|error| error.with("store", &address))?;
         let mut sdk = Config::builder()
             .behavior_version(BehaviorVersion::latest())
             .http_client(http)
+            .interceptor(ReportProgress)
             .region(region.clone())
             .credentials_provider(source)
             .identity_cache(credentials.clone())
@@ -116,6 +115,8 @@ impl Bucket {
             turns: Turns::default(),
             holds_blobs: false,
             checks_deletes: false,
+            bare_etags: false,
+            needs_checksums: Arc::default(),
             config,
         })
     }
@@ -197,20 +198,6 @@ impl Bucket {
     /// A number that marks what one put stores.
     pub(crate) fn mark(&self) -> String {
         format!("{:032x}", self.calls.entropy.id())
-    }
-}
-
-/// Goes on with `work` also when the caller gives up. What it makes is dropped then.
-pub(crate) async fn to_its_end<T: Send + 'static>(
-    work: impl Future<Output = T> + Send + 'static,
-) -> T {
-    match tokio::spawn(work).await {
-        Ok(made) => made,
-        Err(ended) => match ended.try_into_panic() {
-            Ok(panic) => std::panic::resume_unwind(panic),
-            // The runtime is ending, and whoever waits here with it.
-            Err(_) => std::future::pending().await,
-        },
     }
 }
 

@@ -8,7 +8,8 @@ use std::time::Duration;
 use aws_sdk_s3::config::http::HttpResponse;
 use aws_sdk_s3::error::{DisplayErrorContext, ProvideErrorMetadata, SdkError};
 use nexus_service_api::Entropy;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use nexus_store_api::Attempts;
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::credentials::Renewable;
 
@@ -72,17 +73,18 @@ impl Calls {
         F: Future<Output = Result<T, SdkError<E, HttpResponse>>>,
         E: ProvideErrorMetadata + std::error::Error + 'static,
     {
-        let end = Instant::now() + self.deadline;
+        // A third: a request that was lost on the way is worth another two.
+        let mut attempts = Attempts::new(self.deadline, self.deadline / 3);
         let mut maybe_done = false;
         let mut longest = FIRST_PAUSE;
         let mut renewable = Some(self.credentials.last_loaded());
         loop {
-            // A third: a request that was lost on the way is worth another two.
-            let mut trouble = match timeout(self.deadline / 3, Box::pin(send())).await {
-                Ok(Ok(answer)) => return Ok(answer),
-                Ok(Err(error)) => Trouble::of(&error),
-                Err(_) => Trouble::silence(),
+            let mut trouble = match attempts.run(Box::pin(send())).await {
+                Some(Ok(answer)) => return Ok(answer),
+                Some(Err(error)) => Trouble::of(&error),
+                None => Trouble::silence(),
             };
+            let end = attempts.until();
             trouble.maybe_done |= maybe_done;
             maybe_done = trouble.maybe_done;
             if let Some(refused) = renewable.take_if(|_| trouble.may_refuse_credentials())
@@ -150,7 +152,7 @@ impl Trouble {
                 .or_else(|| expected_region(message))
                 .map(str::to_owned),
             detail: format!("{status} {}: {message}", code.as_deref().unwrap_or("-")),
-            maybe_done: status >= 500 && !refused,
+            maybe_done: status >= 500 && status != 501 && !refused,
             passes: named || refused || matches!(status, 500 | 502 | 504),
             retry_after: header("retry-after")
                 .and_then(|seconds| seconds.parse().ok())
@@ -171,6 +173,11 @@ impl Trouble {
     fn may_refuse_credentials(&self) -> bool {
         self.refuses_credentials()
             || self.code.is_none() && matches!(self.status, Some(400 | 401 | 403))
+    }
+
+    /// The server finds fault with the request itself.
+    pub(crate) fn is_bad_request(&self) -> bool {
+        self.status == Some(400) && !self.passes && !self.refuses_credentials()
     }
 
     /// The condition of the request does not hold.

@@ -138,7 +138,8 @@ impl S3Config {
         self
     }
 
-    /// The credentials. Else they come from the environment, the profile or a web identity.
+    /// The credentials. Else they come from the environment, the profile (keys, a role,
+    /// `credential_process` or SSO) or a web identity.
     #[must_use]
     pub fn keys(mut self, access_key: impl Into<String>, secret: impl Into<String>) -> Self {
         self.keys = Some(Keys {
@@ -195,9 +196,8 @@ impl S3Config {
         self
     }
 
-    /// How long one request is tried, repeats included. A large object is many requests. One attempt has a
-    /// third of this time, in which a part has to arrive: on a slow line make it longer, or the parts
-    /// smaller.
+    /// How long one request is tried without progress, retries included. An attempt is abandoned after a third
+    /// of this time without progress. Time during which bytes move does not count.
     #[must_use]
     pub fn deadline(mut self, deadline: Duration) -> Self {
         self.deadline = deadline;

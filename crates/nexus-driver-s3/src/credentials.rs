@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::sync::Arc;
+use std::time::Duration;
 
 use aws_config::ecs::EcsCredentialsProvider;
 use aws_config::environment::EnvironmentVariableCredentialsProvider;
@@ -18,9 +19,13 @@ use aws_sdk_s3::error::DisplayErrorContext;
 use aws_smithy_runtime_api::client::identity::{
     IdentityFuture, ResolveCachedIdentity, SharedIdentityCache, SharedIdentityResolver,
 };
+use nexus_kernel::Error;
 use parking_lot::Mutex;
 
 use crate::config::{Keys, S3Config};
+
+/// A `credential_process` may wait for a person to approve.
+const LOAD_WITHIN: Duration = Duration::from_secs(60);
 
 /// The credentials that were given, or those that the surroundings have at the moment.
 #[derive(Clone, Debug)]
@@ -29,6 +34,8 @@ pub(crate) struct Source {
     metadata_service: bool,
     http: SharedHttpClient,
     region: Region,
+    /// What was just read. The SDK's cache gets this, so that a `credential_process` does not run twice.
+    just_read: Arc<Mutex<Option<Credentials>>>,
 }
 
 impl Source {
@@ -38,15 +45,11 @@ impl Source {
             metadata_service: config.metadata_service,
             http,
             region,
+            just_read: Arc::default(),
         }
     }
-}
 
-impl ProvideCredentials for Source {
-    fn provide_credentials<'a>(&'a self) -> future::ProvideCredentials<'a>
-    where
-        Self: 'a,
-    {
+    fn read(&self) -> future::ProvideCredentials<'_> {
         if let Some(keys) = &self.keys {
             return future::ProvideCredentials::ready(Ok(keys.credentials()));
         }
@@ -56,6 +59,19 @@ impl ProvideCredentials for Source {
             .with_region(Some(self.region.clone()));
         let chain = chain(&from, self.metadata_service);
         future::ProvideCredentials::new(async move { chain.provide_credentials().await })
+    }
+}
+
+impl ProvideCredentials for Source {
+    fn provide_credentials<'a>(&'a self) -> future::ProvideCredentials<'a>
+    where
+        Self: 'a,
+    {
+        let just_read = self.just_read.lock().take();
+        match just_read {
+            Some(credentials) => future::ProvideCredentials::ready(Ok(credentials)),
+            None => self.read(),
+        }
     }
 }
 
@@ -73,15 +89,18 @@ struct Loaded {
 }
 
 impl Loaded {
-    fn new(credentials: Credentials) -> Self {
+    fn new(source: &Source, credentials: Credentials) -> Self {
+        *source.just_read.lock() = Some(credentials.clone());
         let cache = StaticStabilityCache::builder().build();
         Self { credentials, cache }
     }
 }
 
 impl Renewable {
-    pub(crate) async fn load(source: Source) -> Result<Self, CredentialsError> {
-        let loaded = Loaded::new(source.provide_credentials().await?);
+    pub(crate) async fn load(source: Source) -> Result<Self, Error> {
+        let read = tokio::time::timeout(LOAD_WITHIN, source.read()).await;
+        let read = read.unwrap_or_else(|_| Err(CredentialsError::provider_timed_out(LOAD_WITHIN)));
+        let loaded = Loaded::new(&source, read.map_err(not_loaded)?);
         Ok(Self {
             source,
             loaded: Arc::new(Mutex::new(loaded)),
@@ -94,10 +113,10 @@ impl Renewable {
 
     /// Asks the source again. Says whether it has others than the refused ones.
     pub(crate) async fn renew(&self, refused: &Credentials) -> bool {
-        match self.source.provide_credentials().await {
+        match self.source.read().await {
             Ok(fresh) if fresh == *refused => false,
             Ok(fresh) => {
-                *self.loaded.lock() = Loaded::new(fresh);
+                *self.loaded.lock() = Loaded::new(&self.source, fresh);
                 true
             }
             Err(error) => {
@@ -107,6 +126,19 @@ impl Renewable {
             }
         }
     }
+}
+
+fn not_loaded(error: CredentialsError) -> Error {
+    let message = match error {
+        CredentialsError::CredentialsNotLoaded(_) => {
+            "there are no credentials for the store; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or a profile"
+        }
+        _ => {
+            "the credentials for the store can't be loaded; check the AWS profile and its \
+             `credential_process`, or run `aws sso login` if it uses SSO"
+        }
+    };
+    Error::denied(message).because(DisplayErrorContext(error).to_string())
 }
 
 impl ResolveCachedIdentity for Renewable {

@@ -39,9 +39,7 @@ impl S3Store {
     pub async fn open(config: S3Config, entropy: Arc<dyn Entropy>) -> Result<Self> {
         let bucket = Bucket::connect(config, entropy).await?;
         check_blob_prefix(&bucket.prefix).map_err(|error| bucket.named(error))?;
-        let bucket = Arc::new(bucket);
-        bucket.probe(Needs::Absent).await?;
-        let mut bucket = Arc::unwrap_or_clone(bucket).opened();
+        let mut bucket = Arc::new(bucket).probe(Needs::Absent).await?.opened();
         bucket.holds_blobs = true;
         Ok(Self {
             bucket: Arc::new(bucket),

@@ -33,6 +33,16 @@ impl Bucket {
         self.named(error.with("key", key).with("archived", true))
     }
 
+    /// The store answered 412, and the object still has the expected etag: no other writer is the cause.
+    pub(crate) fn refused_unchanged(&self, name: &str, trouble: Trouble) -> Error {
+        let error = Error::unsupported(
+            "the store refuses the change although the object has the expected etag; check the bucket's \
+             locks and policies",
+        );
+        let key = name[self.prefix.len()..].escape_debug();
+        self.named(error.with("key", key)).because(trouble.detail)
+    }
+
     /// The error of a change, which may have been made.
     pub(crate) fn unchanged(&self, trouble: Trouble) -> Error {
         let maybe_done = trouble.maybe_done;
@@ -123,6 +133,10 @@ fn of_status(status: u16) -> (Kind, &'static str) {
         404 => (
             Kind::NotFound,
             "the store has no such thing; check its name",
+        ),
+        501 => (
+            Kind::Unsupported,
+            "the store does not implement this request; check which features of S3 it supports",
         ),
         507 => (
             Kind::LimitExceeded,

@@ -34,7 +34,7 @@ impl S3Bucket {
     /// As [`S3Store::open`](crate::S3Store::open).
     pub async fn open(config: S3Config, entropy: Arc<dyn Entropy>) -> Result<Self> {
         let bucket = Arc::new(Bucket::connect(config, entropy).await?);
-        let checks_deletes = match bucket.probe(Needs::AbsentAndEtag).await {
+        let bucket = match bucket.probe(Needs::AbsentAndEtag).await {
             Err(refused) if refused.kind() == Kind::PermissionDenied => {
                 bucket.page(Page::default()).await?;
                 let error = Error::denied(
@@ -44,10 +44,8 @@ impl S3Bucket {
             }
             probed => probed?,
         };
-        let mut bucket = Arc::unwrap_or_clone(bucket).opened();
-        bucket.checks_deletes = checks_deletes;
         Ok(Self {
-            bucket: Arc::new(bucket),
+            bucket: Arc::new(bucket.opened()),
         })
     }
 

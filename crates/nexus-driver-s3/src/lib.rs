@@ -12,6 +12,8 @@
 //! | `credentials.rs` | where credentials come from, and where never |
 //! | `probe.rs` | what is tried before a bucket is used |
 //! | `calls.rs` | one request, tried until it is answered or its time is over |
+//! | `transfer.rs` | the progress of bodies, by which `calls.rs` tells slow from stalled |
+//! | `checksum.rs` | `Content-MD5`, for buckets that demand it |
 //! | `upload.rs`, `parts.rs`, `multipart.rs` | storing, at once or in parts |
 //! | `properties.rs` | what an object has beside its bytes, and what of it a new one gets |
 //! | `download.rs`, `copy.rs`, `remove.rs`, `listing.rs` | the other requests |
@@ -25,6 +27,7 @@
 
 mod bucket;
 mod calls;
+mod checksum;
 mod config;
 mod copy;
 mod credentials;
@@ -38,6 +41,7 @@ mod parts;
 mod probe;
 mod properties;
 mod remove;
+mod transfer;
 mod upload;
 
 pub use config::{Encryption, S3Config};

@@ -8,14 +8,14 @@ use aws_sdk_s3::types::{CompletedMultipartUpload, CompletedPart};
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, TryStreamExt, future, stream};
 use nexus_kernel::{Error, Result};
-use nexus_store_api::Condition;
+use nexus_store_api::{Condition, to_its_end};
 use tokio::runtime::Handle;
 
-use crate::bucket::{Bucket, MARK, to_its_end};
+use crate::bucket::{Bucket, MARK};
 use crate::config::PARTS_MAX;
 use crate::parts::Parts;
 use crate::properties::{Properties, with_properties};
-use crate::upload::{Written, if_match, if_none_match};
+use crate::upload::{Written, if_none_match};
 
 /// An upload that was begun. Unless it is completed the store removes its parts when this is dropped.
 pub(crate) struct Upload {
@@ -88,13 +88,14 @@ impl Upload {
             return Err(bucket.named(error.with("part bytes", part.len())));
         }
         let number = number as i32;
-        let send = || {
+        let send = |checksum| {
             let request = bucket.s3.upload_part().bucket(&bucket.config.bucket);
             let request = request.key(&self.name).upload_id(&self.id);
+            let request = request.set_content_md5(checksum);
             let body = SdkBody::from(part.clone()).into();
             request.part_number(number).body(body).send()
         };
-        let sent = bucket.calls.ask(send).await;
+        let sent = bucket.upload(&part, send).await;
         let sent = sent.map_err(|trouble| bucket.failed(trouble))?;
         Ok((completed(number, sent.e_tag), part.len() as u64))
     }
@@ -168,7 +169,7 @@ impl Upload {
             .upload_id(&self.id)
             .multipart_upload(parts.build())
             .set_if_none_match(if_none_match(&condition))
-            .set_if_match(if_match(&condition));
+            .set_if_match(bucket.if_match(&condition));
         let etag = match bucket.calls.ask(|| request.clone().send()).await {
             Ok(answer) => bucket.etag(answer.e_tag).map(Some),
             Err(trouble) => {

@@ -8,7 +8,7 @@ use nexus_store_api::{Changed, Condition};
 
 use crate::bucket::Bucket;
 use crate::calls::Trouble;
-use crate::upload::{holds, if_match};
+use crate::upload::holds;
 
 impl Bucket {
     pub(crate) async fn remove(
@@ -33,12 +33,15 @@ impl Bucket {
         if seen.is_none() {
             return Ok(Changed::Made(false));
         }
-        let checked = if_match(condition).filter(|_| self.checks_deletes);
+        let checked = self.if_match(condition).filter(|_| self.checks_deletes);
         match self.delete(name, checked).await {
             Ok(()) => Ok(Changed::Made(true)),
             Err(trouble) if trouble.is_missing() => Ok(Changed::Made(trouble.maybe_done)),
             Err(trouble) if trouble.is_refusal() => {
                 let instead = self.look(name).await?;
+                if instead.is_some() && holds(condition, instead.as_ref()) {
+                    return Err(self.refused_unchanged(name, trouble));
+                }
                 Ok(Changed::Refused(instead.map(|seen| seen.object)))
             }
             Err(trouble) => Err(self.unchanged(trouble)),

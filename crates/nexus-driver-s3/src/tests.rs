@@ -7,11 +7,13 @@ use nexus_testkit::{external_store_contract, object_store_contract};
 
 use super::{S3Bucket, S3Config, S3Store};
 
+mod compatibles;
 mod elsewhere;
 mod giving_up;
 mod names;
 mod network;
 mod opening;
+mod profiles;
 mod properties;
 mod rotation;
 

@@ -97,17 +97,18 @@ impl Bucket {
             return Ok(None);
         };
         let mark = (condition != Condition::None).then(|| self.mark());
-        let send = || {
+        let send = |checksum| {
             let request = self.s3.put_object().bucket(&self.config.bucket).key(name);
             let mut request = with_properties!(request, properties, self)
                 .set_if_none_match(if_none_match(&condition))
-                .set_if_match(if_match(&condition));
+                .set_if_match(self.if_match(&condition))
+                .set_content_md5(checksum);
             if let Some(mark) = &mark {
                 request = request.metadata(MARK, mark);
             }
             request.body(SdkBody::from(bytes.clone()).into()).send()
         };
-        match self.calls.ask(send).await {
+        match self.upload(&bytes, send).await {
             Ok(answer) => self.etag(answer.e_tag).map(Some),
             Err(trouble) => {
                 self.settle(name, mark.as_deref(), &condition, trouble)
@@ -125,9 +126,10 @@ impl Bucket {
         condition: &Condition,
         trouble: Trouble,
     ) -> Result<Option<String>> {
-        let refused = trouble.is_refusal()
+        let has_etag = matches!(condition, Condition::Etag(_));
+        let refused = trouble.is_refusal() && *condition != Condition::None
             // `If-Match` where there is no object.
-            || trouble.is_missing() && if_match(condition).is_some() && !trouble.is("NoSuchUpload");
+            || trouble.is_missing() && has_etag && !trouble.is("NoSuchUpload");
         // Whoever mounts a bucket is told of conflicts, so none may be with oneself.
         let maybe_own =
             trouble.maybe_done || trouble.is("NoSuchUpload") || refused && !self.holds_blobs;
@@ -135,6 +137,9 @@ impl Bucket {
             let seen = self.look(name).await.map_err(Error::outcome_unknown)?;
             if let Some(seen) = seen.as_ref().filter(|seen| seen.is_marked(mark)) {
                 return Ok(Some(seen.object.etag.clone()));
+            }
+            if trouble.is_refusal() && has_etag && holds(condition, seen.as_ref()) {
+                return Err(self.refused_unchanged(name, trouble));
             }
             if trouble.is("NoSuchUpload") {
                 if !holds(condition, seen.as_ref()) {
@@ -181,6 +186,15 @@ impl Bucket {
         })
     }
 
+    /// The `If-Match` of a change, in the form that this server accepts.
+    pub(crate) fn if_match(&self, condition: &Condition) -> Option<String> {
+        match condition {
+            Condition::Etag(etag) if self.bare_etags => Some(etag.trim_matches('"').to_owned()),
+            Condition::Etag(etag) => Some(etag.clone()),
+            Condition::None | Condition::Absent => None,
+        }
+    }
+
     pub(crate) fn etag(&self, etag: Option<String>) -> Result<String> {
         etag.map(quoted).ok_or_else(|| {
             let error = "the store does not tell the etag of what it stored; use one that does";
@@ -199,11 +213,4 @@ pub(crate) fn holds(condition: &Condition, seen: Option<&Seen>) -> bool {
 
 pub(crate) fn if_none_match(condition: &Condition) -> Option<String> {
     (*condition == Condition::Absent).then(|| "*".into())
-}
-
-pub(crate) fn if_match(condition: &Condition) -> Option<String> {
-    match condition {
-        Condition::Etag(etag) => Some(etag.clone()),
-        Condition::None | Condition::Absent => None,
-    }
 }

@@ -15,6 +15,7 @@ use s3s::dto::*;
 use s3s::{S3, S3Request, S3Response, S3Result, s3_error};
 
 use crate::BUCKET;
+use crate::quirks::{Quirk, check_md5};
 
 const REGION: &str = "us-east-1";
 
@@ -31,6 +32,8 @@ pub struct Backend {
     pub comes_between: Mutex<Option<&'static str>>,
     /// The session token that is no longer taken.
     pub expired_token: Mutex<Option<&'static str>>,
+    /// How it differs from a plain bucket.
+    pub quirk: Mutex<Option<Quirk>>,
     /// Whether reading tags is refused.
     pub hides_tags: Mutex<bool>,
     /// What each request that stores an object asked for.
@@ -84,6 +87,7 @@ impl Default for Backend {
             ignores_conditions: false,
             comes_between: Mutex::default(),
             expired_token: Mutex::default(),
+            quirk: Mutex::default(),
             hides_tags: Mutex::default(),
             encryptions: Mutex::default(),
         }
@@ -223,6 +227,9 @@ impl Shared {
         {
             return Err(s3_error!(ExpiredToken));
         }
+        if let Some(quirk) = *self.quirk.lock() {
+            quirk.check(request)?;
+        }
         let region = request.region.as_ref().map(s3s::region::Region::as_str);
         if region.is_some_and(|region| region != REGION) {
             return Err(s3_error!(
@@ -274,6 +281,7 @@ impl S3 for Shared {
             ask.ssekms_key_id.as_ref(),
         );
         let bytes = whole(ask.body).await?;
+        check_md5(&bytes, ask.content_md5)?;
         let conditions = (ask.if_match, ask.if_none_match);
         let etag = self
             .store(&ask.key, bytes, properties!(ask), conditions)
@@ -468,6 +476,7 @@ impl S3 for Shared {
         self.check(&request, &request.input.bucket)?;
         let ask = request.input;
         let bytes = whole(ask.body).await?;
+        check_md5(&bytes, ask.content_md5)?;
         let etag = self.keep_part(&ask.upload_id, ask.part_number, bytes)?;
         Ok(S3Response::new(UploadPartOutput {
             e_tag: Some(etag),

@@ -13,8 +13,10 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
 mod backend;
+mod quirks;
 
 pub use backend::Backend;
+pub use quirks::Quirk;
 
 /// The one that there is.
 pub const BUCKET: &str = "a-bucket";

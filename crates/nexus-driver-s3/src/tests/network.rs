@@ -8,7 +8,8 @@ use http::Method;
 use nexus_kernel::{Kind, ObjectStore, Outcome, PutOutcome};
 use nexus_store_api::{Changed, Condition, ExternalStore};
 use nexus_testkit::faults::{Asked, Fault, FaultyLink};
-use nexus_testkit::object_store::{IF_ABSENT, OVERWRITE, body, collect, key, pattern};
+use nexus_testkit::object_store::{IF_ABSENT, OVERWRITE, Store, body, collect, key, pattern};
+use nexus_testkit::slow_line::{DEADLINE, SlowLine};
 
 use super::*;
 
@@ -125,6 +126,16 @@ async fn an_editor_has_no_conflict_with_an_own_attempt() {
         condition = Condition::Etag(object.etag);
     }
     assert_eq!(server.backend.keys().await, ["k"]);
+}
+
+/// A transfer that takes longer than the deadline succeeds as long as bytes move.
+#[tokio::test]
+async fn a_slow_line_carries_everything() {
+    let server = Server::start().await;
+    let line = SlowLine::to(server.address);
+    let mut store = open(config(line.address())).await.unwrap();
+    Arc::make_mut(&mut store.bucket).calls.deadline = DEADLINE;
+    line.check(&(Arc::new(store) as Store)).await;
 }
 
 /// A store that says when to come back is left alone until then.

@@ -12,25 +12,33 @@ const FILE: &str = "credentials";
 /// Set in the process whose surroundings the test has made.
 const IS_APART: &str = "NEXUS_TEST_IS_APART";
 
-/// A file of credentials is read again when the store refuses those that it had.
-#[tokio::test]
-async fn rotated_credentials_are_used_at_once() {
+/// Whether this process has an empty home and environment. If not, runs `test` in one that has.
+pub(super) fn is_apart(test: &str, variables: &[(&str, &str)]) -> bool {
     if std::env::var_os(IS_APART).is_some() {
-        return rotate().await;
+        return true;
     }
     let home = tempfile::tempdir().unwrap();
     let apart = Command::new(std::env::current_exe().unwrap())
-        .arg("rotated_credentials_are_used_at_once")
+        .arg(test)
         .current_dir(&home)
         .env_clear()
         .env("HOME", home.path())
-        .envs([(IS_APART, "1"), ("AWS_SHARED_CREDENTIALS_FILE", FILE)])
+        .envs([(IS_APART, "1"), ("AWS_EC2_METADATA_DISABLED", "true")])
+        .envs(variables.iter().copied())
         .output()
         .unwrap();
-    assert!(
-        apart.status.success() && home.path().join(FILE).exists(),
-        "{apart:?}"
-    );
+    let said = String::from_utf8_lossy(&apart.stdout);
+    assert!(said.contains("ok. 1 passed"), "{apart:?}");
+    false
+}
+
+/// A file of credentials is read again when the store refuses those that it had.
+#[tokio::test]
+async fn rotated_credentials_are_used_at_once() {
+    let file = [("AWS_SHARED_CREDENTIALS_FILE", FILE)];
+    if is_apart("rotated_credentials_are_used_at_once", &file) {
+        rotate().await;
+    }
 }
 
 fn issue(access_key: &str, token: &str) {

@@ -1,0 +1,48 @@
+//! `Content-MD5`, which a bucket with Object Lock demands of every upload.
+//!
+//! Other buckets don't get it: the signature covers each body already, MD5 is slow, and directory buckets
+//! refuse the header.
+
+use std::sync::atomic::Ordering;
+
+use aws_sdk_s3::config::http::HttpResponse;
+use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use md5::{Digest, Md5};
+
+use crate::bucket::Bucket;
+use crate::calls::Trouble;
+
+impl Bucket {
+    /// Makes a request that uploads `body`. `send` gets the checksum, if the bucket needs one.
+    pub(crate) async fn upload<T, E, F>(
+        &self,
+        body: &[u8],
+        send: impl Fn(Option<String>) -> F,
+    ) -> Result<T, Trouble>
+    where
+        F: Future<Output = Result<T, SdkError<E, HttpResponse>>>,
+        E: ProvideErrorMetadata + std::error::Error + 'static,
+    {
+        let mut maybe_done = false;
+        if !self.needs_checksums.load(Ordering::Relaxed) {
+            match self.calls.ask(|| send(None)).await {
+                // Servers word this refusal differently, so the header is simply tried.
+                Err(trouble) if trouble.is_bad_request() => maybe_done = trouble.maybe_done,
+                answer => return answer,
+            }
+        }
+        let checksum = BASE64_STANDARD.encode(Md5::digest(body));
+        match self.calls.ask(|| send(Some(checksum.clone()))).await {
+            Ok(answer) => {
+                self.needs_checksums.store(true, Ordering::Relaxed);
+                Ok(answer)
+            }
+            Err(mut trouble) => {
+                trouble.maybe_done |= maybe_done;
+                Err(trouble)
+            }
+        }
+    }
+}

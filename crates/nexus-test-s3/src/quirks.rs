@@ -1,0 +1,49 @@
+//! How servers and buckets differ from a plain bucket of Amazon's.
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use md5::{Digest, Md5};
+use s3s::{S3Request, S3Result, s3_error};
+
+/// A behavior of a real service.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Quirk {
+    /// Ceph and DigitalOcean Spaces: a change whose `If-Match` has quotes fails.
+    RefusesQuotedEtags,
+    /// A change with `If-Match` always fails.
+    RefusesEtags,
+    /// Backblaze B2: a change with a condition is not implemented.
+    LacksConditions,
+    /// A bucket with Object Lock: an upload needs a checksum.
+    ObjectLock,
+}
+
+impl Quirk {
+    pub(crate) fn check<T>(self, request: &S3Request<T>) -> S3Result<()> {
+        let has = |name| request.headers.contains_key(name);
+        let etag = request.headers.get("if-match");
+        let is_quoted = etag.is_some_and(|etag| etag.as_bytes().contains(&b'"'));
+        let uploads = request.method == "PUT" && !has("x-amz-copy-source");
+        match self {
+            _ if request.method.is_safe() => Ok(()),
+            Self::RefusesQuotedEtags if is_quoted => Err(s3_error!(PreconditionFailed)),
+            Self::RefusesEtags if has("if-match") => Err(s3_error!(PreconditionFailed)),
+            Self::LacksConditions if has("if-match") || has("if-none-match") => {
+                Err(s3_error!(NotImplemented))
+            }
+            Self::ObjectLock if uploads && !has("content-md5") => Err(s3_error!(
+                InvalidRequest,
+                "Content-MD5 OR x-amz-checksum- HTTP header is required for Put Object requests with Object Lock parameters"
+            )),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Every bucket checks a `Content-MD5` that it is sent.
+pub(crate) fn check_md5(body: &[u8], md5: Option<String>) -> S3Result<()> {
+    match md5 {
+        Some(md5) if md5 != BASE64_STANDARD.encode(Md5::digest(body)) => Err(s3_error!(BadDigest)),
+        _ => Ok(()),
+    }
+}
