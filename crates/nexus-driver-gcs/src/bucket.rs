@@ -16,7 +16,7 @@ use google_cloud_storage::model::{ListObjectsResponse, Object};
 use google_cloud_storage::retry_policy::RetryableErrors;
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_service_api::{Entropy, SystemEntropy};
-use nexus_store_api::ExternalObject;
+use nexus_store_api::{ExternalObject, Turns, to_its_end};
 use reqwest::Url;
 
 use crate::credentials;
@@ -24,7 +24,6 @@ use crate::error::{Asked, Refusal};
 use crate::session::Sessions;
 use crate::writing::MADE_BY;
 use crate::{GcsConfig, GcsCredentials};
-use nexus_store_api::Turns;
 
 const GOOGLE: &str = "https://storage.googleapis.com";
 
@@ -42,9 +41,9 @@ pub(crate) struct Bucket {
     pub(crate) prefix: String,
     pub(crate) deadline: Duration,
     pub(crate) turns: Turns,
-    /// Bodies, over HTTP.
+    /// Downloads, over HTTP.
     pub(crate) storage: Storage,
-    /// Everything else, over gRPC.
+    /// Everything but bodies, over gRPC.
     control: StorageControl,
     pub(crate) sessions: Sessions,
     /// As requests name the bucket.
@@ -119,7 +118,7 @@ impl Bucket {
             turns: Turns::default(),
             storage: storage.await.map_err(|error| unusable(error.into()))?,
             control: control.await.map_err(|error| unusable(error.into()))?,
-            sessions: Sessions::new(uploads, who, backoff(config.first_pause), config.deadline)?,
+            sessions: Sessions::new(uploads, who, backoff(config.first_pause))?,
             path: format!("projects/_/buckets/{}", config.bucket),
             address,
             prefix,
@@ -141,7 +140,9 @@ impl Bucket {
             let text = Bytes::from_static(b"Nexus tries whether it can write here.");
             let made = self.put_at_once(&name, vec![text], Some(0)).await?;
             if let Ok(object) = made {
-                self.delete(&name, object.generation).await?;
+                self.remove_in_turn(&name, Some(object.generation))
+                    .await?
+                    .ok();
             }
         }
         Ok(Arc::new(Self {
@@ -158,19 +159,12 @@ impl Bucket {
     ) -> T {
         let turn = self.turns.take(name).await;
         let change = change(self.clone());
-        let changing = tokio::spawn(async move {
+        to_its_end(async move {
             let made = change.await;
             drop(turn);
             made
-        });
-        match changing.await {
-            Ok(made) => made,
-            Err(ended) => match ended.try_into_panic() {
-                Ok(panic) => std::panic::resume_unwind(panic),
-                // The runtime is ending, and whoever waits here with it.
-                Err(_) => std::future::pending().await,
-            },
-        }
+        })
+        .await
     }
 
     /// A number that marks what one put stores.
@@ -233,10 +227,11 @@ impl Bucket {
         name: &str,
         generation: Option<i64>,
     ) -> Result<Result<(), Option<Found>>> {
-        let mut was_there = false;
+        // The generation of the last delete, and why the server refused it.
+        let mut refused: Option<(i64, Cause)> = None;
         loop {
             let there = self.head(name).await?;
-            if was_there && there.is_none() {
+            if refused.is_some() && there.is_none() {
                 // Who removed it may be a first request whose answer was lost.
                 return Ok(Ok(()));
             }
@@ -244,15 +239,21 @@ impl Bucket {
             if there.is_none() || generation.is_some_and(|expected| expected != number) {
                 return Ok(Err(there));
             }
-            was_there = true;
-            if self.delete(name, number).await? {
-                return Ok(Ok(()));
+            if let Some((_, cause)) = refused.filter(|(tried, _)| *tried == number) {
+                return Err(self.refused(Refusal::Protected, Asked::ToChange, cause));
+            }
+            match self.delete(name, number).await {
+                Ok(()) => return Ok(Ok(())),
+                Err(cause) => match Refusal::of(&cause) {
+                    Refusal::Missing | Refusal::Precondition => refused = Some((number, cause)),
+                    _ => return Err(self.failed(cause, Asked::ToChange)),
+                },
             }
         }
     }
 
-    /// Removes this generation of an object; false if another one is there, or none.
-    async fn delete(&self, name: &str, generation: i64) -> Result<bool> {
+    /// Removes this generation of an object.
+    async fn delete(&self, name: &str, generation: i64) -> Result<(), Cause> {
         // Not `set_generation`, which in a bucket with versions removes one for good.
         let request = self
             .control
@@ -262,13 +263,7 @@ impl Bucket {
             .set_if_generation_match(generation)
             .with_attempt_timeout(self.attempt())
             .with_retry_policy(self.retries());
-        match self.within(request.send()).await {
-            Ok(()) => Ok(true),
-            Err(cause) => match Refusal::of(&cause) {
-                Refusal::Missing | Refusal::Precondition => Ok(false),
-                _ => Err(self.failed(cause, Asked::ToChange)),
-            },
-        }
+        self.within(request.send()).await
     }
 
     /// Copies an object to where `generation` is, 0 being none.
@@ -315,11 +310,28 @@ impl Bucket {
                         there.generation != generation_before
                             && (there.size, there.crc32c) == (from.size, from.crc32c)
                     };
-                    return Ok(made_if(self.head(to).await?, is_copy));
+                    let there = self.in_the_way(to, generation, cause).await?;
+                    return Ok(made_if(there, is_copy));
                 }
                 Err(cause) => return Err(self.failed(cause, Asked::ToChange)),
             }
         }
+    }
+
+    /// What is there after a failed precondition. If that is what was expected, the server objects to something
+    /// else: holds and organization policies are reported with the same status.
+    pub(crate) async fn in_the_way(
+        &self,
+        name: &str,
+        expected: Option<i64>,
+        cause: impl Into<Box<dyn std::error::Error + Send + Sync>>,
+    ) -> Result<Option<Found>> {
+        let there = self.head(name).await?;
+        let generation = there.as_ref().map(|object| object.generation);
+        if expected.is_none() || expected == generation {
+            return Err(self.refused(Refusal::Protected, Asked::ToChange, cause));
+        }
+        Ok(there)
     }
 
     pub(crate) async fn find(&self, name: &str) -> Result<Found> {

@@ -23,7 +23,7 @@ pub struct GcsConfig {
     pub(crate) endpoint: Option<String>,
     /// Who asks.
     pub(crate) credentials: GcsCredentials,
-    /// How long a request may take with its repetitions, and a stream stand still.
+    /// How long a request is tried, or a stream may stand still, without progress.
     pub(crate) deadline: Duration,
     /// The longest pause before a request is first repeated. It doubles with each repetition.
     pub(crate) first_pause: Duration,
@@ -92,7 +92,7 @@ impl GcsConfig {
         self
     }
 
-    /// Gives up after this long.
+    /// Gives up after this long without progress. Time during which bytes move does not count.
     #[must_use]
     pub fn deadline(mut self, deadline: Duration) -> Self {
         self.deadline = deadline;

@@ -13,6 +13,8 @@ pub(crate) enum Refusal {
     MissingBucket,
     /// The generation is another.
     Precondition,
+    /// A hold, a retention policy or an organization policy forbids the change.
+    Protected,
     /// Nobody whom the server knows asks.
     Unknown,
     /// They may not.
@@ -51,7 +53,12 @@ impl Refusal {
         match cause.status().map(|status| (status.code, &status.message)) {
             Some((Code::NotFound, message)) if names_the_bucket(message) => Self::MissingBucket,
             Some((Code::NotFound, _)) => Self::Missing,
-            Some((Code::FailedPrecondition | Code::Aborted, _)) => Self::Precondition,
+            Some((Code::FailedPrecondition | Code::PermissionDenied, message))
+                if names_a_policy(message) =>
+            {
+                Self::Protected
+            }
+            Some((Code::FailedPrecondition, _)) => Self::Precondition,
             Some((Code::Unauthenticated, _)) => Self::Unknown,
             Some((Code::PermissionDenied, _)) => Self::Forbidden,
             Some((Code::InvalidArgument | Code::OutOfRange, _)) => Self::Invalid,
@@ -63,6 +70,7 @@ impl Refusal {
         match status {
             404 if names_the_bucket(text) => Self::MissingBucket,
             404 | 410 => Self::Missing,
+            403 | 412 if names_a_policy(text) => Self::Protected,
             412 => Self::Precondition,
             401 => Self::Unknown,
             403 => Self::Forbidden,
@@ -82,6 +90,11 @@ impl Refusal {
             Self::Precondition => (
                 Kind::Conflict,
                 "the object was changed by somebody else; read it again",
+            ),
+            Self::Protected => (
+                Kind::PermissionDenied,
+                "Google Cloud Storage protects the object from this change; check its holds, the \
+                 bucket's retention policy and the organization's policies",
             ),
             Self::Unknown => (
                 Kind::PermissionDenied,
@@ -124,4 +137,15 @@ impl Refusal {
 /// <https://cloud.google.com/storage/docs/json_api/v1/status-codes#404-not-found>.
 fn names_the_bucket(message: &str) -> bool {
     message.contains("bucket does not exist")
+}
+
+/// Holds and retention policies say the first, organization policies one of the others.
+fn names_a_policy(message: &str) -> bool {
+    [
+        "cannot be deleted",
+        "orgPolicyConstraintFailed",
+        "violates constraint",
+    ]
+    .iter()
+    .any(|words| message.contains(words))
 }

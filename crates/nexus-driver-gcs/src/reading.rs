@@ -62,7 +62,11 @@ impl Bucket {
                 Ok(opened) => return Ok(self.stream(object, range, opened)),
                 // Replaced since it was found.
                 Err(cause) if Refusal::of(&cause) == Refusal::Missing => {
+                    let missing = object.generation;
                     object = self.find(name).await?;
+                    if object.generation == missing {
+                        return Err(self.refused(Refusal::Trouble, Asked::ToRead, cause));
+                    }
                 }
                 Err(cause) => return Err(self.failed(cause, Asked::ToRead)),
             }

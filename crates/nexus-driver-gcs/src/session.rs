@@ -6,20 +6,19 @@
 //! the next one.
 
 use std::collections::VecDeque;
-use std::convert::Infallible;
 use std::sync::Arc;
-use std::time::Duration;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use futures::{FutureExt, TryStreamExt, stream};
+use futures::{FutureExt, TryStreamExt};
 use google_cloud_auth::credentials::{CacheableResource, Credentials};
 use google_cloud_gax::backoff_policy::BackoffPolicy;
 use google_cloud_gax::exponential_backoff::ExponentialBackoff;
 use google_cloud_gax::retry_state::RetryState;
 use http::{Extensions, HeaderValue};
 use nexus_kernel::{ByteStream, Error, Result, Timestamp};
+use nexus_store_api::{Attempts, Progress};
 use reqwest::{Body, RequestBuilder, Response, Url};
 use serde::Deserialize;
 use tokio::time::Instant;
@@ -34,8 +33,7 @@ pub(crate) struct Sessions {
     /// The address that takes uploads to the bucket.
     uploads: Url,
     who: Credentials,
-    backoff: ExponentialBackoff,
-    deadline: Duration,
+    backoff: Arc<ExponentialBackoff>,
 }
 
 /// Why an upload ended early.
@@ -63,33 +61,37 @@ impl Bucket {
         generation: Option<i64>,
     ) -> Result<Found, Failure> {
         let sessions = &self.sessions;
-        let mut patience = Patience::new(sessions);
-        let session = loop {
-            match sessions.start(name, generation).await {
-                Ok(session) => break session,
-                Err(failure) => patience.wait(failure).await?,
-            }
-        };
+        let mut patience = Patience::new(self);
+        let session = patience.retry(|| sessions.start(name, generation)).await?;
         let mut content = Content::new(begun, body);
-        let mut interrupted = false;
+        let (mut interrupted, mut advanced) = (false, true);
         loop {
             content.fill().await.map_err(Failure::Body)?;
+            if std::mem::take(&mut advanced) {
+                patience = Patience::new(self);
+            }
             let answer = if interrupted {
-                sessions.ask(&session).await
+                patience.attempt(sessions.ask(&session)).await
             } else {
                 let (piece, is_last) = content.next_piece();
                 match is_last {
-                    false => sessions.send(&session, piece).await,
-                    true => self.finish(name, session.clone(), piece).await,
+                    false => patience.attempt(sessions.send(&session, piece)).await,
+                    true => {
+                        self.finish(name, session.clone(), piece, &mut patience)
+                            .await
+                    }
                 }
             };
             match answer {
                 Ok(Answer::Object(object)) => return content.check(object),
                 Ok(Answer::Part(end)) => {
-                    interrupted = false;
-                    if content.advance(end)? {
-                        patience = Patience::new(sessions);
+                    advanced = content.advance(end)?;
+                    if !advanced && !interrupted {
+                        patience
+                            .wait(trouble("the server kept nothing of a piece"))
+                            .await?;
                     }
+                    interrupted = false;
                 }
                 Err(failure) => {
                     patience.wait(failure).await?;
@@ -105,25 +107,28 @@ impl Bucket {
         name: &str,
         session: String,
         piece: Piece,
+        patience: &mut Patience,
     ) -> Result<Answer, Failure> {
+        // The attempt outlives a caller that gives up, so it takes its timeout along.
+        let mut moved = std::mem::replace(patience, Patience::new(self));
         let send = move |bucket: Arc<Self>| {
-            async move { bucket.sessions.send(&session, piece).await }.boxed()
+            async move {
+                let answer = moved.attempt(bucket.sessions.send(&session, piece)).await;
+                (answer, moved)
+            }
+            .boxed()
         };
-        self.change(name, send).await
+        let answer;
+        (answer, *patience) = self.change(name, send).await;
+        answer
     }
 }
 
 impl Sessions {
-    pub(crate) fn new(
-        uploads: Url,
-        who: Credentials,
-        backoff: ExponentialBackoff,
-        deadline: Duration,
-    ) -> Result<Self> {
+    pub(crate) fn new(uploads: Url, who: Credentials, backoff: ExponentialBackoff) -> Result<Self> {
         let mut http = reqwest::Client::builder()
             .http1_only()
-            .redirect(reqwest::redirect::Policy::none())
-            .timeout(deadline);
+            .redirect(reqwest::redirect::Policy::none());
         if uploads.scheme() == "http" {
             // Certificates are of no use, and reading those of the machine takes longer than a request.
             http = http.tls_certs_only([]);
@@ -136,47 +141,67 @@ impl Sessions {
             http,
             uploads,
             who,
-            backoff,
-            deadline,
+            backoff: Arc::new(backoff),
         })
     }
 
-    /// The address of a new session. Who has it may write to it, so it stays out of logs.
-    async fn start(&self, name: &str, generation: Option<i64>) -> Result<String, Failure> {
+    fn post(&self, kind: &str, name: &str, generation: Option<i64>) -> RequestBuilder {
         let mut url = self.uploads.clone();
         url.query_pairs_mut()
-            .append_pair("uploadType", "resumable")
+            .append_pair("uploadType", kind)
             .append_pair("name", name);
         if let Some(generation) = generation {
             let generation = generation.to_string();
             url.query_pairs_mut()
                 .append_pair("ifGenerationMatch", &generation);
         }
-        let answer = self.request(self.http.post(url)).await;
+        self.http.post(url)
+    }
+
+    /// Stores an object in one request. `body` is a `multipart/related` with this boundary.
+    pub(crate) async fn insert(
+        &self,
+        name: &str,
+        generation: Option<i64>,
+        boundary: &str,
+        body: Vec<Bytes>,
+    ) -> Result<Found, Failure> {
+        let kind = format!("multipart/related; boundary={boundary}");
+        let request = self.post("multipart", name, generation);
+        let answer = self
+            .request(request.header("content-type", kind), body)
+            .await;
+        let answer =
+            answer.map_err(|failure| failure.instead(Refusal::Missing, Refusal::MissingBucket))?;
+        let object: StoredObject = answer.json().await.map_err(broken)?;
+        Ok(object.into())
+    }
+
+    /// The address of a new session. Who has it may write to it, so it stays out of logs.
+    async fn start(&self, name: &str, generation: Option<i64>) -> Result<String, Failure> {
+        let request = self.post("resumable", name, generation);
+        let answer = self.request(request, Vec::new()).await;
         let answer =
             answer.map_err(|failure| failure.instead(Refusal::Missing, Refusal::MissingBucket))?;
         let session = answer.headers().get("location");
         let session = session.and_then(|session| session.to_str().ok());
         session
             .map(str::to_owned)
-            .ok_or_else(|| Failure::Refused(Refusal::Trouble, "no location in the answer".into()))
+            .ok_or_else(|| trouble("no location in the answer"))
     }
 
     async fn send(&self, session: &str, piece: Piece) -> Result<Answer, Failure> {
-        let pieces = stream::iter(piece.bytes.into_iter().map(Ok::<_, Infallible>));
-        self.put(session, piece.range, Body::wrap_stream(pieces))
-            .await
+        self.put(session, piece.range, piece.bytes).await
     }
 
     /// How much of an upload arrived.
     async fn ask(&self, session: &str) -> Result<Answer, Failure> {
-        let nothing = Body::from(Bytes::new());
-        self.put(session, "bytes */*".to_owned(), nothing).await
+        self.put(session, "bytes */*".to_owned(), Vec::new()).await
     }
 
-    async fn put(&self, session: &str, range: String, body: Body) -> Result<Answer, Failure> {
+    async fn put(&self, session: &str, range: String, body: Vec<Bytes>) -> Result<Answer, Failure> {
         let request = self.http.put(session).header("content-range", range);
-        let answer = self.request(request.body(body)).await;
+        let answer = self.request(request, body).await;
         let answer =
             answer.map_err(|failure| failure.instead(Refusal::Missing, Refusal::Forgotten))?;
         if answer.status() != http::StatusCode::PERMANENT_REDIRECT {
@@ -192,10 +217,20 @@ impl Sessions {
             .and_then(|last| str::from_utf8(last).ok());
         let last = last.and_then(|last| last.parse::<u64>().ok());
         let end = last.map(|last| Answer::Part(last + 1));
-        end.ok_or_else(|| Failure::Refused(Refusal::Trouble, "a range that is none".into()))
+        end.ok_or_else(|| trouble("a range that is none"))
     }
 
-    async fn request(&self, request: RequestBuilder) -> Result<Response, Failure> {
+    async fn request(
+        &self,
+        request: RequestBuilder,
+        body: Vec<Bytes>,
+    ) -> Result<Response, Failure> {
+        // Google answers 411 to a POST or PUT without a length, and hyper adds none to an empty body.
+        let length: usize = body.iter().map(Bytes::len).sum();
+        let mut request = request.header("content-length", length);
+        if length > 0 {
+            request = request.body(Body::wrap_stream(Progress::current().body(body)));
+        }
         let headers = self.who.headers(Extensions::new()).await.map_err(|error| {
             let passes = error.is_transient();
             let refusal = if passes {
@@ -228,6 +263,10 @@ fn broken(error: reqwest::Error) -> Failure {
     Failure::Refused(Refusal::Trouble, error.without_url().into())
 }
 
+fn trouble(why: &str) -> Failure {
+    Failure::Refused(Refusal::Trouble, why.into())
+}
+
 impl Failure {
     fn instead(self, seen: Refusal, meant: Refusal) -> Self {
         match self {
@@ -238,30 +277,51 @@ impl Failure {
 }
 
 /// How long an upload without progress goes on.
-struct Patience<'a> {
-    sessions: &'a Sessions,
-    since: Instant,
+pub(crate) struct Patience {
+    attempts: Attempts,
+    backoff: Arc<ExponentialBackoff>,
     failures: u32,
 }
 
-impl<'a> Patience<'a> {
-    fn new(sessions: &'a Sessions) -> Self {
+impl Patience {
+    pub(crate) fn new(bucket: &Bucket) -> Self {
         Self {
-            sessions,
-            since: Instant::now(),
+            attempts: Attempts::new(bucket.deadline, bucket.deadline / 2),
+            backoff: bucket.sessions.backoff.clone(),
             failures: 0,
         }
+    }
+
+    /// Repeats a request while trying again may help.
+    pub(crate) async fn retry<T, F>(&mut self, request: impl Fn() -> F) -> Result<T, Failure>
+    where
+        F: Future<Output = Result<T, Failure>>,
+    {
+        loop {
+            match self.attempt(request()).await {
+                Ok(answer) => return Ok(answer),
+                Err(failure) => self.wait(failure).await?,
+            }
+        }
+    }
+
+    async fn attempt<T>(
+        &mut self,
+        request: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<T, Failure> {
+        let answer = self.attempts.run(Box::pin(request)).await;
+        answer.unwrap_or_else(|| Err(trouble("no answer came in time")))
     }
 
     /// Pauses if trying again may help, else gives the failure back.
     async fn wait(&mut self, failure: Failure) -> Result<(), Failure> {
         let may_pass = matches!(failure, Failure::Refused(Refusal::Trouble, _));
-        if !may_pass || self.since.elapsed() >= self.sessions.deadline {
+        if !may_pass || Instant::now() >= self.attempts.until() {
             return Err(failure);
         }
         self.failures += 1;
         let state = RetryState::new(true).set_attempt_count(self.failures);
-        tokio::time::sleep(self.sessions.backoff.on_failure(&state)).await;
+        tokio::time::sleep(self.backoff.on_failure(&state)).await;
         Ok(())
     }
 }

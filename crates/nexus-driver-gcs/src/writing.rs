@@ -1,17 +1,17 @@
-//! Small bodies in one request.
+//! Small bodies in one request. Google's client is not used for it, because it reports no progress.
 
-use std::collections::VecDeque;
-use std::convert::Infallible;
 use std::sync::Arc;
 
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use futures::{FutureExt, TryStreamExt};
-use google_cloud_storage::streaming_source::{SizeHint, StreamingSource};
 use nexus_kernel::{ByteStream, Result};
+use serde_json::json;
 
 use crate::bucket::{Bucket, Change, Found, made_if};
 use crate::error::{Asked, Refusal};
-use crate::session::Failure;
+use crate::session::{Failure, Patience};
 
 /// Largest body that is sent in one request, and held in memory for that.
 pub(crate) const PIECE_BYTES: usize = 8 << 20;
@@ -40,14 +40,8 @@ impl Bucket {
             length += piece.len();
             pieces.push(piece);
         }
-        match self.upload(name, pieces, body, generation).await {
-            Ok(object) => Ok(Ok(object)),
-            Err(Failure::Body(error)) => Err(error),
-            Err(Failure::Refused(Refusal::Precondition, _)) => Ok(Err(self.head(name).await?)),
-            Err(Failure::Refused(refusal, cause)) => {
-                Err(self.refused(refusal, Asked::ToChange, cause))
-            }
-        }
+        let stored = self.upload(name, pieces, body, generation).await;
+        self.outcome(name, generation, stored).await
     }
 
     pub(crate) async fn put_at_once(
@@ -56,46 +50,51 @@ impl Bucket {
         pieces: Vec<Bytes>,
         generation: Option<i64>,
     ) -> Result<Change> {
-        let mut request = self
-            .storage
-            .write_object(&self.path, name, Pieces(pieces.into()))
-            .with_idempotency(true)
-            .with_retry_policy(self.retries());
         let mark = Self::mark();
-        if let Some(generation) = generation {
-            request = request
-                .set_if_generation_match(generation)
-                .set_metadata([(MADE_BY, &mark)]);
-        }
-        match self.within(request.send_buffered()).await {
-            Ok(object) => Ok(Ok(object.into())),
-            Err(cause) => match Refusal::of(&cause) {
-                // A put whose answer was lost meets its own object when it is repeated.
-                Refusal::Precondition => {
-                    let is_own = |there: &Found| there.made_by.as_ref() == Some(&mark);
-                    Ok(made_if(self.head(name).await?, is_own))
-                }
-                Refusal::Missing => {
-                    Err(self.refused(Refusal::MissingBucket, Asked::ToChange, cause))
-                }
-                _ => Err(self.failed(cause, Asked::ToChange)),
-            },
+        let body = multipart(pieces, &mark, generation.is_some());
+        let mut patience = Patience::new(self);
+        let stored = patience
+            .retry(|| self.sessions.insert(name, generation, &mark, body.clone()))
+            .await;
+        // A put whose answer was lost meets its own object when it is repeated.
+        let is_own = |there: &Found| there.made_by.as_ref() == Some(&mark);
+        let change = self.outcome(name, generation, stored).await?;
+        Ok(change.or_else(|there| made_if(there, is_own)))
+    }
+
+    async fn outcome(
+        &self,
+        name: &str,
+        generation: Option<i64>,
+        stored: Result<Found, Failure>,
+    ) -> Result<Change> {
+        match stored {
+            Ok(object) => Ok(Ok(object)),
+            Err(Failure::Body(error)) => Err(error),
+            Err(Failure::Refused(Refusal::Precondition, cause)) => {
+                self.in_the_way(name, generation, cause).await.map(Err)
+            }
+            Err(Failure::Refused(refusal, cause)) => {
+                Err(self.refused(refusal, Asked::ToChange, cause))
+            }
         }
     }
 }
 
-/// A body in memory.
-struct Pieces(VecDeque<Bytes>);
-
-impl StreamingSource for Pieces {
-    type Error = Infallible;
-
-    async fn next(&mut self) -> Option<Result<Bytes, Infallible>> {
-        self.0.pop_front().map(Ok)
+/// The body of <https://cloud.google.com/storage/docs/uploading-objects#uploading-an-object>, a
+/// `multipart/related` of metadata and content. The random `mark` of the put is its boundary.
+fn multipart(content: Vec<Bytes>, mark: &str, is_marked: bool) -> Vec<Bytes> {
+    let sum = content
+        .iter()
+        .fold(0, |sum, piece| crc32c::crc32c_append(sum, piece));
+    let mut metadata = json!({ "crc32c": BASE64_STANDARD.encode(sum.to_be_bytes()) });
+    if is_marked {
+        metadata["metadata"] = json!({ MADE_BY: mark });
     }
-
-    async fn size_hint(&self) -> Result<SizeHint, Infallible> {
-        let length = self.0.iter().map(Bytes::len).sum::<usize>();
-        Ok(SizeHint::with_exact(length as u64))
-    }
+    let head = format!(
+        "--{mark}\r\nContent-Type: application/json; charset=UTF-8\r\n\r\n{metadata}\r\n\
+         --{mark}\r\nContent-Type: application/octet-stream\r\n\r\n"
+    );
+    let end = format!("\r\n--{mark}--\r\n");
+    [vec![head.into()], content, vec![end.into()]].concat()
 }

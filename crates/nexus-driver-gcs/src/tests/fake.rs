@@ -13,6 +13,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
 use nexus_testkit::faults::FaultyLink;
+use nexus_testkit::slow_line::SlowLine;
 use parking_lot::Mutex;
 use tokio::net::{TcpListener, TcpStream};
 use tonic::body::Body;
@@ -64,6 +65,18 @@ impl Fake {
         link
     }
 
+    /// The same with a slow line.
+    pub(super) fn behind_a_slow_line(&self) -> SlowLine {
+        let line = SlowLine::to(self.address);
+        *self.state.reached_at.lock() = Some(line.address());
+        line
+    }
+
+    /// Answers every change of an object with a failed precondition, whatever its generation.
+    pub(super) fn protect(&self, name: &str) {
+        self.state.objects.lock().protected = Some(name.to_owned());
+    }
+
     /// Opens the bucket to who has this token, and to nobody else.
     pub(super) fn close_to_all_but(&self, token: &'static str) {
         *self.state.token.lock() = Some(token);
@@ -97,6 +110,11 @@ async fn answer(
         refusal
     } else if is_grpc(&head) {
         control::answer(&state, Request::from_parts(head, bytes)).await
+    } else if lacks_length(&head) {
+        plain(
+            StatusCode::LENGTH_REQUIRED,
+            "POST requests require a Content-length header.",
+        )
     } else {
         data::answer(&state, &head, &bytes)
     })
@@ -104,6 +122,14 @@ async fn answer(
 
 fn is_grpc(head: &http::request::Parts) -> bool {
     head.uri.path().starts_with("/google.storage.v2.Storage/")
+}
+
+/// <https://cloud.google.com/storage/docs/json_api/v1/status-codes#411_Length_Required>
+fn lacks_length(head: &http::request::Parts) -> bool {
+    let has = |name| head.headers.contains_key(name);
+    matches!(head.method.as_str(), "POST" | "PUT")
+        && !has("content-length")
+        && !has("transfer-encoding")
 }
 
 fn refuse(state: &State, head: &http::request::Parts) -> Option<Response<Body>> {

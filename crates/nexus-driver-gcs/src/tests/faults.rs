@@ -5,12 +5,13 @@ use std::sync::Arc;
 use nexus_kernel::{Kind, ObjectStore, PutOutcome};
 use nexus_testkit::faults::{Fault, FaultyLink};
 use nexus_testkit::object_store::{
-    IF_ABSENT, Store, body, body_in_pieces, collect, key, pattern, put, read,
+    IF_ABSENT, OVERWRITE, Store, body, body_in_pieces, collect, key, pattern, put, read,
 };
 use nexus_testkit::object_store_contract;
+use nexus_testkit::slow_line::DEADLINE;
 use parking_lot::Mutex;
 
-use super::behind_a_link;
+use super::{Fake, behind_a_link, config};
 use crate::GcsStore;
 
 /// Every way in which an exchange can fail at once.
@@ -183,4 +184,47 @@ async fn a_cut_read_of_a_replaced_object_is_a_conflict() {
     assert_eq!(error.kind(), Kind::Conflict, "{error}");
     plan.assert_done();
     assert_eq!(read(&store, "k").await.unwrap(), "short");
+}
+
+/// A transfer that takes longer than the deadline succeeds as long as bytes move.
+#[tokio::test]
+async fn a_slow_line_carries_everything() {
+    let line = Fake::start().await.behind_a_slow_line();
+    let store = GcsStore::open(config(line.address()).deadline(DEADLINE)).await;
+    line.check(&(Arc::new(store.unwrap()) as Store)).await;
+}
+
+/// An upload to which no answer comes is sent again.
+#[tokio::test]
+async fn an_upload_does_not_wait_for_ever() {
+    let (store, link) = behind_a_link().await;
+    let store: Store = store;
+    let silent = ["/upload/", "/session/"].map(|part| (part, Fault::Unanswered));
+    let plan = Plan::new(&link, silent);
+    put(&store, "small", "hello").await;
+    put(&store, "large", pattern(1, 9 << 20)).await;
+    plan.assert_done();
+}
+
+/// A failed precondition for an object that has not changed is an error, and not another writer's change.
+#[tokio::test]
+async fn a_refusal_of_an_unchanged_object_is_an_error() {
+    let fake = Fake::start().await;
+    let store: Store = Arc::new(GcsStore::open(config(fake.address)).await.unwrap());
+    put(&store, "k", "old").await;
+    put(&store, "other", "new").await;
+    fake.protect("k");
+    let k = key("k");
+    for error in [
+        store.delete(&k).await.unwrap_err(),
+        store.put(&k, body("new"), OVERWRITE).await.unwrap_err(),
+        store
+            .put(&k, body(pattern(1, 9 << 20)), OVERWRITE)
+            .await
+            .unwrap_err(),
+        store.copy(&key("other"), &k, OVERWRITE).await.unwrap_err(),
+    ] {
+        assert!(error.message().contains("protects"), "{error:?}");
+    }
+    assert_eq!(read(&store, "k").await.unwrap(), "old");
 }

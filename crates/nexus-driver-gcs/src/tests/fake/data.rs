@@ -132,6 +132,10 @@ fn go_on(state: &State, id: &str, head: &Parts, body: &Bytes) -> Response<Body> 
     if let Some(stored) = &session.stored {
         return plain(StatusCode::OK, as_json(stored));
     }
+    if !head.headers.contains_key("content-length") {
+        // The protocol of resumable uploads asks for the length of each piece.
+        return plain(StatusCode::LENGTH_REQUIRED, "Length Required");
+    }
     let range = head.headers["content-range"].to_str().unwrap();
     let (range, total) = range
         .strip_prefix("bytes ")

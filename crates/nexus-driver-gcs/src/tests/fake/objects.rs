@@ -9,6 +9,8 @@ use bytes::Bytes;
 pub(super) struct Objects {
     all: BTreeMap<String, Object>,
     changes: i64,
+    /// The name of an object that no change may touch.
+    pub(super) protected: Option<String>,
 }
 
 #[derive(Clone)]
@@ -47,6 +49,7 @@ impl Objects {
     pub(super) fn check(&self, name: &str, expected: Option<i64>) -> Result<(), Refused> {
         let there = self.all.get(name).map_or(0, |object| object.generation);
         let fits = expected.is_none_or(|expected| expected == there);
+        let fits = fits && self.protected.as_deref() != Some(name);
         fits.then_some(()).ok_or(Refused::Precondition)
     }
 
