@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use nexus_store_api::Attempts;
 use rand::Rng;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use crate::error::{Refusal, Trouble};
 
@@ -24,30 +25,30 @@ impl Calls {
         self.ask_for(self.deadline / 4, call).await
     }
 
-    /// The same, for a request that takes long because it carries much.
+    /// The same, for an upload, whose last bytes leave the send buffer unobserved.
     pub(crate) async fn send<T, F>(&self, call: impl Fn() -> F) -> Result<T, Trouble>
     where
         F: Future<Output = azure_core::Result<T>>,
     {
-        self.ask_for(self.deadline, call).await
+        self.ask_for(self.deadline / 2, call).await
     }
 
     async fn ask_for<T, F>(&self, silence: Duration, call: impl Fn() -> F) -> Result<T, Trouble>
     where
         F: Future<Output = azure_core::Result<T>>,
     {
-        let until = Instant::now() + self.deadline;
+        let mut attempts = Attempts::new(self.deadline, silence);
         let mut pause_max = self.first_pause;
         loop {
             // In a box, for the client's futures are large.
-            let trouble = match timeout(silence, Box::pin(call())).await {
-                Ok(Ok(answer)) => return Ok(answer),
-                Ok(Err(error)) => Trouble::from(error),
-                Err(_) => Trouble::silence(),
+            let trouble = match attempts.run(Box::pin(call())).await {
+                Some(Ok(answer)) => return Ok(answer),
+                Some(Err(error)) => Trouble::from(error),
+                None => Trouble::silence(),
             };
             let asked_for = Duration::from_secs(trouble.retry_after.unwrap_or_default());
             let pause = pause_max.mul_f64(rand::rng().random()).max(asked_for);
-            if trouble.refusal != Refusal::Passing || Instant::now() + pause >= until {
+            if trouble.refusal != Refusal::Passing || Instant::now() + pause >= attempts.until() {
                 return Err(trouble);
             }
             sleep(pause).await;

@@ -79,7 +79,8 @@ impl AzureConfig {
         self
     }
 
-    /// How long one request is tried, repeats included. A large object is many requests.
+    /// How long one request is tried without progress, retries included. Time during which bytes move does not
+    /// count.
     #[must_use]
     pub fn deadline(mut self, deadline: Duration) -> Self {
         self.deadline = deadline;

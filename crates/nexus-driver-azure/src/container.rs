@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use azure_core::http::policies::Policy;
 use azure_core::http::policies::auth::BearerTokenAuthorizationPolicy;
-use azure_core::http::{ClientOptions, Etag, Pipeline, RetryOptions, Transport, Url};
+use azure_core::http::{ClientOptions, Etag, Pipeline, RetryOptions, Url};
 use azure_storage_blob::models::{
     BlobClientDeleteOptions, BlobClientGetPropertiesResultHeaders,
     BlobClientStartCopyFromUrlOptions, CopyStatus, DeleteSnapshotsOptionType,
@@ -18,18 +18,20 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_service_api::{Entropy, SystemEntropy};
-use nexus_store_api::{Condition, ExternalObject};
+use nexus_store_api::{Condition, ExternalObject, Turns, to_its_end};
 
 use crate::calls::Calls;
 use crate::credentials::Proof;
 use crate::error::{Asked, Refusal, Trouble};
+use crate::transport::transport;
 use crate::{AzureConfig, AzureCredentials};
-use nexus_store_api::Turns;
 
 /// Whoever starts a node with a wrong address wants to know soon.
 const OPEN_WITHIN: Duration = Duration::from_secs(10);
 /// Under this name an object says which put made it.
 const MADE_BY: &str = "nexus_put";
+/// The metadata by which blobfuse, Hadoop and Data Lake Storage mark an empty blob as a folder.
+pub(crate) const IS_FOLDER: &str = "hdi_isfolder";
 
 pub(crate) struct Container {
     pub(crate) client: BlobContainerClient,
@@ -52,6 +54,16 @@ pub(crate) struct Found {
     pub(crate) modified: Timestamp,
     pub(crate) etag: String,
     pub(crate) metadata: HashMap<String, String>,
+}
+
+impl Found {
+    /// Whether this is the marker of a folder.
+    pub(crate) fn is_folder(&self) -> bool {
+        let says_so = |(name, value): (&String, &String)| {
+            name.eq_ignore_ascii_case(IS_FOLDER) && value.eq_ignore_ascii_case("true")
+        };
+        self.size == 0 && self.metadata.iter().any(says_so)
+    }
 }
 
 /// What came of a change: what it made, or what is there instead of what was expected.
@@ -206,10 +218,11 @@ impl Container {
         name: &str,
         condition: &Condition,
     ) -> Result<Result<bool, Option<Found>>, Trouble> {
-        let mut was_there = false;
+        // The etag of the last delete, and why the service refused it.
+        let mut refused: Option<(String, Trouble)> = None;
         loop {
             let there = self.look(name).await?;
-            if was_there && there.is_none() {
+            if refused.is_some() && there.is_none() {
                 // Who removed it may be a first request whose answer was lost.
                 return Ok(Ok(true));
             }
@@ -219,7 +232,9 @@ impl Container {
             let Some(there) = there else {
                 return Ok(Ok(false));
             };
-            was_there = true;
+            if let Some((_, trouble)) = refused.filter(|(etag, _)| *etag == there.etag) {
+                return Err(trouble.although_unchanged());
+            }
             let blob = self.blob(name);
             let delete = || {
                 blob.delete(Some(BlobClientDeleteOptions {
@@ -231,7 +246,9 @@ impl Container {
             match self.calls.ask(delete).await {
                 Ok(_) => return Ok(Ok(true)),
                 Err(trouble) => match trouble.refusal {
-                    Refusal::Missing | Refusal::Precondition => {}
+                    Refusal::Missing | Refusal::Precondition => {
+                        refused = Some((there.etag, trouble));
+                    }
                     _ => return Err(trouble),
                 },
             }
@@ -288,8 +305,10 @@ impl Container {
                 Some((_, Some(CopyStatus::Pending))) => {
                     tokio::time::sleep(self.calls.first_pause).await;
                 }
+                Some((_, Some(CopyStatus::Failed | CopyStatus::Aborted))) | None => {
+                    return Err(Trouble::silence());
+                }
                 Some((copied, _)) => return Ok(Ok(copied)),
-                None => return Err(Trouble::silence()),
             }
         }
     }
@@ -305,7 +324,7 @@ impl Container {
     ) -> Result<Change, Trouble> {
         let is_guarded = matches!(condition, Condition::Etag(_));
         match trouble.refusal {
-            Refusal::Precondition | Refusal::Overtaken => {}
+            Refusal::Precondition | Refusal::Overtaken | Refusal::Leased => {}
             // `If-Match` where there is no object.
             Refusal::Missing if is_guarded => {}
             _ => return Err(trouble),
@@ -314,10 +333,11 @@ impl Container {
             Some(there) if there.metadata.get(MADE_BY).is_some_and(|by| by == mark) => {
                 Ok(Ok(there))
             }
-            there if trouble.refusal == Refusal::Overtaken && holds(condition, there.as_ref()) => {
-                Err(trouble)
-            }
-            there => Ok(Err(there)),
+            there if !holds(condition, there.as_ref()) => Ok(Err(there)),
+            _ if trouble.refusal != Refusal::Precondition => Err(trouble),
+            // The object that was in the way has been removed since.
+            None if *condition == Condition::Absent => Ok(Err(None)),
+            _ => Err(trouble.although_unchanged()),
         }
     }
 
@@ -329,19 +349,12 @@ impl Container {
     ) -> T {
         let turn = self.turns.take(name).await;
         let change = change(self.clone());
-        let changing = tokio::spawn(async move {
+        to_its_end(async move {
             let made = change.await;
             drop(turn);
             made
-        });
-        match changing.await {
-            Ok(made) => made,
-            Err(ended) => match ended.try_into_panic() {
-                Ok(panic) => std::panic::resume_unwind(panic),
-                // The runtime is ending, and whoever waits here with it.
-                Err(_) => std::future::pending().await,
-            },
-        }
+        })
+        .await
     }
 
     /// An object as its users know it: below the prefix.
@@ -435,28 +448,4 @@ fn is_here(url: &Url) -> bool {
     let host = url.host_str().unwrap_or_default();
     let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
     host == "localhost" || address.is_ok_and(|address| address.is_loopback())
-}
-
-pub(crate) fn transport(url: &Url) -> Result<Transport> {
-    install_tls();
-    let mut http = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none());
-    if url.scheme() == "http" {
-        // Certificates are of no use, and reading those of the machine takes longer than a request.
-        http = http.tls_certs_only([]);
-    }
-    let http = http.build().map_err(|error| {
-        Error::unavailable("HTTP can't be set up; check the certificates of this machine")
-            .because(error)
-    })?;
-    Ok(Transport::new(Arc::new(http)))
-}
-
-/// The client takes the provider that the process has.
-#[expect(
-    deprecated,
-    reason = "ring is the one provider here, and has no post-quantum algorithms"
-)]
-fn install_tls() {
-    // Refused when there is one, which is as good.
-    let _ = rustls::crypto::ring::default_provider().install_default();
 }

@@ -23,6 +23,10 @@ pub(crate) enum Refusal {
     MissingContainer,
     /// The etag is another.
     Precondition,
+    /// Another program holds a lease on the object.
+    Leased,
+    /// A legal hold, an immutability policy or another rule of the service protects the object.
+    Protected,
     /// Somebody else has finished an upload of the same object, which ends all others.
     Overtaken,
     /// A range without a byte in it.
@@ -77,6 +81,8 @@ impl Refusal {
             (_, "InvalidBlockList") => Self::Overtaken,
             (_, "CannotVerifyCopySource") => Self::Source,
             (404, _) => Self::Missing,
+            (409 | 412, _) if code.starts_with("Lease") => Self::Leased,
+            (_, "BlobImmutableDueToPolicy" | "BlobImmutableDueToLegalHold") => Self::Protected,
             (_, "BlobAlreadyExists") | (412, _) => Self::Precondition,
             (416, _) => Self::Range,
             (401 | 403, _) => Self::Forbidden,
@@ -95,6 +101,16 @@ impl Refusal {
             Self::Precondition => (
                 Kind::Conflict,
                 "the object was changed by somebody else; read it again",
+            ),
+            Self::Leased => (
+                Kind::Conflict,
+                "another program holds a lease on the object; wait until it ends, or break it with \
+                 `az storage blob lease break`",
+            ),
+            Self::Protected => (
+                Kind::PermissionDenied,
+                "Azure Blob Storage protects the object from this change; check its legal holds and \
+                 immutability policies",
             ),
             Self::Overtaken => (
                 Kind::Conflict,
@@ -125,6 +141,14 @@ impl Trouble {
             refusal: Refusal::Passing,
             cause: "no answer came in time".to_owned(),
             retry_after: None,
+        }
+    }
+
+    /// The object is as the request expected, so another writer is not what the service objects to.
+    pub(crate) fn although_unchanged(self) -> Self {
+        Self {
+            refusal: Refusal::Protected,
+            ..self
         }
     }
 

@@ -167,4 +167,25 @@ impl ExternalStore for AzureContainer {
         let copied = self.container.copy(&from, &to, condition).await?;
         Ok(self.container.changed(copied))
     }
+
+    async fn has_folder(&self, key: &str) -> Result<bool> {
+        let first = Page {
+            prefix: format!("{key}/"),
+            limit: 1,
+            ..Page::default()
+        };
+        if !self.container.page(first).await?.objects.is_empty() {
+            return Ok(true);
+        }
+        let Ok(name) = self.name(key) else {
+            return Ok(false);
+        };
+        let found = self.container.look(&name).await;
+        let found = found.map_err(|trouble| self.container.failed(trouble, Asked::ToRead))?;
+        Ok(found.is_some_and(|object| object.is_folder()))
+    }
+
+    async fn mark_folder(&self, key: &str) -> Result<()> {
+        self.container.mark_folder(&self.name(key)?).await
+    }
 }

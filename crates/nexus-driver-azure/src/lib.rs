@@ -11,6 +11,7 @@
 //! | `external` | [`AzureContainer`], the `ExternalStore` |
 //! | `container` | the connection, and the small requests |
 //! | `calls` | one request, tried until it is answered or its time is over |
+//! | `transport` | HTTP, which reports the progress of bodies |
 //! | `reading`, `writing`, `listing` | the other requests |
 //! | `error` | from the service's answers to the kernel's errors |
 #![deny(missing_docs)]
@@ -25,6 +26,7 @@ mod external;
 mod listing;
 mod reading;
 mod shared_key;
+mod transport;
 mod writing;
 
 pub use config::{AzureConfig, AzureCredentials};

@@ -68,6 +68,8 @@ impl Container {
                 Some(prefix.as_str()).filter(|prefix| !prefix.is_empty()),
             ),
             ("delimiter", page.by_folder.then_some("/")),
+            // The metadata says which empty blobs are folders.
+            ("include", page.by_folder.then_some("metadata")),
             ("marker", page.marker.as_deref()),
             ("startFrom", page.from.as_deref()),
             ("maxresults", (page.limit > 0).then_some(limit.as_str())),
@@ -100,6 +102,14 @@ impl Container {
                 Name::BlobPrefix(folder) => listed.folders.push(folder.name),
             }
         }
+        if page.by_folder {
+            let markers = listed.objects.iter().filter(|object| object.is_folder());
+            listed
+                .folders
+                .extend(markers.map(|marker| format!("{}/", marker.name)));
+            listed.folders.sort_unstable();
+            listed.folders.dedup();
+        }
         Ok(listed)
     }
 }
@@ -114,7 +124,7 @@ impl From<BlobItem> for Found {
             modified: timestamp(known.last_modified),
             // Lists leave out the quotes, which conditions need.
             etag: format!("\"{}\"", etag.trim_matches('"')),
-            metadata: Default::default(),
+            metadata: blob.metadata.and_then(|all| all.values).unwrap_or_default(),
         }
     }
 }

@@ -105,7 +105,6 @@ impl Container {
             object: object.clone(),
             rest: range.clone(),
             answer: answer.body,
-            since: Instant::now(),
         };
         let next = async |mut body: Body| {
             let piece = body.next().await?;
@@ -125,24 +124,21 @@ struct Body {
     object: Found,
     rest: Range<u64>,
     answer: AsyncResponseBody,
-    /// When there was progress.
-    since: Instant,
 }
 
 impl Body {
     async fn next(&mut self) -> Result<Option<Bytes>> {
-        let calls = self.container.calls;
+        let (calls, since) = (self.container.calls, Instant::now());
         while !self.rest.is_empty() {
             let trouble = match timeout(calls.deadline / 4, self.answer.next()).await {
                 Ok(Some(Ok(piece))) => {
                     self.rest.start += piece.len() as u64;
-                    self.since = Instant::now();
                     return Ok(Some(piece));
                 }
                 Ok(Some(Err(error))) => error.into(),
                 Ok(None) | Err(_) => Trouble::silence(),
             };
-            if self.since.elapsed() >= calls.deadline {
+            if since.elapsed() >= calls.deadline {
                 return Err(self.failed(trouble));
             }
             sleep(calls.first_pause).await;

@@ -8,6 +8,7 @@ use nexus_testkit::{external_store_contract, object_store_contract};
 use crate::{AzureConfig, AzureContainer, AzureCredentials, AzureStore};
 
 mod azurite;
+mod mounted;
 mod network;
 mod refusals;
 mod signature;

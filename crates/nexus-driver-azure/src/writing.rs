@@ -11,8 +11,8 @@ use futures::{FutureExt, TryStreamExt};
 use nexus_kernel::{ByteStream, Result};
 use nexus_store_api::Condition;
 
-use crate::container::{Change, Container, Found, etags, mark, marked, timestamp};
-use crate::error::{Asked, Trouble};
+use crate::container::{Change, Container, Found, IS_FOLDER, etags, mark, marked, timestamp};
+use crate::error::{Asked, Refusal, Trouble};
 
 /// Bytes in a block, and in the largest body that is sent in one request.
 const BLOCK_BYTES: usize = 8 << 20;
@@ -103,6 +103,28 @@ impl Container {
                 metadata: marked(&mark),
             })),
             Err(trouble) => self.settle(name, &mark, condition, trouble).await,
+        }
+    }
+
+    /// Stores the marker of a folder, unless an object has that name.
+    pub(crate) async fn mark_folder(self: &Arc<Self>, name: &str) -> Result<()> {
+        let blob = self.blob(name).block_blob_client();
+        let mark = |container: Arc<Self>| async move {
+            let put = || {
+                let options = BlockBlobClientUploadOptions {
+                    if_none_match: Some("*".into()),
+                    metadata: Some([(IS_FOLDER.to_owned(), "true".to_owned())].into()),
+                    ..BlockBlobClientUploadOptions::default()
+                };
+                blob.upload(Bytes::new().into(), Some(options))
+            };
+            container.calls.ask(put).await
+        };
+        match self.change(name, |container| mark(container).boxed()).await {
+            Err(trouble) if trouble.refusal != Refusal::Precondition => {
+                Err(self.failed(trouble, Asked::ToChange))
+            }
+            _ => Ok(()),
         }
     }
 

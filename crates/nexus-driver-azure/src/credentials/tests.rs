@@ -6,7 +6,7 @@ fn found(variables: &[(&str, &str)]) -> String {
         let found = variables.iter().find(|(known, _)| *known == name);
         found.map(|(_, value)| (*value).to_owned())
     };
-    crate::container::transport(&"http://127.0.0.1".parse().unwrap()).unwrap();
+    crate::transport::transport(&"http://127.0.0.1".parse().unwrap()).unwrap();
     match Proof::find(&config, variable).unwrap() {
         Proof::Token(token) => format!("{token:?}"),
         _ => panic!("the usual credentials give a token"),

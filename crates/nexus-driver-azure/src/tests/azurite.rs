@@ -77,7 +77,7 @@ impl Azurite {
         let mut options = BlobContainerClientOptions::default();
         let key = SharedKey::new(ACCOUNT, KEY.into()).unwrap();
         options.client_options.per_try_policies.push(Arc::new(key));
-        options.client_options.transport = Some(crate::container::transport(&url).unwrap());
+        options.client_options.transport = Some(crate::transport::transport(&url).unwrap());
         let client = BlobContainerClient::new(url, None, Some(options));
         client.unwrap().create(None).await.unwrap();
         name

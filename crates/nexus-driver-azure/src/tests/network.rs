@@ -5,6 +5,7 @@ use nexus_testkit::faults::{Fault, FaultyLink};
 use nexus_testkit::object_store::{
     IF_ABSENT, Store, body, body_in_pieces, collect, key, pattern, put, read,
 };
+use nexus_testkit::slow_line::{DEADLINE, SlowLine};
 
 use super::*;
 
@@ -83,4 +84,14 @@ async fn a_cut_read_of_a_replaced_object_is_a_conflict() {
     let error = collect(open.body).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Conflict, "{error}");
     assert_eq!(read(&store, "k").await.unwrap(), "short");
+}
+
+/// A transfer that takes longer than the deadline succeeds as long as bytes move.
+#[tokio::test]
+async fn a_slow_line_carries_everything() {
+    let server = Azurite::shared().await;
+    let line = SlowLine::to(server.address);
+    let config = config(line.address(), &server.new_container().await);
+    let store = AzureStore::open(config.deadline(DEADLINE)).await;
+    line.check(&(Arc::new(store.unwrap()) as Store)).await;
 }

@@ -1,0 +1,77 @@
+//! The HTTP client below the SDK. Unlike the SDK's own, it reports the progress of bodies.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use azure_core::error::ErrorKind;
+use azure_core::http::headers::Headers;
+use azure_core::http::{AsyncRawResponse, Body, HttpClient, Method, Request, Transport, Url};
+use futures::TryStreamExt;
+use nexus_kernel::{Error, Result};
+use nexus_store_api::Progress;
+
+pub(crate) fn transport(url: &Url) -> Result<Transport> {
+    install_tls();
+    let mut http = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none());
+    if url.scheme() == "http" {
+        // Certificates are of no use, and reading those of the machine takes longer than a request.
+        http = http.tls_certs_only([]);
+    }
+    let http = http.build().map_err(|error| {
+        Error::unavailable("HTTP can't be set up; check the certificates of this machine")
+            .because(error)
+    })?;
+    Ok(Transport::new(Arc::new(Reporting(http))))
+}
+
+#[derive(Debug)]
+struct Reporting(reqwest::Client);
+
+#[async_trait]
+impl HttpClient for Reporting {
+    async fn execute_request(&self, request: &Request) -> azure_core::Result<AsyncRawResponse> {
+        let Body::Bytes(body) = request.body() else {
+            unreachable!("this driver sends bodies from memory");
+        };
+        let method = request.method().to_string().parse().map_err(failed)?;
+        let mut outgoing = self.0.request(method, request.url().clone());
+        for (name, value) in request.headers().iter() {
+            if name.as_str() != "content-length" {
+                outgoing = outgoing.header(name.as_str(), value.as_str());
+            }
+        }
+        // Azure answers 411 to a PUT without a length, such as a copy, and hyper adds none to an empty body.
+        if !body.is_empty() || matches!(request.method(), Method::Put | Method::Post) {
+            outgoing = outgoing.header("content-length", body.len());
+        }
+        let progress = Progress::current();
+        if !body.is_empty() {
+            let pieces = progress.clone().body(vec![body.clone()]);
+            outgoing = outgoing.body(reqwest::Body::wrap_stream(pieces));
+        }
+        let answer = outgoing.send().await.map_err(failed)?;
+        let mut headers = Headers::new();
+        for (name, value) in answer.headers() {
+            let value = String::from_utf8_lossy(value.as_bytes());
+            headers.insert(name.as_str().to_owned(), value.into_owned());
+        }
+        let status = answer.status().as_u16().into();
+        let body = answer.bytes_stream().inspect_ok(move |_| progress.moved());
+        let body = Box::pin(body.map_err(failed));
+        Ok(AsyncRawResponse::new(status, headers, body))
+    }
+}
+
+fn failed(error: impl std::error::Error + Send + Sync + 'static) -> azure_core::Error {
+    azure_core::Error::new(ErrorKind::Io, error)
+}
+
+/// The client takes the provider that the process has.
+#[expect(
+    deprecated,
+    reason = "ring is the one provider here, and has no post-quantum algorithms"
+)]
+fn install_tls() {
+    // Refused when there is one, which is as good.
+    let _ = rustls::crypto::ring::default_provider().install_default();
+}
