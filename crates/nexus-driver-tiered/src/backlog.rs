@@ -5,6 +5,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use nexus_kernel::{ObjectKey, Timestamp};
+use nexus_store_api::Progress;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
@@ -33,6 +34,8 @@ pub(crate) struct Backlog {
     gone: Notify,
     /// A turn has ended, or blobs are in the index.
     freed: Notify,
+    /// When an upload last moved bytes.
+    pub(crate) progress: Progress,
 }
 
 /// The right to change a key, until it is dropped.
@@ -172,7 +175,7 @@ impl Backlog {
     pub(crate) async fn has_room(&self, config: &TieredConfig) -> bool {
         let enough = |state: &mut State| (state.bytes < config.waiting_bytes_max).then_some(());
         let room = self.until(&self.gone, enough);
-        tokio::time::timeout(config.patience, room).await.is_ok()
+        self.progress.timeout(config.patience, room).await.is_some()
     }
 
     /// Waits until nobody else changes this key.

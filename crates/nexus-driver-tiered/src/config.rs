@@ -25,7 +25,7 @@ pub struct TieredConfig {
     pub kept_bytes_max: u64,
     /// Most bytes of blobs that wait for their upload. Beyond it, puts wait.
     pub waiting_bytes_max: u64,
-    /// How long a put waits for the far store before it fails.
+    /// How long a put waits for the far store, while no upload makes progress, before it fails.
     pub patience: Duration,
     /// A pack is closed when it has so many bytes. Larger blobs have one of their own.
     pub pack_bytes: u64,

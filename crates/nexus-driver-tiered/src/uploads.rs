@@ -36,8 +36,11 @@ impl Core {
     /// Goes on until it has succeeded: the blobs were acknowledged, or somebody waits.
     async fn upload(self: &Arc<Self>, blobs: &[(ObjectKey, Stored)]) {
         let mut pause = self.config.pause;
+        // Only the first try keeps writers waiting: an upload that fails again and again is no progress.
+        let mut first = Some(self.backlog.progress.clone());
         while !self.uploads.is_closed() {
-            let Err(failure) = self.upload_once(blobs).await else {
+            let progress = first.take().unwrap_or_default();
+            let Err(failure) = progress.watch(self.upload_once(blobs)).await else {
                 return;
             };
             let blobs = blobs.len();

@@ -154,8 +154,8 @@ impl Core {
     ) -> Result<()> {
         let patience = self.config.patience;
         let all = futures::future::join_all(asked);
-        let all = tokio::time::timeout(patience, all).await;
-        let all = all.map_err(|_| not_uploaded(patience))?;
+        let all = self.backlog.progress.timeout(patience, all).await;
+        let all = all.ok_or_else(|| not_uploaded(patience))?;
         if all.iter().any(Result::is_err) {
             // It was deleted, and what it had replaced may not come back.
             self.index.sync().await?;

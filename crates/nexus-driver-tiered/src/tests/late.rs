@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use nexus_kernel::{
     Blob, ByteStream, Capabilities, ObjectKey, ObjectMeta, ObjectPage, PutOutcome, Result,
 };
+use nexus_store_api::Progress;
 use tokio::sync::Semaphore;
 
 use super::*;
@@ -17,6 +18,8 @@ struct Late {
     /// Puts that may end.
     ends: Arc<Semaphore>,
     begun: Semaphore,
+    /// For how many seconds a put reports progress.
+    moves_for: u32,
 }
 
 #[async_trait]
@@ -32,6 +35,10 @@ impl ObjectStore for Late {
         options: PutOptions,
     ) -> Result<PutOutcome> {
         let bytes = crate::reading::collect(sent).await?;
+        for _ in 0..self.moves_for {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            Progress::current().moved();
+        }
         let (inner, ends, key) = (self.inner.clone(), self.ends.clone(), key.clone());
         let stored = tokio::spawn(async move {
             ends.acquire().await.expect("it stays open").forget();
@@ -91,6 +98,7 @@ async fn a_late_upload_brings_nothing_back() {
         inner: parts.far.clone(),
         ends: Arc::new(Semaphore::new(0)),
         begun: Semaphore::new(0),
+        moves_for: 0,
     });
     let slow = Parts {
         way: Arc::new(FaultyObjectStore::new(late.clone(), 1, Faults::OFF)),
@@ -166,4 +174,27 @@ async fn a_start_removes_what_was_replaced() {
     let near = parts.near.list("", None, 10).await.expect("memory answers");
     assert_eq!(near.objects.len(), 1, "{near:?}");
     assert_eq!(read(&store, "a").await.expect("it is there"), "later");
+}
+
+/// A writer waits for as long as uploads make progress, and for a minute more.
+#[tokio::test(start_paused = true)]
+async fn a_writer_waits_for_a_slow_upload() {
+    let parts = Parts::new();
+    drop(parts.open(config(Acknowledge::Far)).await);
+    let late = Arc::new(Late {
+        inner: parts.far.clone(),
+        ends: Arc::new(Semaphore::new(1000)),
+        begun: Semaphore::new(0),
+        moves_for: 300,
+    });
+    let slow = Parts {
+        way: Arc::new(FaultyObjectStore::new(late.clone(), 1, Faults::OFF)),
+        ..parts
+    };
+    let store = slow.open(config(Acknowledge::Far)).await;
+    put(&store, 1).await.expect("the upload never stood still");
+    late.ends.forget_permits(1000);
+    let began = Instant::now();
+    put(&store, 2).await.expect_err("the upload stalls");
+    assert_eq!(began.elapsed().as_secs(), 360);
 }
