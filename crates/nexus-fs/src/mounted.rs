@@ -35,6 +35,7 @@ mod directories;
 mod intents;
 mod listing;
 mod names;
+mod naming;
 pub(crate) mod registry;
 mod settling;
 mod taking;

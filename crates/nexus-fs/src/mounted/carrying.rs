@@ -103,8 +103,10 @@ impl External for MountedStores {
         changed
             .sort_by_key(|(dir, change)| change.now.is_none().then_some(Reverse(dir.prefix.len())));
         let intended = self.intend(by, &changed).await?;
+        let added = changes.iter().filter(|change| change.now.is_some());
+        let filled: BTreeSet<u64> = added.map(|change| change.parent).collect();
         for (done, (dir, change)) in (0..).zip(changed) {
-            match self.carry(&dir, change).await {
+            match self.carry(&dir, change, &filled).await {
                 Ok(record) => carried.records.extend(record),
                 Err(error) => {
                     let tried = done + u64::from(error.outcome() == Outcome::Unknown);
@@ -235,14 +237,15 @@ impl MountedStores {
         .with("store", &dir.mount.kept.store))
     }
 
-    /// One name in the store; answers what the inode is there.
+    /// One name in the store; answers what the inode is there. `filled` are the directories that get entries.
     async fn carry(
         &self,
         dir: &Dir,
         change: &NameChange<'_>,
+        filled: &BTreeSet<u64>,
     ) -> Result<Option<(u64, ExternalRecord)>> {
         let store = self.store(&dir.mount).await?;
-        let key = dir.key(&change.name)?;
+        let key = dir.key_of(change)?;
         let before = change
             .before
             .as_ref()
@@ -266,10 +269,16 @@ impl MountedStores {
         };
         match record.file_kind() {
             FileKind::Directory if now.is_new => {
-                store.make_folder(&key).await?;
+                match filled.contains(&now.ino) {
+                    true => store.make_folder(&key).await?,
+                    false => store.mark_folder(&key).await?,
+                }
                 Ok(None)
             }
             FileKind::File if record.links <= 1 => {
+                if before.is_some_and(InodeRecord::is_dir) {
+                    store.remove_folder(&key).await?;
+                }
                 let content = &self.tree()?.content;
                 let body = match change.chunks {
                     Some(pages) => content.stream_listed(pages),

@@ -1,6 +1,6 @@
 //! Directories that have to stay: those that lead to a store, and those of a bucket that are emptied here.
 //!
-//! A bucket has a folder only as long as something is in it. A directory that was taken in goes with its
+//! A bucket has a folder only as long as a file or a marker is in it. A directory that was taken in goes with its
 //! folder; one that is the zone's own, which its record tells by naming no object, stays.
 
 use std::collections::BTreeSet;

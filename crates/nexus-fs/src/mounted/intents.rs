@@ -233,7 +233,7 @@ impl MountedStores {
             let intent = Intent {
                 number,
                 directory: dir.mount.kept.directory,
-                key: dir.key(&change.name)?,
+                key: dir.key_of(change)?,
                 before,
                 deed,
                 author: Author::of(context),

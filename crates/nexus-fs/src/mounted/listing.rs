@@ -4,7 +4,6 @@
 //! somebody asks. A store orders keys, a directory names: the folder `a/` comes after the object
 //! `a-b`. So names that come early are remembered, and folders that would come late are looked for.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,10 +15,12 @@ use nexus_store_api::{ExternalObject, ExternalStore, ListRequest, Listing};
 use parking_lot::Mutex;
 use tokio::sync::RwLock;
 
-use super::names::{name_of, part_of};
+use super::names::{name_of, part_of, part_of_second};
+use super::naming::Naming;
 use super::registry::{Mounted, MountedStores, quietly};
 use super::taking::{Differing, Scanned, Seen};
 use crate::caller::Caller;
+use crate::external::NameChange;
 use crate::records::{ExternalRecord, kind_of};
 use crate::types::{At, FileKind};
 
@@ -46,6 +47,7 @@ pub(super) struct Listed {
     since: Option<Instant>,
     reach: Reach,
     next: Option<String>,
+    naming: Naming,
     /// Names that the store gave before their turn.
     early: BTreeSet<String>,
     /// Names beyond the reach that were looked at by themselves.
@@ -117,6 +119,14 @@ impl Dir {
             .with("name", crate::path::shown(name))
         })?;
         Ok(format!("{}{part}", self.prefix))
+    }
+
+    /// The key that a change is about. A folder can be removed by its second name, but not made.
+    pub(super) fn key_of(&self, change: &NameChange<'_>) -> Result<String> {
+        match part_of_second(&change.name) {
+            Some(part) if change.now.is_none() => Ok(format!("{}{part}", self.prefix)),
+            _ => self.key(&change.name),
+        }
     }
 
     /// Forgets what was looked at too long ago.
@@ -218,14 +228,17 @@ impl MountedStores {
     /// Looks at one name in a directory that is too large to be looked at for it.
     async fn take_name(&self, dir: &Dir, listed: &mut Listed, name: &str) -> Result<()> {
         let mut seen = BTreeMap::new();
-        if let Some(part) = part_of(name) {
+        let second = part_of_second(name);
+        if let Some(part) = second.clone().or_else(|| part_of(name)) {
             let store = self.store(&dir.mount).await?;
             let key = format!("{}{part}", dir.prefix);
-            if let Some(object) = store.head(&key).await? {
-                seen.insert(name.to_owned(), Seen::File(object));
-            } else if store.has_folder(&key).await? {
-                seen.insert(name.to_owned(), Seen::Folder(format!("{key}/")));
-            }
+            let object = store.head(&key).await?;
+            let is_file = second.is_none() && object.as_ref().is_some_and(|object| object.size > 0);
+            let has_folder = !is_file && store.has_folder(&key).await?;
+            let folder = has_folder.then(|| key + "/");
+            let keys = (Vec::from_iter(object), Vec::from_iter(folder));
+            (seen, _) = Naming::default().page(&dir.prefix, keys, None);
+            seen.retain(|found, _| found == name);
         }
         self.take(dir, seen, vec![name.to_owned()], &Scanned::default())
             .await?;
@@ -245,22 +258,21 @@ impl MountedStores {
             page: listed.next.clone(),
             limit: PAGE,
         };
-        let page = store.list(&request).await?;
+        let mut page = store.list(&request).await?;
         let last = last_part(dir, &page).map(str::to_owned);
-        let (mut seen, hidden) = names(dir, page.objects, page.folders);
-        let reach = match (&page.next, last) {
+        let reach = match (&page.next, &last) {
             (None, _) => Reach::All,
             (Some(_), Some(last)) => {
-                for folder in late_folders(&*store, dir, &last).await? {
-                    let key = format!("{}{folder}/", dir.prefix);
-                    let name = name_of(&folder).map(Cow::into_owned);
-                    seen.entry(name.unwrap_or_default())
-                        .or_insert(Seen::Folder(key));
-                }
-                Reach::Upto(last)
+                let late = late_folders(&*store, dir, &page, last).await?;
+                page.folders.extend(late);
+                // A page that ends with the folder `a/` may follow one that ended with `a-b`.
+                let before = listed.reach.last().unwrap_or_default();
+                Reach::Upto(last.as_str().max(before).to_owned())
             }
             (Some(_), None) => listed.reach.clone(),
         };
+        let keys = (page.objects, page.folders);
+        let (seen, hidden) = listed.naming.page(&dir.prefix, keys, last.as_deref());
         let is_settled = dir.mount.left_over.below(&dir.prefix).is_empty();
         let scanned = self.scan(dir, &listed.reach, &reach).await?;
         let mut gone = scanned.without(&seen);
@@ -318,8 +330,9 @@ impl MountedStores {
         let mut taken = Taken::default();
         taken.sync.names = seen.len() as u64;
         let caller = self.caller(&dir.mount)?;
+        let is_bucket = !self.store(&dir.mount).await?.has_empty_folders();
         quietly(async {
-            let differing = Differing::find(&caller, dir, &seen, gone, scanned).await?;
+            let differing = Differing::find(&caller, dir, &seen, gone, scanned, is_bucket).await?;
             taken.sync.added = differing.added;
             taken.sync.changed = differing.changed;
             taken.sync.removed = differing.removed;
@@ -382,36 +395,6 @@ struct Taken {
     folders: Vec<u64>,
 }
 
-/// What a page has in a directory, by name; and how many keys no name stands for.
-fn names(
-    dir: &Dir,
-    objects: Vec<ExternalObject>,
-    folders: Vec<String>,
-) -> (BTreeMap<String, Seen>, u64) {
-    let mut hidden = 0;
-    let mut named = |part: &str| {
-        let name = name_of(part).map(Cow::into_owned);
-        hidden += u64::from(name.is_none());
-        name
-    };
-    let files = objects.into_iter().filter_map(|object| {
-        // Some programs make an object for the folder itself.
-        let part = object.key.strip_prefix(&*dir.prefix);
-        let name = named(part.filter(|part| !part.is_empty())?)?;
-        Some((name, Seen::File(object)))
-    });
-    let mut seen: BTreeMap<_, _> = files.collect();
-    for key in folders {
-        let part = key.strip_prefix(&*dir.prefix);
-        let part = part.and_then(|part| part.strip_suffix('/'));
-        if let Some(name) = part.and_then(&mut named) {
-            // An object with the name of a folder shows, and the folder does not.
-            seen.entry(name).or_insert(Seen::Folder(key));
-        }
-    }
-    (seen, hidden)
-}
-
 /// The part of the last key of a page.
 fn last_part<'p>(dir: &Dir, page: &'p Listing) -> Option<&'p str> {
     let object = page.objects.last().map(|object| &*object.key);
@@ -420,18 +403,28 @@ fn last_part<'p>(dir: &Dir, page: &'p Listing) -> Option<&'p str> {
     Some(last.strip_suffix('/').unwrap_or(last))
 }
 
-/// Folders whose names come before this one, and whose keys come after it.
-async fn late_folders(store: &dyn ExternalStore, dir: &Dir, last: &str) -> Result<Vec<String>> {
+/// The keys of folders that come after a page although their names are on it, or before its `last` name.
+async fn late_folders(
+    store: &dyn ExternalStore,
+    dir: &Dir,
+    page: &Listing,
+    last: &str,
+) -> Result<Vec<String>> {
     let ends = last
         .char_indices()
         .filter(|(at, letter)| *at > 0 && *letter < '/');
+    let mut ends: Vec<usize> = ends.map(|(at, _)| at).collect();
+    let may_be_marker = |object: &ExternalObject| {
+        object.size == 0 && object.key.strip_prefix(&*dir.prefix) == Some(last)
+    };
+    if page.objects.last().is_some_and(may_be_marker) {
+        ends.push(last.len());
+    }
     let mut folders = Vec::new();
-    for (end, _) in ends {
-        if store
-            .has_folder(&format!("{}{}", dir.prefix, &last[..end]))
-            .await?
-        {
-            folders.push(last[..end].to_owned());
+    for end in ends {
+        let key = format!("{}{}", dir.prefix, &last[..end]);
+        if name_of(&last[..end]).is_some() && store.has_folder(&key).await? {
+            folders.push(key + "/");
         }
     }
     Ok(folders)

@@ -22,6 +22,17 @@ pub(super) fn name_of(part: &str) -> Option<Cow<'_, str>> {
     check_name(&name).is_ok().then_some(name)
 }
 
+/// What a folder is called whose own name belongs to a file. No part of a key has such a name.
+pub(super) fn second_name_of(part: &str) -> Option<String> {
+    let name = format!("{}{NOTHING}", name_of(part)?);
+    check_name(&name).is_ok().then_some(name)
+}
+
+/// The part of the folder that has this second name; none for any other name.
+pub(super) fn part_of_second(name: &str) -> Option<String> {
+    part_of(name.strip_suffix(NOTHING)?)
+}
+
 fn escape(part: &str) -> String {
     let mut name = String::with_capacity(part.len() + 2);
     for (at, letter) in part.char_indices() {

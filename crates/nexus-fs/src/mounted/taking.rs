@@ -9,6 +9,7 @@ use nexus_store_api::ExternalObject;
 use nexus_tree::log::ChangeKind;
 
 use super::listing::{Dir, Reach};
+use super::names::part_of_second;
 use crate::cache::CachedInode;
 use crate::caller::Caller;
 use crate::path;
@@ -91,6 +92,7 @@ impl Differing {
         seen: &BTreeMap<String, Seen>,
         gone: Vec<String>,
         scanned: &Scanned,
+        is_bucket: bool,
     ) -> Result<Self> {
         let (path, _) = match caller.place_of(Ino(dir.ino)).await {
             // An undo reads names of directories that were removed.
@@ -110,8 +112,9 @@ impl Differing {
                 continue;
             };
             let record = view.inode(dentry.ino).await?;
-            // A directory that was made here has nothing in the store until there is a file in it.
-            if let Some(own) = record.filter(|was| was.record.external.is_none()) {
+            // A directory that was made or emptied here may have nothing in the store.
+            let may_stay = part_of_second(&name).is_none();
+            if let Some(own) = record.filter(|was| may_stay && was.record.external.is_none()) {
                 if own.record.is_dir()
                     && let Ok(key) = dir.key(&name)
                 {
@@ -130,6 +133,12 @@ impl Differing {
                 (Some(record), Seen::Folder(_)) if record.is_dir() => continue,
                 (Some(record), Seen::File(object)) if is_same(record, object) => continue,
                 (Some(record), Seen::File(_)) if !record.is_dir() => differing.changed += 1,
+                (Some(record), Seen::File(object)) if is_bucket && is_marker(record, object) => {
+                    let dentry = view.dentry(dir.ino, name).await?;
+                    let own = dentry.map(|(dentry, _)| (dentry.ino, format!("{}/", object.key)));
+                    differing.own_directories.extend(own);
+                    continue;
+                }
                 (Some(_), _) => {
                     differing.changed += 1;
                     differing.steps.push(remove(path::join(&path, name)));
@@ -154,6 +163,11 @@ fn remove(path: String) -> Step {
         },
         only_directory: false,
     }
+}
+
+/// Whether an object is the marker that is left of a directory which was emptied here.
+fn is_marker(record: &InodeRecord, object: &ExternalObject) -> bool {
+    record.is_dir() && record.external.is_none() && object.size == 0
 }
 
 fn is_same(record: &InodeRecord, object: &ExternalObject) -> bool {

@@ -19,6 +19,7 @@ use super::support::{memory_stores, open, put, text};
 
 mod broken_off;
 mod directories;
+mod markers;
 
 /// The address of a bucket that is not there.
 const MISSING: &str = "bucket:missing";
