@@ -158,10 +158,10 @@ impl Core {
         let mut is_superseded = self.tenure.is_superseded.subscribe();
         let all = tokio::select! {
             biased;
-            all = tokio::time::timeout(patience, all) => all,
+            all = self.backlog.progress.timeout(patience, all) => all,
             _ = is_superseded.wait_for(|is| *is) => return Err(superseded().outcome_unknown()),
         };
-        let all = all.map_err(|_| not_uploaded(patience))?;
+        let all = all.ok_or_else(|| not_uploaded(patience))?;
         if all.iter().any(Result::is_err) {
             // It was deleted, and what it had replaced may not come back.
             self.index.sync().await?;
