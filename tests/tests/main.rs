@@ -33,6 +33,7 @@ mod records;
 mod refusals;
 mod released;
 mod runs;
+mod settings_paths;
 mod sharing;
 mod streaming;
 mod tls;

@@ -182,6 +182,7 @@ impl App {
 }
 
 fn read_key(file: &Path) -> Result<String> {
+    let file = &crate::user_files::expand(file)?;
     let text = std::fs::read_to_string(file).map_err(|error| {
         io_error("could not read the key file", &error).with("file", file.display())
     })?;

@@ -34,9 +34,20 @@ impl Profile {
             ));
         }
         // The parser's own words would quote the key.
-        toml::from_str(&text).map(Some).map_err(|_| {
-            wrong(r#"a profile has the lines url = "..." and key = "..."; mend it, or `nexus profile remove`"#)
-        })
+        let malformed = || {
+            wrong(
+                r#"a profile has the lines url = "..." and key = "..."; mend it, or `nexus profile remove`"#,
+            )
+        };
+        let table: toml::Table = text.parse().map_err(|_| malformed())?;
+        // An ignored `zone = "corp"` would send every command to another zone.
+        if let Some(name) = table
+            .keys()
+            .find(|name| !["url", "key"].contains(&name.as_str()))
+        {
+            return Err(malformed().with("unknown_setting", name.escape_debug()));
+        }
+        table.try_into().map(Some).map_err(|_| malformed())
     }
 
     /// Its key goes to its own node only.

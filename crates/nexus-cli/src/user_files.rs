@@ -19,6 +19,17 @@ pub(crate) fn path(name: &str) -> Option<PathBuf> {
     Some(folder.join("nexus").join(name))
 }
 
+/// Expands the path of a flag or variable, if no shell has done so.
+pub(crate) fn expand(path: &Path) -> Result<PathBuf> {
+    let Some(text) = path.to_str().filter(|text| nexus_text::is_unexpanded(text)) else {
+        return Ok(path.to_owned());
+    };
+    let expanded = nexus_text::expand_path(text, |name| std::env::var_os(name));
+    expanded
+        .map(PathBuf::from)
+        .map_err(|why| Error::invalid(why.to_string()).with("file", text))
+}
+
 /// Its text and permission bits, if it is there.
 pub(crate) fn read(path: &Path) -> Result<Option<(String, u32)>> {
     let failed =

@@ -22,6 +22,7 @@ mod automation;
 mod key_source;
 mod member;
 mod observing;
+mod paths;
 mod raw;
 mod search;
 mod settings;

@@ -1,8 +1,11 @@
-//! Texts as people save them: their encodings, and their lines compared and merged in bounded time.
+//! Texts as people save them: their encodings, their lines compared and merged in bounded time, and
+//! the paths in their settings.
 #![deny(missing_docs)]
 
 mod encoding;
 mod lines;
+mod paths;
 
 pub use encoding::decode;
 pub use lines::{LINE_STEPS_MAX, Merged, TEXT_BYTES_MAX, as_text, merge_lines, steps_to_compare};
+pub use paths::{ExpandError, escape_path, expand_path, is_unexpanded};

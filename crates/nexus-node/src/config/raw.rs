@@ -5,7 +5,9 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use nexus_kernel::{Error, Result};
+use nexus_text::ExpandError;
 
+use super::paths;
 use super::settings::{ALL, Setting};
 
 /// Where settings are taken from, weakest first.
@@ -31,6 +33,7 @@ pub struct RawConfig {
 struct Given {
     value: String,
     by: String,
+    is_from_file: bool,
 }
 
 /// Variables that clients of a node read. A node started in the same shell meets them.
@@ -49,23 +52,35 @@ const CLIENT_VARIABLES: [&str; 9] = [
 const FILE_VARIABLE: &str = "NEXUS_CONFIG";
 
 impl RawConfig {
-    /// Reads every source, each over the one before it.
+    /// Reads every source, each over the one before it, and expands `~` and variables in paths.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for a file that is not TOML and for names that are no settings,
-    /// `NotFound` or `Unavailable` for a file that cannot be read.
+    /// `InvalidArgument` for a file that is not TOML, for names that are no settings and for a path
+    /// with an unset variable; `NotFound` or `Unavailable` for a file that cannot be read.
     pub fn load(sources: Sources) -> Result<Self> {
         let mut raw = Self::default();
-        if let Some(file) = &sources.file {
-            raw.add_file(file)?;
-            raw.file = Some(file.clone());
+        if let Some(file) = sources.file {
+            let file = expand_file(file)?;
+            raw.add_file(&file)?;
+            raw.file = Some(file);
+            for given in raw.given.values_mut() {
+                given.is_from_file = true;
+            }
         }
         for (name, value) in &sources.environment {
             raw.add_variable(name, value)?;
         }
         for (name, value, flag) in &sources.flags {
             raw.set(name, value, flag)?;
+        }
+        for (name, given) in &mut raw.given {
+            let expanded = paths::expand(name, &given.value, given.is_from_file, &paths::variable);
+            given.value = expanded.map_err(|why| {
+                Error::invalid(why)
+                    .with("setting", name)
+                    .with("from", &given.by)
+            })?;
         }
         Ok(raw)
     }
@@ -83,6 +98,7 @@ impl RawConfig {
             Given {
                 value: value.to_owned(),
                 by: by.to_owned(),
+                is_from_file: false,
             },
         );
         Ok(())
@@ -165,6 +181,18 @@ impl RawConfig {
                 .with("value", super::show::mask(text).escape_debug())
                 .with("from", by)
         })
+    }
+}
+
+/// Expands the name of the configuration file, if no shell has done so.
+fn expand_file(file: PathBuf) -> Result<PathBuf> {
+    match file.to_str() {
+        Some(text) if nexus_text::is_unexpanded(text) => {
+            let expanded = nexus_text::expand_path(text, paths::variable);
+            let wrong = |why: ExpandError| Error::invalid(why.to_string()).with("file", text);
+            expanded.map(PathBuf::from).map_err(wrong)
+        }
+        _ => Ok(file),
     }
 }
 

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use serde_json::{Value, json};
 
 use super::settings::{ALL, MASTER_KEY, MODEL_KEY, OIDC_CLIENT_SECRET, SEARCH_KEY, Setting};
-use super::{KeySource, RawConfig};
+use super::{KeySource, RawConfig, paths};
 
 impl RawConfig {
     /// Every setting with what it is for, its value in effect and its source, as a TOML file
@@ -15,7 +15,7 @@ impl RawConfig {
         let mut out = String::new();
         for setting in ALL {
             let (value, by) = self.text(setting);
-            let value = toml::Value::String(shown(setting, value));
+            let value = toml::Value::String(paths::escape(setting.name, &shown(setting, value)));
             let (name, doc, variable) = (setting.name, setting.doc, setting.variable());
             out += &format!("# {doc}\n# {variable}; from: {by}\n{name} = {value}\n\n");
         }
