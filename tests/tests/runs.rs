@@ -12,6 +12,7 @@ mod keeping;
 mod kills;
 mod model;
 mod on_node;
+mod other_names;
 mod points;
 mod rules;
 mod trouble;

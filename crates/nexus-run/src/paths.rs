@@ -70,6 +70,20 @@ impl Places {
         }
     }
 
+    /// Expands `~` and variables in the path of a rule.
+    pub(crate) fn expand(&self, path: &str) -> Result<PathBuf> {
+        let variable = |name: &str| match name {
+            "HOME" => Some(self.home.clone().into()),
+            // The command must not learn the key from what a project's rule hides.
+            "NEXUS_API_KEY" => None,
+            _ => std::env::var_os(name),
+        };
+        let expanded = nexus_text::expand_path(path, variable);
+        expanded
+            .map(PathBuf::from)
+            .map_err(|why| Error::invalid(why.to_string()).with("rule", path.escape_debug()))
+    }
+
     /// What [`shown`](Self::shown) shows, as a whole path. Its last name is not followed.
     pub(crate) fn whole(&self, project: &Path, typed: &Path) -> PathBuf {
         let path = match typed.strip_prefix("~") {

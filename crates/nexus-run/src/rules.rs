@@ -11,9 +11,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::paths::{self, parent, resolved};
 
+mod mounts;
+mod other_names;
 mod sources;
+mod windows;
 
 pub(crate) use sources::{load, remember};
+use windows::IgnoredCase;
 
 /// What a command may do with a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -61,16 +65,19 @@ pub struct Rule {
 }
 
 /// A rule for names at any depth. It can only take away.
+#[derive(Clone)]
 struct Pattern {
     base: PathBuf,
     name: GlobMatcher,
     access: Access,
 }
 
+#[derive(Clone)]
 pub(crate) struct Rules {
     project: PathBuf,
     paths: HashMap<PathBuf, Access>,
     patterns: Vec<Pattern>,
+    ignored_case: IgnoredCase,
 }
 
 /// What holds for a path.
@@ -87,6 +94,7 @@ impl Rules {
             project: project.to_owned(),
             paths,
             patterns: Vec::new(),
+            ignored_case: IgnoredCase::default(),
         }
     }
 
@@ -134,6 +142,20 @@ impl Rules {
         Ok(())
     }
 
+    /// Adds a rule that follows from another one. A rule that was written for the same path wins.
+    fn add_implied(&mut self, rule: &Rule) -> Result<()> {
+        if rule.path.ends_with("**") || parent(&rule.path).ends_with("**") {
+            return self.add(rule);
+        }
+        self.paths.entry(rule.path.clone()).or_insert(rule.access);
+        Ok(())
+    }
+
+    /// Makes the rules match every spelling of a path on these drives. Call it last.
+    fn ignore_case_on(&mut self, drives: &[PathBuf]) {
+        self.ignored_case = IgnoredCase::new(drives, self.paths());
+    }
+
     /// `is_real` says whether a directory is among the real files. Patterns do not hold in others:
     /// a package that is unpacked may have a `.env`.
     pub(crate) fn verdict<'a>(
@@ -144,6 +166,11 @@ impl Rules {
         if let Some(&access) = self.paths.get(path) {
             return Verdict { access, from: path };
         }
+        let lowercase = self.ignored_case.lowercase(path);
+        let lowercase = lowercase.as_deref();
+        if let Some(access) = lowercase.and_then(|path| self.ignored_case.access(path)) {
+            return Verdict { access, from: path };
+        }
         let (Some(directory), Some(name)) = (path.parent(), path.file_name()) else {
             return Verdict {
                 access: Access::Hidden,
@@ -151,9 +178,11 @@ impl Rules {
             };
         };
         let mut verdict = self.verdict(directory, is_real);
+        let lowercase_name = lowercase.and_then(Path::file_name);
         for pattern in &self.patterns {
             if !verdict.access.is_within(pattern.access)
-                && pattern.name.is_match(name)
+                && (pattern.name.is_match(name)
+                    || lowercase_name.is_some_and(|name| pattern.name.is_match(name)))
                 && self.reaches(pattern, directory)
                 && is_real(directory)
             {
@@ -168,7 +197,7 @@ impl Rules {
 
     /// A pattern that begins outside of the project does not reach into it.
     fn reaches(&self, pattern: &Pattern, directory: &Path) -> bool {
-        directory.starts_with(&pattern.base)
+        self.ignored_case.is_below(directory, &pattern.base)
             && (pattern.base.starts_with(&self.project) || !directory.starts_with(&self.project))
     }
 

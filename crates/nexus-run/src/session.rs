@@ -77,7 +77,7 @@ impl Rule {
     /// `InvalidArgument` for rules that cannot be read.
     pub fn all(places: &Places, here: &Path, flags: &[Self]) -> Result<Vec<Self>> {
         let project = places.project_of(here);
-        let rules = rules::load(places, project, &whole(places, here, flags))?.written();
+        let rules = rules::load(places, project, &whole(places, here, flags)?)?.written();
         Ok(rules
             .into_iter()
             .map(|rule| Self {
@@ -88,14 +88,19 @@ impl Rule {
     }
 }
 
-fn whole(places: &Places, directory: &Path, rules: &[Rule]) -> Vec<Rule> {
-    rules
-        .iter()
-        .map(|rule| Rule {
+/// The rules of flags, with absolute paths.
+fn whole(places: &Places, directory: &Path, rules: &[Rule]) -> Result<Vec<Rule>> {
+    let whole = |rule: &Rule| {
+        let path = match rule.path.to_str() {
+            Some(text) if nexus_text::is_unexpanded(text) => places.expand(text)?,
+            _ => rule.path.clone(),
+        };
+        Ok(Rule {
             access: rule.access,
-            path: places.whole(directory, &rule.path),
+            path: places.whole(directory, &path),
         })
-        .collect()
+    };
+    rules.iter().map(whole).collect()
 }
 
 impl Session {
@@ -209,7 +214,7 @@ impl Session {
         {
             return unfit("the run's folder is gone; put it back, or drop the run");
         }
-        let flags = whole(&run.places, here, &self.rules);
+        let flags = whole(&run.places, here, &self.rules)?;
         let rules = rules::load(
             &run.places,
             &project,

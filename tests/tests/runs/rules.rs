@@ -52,6 +52,23 @@ fn rules_that_cannot_hold_are_named() {
         same "$(nexus run list)" """#);
 }
 
+#[test]
+fn the_home_folder_and_variables_are_expanded_in_rules() {
+    Desk::with(HOME).sh(r#"mkdir -p .nexus $DESK/config/nexus 'routes/$id'; export OTHER=~/other; unset MISSING
+        printf '%s\n' 'hidden = ["$HOME/notes"]' '[[project]]' 'path = "${HOME}/project"' 'deny = ["$OTHER"]' > $DESK/config/nexus/run.toml
+        echo 'hidden = ["routes/$$id"]' > .nexus/run.toml
+        refused "No such file" nexus run -- cat ~/notes/top
+        refused "Permission denied" nexus run -- ls ~/other
+        same "$(nexus run -q -- ls routes)" ""
+        refused "No such file" nexus run --hidden '$HOME/project/docs' -- cat docs/a
+        echo 'hidden = ["$MISSING/x"]' > .nexus/run.toml
+        refused "variable MISSING" nexus run -- true; refused .nexus/run.toml nexus run -- true
+        echo 'hidden = ["**/[$NEXUS_API_KEY]"]' > .nexus/run.toml
+        refused "variable NEXUS_API_KEY" env NEXUS_API_KEY=sk-1 nexus run -- true
+        printf '[[project]]\nhidden = ["docs"]' > .nexus/run.toml
+        refused 'has no `path`' nexus run -- true"#);
+}
+
 /// Starts its arguments on a terminal; gives each question the next of the answers in `$ANSWERS`.
 const AT_A_TERMINAL: &str = r#"cat > $DESK/person.py <<'END'
 import os, pty, sys
@@ -88,6 +105,9 @@ fn an_answer_becomes_a_rule_for_its_subtree() {
         has "$(person '' nexus run -- sh -c "$all")" "questions: 0, status: 0"
         refused "Permission denied" nexus run -- ls ~/other
         mkdir ~/elsewhere; cd ~/elsewhere
-        has "$(person n nexus run -- cat ~/notes/top)" "questions: 1""#
+        has "$(person n nexus run -- cat ~/notes/top)" "questions: 1"
+        mkdir ~/'$odd'; cd ~/'$odd'
+        has "$(person a nexus run -- cat ~/notes/top)" "questions: 1"
+        has "$(person '' nexus run -- cat ~/notes/top)" "questions: 0, status: 0""#
     ));
 }

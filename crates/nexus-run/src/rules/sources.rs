@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 use nexus_kernel::{Error, Result};
 use serde::{Deserialize, Serialize};
 
+use super::mounts::MountTable;
+use super::windows::Windows;
 use super::{Access, Rule, Rules};
 use crate::failure::Context;
 use crate::paths::{Places, resolved};
@@ -23,28 +25,28 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 struct Table {
     #[serde(skip_serializing_if = "Option::is_none")]
-    path: Option<PathBuf>,
+    path: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    allow: Vec<PathBuf>,
+    allow: Vec<String>,
     #[serde(
         alias = "read_only",
         alias = "readonly",
         skip_serializing_if = "Vec::is_empty"
     )]
-    read_only: Vec<PathBuf>,
+    read_only: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    ask: Vec<PathBuf>,
+    ask: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    deny: Vec<PathBuf>,
+    deny: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    hidden: Vec<PathBuf>,
+    hidden: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     project: Vec<Table>,
 }
 
 impl Table {
-    /// Those that hold in a project, with whole paths.
-    fn rules(self, places: &Places, project: &Path) -> Vec<Rule> {
+    /// The rules that hold in a project, with absolute paths.
+    fn rules(self, places: &Places, project: &Path) -> Result<Vec<Rule>> {
         let lists = [
             (Access::Allow, self.allow),
             (Access::ReadOnly, self.read_only),
@@ -54,21 +56,20 @@ impl Table {
         ];
         let mut rules = Vec::new();
         for (access, paths) in lists {
-            rules.extend(paths.iter().map(|path| Rule {
-                access,
-                path: places.whole(project, path),
-            }));
-        }
-        for part in self.project {
-            if part
-                .path
-                .as_ref()
-                .is_some_and(|path| resolved(&places.whole(&places.home, path)) == project)
-            {
-                rules.extend(part.rules(places, project));
+            for path in paths {
+                let path = places.whole(project, &places.expand(&path)?);
+                rules.push(Rule { access, path });
             }
         }
-        rules
+        for part in self.project {
+            let path = part.path.as_ref().ok_or_else(|| {
+                Error::invalid("a [[project]] section has no `path`; add the project's folder")
+            })?;
+            if resolved(&places.whole(&places.home, &places.expand(path)?)) == project {
+                rules.extend(part.rules(places, project)?);
+            }
+        }
+        Ok(rules)
     }
 }
 
@@ -80,38 +81,59 @@ pub(crate) fn load(places: &Places, project: &Path, of_run: &[Rule]) -> Result<R
         rules.set(places.home.clone(), Access::Allow);
     }
     rules.set(project.to_owned(), Access::Allow);
-    let read = |file: &Path, usual: &str| -> Result<Vec<Rule>> {
-        let text = read_text(file)?;
-        Ok(parse(file, text.as_deref().unwrap_or(usual))?.rules(places, project))
-    };
     let defaults = places.config.join(DEFAULTS_FILE);
     // Where it cannot be written for people to change, the same list holds without a file.
     let _ = write_new(&defaults, DEFAULTS);
+    let mut of_user = Vec::new();
     for (file, usual) in [(defaults, DEFAULTS), (places.config.join(USER_FILE), "")] {
-        for rule in read(&file, usual)? {
+        for rule in read(&file, usual, places, project)? {
             rules
                 .add(&rule)
                 .map_err(|error| error.with("file", file.display()))?;
+            of_user.push(rule);
         }
     }
+    let mounts = MountTable::read()?;
+    let windows = Windows::find(&mounts);
+    // A flag that shows `~/.ssh` does not show the keys in Windows' homes too.
+    let secrets = windows.secrets(places, of_user.iter().chain(of_run));
+    let complete = |mut rules: Rules| -> Result<Rules> {
+        for secret in &secrets {
+            rules.add_implied(secret)?;
+        }
+        // No command sees the runs, the rules, or the keys that may lie beside them.
+        for own in [&places.runs, &places.config] {
+            rules.paths.retain(|path, _| !path.starts_with(own));
+            rules.set(own.clone(), Access::Hidden);
+        }
+        rules.hide_other_mounts(&mounts);
+        rules.ignore_case_on(windows.drives());
+        Ok(rules)
+    };
     let file = project.join(PROJECT_FILE);
-    let of_project = read(&file, "")?;
-    let in_file = |error: Error| error.with("file", file.display());
-    of_project
-        .iter()
-        .try_for_each(|rule| check_takes_away(&rules, rule))
-        .map_err(in_file)?;
-    of_project
-        .iter()
-        .try_for_each(|rule| rules.add(rule))
-        .map_err(in_file)?;
-    of_run.iter().try_for_each(|rule| rules.add(rule))?;
-    // No command sees the runs, the rules, or the keys that may lie beside them.
-    for own in [&places.runs, &places.config] {
-        rules.paths.retain(|path, _| !path.starts_with(own));
-        rules.set(own.clone(), Access::Hidden);
+    let of_project = read(&file, "", places, project)?;
+    if !of_project.is_empty() {
+        let without_project = complete(rules.clone())?;
+        for rule in &of_project {
+            check_takes_away(&without_project, rule)
+                .and_then(|()| rules.add(rule))
+                .map_err(|error| error.with("file", file.display()))?;
+        }
     }
-    Ok(rules)
+    of_run.iter().try_for_each(|rule| rules.add(rule))?;
+    complete(rules)
+}
+
+/// The rules of a file, or those of the text `usual` if the file does not exist.
+fn read(file: &Path, usual: &str, places: &Places, project: &Path) -> Result<Vec<Rule>> {
+    let table = parse(file, read_text(file)?.as_deref().unwrap_or(usual))?;
+    let rules = match table.path {
+        Some(_) => Err(Error::invalid(
+            "`path` belongs in a [[project]] section; add that line above it",
+        )),
+        None => table.rules(places, project),
+    };
+    rules.map_err(|error| error.with("file", file.display()))
 }
 
 /// Whoever can write in a project, as a command that was kept or a stranger's repository, must not
@@ -132,13 +154,18 @@ fn check_takes_away(rules: &Rules, rule: &Rule) -> Result<()> {
 /// Adds an answer to the user's own file, for every later run in the project.
 pub(crate) fn remember(places: &Places, project: &Path, rule: &Rule) -> Result<()> {
     let file = resolved(&places.config.join(USER_FILE));
+    let escaped = |path: &Path| {
+        let text = path.to_str().map(nexus_text::escape_path);
+        text.ok_or_else(|| io::Error::other("the path is not UTF-8"))
+            .could_not("remember the answer", &file)
+    };
     let mut part = Table {
-        path: Some(project.to_owned()),
+        path: Some(escaped(project)?),
         ..Table::default()
     };
     match rule.access {
-        Access::Allow => part.allow.push(rule.path.clone()),
-        _ => part.deny.push(rule.path.clone()),
+        Access::Allow => part.allow.push(escaped(&rule.path)?),
+        _ => part.deny.push(escaped(&rule.path)?),
     }
     let added = toml::to_string(&Table {
         project: vec![part],

@@ -17,7 +17,7 @@ use crate::paths::{AnyPath, resolved};
 use crate::rules::{Access, Rules};
 
 /// Programs and libraries come straight from their disk, unless a rule says something of them.
-const SYSTEM: [&str; 8] = [
+pub(crate) const SYSTEM: [&str; 8] = [
     "/usr",
     "/bin",
     "/sbin",
