@@ -75,9 +75,10 @@ def bad_parameters_are_named(folder):
         nx.rmdir("/", recursive=True)
 
 
-def unknown_parameters_are_ignored(folder):
+def unknown_parameters_are_refused_by_name(folder):
     nx.write(f"{folder}/a", b"one")
-    same(nx._call_rpc("read", {"path": f"{folder}/a", "colour": "red"}), b"one")
+    with raises(NexusError, "-32602", "colour"):
+        nx._call_rpc("read", {"path": f"{folder}/a", "colour": "red"})
 
 
 def without_a_key_nothing_is_answered():

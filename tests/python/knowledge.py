@@ -80,7 +80,8 @@ def skills_are_made_approved_and_passed_on():
     same(blocking.skills_info("pdf-two")["author"], "Ada")
     same(blocking.skills_search("document", limit=1)["count"], 1)
     approval = blocking.skills_submit_approval("pdf", "anybody")["approval_id"]
-    same(blocking.skills_approve(approval, "anybody")["reviewed_by"], "user:admin")
+    approved = blocking.skills_approve(approval, "anybody")
+    same((approved["reviewed_by"], approved["comments"]), ("user:admin", "(on behalf of user:anybody, unverified)"))
     same(blocking.skills_list_approvals(status="pending")["approvals"], [])
     blocking.skills_publish("pdf-two")
     same([skill["name"] for skill in blocking.skills_list(tier="tenant")["skills"]], ["pdf", "pdf-two"])

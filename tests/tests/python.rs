@@ -45,6 +45,12 @@ fn errors_arrive_as_the_exceptions_of_the_client() {
     passes("errors.py");
 }
 
+/// Every argument of every method of the client is honoured or refused by name.
+#[test]
+fn no_argument_of_the_client_is_ignored() {
+    passes("parameters.py");
+}
+
 #[test]
 fn keys_are_made_changed_and_revoked() {
     passes("keys.py");

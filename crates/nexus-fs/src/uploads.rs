@@ -54,6 +54,13 @@ pub struct Upload {
     turn: Turn,
 }
 
+/// What happens to the bytes of a body that ends with an error.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OnFailure {
+    Keep,
+    Discard,
+}
+
 /// As it is kept with the zone.
 #[derive(Serialize, Deserialize)]
 struct Kept {
@@ -234,13 +241,39 @@ impl Upload {
     ///
     /// Dropped, it goes on with what `body` still yields.
     pub async fn add(
-        mut self,
+        self,
         body: ByteStream,
         path: String,
         options: WriteOptions,
     ) -> Result<(Self, Option<Changed>)> {
+        self.spawn_add(body, path, options, OnFailure::Keep).await
+    }
+
+    /// Like [`add`](Self::add), but keeps nothing of `body` unless it ends without an error. Use it
+    /// for a body whose checksum is verified at its end.
+    ///
+    /// # Errors
+    ///
+    /// As [`add`](Self::add).
+    pub async fn add_atomically(
+        self,
+        body: ByteStream,
+        path: String,
+        options: WriteOptions,
+    ) -> Result<(Self, Option<Changed>)> {
+        self.spawn_add(body, path, options, OnFailure::Discard)
+            .await
+    }
+
+    async fn spawn_add(
+        mut self,
+        body: ByteStream,
+        path: String,
+        options: WriteOptions,
+        on_failure: OnFailure,
+    ) -> Result<(Self, Option<Changed>)> {
         let adding = tokio::spawn(async move {
-            let changed = self.take_in(body, &path, options).await?;
+            let changed = self.take_in(body, &path, options, on_failure).await?;
             Ok((self, changed))
         });
         adding.await.map_err(|why| {
@@ -255,6 +288,7 @@ impl Upload {
         mut body: ByteStream,
         path: &str,
         options: WriteOptions,
+        on_failure: OnFailure,
     ) -> Result<Option<Changed>> {
         if self.kept.written {
             return Err(Error::invalid("this upload is complete; begin another one"));
@@ -263,16 +297,29 @@ impl Upload {
             .foresee(path::normalize(path)?, &options)
             .await?;
         let mut part = self.unfinished_part().await?;
-        let ended = self.gather(&mut body, &mut part).await?;
+        let before = self.kept.received;
+        let ended = self.gather(&mut body, &mut part, on_failure).await?;
+        if ended.is_err() && on_failure == OnFailure::Discard {
+            // The offset was not recorded, so the next request overwrites the stored parts.
+            return ended.map(|()| None);
+        }
         if self.part_start() + part.len() as u64 == self.kept.size {
             return self.write(part.freeze(), path, options).await.map(Some);
         }
         self.store(part.freeze()).await?;
+        if self.kept.received > before {
+            self.keep_for(UPLOAD_AGE_MAX).await?;
+        }
         ended.map(|()| None)
     }
 
     /// Takes in what comes, and stores all parts but the last; answers how the body ended.
-    async fn gather(&mut self, body: &mut ByteStream, part: &mut BytesMut) -> Result<Result<()>> {
+    async fn gather(
+        &mut self,
+        body: &mut ByteStream,
+        part: &mut BytesMut,
+        on_failure: OnFailure,
+    ) -> Result<Result<()>> {
         loop {
             let piece = tokio::select! {
                 biased;
@@ -298,6 +345,9 @@ impl Upload {
             {
                 let full = part.split_to(PART_BYTES).freeze();
                 self.store(full).await?;
+                if on_failure == OnFailure::Keep {
+                    self.keep_for(UPLOAD_AGE_MAX).await?;
+                }
             }
         }
     }
@@ -318,13 +368,13 @@ impl Upload {
         Ok(BytesMut::from(&stored[..length.min(stored.len())]))
     }
 
+    /// Stores a part. The new offset lasts only once [`keep_for`](Self::keep_for) records it.
     async fn store(&mut self, part: Bytes) -> Result<()> {
         let start = self.part_start();
         let received = start + part.len() as u64;
         if received > self.kept.received {
             self.parts().put(start, part).await?;
             self.kept.received = received;
-            self.keep_for(UPLOAD_AGE_MAX).await?;
         }
         Ok(())
     }

@@ -16,7 +16,7 @@ use crate::auth::require_key;
 use crate::observe::observe;
 use crate::operations::TABLE;
 use crate::rest::Problem;
-use crate::{authzen, browsers, cross_origin, grpc, health, mcp, rest, rpc};
+use crate::{authzen, browsers, cross_origin, grpc, health, mcp, request_headers, rest, rpc};
 
 /// Everything the node serves.
 ///
@@ -41,6 +41,7 @@ pub(crate) fn routes(shared: Shared) -> Router {
         .merge(rest::links::router())
         .merge(rest::triggers::router())
         .merge(grpc::router(&shared, &TABLE))
+        .layer(middleware::from_fn(request_headers::check))
         .layer(middleware::from_fn_with_state(shared.clone(), require_key));
     let all = Router::new()
         .merge(keyed)

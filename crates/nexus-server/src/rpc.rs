@@ -1,17 +1,21 @@
 //! JSON-RPC, as clients of the Python Nexus speak it.
 
+use std::collections::BTreeMap;
+
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use http::header::{CONTENT_TYPE, ETAG};
+use http::header::{CONTENT_TYPE, ETAG, IF_NONE_MATCH};
+use http::request::Parts;
 use http::{HeaderValue, StatusCode};
 use nexus_service_api::Rights;
 use serde_json::json;
 
 use crate::app::Shared;
 use crate::door::ERROR_HEADER;
-use crate::rest::{Caller, Name, whole_body};
+use crate::once::Once;
+use crate::rest::{Caller, Name, refuse_conditions, refuse_query, whole_body};
 
 mod agents;
 mod bulk;
@@ -23,8 +27,10 @@ mod error;
 mod history;
 mod keys;
 mod learning;
+mod limited;
 mod memories;
 mod namespaces;
+mod parameters;
 mod relations;
 mod sandboxes;
 mod search;
@@ -34,6 +40,7 @@ mod table;
 mod tree;
 mod value;
 mod workspaces;
+mod zone;
 
 use call::Call;
 use error::RpcError;
@@ -57,11 +64,14 @@ pub(crate) fn operation(path: &str) -> &'static str {
 }
 
 async fn status() -> Json<serde_json::Value> {
+    let parameters = table::METHODS.iter();
+    let parameters = parameters.map(|method| (method.name, (method.parameters)()));
     Json(json!({
         "status": "running",
         "service": "nexus",
         "version": env!("CARGO_PKG_VERSION"),
         "methods": table::METHODS.iter().map(|method| method.name).collect::<Vec<_>>(),
+        "parameters": parameters.collect::<BTreeMap<_, _>>(),
     }))
 }
 
@@ -87,7 +97,8 @@ async fn handle(
     request: Request,
 ) -> Response {
     let (parts, body) = request.into_parts();
-    let headers = parts.headers.clone();
+    let (headers, once) = (parts.headers.clone(), Once::of(&parts.extensions));
+    let head = check_head(&parts, &method);
     let body = match whole_body(Request::from_parts(parts, body), &shared).await {
         Ok(body) => body,
         Err(error) => return refusal("null", &RpcError::from(error)),
@@ -96,16 +107,35 @@ async fn handle(
         Ok(request) => request,
         Err((id, error)) => return refusal(id, &error),
     };
-    let call = Call::new(shared, context, headers);
+    if let Err(error) = head {
+        return refusal(request.id, &error.into());
+    }
+    let mut call = Call::new(shared, context, headers);
+    if table::SINGLE_COMMITS.contains(&method.as_str()) {
+        let once = once.map(|once| once.asking(request.params.as_bytes()));
+        call.files = Once::apply(once, call.files);
+    }
     match dispatch(&call, &request).await {
         Ok(reply) => answer(request.id, reply),
         Err(error) => refusal(request.id, &error),
     }
 }
 
+/// Refuses parameters in the URL and conditions in headers. Only `read` heeds one, `If-None-Match`.
+fn check_head(parts: &Parts, method: &str) -> nexus_kernel::Result<()> {
+    refuse_query(&parts.uri)?;
+    if method != "read" || !parts.headers.contains_key(IF_NONE_MATCH) {
+        return refuse_conditions(&parts.headers);
+    }
+    let mut others = parts.headers.clone();
+    others.remove(IF_NONE_MATCH);
+    refuse_conditions(&others)
+}
+
 async fn dispatch(call: &Call, request: &envelope::Request<'_>) -> Result<Reply, RpcError> {
     let method =
         table::find(&request.method).ok_or_else(|| RpcError::no_method(&request.method))?;
+    parameters::check(call, method, request.params).await?;
     let result = (method.run)(call, request.params).await;
     result.map_err(|error| error.about(request.params))
 }

@@ -19,7 +19,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::conditions::{Verdict, last_modified, precondition, range_applies, verdict};
 use super::description::REVISION;
-use super::extract::{FilePath, Files, FilesOnce, Json, Query, whole_body};
+use super::extract::{FilePath, Files, FilesOnce, Json, Query, refuse_body, whole_body};
 use super::model::{Durability, Mode, Time, Written, at};
 use super::problem::{Answer, Problem};
 use super::range::{Wanted, wanted};
@@ -515,13 +515,16 @@ pub(super) async fn remove(
     FilesOnce(files): FilesOnce,
     FilePath(path): FilePath,
     Query(query): Query<RemoveQuery>,
-    headers: HeaderMap,
+    State(shared): State<Shared>,
+    request: Request,
 ) -> Answer<Response> {
+    let conditional = is_conditional(request.headers());
     let removed = async {
-        let options = query.options(&headers)?;
+        let options = query.options(request.headers())?;
+        refuse_body(request, &shared).await?;
         files.remove(&path, options).await
     };
-    Ok(changed(removed.await, is_conditional(&headers)))
+    Ok(changed(removed.await, conditional))
 }
 
 /// Attributes to change; what is left out stays.

@@ -1,5 +1,6 @@
 //! What handlers take out of a request, refusing what they cannot read with a typed error.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::body::{BodyDataStream, Bytes};
@@ -13,7 +14,7 @@ use nexus_kernel::{Error, Result};
 use nexus_service_api::Context;
 use percent_encoding::percent_decode_str;
 use serde::Serialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::conditions::refuse_conditions;
@@ -132,6 +133,31 @@ pub(crate) fn query<T: DeserializeOwned>(uri: &Uri) -> Result<T> {
     }
 }
 
+/// Refuses parameters in the URL of a route that reads none there.
+pub(crate) fn refuse_query(uri: &Uri) -> Result<()> {
+    match query::<Vec<(String, String)>>(uri)?.first() {
+        None => Ok(()),
+        Some((name, _)) => Err(Error::invalid(
+            "this route takes no parameters in its URL; see /api/v2/openapi.json for where they go",
+        )
+        .with("parameter", name.escape_debug())),
+    }
+}
+
+/// Refuses a body on a route that reads none. Some clients always send `{}` or `null`.
+pub(crate) async fn refuse_body(request: Request, shared: &Shared) -> Result<()> {
+    let body = whole_body(request, shared).await?;
+    let error = || Error::invalid("this route takes no body; put its parameters into the URL");
+    match serde_json::from_slice::<Option<BTreeMap<String, IgnoredAny>>>(&body) {
+        _ if body.trim_ascii().is_empty() => Ok(()),
+        Ok(fields) => match fields.unwrap_or_default().keys().next() {
+            None => Ok(()),
+            Some(name) => Err(error().with("parameter", name.escape_debug())),
+        },
+        Err(_) => Err(error()),
+    }
+}
+
 pub(crate) fn wrong_parameters(problem: &str) -> Error {
     Error::invalid("the parameters are not those that this address takes").with("problem", problem)
 }
@@ -160,6 +186,7 @@ impl<T: DeserializeOwned> FromRequest<Shared> for Json<T> {
 /// A body that is a JSON object.
 pub(crate) async fn json_object(request: Request, shared: &Shared) -> Result<Bytes> {
     refuse_conditions(request.headers())?;
+    refuse_query(request.uri())?;
     let bytes = whole_body(request, shared).await?;
     // The parser would take the values of an array for those of the names, in order.
     if !bytes.trim_ascii_start().starts_with(b"{") {

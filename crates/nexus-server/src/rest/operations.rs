@@ -13,8 +13,9 @@ use http::{HeaderValue, StatusCode};
 use nexus_api::{Asks, Verb};
 use nexus_kernel::{Error, Result};
 
+use super::conditions::refuse_conditions;
 use super::description::REVISION;
-use super::extract::{Caller, accepts, json_object, query, wrong_parameters};
+use super::extract::{Caller, accepts, json_object, query, refuse_body, wrong_parameters};
 use super::ndjson::{NDJSON, ndjson};
 use super::parameters::Parameters;
 use super::problem::Problem;
@@ -68,6 +69,10 @@ impl Place {
         let asked = match self.served.row.asks {
             Asks::Query => {
                 let given = query::<Vec<(String, String)>>(&parts.uri)?;
+                if self.served.row.verb != Verb::Get {
+                    refuse_conditions(&parts.headers)?;
+                }
+                refuse_body(Request::from_parts(parts, body), &shared).await?;
                 self.parameters.as_json(named.into_iter().chain(given))?
             }
             Asks::Body => {

@@ -4,7 +4,7 @@ use http::{HeaderMap, HeaderName};
 use nexus_kernel::{Error, Result};
 
 /// Where outside of the zone a content that is written comes from.
-const SOURCE: HeaderName = HeaderName::from_static("x-nexus-source");
+pub(super) const SOURCE: HeaderName = HeaderName::from_static("x-nexus-source");
 
 /// What a request says of where its content comes from.
 pub(super) fn source(headers: &HeaderMap) -> Result<Option<String>> {

@@ -1,6 +1,7 @@
 //! Uploads that go on after a cut: the protocol tus 1.0 (<https://tus.io/protocols/resumable-upload>),
-//! with its extensions for creation, expiration and termination.
+//! with its extensions for creation, checksums, expiration and termination.
 
+use axum::body::HttpBody;
 use axum::extract::Request;
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
@@ -14,29 +15,35 @@ use super::conditions::to_the_second;
 use super::content::{changed, state_headers};
 use super::extract::{Files, Name};
 use super::problem::{Answer, Problem};
+use crate::checksums::{ALGORITHMS, UPLOAD_CHECKSUM, Verification};
 use target::Target;
 
+mod headers;
 mod target;
 
-const VERSION: HeaderValue = HeaderValue::from_static("1.0.0");
-const TUS_RESUMABLE: HeaderName = HeaderName::from_static("tus-resumable");
+pub(crate) const VERSION: HeaderValue = HeaderValue::from_static("1.0.0");
+pub(crate) const TUS_RESUMABLE: HeaderName = HeaderName::from_static("tus-resumable");
 const TUS_VERSION: HeaderName = HeaderName::from_static("tus-version");
 const TUS_EXTENSION: HeaderName = HeaderName::from_static("tus-extension");
+const TUS_CHECKSUM_ALGORITHM: HeaderName = HeaderName::from_static("tus-checksum-algorithm");
 const TUS_MAX_SIZE: HeaderName = HeaderName::from_static("tus-max-size");
 const UPLOAD_OFFSET: HeaderName = HeaderName::from_static("upload-offset");
 const UPLOAD_LENGTH: HeaderName = HeaderName::from_static("upload-length");
 const UPLOAD_METADATA: HeaderName = HeaderName::from_static("upload-metadata");
 const UPLOAD_EXPIRES: HeaderName = HeaderName::from_static("upload-expires");
-const METHOD_OVERRIDE: HeaderName = HeaderName::from_static("x-http-method-override");
+pub(crate) const METHOD_OVERRIDE: HeaderName = HeaderName::from_static("x-http-method-override");
 
-const EXTENSIONS: &str = "creation,creation-with-upload,expiration,termination";
+const EXTENSIONS: &str = "creation,creation-with-upload,checksum,expiration,termination";
 const OFFSET_STREAM: &str = "application/offset+octet-stream";
 
 /// Lets requests pass that speak this version of the protocol, and says so in every answer.
 pub(super) async fn speaks_tus(request: Request, next: Next) -> Response {
     let spoken = request.headers().get(TUS_RESUMABLE) == Some(&VERSION);
     let mut response = if spoken || request.method() == Method::OPTIONS {
-        next.run(request).await
+        match headers::refuse_unsupported(&request) {
+            Ok(()) => next.run(request).await,
+            Err(error) => Problem(error).into_response(),
+        }
     } else {
         let error = Error::unsupported("send `Tus-Resumable: 1.0.0`, the version spoken here");
         let mut refused = Problem(error).with_status(StatusCode::PRECONDITION_FAILED);
@@ -50,12 +57,13 @@ pub(super) async fn speaks_tus(request: Request, next: Next) -> Response {
 /// Which version and extensions of tus are spoken.
 #[utoipa::path(
     options, path = "/api/v2/uploads", tag = "files",
-    responses((status = 204, description = "`Tus-Version`, `Tus-Extension` and `Tus-Max-Size`")),
+    responses((status = 204, description = "`Tus-Version`, `Tus-Extension`, `Tus-Checksum-Algorithm` and `Tus-Max-Size`")),
 )]
 pub(super) async fn options() -> Response {
     let headers = [
         (TUS_VERSION, VERSION),
         (TUS_EXTENSION, HeaderValue::from_static(EXTENSIONS)),
+        (TUS_CHECKSUM_ALGORITHM, HeaderValue::from_static(ALGORITHMS)),
         (TUS_MAX_SIZE, CONTENT_BYTES_MAX.into()),
     ];
     (StatusCode::NO_CONTENT, headers).into_response()
@@ -87,6 +95,16 @@ pub(super) async fn create(Files(files): Files, request: Request) -> Answer<Resp
     let about = about.unwrap_or_default().to_owned();
     let target = Target::parse(&about)?;
     let has_content = is_offset_stream(headers);
+    if !has_content && request.body().size_hint().lower() > 0 {
+        return Ok(wrong_type());
+    }
+    if !has_content && size > 0 && headers.contains_key(UPLOAD_CHECKSUM) {
+        let message = "a checksum covers the body of its own request; send it with each PATCH";
+        return Err(Error::invalid(message)
+            .with("header", UPLOAD_CHECKSUM)
+            .into());
+    }
+    headers::refuse_other_than(headers, &UPLOAD_OFFSET, "0")?;
     let begun = files.begin_upload(&target.path, &target.options, size, about);
     let upload = match begun.await {
         Ok(upload) => upload,
@@ -140,18 +158,20 @@ pub(super) async fn head(Files(files): Files, Name(id): Name) -> Answer<Response
 /// Go on with an upload.
 ///
 /// With its last byte the file is written in one commit, and the answer has the headers of one to a
-/// `PUT`. Of a body that breaks off, what has come is kept.
+/// `PUT`. Of a body that breaks off, what has come is kept, unless it has a checksum.
 #[utoipa::path(
     patch, path = "/api/v2/uploads/{id}", tag = "files",
     params(
         ("id" = u64, Path, description = "The upload"),
         ("tus-resumable" = String, Header, description = "`1.0.0`"),
         ("upload-offset" = u64, Header, description = "How much has come before"),
+        ("upload-checksum" = Option<String>, Header, description = "`sha1`, `sha256`, `sha512` or `md5`, a space, and the hash of this body in Base64"),
     ),
     request_body(content = [u8], content_type = "application/offset+octet-stream"),
     responses(
         (status = 204, description = "`Upload-Offset` is how much has come"),
         (status = 404, description = "There is none, or it has expired: begin another one", body = super::problem::Body),
+        (status = 460, description = "The body does not match `Upload-Checksum`, and was discarded", body = super::problem::Body),
         (status = 409, description = "Another `Upload-Offset` has come", body = super::problem::Body),
         (status = 412, description = "The condition does not hold, or another version of tus is spoken", body = super::problem::Body),
         (status = "default", body = super::problem::Body),
@@ -167,6 +187,9 @@ pub(super) async fn go_on(
     }
     let offset = number(request.headers(), &UPLOAD_OFFSET)?;
     let upload = find(&files, &id).await?;
+    let headers = request.headers();
+    headers::refuse_other_than(headers, &UPLOAD_LENGTH, &upload.size().to_string())?;
+    headers::refuse_other_than(headers, &UPLOAD_METADATA, upload.about())?;
     if offset != upload.received() {
         let error = Error::conflict("this is not what follows; ask with HEAD how much has come");
         let mut refused = Problem(error.with("upload_offset", upload.received())).into_response();
@@ -227,8 +250,13 @@ async fn find(files: &Session, id: &str) -> Result<Upload> {
 
 async fn add(upload: Upload, target: Target, request: Request) -> Response {
     let conditional = target.is_conditional();
-    let added = upload.add(incoming(request), target.path, target.options);
-    match added.await {
+    let has_checksum = request.extensions().get::<Verification>().is_some();
+    let (body, Target { path, options }) = (incoming(request), target);
+    let added = match has_checksum {
+        true => upload.add_atomically(body, path, options).await,
+        false => upload.add(body, path, options).await,
+    };
+    match added {
         Ok((upload, written)) => progress(&upload, written.as_ref()),
         Err(error) => {
             // That another request goes on is nothing that the client has asked for.

@@ -3,12 +3,12 @@
 use nexus_api::{Agent, Delegate, RegisterAgent, Rights, ask};
 use nexus_kernel::Kind;
 use serde::Deserialize;
-use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
 use super::Reply;
 use super::call::{Call, Outcome};
 use super::keys::in_days;
+use super::parameters::NoParameters;
 use super::value::iso8601;
 
 /// How long the key lasts that an agent is registered with; no longer than its user's.
@@ -55,7 +55,7 @@ pub(super) async fn register(call: &Call, ask: Register) -> Outcome {
     Reply::of(&reply)
 }
 
-pub(super) async fn list(call: &Call, _: IgnoredAny) -> Outcome {
+pub(super) async fn list(call: &Call, _: NoParameters) -> Outcome {
     let agents = call
         .shared
         .services

@@ -6,13 +6,11 @@ use nexus_kernel::Error;
 use nexus_knowledge::{Asker, Knowledge};
 use nexus_service_api::Context;
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 
 use super::Reply;
 use super::error::RpcError;
 use crate::app::Shared;
 use crate::door::expected_etag;
-use crate::wrong_json::in_words;
 
 /// What a method answers.
 pub(super) type Outcome = Result<Reply, RpcError>;
@@ -44,6 +42,12 @@ impl Call {
         self.shared.asker(&self.files)
     }
 
+    /// Whether `name` is the caller, as `ada` or as `user:ada`.
+    pub(super) fn is_caller(&self, name: &str) -> bool {
+        let caller = &self.context.principal;
+        name == caller.id || name == caller.actor()
+    }
+
     /// What the parameters of a write ask of the file. `force` overrides the rest.
     pub(super) async fn precondition(
         &self,
@@ -54,6 +58,11 @@ impl Call {
     ) -> Result<Precondition, Error> {
         if force {
             return Ok(Precondition::None);
+        }
+        if create_only && if_match.is_some() {
+            return Err(Error::invalid(
+                "`if_match` and `if_none_match` contradict each other; send one",
+            ));
         }
         Ok(match self.if_match(path, if_match).await? {
             Some(etag) => Precondition::Etag(etag),
@@ -133,11 +142,6 @@ impl Reply {
     pub(super) fn with_etag(self, etag: Option<nexus_fs::Etag>) -> Self {
         Self { etag, ..self }
     }
-}
-
-/// The parameters, typed. What is null counts as absent.
-pub(super) fn parse<P: DeserializeOwned>(params: &str) -> Result<P, RpcError> {
-    serde_json::from_str(params).map_err(|error| RpcError::bad_params(in_words(&error)))
 }
 
 /// These clients are told `null` or `false` of what is not there.

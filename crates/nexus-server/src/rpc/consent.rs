@@ -9,41 +9,34 @@ use serde_json::{Map, json};
 
 use super::Reply;
 use super::call::{Call, Outcome};
-use super::relations::{check_zone, end, holders};
+use super::relations::{end, holders, object};
 
 const CONSENT: &str = "consent";
 const FINDER: &str = "finder";
 const EVERYONE: &str = "*";
 
 #[derive(Deserialize)]
-pub(super) struct Consent {
+pub(super) struct Grant {
+    #[serde(deserialize_with = "object")]
     from_subject: Entity,
     to_subject: Entity,
     expires_at: Option<String>,
-    #[serde(alias = "zone_id")]
-    tenant_id: Option<String>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Revoke {
+    #[serde(deserialize_with = "object")]
+    from_subject: Entity,
+    to_subject: Entity,
 }
 
 #[derive(Deserialize)]
 pub(super) struct Public {
+    #[serde(deserialize_with = "object")]
     resource: Entity,
-    #[serde(alias = "zone_id")]
-    tenant_id: Option<String>,
 }
 
-impl From<Public> for Consent {
-    fn from(ask: Public) -> Self {
-        Self {
-            from_subject: ask.resource,
-            to_subject: Entity::new(EVERYONE, EVERYONE),
-            expires_at: None,
-            tenant_id: ask.tenant_id,
-        }
-    }
-}
-
-pub(super) async fn grant(call: &Call, ask: Consent) -> Outcome {
-    check_zone(call, ask.tenant_id)?;
+pub(super) async fn grant(call: &Call, ask: Grant) -> Outcome {
     let (object, end) = (consent_of(&ask.from_subject)?, end(ask.expires_at)?);
     let (shares, who) = (call.shared.services.shares()?, &call.context);
     if !is_defined(call).await? {
@@ -54,7 +47,7 @@ pub(super) async fn grant(call: &Call, ask: Consent) -> Outcome {
     Reply::of(&shares.relate(who, tuple, end).await?.0)
 }
 
-pub(super) async fn revoke(call: &Call, ask: Consent) -> Outcome {
+pub(super) async fn revoke(call: &Call, ask: Revoke) -> Outcome {
     let (object, mut any) = (consent_of(&ask.from_subject)?, false);
     if is_defined(call).await? {
         let shares = call.shared.services.shares()?;
@@ -66,16 +59,26 @@ pub(super) async fn revoke(call: &Call, ask: Consent) -> Outcome {
 }
 
 pub(super) async fn make_public(call: &Call, ask: Public) -> Outcome {
-    grant(call, ask.into()).await
+    let to_everyone = Grant {
+        from_subject: ask.resource,
+        to_subject: Entity::new(EVERYONE, EVERYONE),
+        expires_at: None,
+    };
+    grant(call, to_everyone).await
 }
 
 pub(super) async fn make_private(call: &Call, ask: Public) -> Outcome {
-    revoke(call, ask.into()).await
+    let from_everyone = Revoke {
+        from_subject: ask.resource,
+        to_subject: Entity::new(EVERYONE, EVERYONE),
+    };
+    revoke(call, from_everyone).await
 }
 
 #[derive(Deserialize)]
 pub(super) struct Expand {
     permission: String,
+    #[serde(deserialize_with = "object")]
     object: Entity,
     respect_consent: Option<bool>,
     requester: Option<Entity>,

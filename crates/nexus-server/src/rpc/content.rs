@@ -234,42 +234,25 @@ pub(super) struct EditFile {
     preview: Option<bool>,
 }
 
-/// One edit, in either of the forms that clients send.
+/// One edit: an object, or a list of its fields.
 #[derive(Deserialize)]
-#[serde(
-    untagged,
-    expecting = "an edit is [old, new], or an object with old_str and new_str"
-)]
-enum AskedEdit {
-    Pair(String, String),
-    Named {
-        old_str: String,
-        new_str: String,
-        hint_line: Option<u64>,
-        allow_multiple: Option<bool>,
-    },
+#[serde(expecting = "an edit as [old, new], or as an object with old_str and new_str")]
+struct AskedEdit {
+    old_str: String,
+    new_str: String,
+    #[serde(default)]
+    hint_line: Option<u64>,
+    #[serde(default)]
+    allow_multiple: Option<bool>,
 }
 
 impl From<AskedEdit> for Edit {
     fn from(edit: AskedEdit) -> Self {
-        match edit {
-            AskedEdit::Pair(old, new) => Self {
-                old,
-                new,
-                hint_line: None,
-                all: false,
-            },
-            AskedEdit::Named {
-                old_str,
-                new_str,
-                hint_line,
-                allow_multiple,
-            } => Self {
-                old: old_str,
-                new: new_str,
-                hint_line,
-                all: allow_multiple.unwrap_or(false),
-            },
+        Self {
+            old: edit.old_str,
+            new: edit.new_str,
+            hint_line: edit.hint_line,
+            all: edit.allow_multiple.unwrap_or(false),
         }
     }
 }

@@ -17,6 +17,7 @@ pub(super) struct Request<'a> {
 }
 
 #[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
 struct Raw<'a> {
     #[serde(borrow)]
     jsonrpc: Option<&'a RawValue>,
@@ -71,7 +72,9 @@ pub(super) fn open<'a>(body: &'a [u8], method: &str) -> Result<Request<'a>, (&'a
 }
 
 fn unreadable(error: &serde_json::Error) -> RpcError {
-    if error.is_data() {
+    if error.to_string().starts_with("unknown field") {
+        RpcError::invalid_request(format!("{NOT_ONE_CALL}: {error}"))
+    } else if error.is_data() {
         RpcError::invalid_request(NOT_ONE_CALL)
     } else {
         RpcError::parse(format!("the body is not JSON: {error}"))

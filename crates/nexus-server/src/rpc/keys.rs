@@ -8,19 +8,16 @@ use serde_json::{Value, json};
 use super::Reply;
 use super::call::{Call, Outcome};
 use super::value::TypedTime;
+use super::zone;
 
 const NANOS_OF_DAY: f64 = 86_400e9;
 /// Keys read at a time.
 const PAGE: usize = 1_000;
 
-/// Names that are not known are refused: one may be meant to restrict the key.
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
 pub(super) struct Create {
     name: String,
     user_id: Option<String>,
-    zone_id: Option<String>,
-    tenant_id: Option<String>,
     is_admin: Option<bool>,
     rights: Option<String>,
     prefix: Option<String>,
@@ -30,13 +27,16 @@ pub(super) struct Create {
 }
 
 pub(super) async fn create(call: &Call, ask: Create) -> Outcome {
+    let kind = principal_kind(ask.subject_type.as_deref().unwrap_or("user"))?;
+    if let (Some(user), Some(subject)) = (&ask.user_id, &ask.subject_id) {
+        check_user(call, user, kind, subject)?;
+    }
     let id = ask.subject_id.or(ask.user_id);
-    let zone = asked_zone(call, ask.zone_id.or(ask.tenant_id));
     let new = NewKey {
         name: ask.name,
-        kind: principal_kind(ask.subject_type.as_deref().unwrap_or("user"))?,
+        kind,
         id: id.ok_or_else(|| Error::invalid("say whose key it is, as user_id or subject_id"))?,
-        zone: zone.unwrap_or_else(|| call.context.principal.zone.clone()),
+        zone: call.context.principal.zone.clone(),
         rights: match named_rights(ask.rights.as_deref(), ask.is_admin)? {
             Some(rights) => rights,
             None if ask.is_admin.unwrap_or(false) => Rights::Admin,
@@ -56,12 +56,22 @@ pub(super) async fn create(call: &Call, ask: Create) -> Outcome {
     Reply::of(&reply)
 }
 
-/// The zone a call names. A client whose user named none sends `default`: its own.
-pub(super) fn asked_zone(call: &Call, zone: Option<String>) -> Option<String> {
-    const UNNAMED: &str = "default";
-    match zone {
-        Some(zone) if zone == UNNAMED => Some(call.context.principal.zone.clone()),
-        zone => zone,
+/// Clients always send `user_id`. Beside `subject_id` it has to be the same user, or the owner of
+/// that agent if the agent is registered.
+fn check_user(call: &Call, user: &str, kind: PrincipalKind, subject: &str) -> Result<()> {
+    let owner = match kind {
+        PrincipalKind::Agent => {
+            let people = call.shared.services.people.as_ref();
+            let agent = people.and_then(|people| people.agent(&call.context.principal, subject));
+            agent.map(|agent| agent.owner)
+        }
+        _ => Some(subject.to_owned()),
+    };
+    match owner {
+        Some(owner) if owner != user => Err(Error::invalid(
+            "`user_id` is neither the user in `subject_id` nor the owner of that agent; correct one of them",
+        )),
+        _ => Ok(()),
     }
 }
 
@@ -120,7 +130,6 @@ impl List {
     fn shows(&self, key: &KeyInfo, now: Timestamp) -> bool {
         let expired = key.expires.is_some_and(|expires| expires <= now);
         self.user_id.as_ref().is_none_or(|id| *id == key.id)
-            && self.zone_id.as_ref().is_none_or(|zone| *zone == key.zone)
             && self
                 .is_admin
                 .is_none_or(|is_admin| is_admin == (key.rights == Rights::Admin))
@@ -129,8 +138,19 @@ impl List {
     }
 }
 
-pub(super) async fn list(call: &Call, mut ask: List) -> Outcome {
-    ask.zone_id = asked_zone(call, ask.zone_id.or(ask.tenant_id.take()));
+pub(super) async fn list(call: &Call, ask: List) -> Outcome {
+    // As a filter, a zone that the caller cannot enter matches no key.
+    let mut is_elsewhere = false;
+    for (parameter, named) in zone::PARAMETERS
+        .into_iter()
+        .zip([&ask.zone_id, &ask.tenant_id])
+    {
+        let Some(named) = named else { continue };
+        if zone::can_enter(call, named).await {
+            zone::check(call, parameter, named).await?;
+        }
+        is_elsewhere |= !zone::is_current(call, named).await;
+    }
     let now = call.shared.app.clock.now();
     let mut keys = Vec::new();
     let mut cursor: Option<String> = None;
@@ -144,7 +164,7 @@ pub(super) async fn list(call: &Call, mut ask: List) -> Outcome {
         keys.extend(
             page.keys
                 .iter()
-                .filter(|key| ask.shows(key, now))
+                .filter(|key| !is_elsewhere && ask.shows(key, now))
                 .map(described),
         );
         call.check_entries(keys.len())?;
@@ -180,9 +200,7 @@ pub(super) async fn revoke(call: &Call, ask: OfKey) -> Outcome {
     Reply::of(&reply)
 }
 
-/// Names that are not known are refused: one may be meant to restrict the key.
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
 pub(super) struct Update {
     key_id: String,
     name: Option<String>,

@@ -33,50 +33,11 @@ pub(super) async fn start(call: &Call, ask: Start) -> Outcome {
     )
 }
 
-/// Each method has its own words for the same few things.
-#[derive(Deserialize)]
-pub(super) struct Event {
-    trajectory_id: String,
-    #[serde(alias = "step_type", alias = "status", alias = "feedback_type")]
-    label: Option<String>,
-    #[serde(
-        alias = "description",
-        alias = "error_message",
-        alias = "message",
-        alias = "reason"
-    )]
-    text: Option<String>,
-    #[serde(alias = "success_score")]
-    score: Option<f64>,
-    result: Option<Value>,
-    source: Option<String>,
-    metrics: Option<Value>,
-    priority: Option<u32>,
-}
-
-async fn add(call: &Call, ask: Event, kind: Happened) -> Outcome {
-    let data = match kind {
-        Happened::Feedback => Some(json!({"source": ask.source, "metrics": ask.metrics})),
-        Happened::Relearn => Some(json!({"priority": ask.priority})),
-        _ => ask.result,
-    };
-    let event = TrajectoryEvent {
-        kind,
-        label: ask.label,
-        text: ask.text,
-        score: ask.score,
-        data,
-        ..TrajectoryEvent::default()
-    };
+async fn add(call: &Call, id: String, event: TrajectoryEvent) -> Outcome {
+    let kind = event.kind;
     let added = call
         .knowledge()?
-        .add_to_trajectory(
-            &call.files,
-            ask!(AddToTrajectory {
-                id: ask.trajectory_id,
-                event
-            }),
-        )
+        .add_to_trajectory(&call.files, ask!(AddToTrajectory { id, event }))
         .await?;
     let feedback = added
         .events
@@ -90,26 +51,90 @@ fn feedback_id(trajectory: &str, event: &TrajectoryEvent) -> String {
     format!("{trajectory}/{}", event.time.unwrap_or_default().0)
 }
 
-pub(super) async fn step(call: &Call, ask: Event) -> Outcome {
-    add(call, ask, Happened::Step).await
+#[derive(Deserialize)]
+pub(super) struct Step {
+    trajectory_id: String,
+    step_type: Option<String>,
+    description: Option<String>,
+    result: Option<Value>,
 }
 
-pub(super) async fn complete(call: &Call, ask: Event) -> Outcome {
-    add(call, ask, Happened::End).await
+pub(super) async fn step(call: &Call, ask: Step) -> Outcome {
+    let event = TrajectoryEvent {
+        kind: Happened::Step,
+        label: ask.step_type,
+        text: ask.description,
+        data: ask.result,
+        ..TrajectoryEvent::default()
+    };
+    add(call, ask.trajectory_id, event).await
 }
 
-pub(super) async fn add_feedback(call: &Call, ask: Event) -> Outcome {
-    add(call, ask, Happened::Feedback).await
+#[derive(Deserialize)]
+pub(super) struct Complete {
+    trajectory_id: String,
+    status: Option<String>,
+    error_message: Option<String>,
+    #[serde(alias = "score")]
+    success_score: Option<f64>,
+    #[serde(alias = "metrics")]
+    result: Option<Value>,
 }
 
-pub(super) async fn mark(call: &Call, ask: Event) -> Outcome {
-    add(call, ask, Happened::Relearn).await
+pub(super) async fn complete(call: &Call, ask: Complete) -> Outcome {
+    let event = TrajectoryEvent {
+        kind: Happened::End,
+        label: ask.status,
+        text: ask.error_message,
+        score: ask.success_score,
+        data: ask.result,
+        ..TrajectoryEvent::default()
+    };
+    add(call, ask.trajectory_id, event).await
+}
+
+#[derive(Deserialize)]
+pub(super) struct Feedback {
+    trajectory_id: String,
+    feedback_type: Option<String>,
+    message: Option<String>,
+    score: Option<f64>,
+    source: Option<String>,
+    metrics: Option<Value>,
+}
+
+pub(super) async fn add_feedback(call: &Call, ask: Feedback) -> Outcome {
+    let event = TrajectoryEvent {
+        kind: Happened::Feedback,
+        label: ask.feedback_type,
+        text: ask.message,
+        score: ask.score,
+        data: Some(json!({"source": ask.source, "metrics": ask.metrics})),
+        ..TrajectoryEvent::default()
+    };
+    add(call, ask.trajectory_id, event).await
+}
+
+#[derive(Deserialize)]
+pub(super) struct Mark {
+    trajectory_id: String,
+    reason: Option<String>,
+    priority: Option<u32>,
+}
+
+pub(super) async fn mark(call: &Call, ask: Mark) -> Outcome {
+    let event = TrajectoryEvent {
+        kind: Happened::Relearn,
+        text: ask.reason,
+        data: Some(json!({"priority": ask.priority})),
+        ..TrajectoryEvent::default()
+    };
+    add(call, ask.trajectory_id, event).await
 }
 
 #[derive(Deserialize)]
 pub(super) struct Named {
     trajectory_id: String,
-    strategy: Option<String>,
 }
 
 async fn feedback_on(call: &Call, id: &str) -> Result<(Vec<TrajectoryEvent>, Option<f64>), Error> {
@@ -132,8 +157,14 @@ pub(super) async fn feedback(call: &Call, ask: Named) -> Outcome {
     Reply::of(&all.collect::<Vec<_>>())
 }
 
+#[derive(Deserialize)]
+pub(super) struct Score {
+    trajectory_id: String,
+    strategy: Option<String>,
+}
+
 /// `weighted` counts the n-th feedback n times.
-pub(super) async fn score(call: &Call, ask: Named) -> Outcome {
+pub(super) async fn score(call: &Call, ask: Score) -> Outcome {
     let (events, latest) = feedback_on(call, &ask.trajectory_id).await?;
     let mean = |weight: fn(u32) -> f64| {
         let scores = (1..)
@@ -159,8 +190,6 @@ pub(super) struct Query {
     status: Option<String>,
     task_type: Option<String>,
     limit: Option<usize>,
-    since: Option<String>,
-    min_trajectories: Option<usize>,
 }
 
 async fn chosen(call: &Call, ask: Query, needs_relearning: bool) -> Result<Vec<Trajectory>, Error> {
@@ -220,8 +249,17 @@ pub(super) async fn relearn(call: &Call, ask: Query) -> Outcome {
     Reply::of(&json!({"results": results}))
 }
 
+#[derive(Deserialize)]
+pub(super) struct Reflect {
+    agent_id: Option<String>,
+    status: Option<String>,
+    task_type: Option<String>,
+    since: Option<String>,
+    min_trajectories: Option<usize>,
+}
+
 /// On those that have ended and were not reflected on, if they are enough.
-pub(super) async fn reflect(call: &Call, ask: Query) -> Outcome {
+pub(super) async fn reflect(call: &Call, ask: Reflect) -> Outcome {
     call.knowledge()?.language_model()?;
     let since = ask.since.as_ref().map(|since| {
         ["", "Z", "T00:00:00Z"]
@@ -234,15 +272,13 @@ pub(super) async fn reflect(call: &Call, ask: Query) -> Outcome {
         })
         .transpose()?;
     let least = ask.min_trajectories.unwrap_or(10);
-    let mut all = chosen(
-        call,
-        Query {
-            limit: Some(1_000),
-            ..ask
-        },
-        false,
-    )
-    .await?;
+    let query = Query {
+        agent_id: ask.agent_id,
+        status: ask.status,
+        task_type: ask.task_type,
+        limit: Some(1_000),
+    };
+    let mut all = chosen(call, query, false).await?;
     let has = |one: &Trajectory, kind| {
         one.events
             .iter()
@@ -261,9 +297,25 @@ pub(super) async fn reflect(call: &Call, ask: Query) -> Outcome {
 pub(super) struct Book {
     #[serde(alias = "playbook_name", alias = "playbook_id")]
     name: Option<String>,
-    description: Option<String>,
-    reflection_memory_ids: Option<Vec<String>>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Books {
     limit: Option<usize>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct NewBook {
+    #[serde(alias = "playbook_name", alias = "playbook_id")]
+    name: Option<String>,
+    description: Option<String>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Curate {
+    #[serde(alias = "playbook_name", alias = "playbook_id")]
+    name: Option<String>,
+    reflection_memory_ids: Option<Vec<String>>,
 }
 
 fn described(book: &Playbook) -> Value {
@@ -279,7 +331,7 @@ pub(super) async fn playbook(call: &Call, ask: Book) -> Outcome {
     )
 }
 
-async fn all_playbooks(call: &Call, ask: Book) -> Result<Vec<Value>, Error> {
+async fn all_playbooks(call: &Call, ask: Books) -> Result<Vec<Value>, Error> {
     Ok(playbooks::list(&call.files)
         .await?
         .playbooks
@@ -289,15 +341,15 @@ async fn all_playbooks(call: &Call, ask: Book) -> Result<Vec<Value>, Error> {
         .collect())
 }
 
-pub(super) async fn query_playbooks(call: &Call, ask: Book) -> Outcome {
+pub(super) async fn query_playbooks(call: &Call, ask: Books) -> Outcome {
     Reply::of(&json!({"playbooks": all_playbooks(call, ask).await?}))
 }
 
-pub(super) async fn list_playbooks(call: &Call, ask: Book) -> Outcome {
+pub(super) async fn list_playbooks(call: &Call, ask: Books) -> Outcome {
     Reply::of(&all_playbooks(call, ask).await?)
 }
 
-pub(super) async fn create_playbook(call: &Call, ask: Book) -> Outcome {
+pub(super) async fn create_playbook(call: &Call, ask: NewBook) -> Outcome {
     let new = ask!(UpdatePlaybook {
         name: ask.name.unwrap_or_else(|| DEFAULT.into()),
         description: ask.description
@@ -306,7 +358,7 @@ pub(super) async fn create_playbook(call: &Call, ask: Book) -> Outcome {
 }
 
 /// Each memory becomes an entry, unless one says the same.
-pub(super) async fn curate(call: &Call, ask: Book) -> Outcome {
+pub(super) async fn curate(call: &Call, ask: Curate) -> Outcome {
     let (name, mut deltas) = (ask.name.unwrap_or_else(|| DEFAULT.into()), Vec::new());
     for id in ask.reflection_memory_ids.unwrap_or_default() {
         let text = Some(call.knowledge()?.memory(&call.files, &id).await?.text);

@@ -7,11 +7,11 @@ use nexus_api::{
 use nexus_kernel::{Error, Kind};
 use nexus_knowledge::Knowledge;
 use serde::Deserialize;
-use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
 use super::Reply;
 use super::call::{Call, Outcome, if_found};
+use super::parameters::NoParameters;
 use super::search::{Mode, mode};
 use super::value::iso8601;
 
@@ -100,6 +100,9 @@ pub(super) async fn store(call: &Call, ask: Store) -> Outcome {
         )),
         (None, key) => key,
     };
+    if ask.state == Some(State::All) {
+        return Err(Error::invalid("the `state` of a new memory is active or inactive").into());
+    }
     let (scope, pending, tags) = (
         scope(ask.scope.as_deref())?,
         ask.state == Some(State::Inactive),
@@ -119,7 +122,7 @@ pub(super) async fn store(call: &Call, ask: Store) -> Outcome {
     )
 }
 
-#[derive(Deserialize)]
+#[derive(Default, PartialEq, Deserialize)]
 pub(super) struct Query {
     query: Option<String>,
     scope: Option<String>,
@@ -131,15 +134,27 @@ pub(super) struct Query {
     search_mode: Option<Mode>,
 }
 
+impl Query {
+    fn check(&self) -> Result<(), Error> {
+        match (&self.namespace, &self.namespace_prefix) {
+            (Some(_), Some(_)) => Err(Error::invalid(
+                "`namespace` and `namespace_prefix` exclude each other; send one",
+            )),
+            _ => Ok(()),
+        }
+    }
+}
+
 /// Without any parameter it is the older method of this name.
 pub(super) async fn list(call: &Call, ask: Query) -> Outcome {
-    match ask.limit.is_none() && ask.state.is_none() && ask.scope.is_none() {
-        true => registered(call, IgnoredAny).await,
+    match ask == Query::default() {
+        true => registered(call, NoParameters {}).await,
         false => query(call, ask).await,
     }
 }
 
 pub(super) async fn query(call: &Call, ask: Query) -> Outcome {
+    ask.check()?;
     let (asker, scope, limit) = (
         call.asker(),
         scope(ask.scope.as_deref())?,
@@ -209,6 +224,10 @@ pub(super) struct Retrieve {
 }
 
 pub(super) async fn retrieve(call: &Call, ask: Retrieve) -> Outcome {
+    if ask.path.is_some() && (ask.namespace.is_some() || ask.path_key.is_some()) {
+        let message = "`path` is the whole name; leave `namespace` and `path_key` out";
+        return Err(Error::invalid(message).into());
+    }
     let name = ask.path.unwrap_or_else(|| {
         [ask.namespace, ask.path_key]
             .into_iter()
@@ -312,7 +331,11 @@ pub(super) struct Directory {
     path: String,
     name: Option<String>,
     description: Option<String>,
-    ttl: Option<Value>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct OfDirectory {
+    path: String,
 }
 
 async fn directory(call: &Call, path: &str) -> Result<Option<MemoryDirectory>, Error> {
@@ -327,12 +350,6 @@ async fn directory(call: &Call, path: &str) -> Result<Option<MemoryDirectory>, E
 }
 
 pub(super) async fn register(call: &Call, ask: Directory) -> Outcome {
-    if ask.ttl.is_some() {
-        return Err(Error::unsupported(
-            "a directory of memories has no time to live; give one to each memory",
-        )
-        .into());
-    }
     let new = ask!(RegisterMemories {
         path: ask.path.clone(),
         name: ask.name,
@@ -344,7 +361,7 @@ pub(super) async fn register(call: &Call, ask: Directory) -> Outcome {
     Reply::of(&directory(call, &ask.path).await?)
 }
 
-pub(super) async fn unregister(call: &Call, ask: Directory) -> Outcome {
+pub(super) async fn unregister(call: &Call, ask: OfDirectory) -> Outcome {
     Reply::of(
         &if_found(
             call.knowledge()?
@@ -355,7 +372,7 @@ pub(super) async fn unregister(call: &Call, ask: Directory) -> Outcome {
     )
 }
 
-pub(super) async fn registered(call: &Call, _: IgnoredAny) -> Outcome {
+pub(super) async fn registered(call: &Call, _: NoParameters) -> Outcome {
     Reply::of(
         &call
             .knowledge()?
@@ -365,6 +382,6 @@ pub(super) async fn registered(call: &Call, _: IgnoredAny) -> Outcome {
     )
 }
 
-pub(super) async fn info(call: &Call, ask: Directory) -> Outcome {
+pub(super) async fn info(call: &Call, ask: OfDirectory) -> Outcome {
     Reply::of(&directory(call, &ask.path).await?)
 }

@@ -6,6 +6,7 @@ use serde::Deserialize;
 
 use super::Reply;
 use super::call::{Call, Outcome};
+use super::parameters::NoParameters;
 
 #[derive(Deserialize)]
 pub(super) struct Register {
@@ -40,10 +41,7 @@ pub(super) async fn delete(call: &Call, ask: Named) -> Outcome {
     Reply::of(&removed.await.map_err(as_invalid)?)
 }
 
-#[derive(Deserialize)]
-pub(super) struct All {}
-
-pub(super) async fn list(call: &Call, All {}: All) -> Outcome {
+pub(super) async fn list(call: &Call, _: NoParameters) -> Outcome {
     let shares = call.shared.services.shares()?;
     Reply::of(&shares.namespaces(&call.context).await?)
 }

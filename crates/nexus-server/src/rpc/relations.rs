@@ -2,15 +2,17 @@
 
 use nexus_api::time::parse_rfc3339;
 use nexus_api::{LookUpRelations, Verdict, ask};
-use nexus_kernel::{Error, Result, Timestamp};
+use nexus_fs::At;
+use nexus_kernel::{Error, Result, Revision, Timestamp};
 use nexus_services::sharing::Entity;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer};
+use serde_json::json;
 
 use super::Reply;
 use super::call::{Call, Outcome};
-use super::keys::asked_zone;
 use super::value::iso8601;
+use super::zone;
 
 const CHECKS_MAX: usize = 1_000;
 
@@ -18,21 +20,12 @@ const CHECKS_MAX: usize = 1_000;
 pub(super) struct Create {
     subject: Entity,
     relation: String,
+    #[serde(deserialize_with = "object")]
     object: Entity,
     expires_at: Option<String>,
-    #[serde(alias = "zone_id")]
-    tenant_id: Option<String>,
-    column_config: Option<Value>,
 }
 
 pub(super) async fn create(call: &Call, ask: Create) -> Outcome {
-    check_zone(call, ask.tenant_id)?;
-    if ask.column_config.is_some() {
-        return Err(Error::unsupported(
-            "a file is shared whole; put the columns into a file of their own",
-        )
-        .into());
-    }
     let tuple = (&ask.subject, ours(&ask.object, &ask.relation), &ask.object);
     let (id, revision) = call
         .shared
@@ -71,18 +64,35 @@ pub(super) async fn delete(call: &Call, ask: Delete) -> Outcome {
     )
 }
 
-/// In a batch also a list of its first three fields.
 #[derive(Deserialize)]
 pub(super) struct Check {
     subject: Entity,
     permission: String,
+    #[serde(deserialize_with = "object")]
     object: Entity,
-    #[serde(default, alias = "zone_id")]
-    tenant_id: Option<String>,
+    min_revision: Option<u64>,
+}
+
+/// Refuses to answer from a state older than the revision that the caller names.
+async fn reach(call: &Call, min_revision: Option<u64>) -> Result<()> {
+    let Some(least) = min_revision else {
+        return Ok(());
+    };
+    let at = At::AtLeast(Revision(least));
+    let reached = call.files.revision_at(&at).await;
+    reached
+        .map(drop)
+        .map_err(|error| error.with("min_revision", least))
 }
 
 async fn verdict(call: &Call, ask: Check) -> Result<Verdict> {
-    check_zone(call, ask.tenant_id)?;
+    reach(call, ask.min_revision).await?;
+    let relation = ask.subject.relation.as_deref();
+    if ask.object.kind == "file" && relation.is_some_and(|relation| relation != "member") {
+        return Err(Error::invalid(
+            "files are shared with users, agents and the members of groups; leave the relation out of `subject`",
+        ));
+    }
     let question = (
         &ask.subject,
         ours(&ask.object, &ask.permission),
@@ -101,7 +111,19 @@ pub(super) async fn check(call: &Call, ask: Check) -> Outcome {
 
 #[derive(Deserialize)]
 pub(super) struct Checks {
-    checks: Vec<Check>,
+    checks: Vec<BatchedCheck>,
+    min_revision: Option<u64>,
+}
+
+/// An object, or a list of its first fields.
+#[derive(Deserialize)]
+struct BatchedCheck {
+    subject: Entity,
+    permission: String,
+    #[serde(deserialize_with = "object")]
+    object: Entity,
+    #[serde(default, alias = "zone_id")]
+    tenant_id: Option<String>,
 }
 
 pub(super) async fn check_batch(call: &Call, ask: Checks) -> Outcome {
@@ -110,9 +132,19 @@ pub(super) async fn check_batch(call: &Call, ask: Checks) -> Outcome {
             .with("most", CHECKS_MAX)
             .into());
     }
+    reach(call, ask.min_revision).await?;
     let mut answers = Vec::new();
     for check in ask.checks {
         tokio::task::coop::consume_budget().await;
+        if let Some(named) = &check.tenant_id {
+            zone::check(call, "zone_id", named).await?;
+        }
+        let check = Check {
+            subject: check.subject,
+            permission: check.permission,
+            object: check.object,
+            min_revision: None,
+        };
         answers.push(verdict(call, check).await?.allowed);
     }
     Reply::of(&answers)
@@ -133,6 +165,7 @@ pub(super) async fn explain(call: &Call, ask: Check) -> Outcome {
 #[derive(Deserialize)]
 pub(super) struct Expand {
     permission: String,
+    #[serde(deserialize_with = "object")]
     object: Entity,
 }
 
@@ -193,6 +226,7 @@ async fn search(
 pub(super) struct ListTuples {
     subject: Option<Entity>,
     relation: Option<String>,
+    #[serde(default, deserialize_with = "optional_object")]
     object: Option<Entity>,
 }
 
@@ -201,6 +235,9 @@ pub(super) async fn list_tuples(call: &Call, ask: ListTuples) -> Outcome {
     let mut found = shares
         .relationships(&call.context, ask.subject.as_ref(), ask.object.as_ref())
         .await?;
+    if let Some(relation) = ask.subject.and_then(|subject| subject.relation) {
+        found.retain(|one| one.subject.relation.as_ref() == Some(&relation));
+    }
     found.retain(|one| {
         ask.relation
             .as_ref()
@@ -247,11 +284,23 @@ pub(super) fn end(text: Option<String>) -> Result<Option<Timestamp>> {
     text.map(read).transpose()
 }
 
-pub(super) fn check_zone(call: &Call, named: Option<String>) -> Result<()> {
-    match asked_zone(call, named) {
-        Some(zone) if zone != call.context.principal.zone => Err(Error::unsupported(
-            "relationships stay within the zone of the key; share with other zones by a link",
+/// Reads an object. Unlike a subject, it has no relation.
+pub(super) fn object<'de, D: Deserializer<'de>>(from: D) -> Result<Entity, D::Error> {
+    without_relation::<D>(Entity::deserialize(from)?)
+}
+
+pub(super) fn optional_object<'de, D: Deserializer<'de>>(
+    from: D,
+) -> Result<Option<Entity>, D::Error> {
+    let entity = Option::<Entity>::deserialize(from)?;
+    entity.map(without_relation::<D>).transpose()
+}
+
+fn without_relation<'de, D: Deserializer<'de>>(entity: Entity) -> Result<Entity, D::Error> {
+    match entity.relation {
+        None => Ok(entity),
+        Some(_) => Err(D::Error::custom(
+            "an object is a type and an id; only a subject has a `relation`",
         )),
-        _ => Ok(()),
     }
 }

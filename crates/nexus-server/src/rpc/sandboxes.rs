@@ -64,9 +64,16 @@ pub(super) async fn create(call: &Call, ask: Create) -> Outcome {
 }
 
 pub(super) async fn get_or_create(call: &Call, ask: Create) -> Outcome {
+    let names_directory = ask.template_id.is_some();
     let (sandboxes, new) = (offered(call)?, ask.checked(call)?);
     let own = sandboxes.of(&call.context.principal);
     match own.iter().find(|sandbox| sandbox.asked.name == new.name) {
+        Some(sandbox) if names_directory && sandbox.asked.directory != new.directory => {
+            let message = "the sandbox of this name has another `template_id`; stop it, or choose another name";
+            Err(Error::invalid(message)
+                .with("sandbox_id", &sandbox.id)
+                .into())
+        }
         Some(sandbox) => {
             sandbox.touch(call.shared.app.clock.now());
             Reply::of(&described(call, sandbox))
@@ -87,16 +94,10 @@ pub(super) struct Run {
     language: String,
     code: String,
     timeout: Option<f64>,
-    nexus_api_key: Option<IgnoredAny>,
 }
 
 impl Run {
     fn checked(self) -> Result<Code> {
-        if self.nexus_api_key.is_some() {
-            return Err(Error::unsupported(
-                "no key is handed to the code; leave nexus_api_key out, the files are in its working directory",
-            ));
-        }
         let interpreter: &[&str] = match &*self.language {
             "python" => &["python3", "-u", "-"],
             "javascript" | "js" => &["node", "-"],
@@ -167,7 +168,6 @@ pub(super) async fn stop(call: &Call, ask: Named) -> Outcome {
 #[derive(Deserialize)]
 pub(super) struct List {
     user_id: Option<String>,
-    tenant_id: Option<String>,
     agent_id: Option<String>,
     status: Option<String>,
 }
@@ -175,7 +175,6 @@ pub(super) struct List {
 pub(super) async fn list(call: &Call, ask: List) -> Outcome {
     let wanted = [
         ("user_id", ask.user_id),
-        ("tenant_id", ask.tenant_id),
         ("agent_id", ask.agent_id),
         ("status", ask.status),
     ];

@@ -3,17 +3,17 @@
 use nexus_api::{GetSearchStatus, SearchMode, SearchPassages, SearchStatus, ask};
 use nexus_kernel::Error;
 use serde::Deserialize;
-use serde::de::IgnoredAny;
-use serde_json::{Map, Value, json};
+use serde_json::json;
 
 use super::Reply;
 use super::call::{Call, Outcome};
+use super::parameters::NoParameters;
 
 /// Shorter than these clients wait for an answer.
 const INDEXED_WITHIN_MS: u64 = 25_000;
 
 /// `semantic` is what these clients ask for unless told, so it is whatever the node does best.
-#[derive(Clone, Copy, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Mode {
     Keyword,
@@ -28,19 +28,7 @@ pub(super) fn mode(given: Option<Mode>) -> SearchMode {
     }
 }
 
-#[derive(Deserialize)]
-pub(super) struct Initialize {
-    embedding_provider: Option<String>,
-    embedding_model: Option<String>,
-}
-
-pub(super) async fn initialize(call: &Call, ask: Initialize) -> Outcome {
-    if ask.embedding_provider.or(ask.embedding_model).is_some() {
-        return Err(Error::unsupported(
-            "the node chooses the model, by its setting `search.embedder`; name none here",
-        )
-        .into());
-    }
+pub(super) async fn initialize(call: &Call, _: NoParameters) -> Outcome {
     status(call, None, 0).await?;
     Reply::of(&())
 }
@@ -50,14 +38,10 @@ pub(super) struct Search {
     query: String,
     path: Option<String>,
     limit: Option<usize>,
-    filters: Option<Map<String, Value>>,
     search_mode: Option<Mode>,
 }
 
 pub(super) async fn search(call: &Call, ask: Search) -> Outcome {
-    if ask.filters.is_some_and(|filters| !filters.is_empty()) {
-        return Err(Error::unsupported("search takes no filters; name a narrower path").into());
-    }
     let ask = ask!(SearchPassages {
         query: ask.query,
         path: ask.path,
@@ -85,7 +69,7 @@ pub(super) async fn index(call: &Call, ask: Index) -> Outcome {
     Reply::of(&json!({ path: status.passages }))
 }
 
-pub(super) async fn stats(call: &Call, _: IgnoredAny) -> Outcome {
+pub(super) async fn stats(call: &Call, _: NoParameters) -> Outcome {
     let status = status(call, None, 1_000).await?;
     Reply::of(
         &json!({"indexed_files": status.files, "total_chunks": status.passages, "waiting_files": status.waiting, "embedding_model": status.model}),

@@ -6,25 +6,30 @@ use serde_json::json;
 
 use super::Reply;
 use super::call::{Call, Outcome};
-use super::relations::{check_zone, end, ours};
+use super::relations::{end, object, optional_object, ours};
 use super::value::iso8601;
+use super::zone;
 
 const USER: &str = "user";
 
 #[derive(Deserialize)]
 pub(super) struct Share {
+    #[serde(deserialize_with = "object")]
     resource: Entity,
     user_id: String,
     relation: Option<String>,
-    #[serde(alias = "zone_id")]
-    tenant_id: Option<String>,
     #[serde(alias = "user_zone_id")]
     user_tenant_id: Option<String>,
     expires_at: Option<String>,
 }
 
 pub(super) async fn share(call: &Call, ask: Share) -> Outcome {
-    check_zone(call, ask.tenant_id).and(check_zone(call, ask.user_tenant_id))?;
+    if let Some(named) = &ask.user_tenant_id
+        && !zone::is_current(call, named).await
+    {
+        let message = "`user_tenant_id` names another zone; share with other zones by a link";
+        return Err(nexus_kernel::Error::unsupported(message).into());
+    }
     let relation = ours(&ask.resource, ask.relation.as_deref().unwrap_or("viewer"));
     let tuple = (&Entity::new(USER, &ask.user_id), relation, &ask.resource);
     let (id, _) = call
@@ -36,7 +41,14 @@ pub(super) async fn share(call: &Call, ask: Share) -> Outcome {
     Reply::of(&id)
 }
 
-pub(super) async fn revoke(call: &Call, ask: Share) -> Outcome {
+#[derive(Deserialize)]
+pub(super) struct Revoke {
+    #[serde(deserialize_with = "object")]
+    resource: Entity,
+    user_id: String,
+}
+
+pub(super) async fn revoke(call: &Call, ask: Revoke) -> Outcome {
     let mut any = false;
     for share in shares(call, Some(ask.user_id), Some(ask.resource)).await? {
         any |= call
@@ -52,6 +64,7 @@ pub(super) async fn revoke(call: &Call, ask: Share) -> Outcome {
 #[derive(Deserialize)]
 pub(super) struct List {
     user_id: Option<String>,
+    #[serde(default, deserialize_with = "optional_object")]
     resource: Option<Entity>,
     limit: Option<usize>,
     offset: Option<usize>,

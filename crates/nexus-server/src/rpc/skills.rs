@@ -1,4 +1,4 @@
-//! Skills. Who submits and who reviews is told by the key, whatever a parameter says.
+//! Skills. The key says who submits and who reviews; another name in a parameter is noted in the comment.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -140,12 +140,7 @@ pub(super) async fn list(call: &Call, ask: List) -> Outcome {
 pub(super) struct Named {
     #[serde(alias = "source_name")]
     skill_name: String,
-    target_name: Option<String>,
-    #[serde(alias = "target_tier")]
     tier: Option<Tier>,
-    source_tier: Option<Tier>,
-    comments: Option<String>,
-    include_dependencies: Option<bool>,
 }
 
 pub(super) async fn info(call: &Call, ask: Named) -> Outcome {
@@ -153,14 +148,24 @@ pub(super) async fn info(call: &Call, ask: Named) -> Outcome {
         &skills::get(
             &call.files,
             ask!(GetSkill {
-                name: ask.skill_name
+                name: ask.skill_name,
+                tier: tier(ask.tier)
             }),
         )
         .await?,
     ))
 }
 
-pub(super) async fn fork(call: &Call, ask: Named) -> Outcome {
+#[derive(Deserialize)]
+pub(super) struct Fork {
+    #[serde(alias = "source_name")]
+    skill_name: String,
+    target_name: Option<String>,
+    #[serde(alias = "target_tier")]
+    tier: Option<Tier>,
+}
+
+pub(super) async fn fork(call: &Call, ask: Fork) -> Outcome {
     let copy = ask!(InstallSkill {
         name: ask.skill_name,
         rename: ask.target_name,
@@ -169,8 +174,17 @@ pub(super) async fn fork(call: &Call, ask: Named) -> Outcome {
     first(&skills::install(&call.files, copy).await?)
 }
 
+#[derive(Deserialize)]
+pub(super) struct Publish {
+    #[serde(alias = "source_name")]
+    skill_name: String,
+    source_tier: Option<Tier>,
+    #[serde(alias = "target_tier")]
+    tier: Option<Tier>,
+}
+
 /// At once, as only an administrator may; others submit it.
-pub(super) async fn publish(call: &Call, ask: Named) -> Outcome {
+pub(super) async fn publish(call: &Call, ask: Publish) -> Outcome {
     let name = skills::get(
         &call.files,
         ask!(GetSkill {
@@ -193,7 +207,13 @@ pub(super) async fn publish(call: &Call, ask: Named) -> Outcome {
     )
 }
 
-pub(super) async fn export(call: &Call, ask: Named) -> Outcome {
+#[derive(Deserialize)]
+pub(super) struct Export {
+    skill_name: String,
+    include_dependencies: Option<bool>,
+}
+
+pub(super) async fn export(call: &Call, ask: Export) -> Outcome {
     let wanted = ask!(ExportSkill {
         name: ask.skill_name.clone(),
         dependencies: ask.include_dependencies == Some(true)
@@ -211,13 +231,33 @@ fn approval(proposal: &SkillProposal) -> Value {
     })
 }
 
-pub(super) async fn submit(call: &Call, ask: Named) -> Outcome {
+/// The comment, followed by the name that the caller gave if it is not the caller's own. Clients
+/// require such a name, and a program with one key passes that of its user.
+fn with_name(call: &Call, comment: Option<String>, name: Option<String>) -> Option<String> {
+    let Some(name) = name.filter(|name| !call.is_caller(name)) else {
+        return comment;
+    };
+    let note = format!("(on behalf of {name}, unverified)");
+    Some(match comment {
+        Some(comment) => format!("{comment} {note}"),
+        None => note,
+    })
+}
+
+#[derive(Deserialize)]
+pub(super) struct Submit {
+    skill_name: String,
+    submitted_by: Option<String>,
+    comments: Option<String>,
+}
+
+pub(super) async fn submit(call: &Call, ask: Submit) -> Outcome {
     Reply::of(&approval(
         &skills::publish(
             &call.asker(),
             ask!(PublishSkill {
                 name: ask.skill_name,
-                comment: ask.comments
+                comment: with_name(call, ask.comments, ask.submitted_by)
             }),
         )
         .await?,
@@ -227,16 +267,22 @@ pub(super) async fn submit(call: &Call, ask: Named) -> Outcome {
 #[derive(Deserialize)]
 pub(super) struct Review {
     approval_id: String,
+    reviewed_by: Option<String>,
+    reviewer_type: Option<String>,
     comments: Option<String>,
 }
 
 async fn decide(call: &Call, ask: Review, approve: bool) -> Outcome {
+    let reviewer = match (ask.reviewed_by, ask.reviewer_type) {
+        (Some(name), Some(kind)) if !name.contains(':') => Some(format!("{kind}:{name}")),
+        (name, _) => name,
+    };
     Reply::of(&approval(
         &skills::decide(
             &call.asker(),
             ask!(DecideSkill {
                 id: ask.approval_id,
-                reason: ask.comments,
+                reason: with_name(call, ask.comments, reviewer),
                 approve
             }),
         )
@@ -309,7 +355,17 @@ pub(super) async fn import(call: &Call, ask: Import) -> Outcome {
     )
 }
 
-pub(super) async fn validate(call: &Call, ask: Import) -> Outcome {
+#[derive(Deserialize)]
+pub(super) struct Validate {
+    zip_data: String,
+}
+
+pub(super) async fn validate(call: &Call, ask: Validate) -> Outcome {
+    let ask = Import {
+        zip_data: ask.zip_data,
+        tier: None,
+        allow_overwrite: None,
+    };
     let (all, refusal) = unpacked(call, ask, true).await.map_or_else(
         |error| (Vec::new(), Some(error.to_string())),
         |all| (all, None),

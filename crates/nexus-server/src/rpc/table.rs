@@ -2,7 +2,8 @@
 
 use futures::future::BoxFuture;
 
-use super::call::{Call, Outcome, parse};
+use super::call::{Call, Outcome};
+use super::parameters::{fields_of, parse};
 use super::{
     agents, bulk, consent, content, history, keys, learning, memories, namespaces, relations,
     search, shares, skills, tree, workspaces,
@@ -11,9 +12,25 @@ use super::{
 /// A method.
 pub(super) struct Method {
     pub(super) name: &'static str,
+    /// The names of the parameters that it reads; none if it refuses every call.
+    pub(super) parameters: fn() -> Option<&'static [&'static str]>,
     /// Runs it with its parameters, a JSON object.
     pub(super) run: for<'a> fn(&'a Call, &'a str) -> BoxFuture<'a, Outcome>,
 }
+
+/// The methods that change files in one commit, and so honour `Idempotency-Key`.
+pub(super) const SINGLE_COMMITS: [&str; 10] = [
+    "append",
+    "copy",
+    "delete",
+    "edit",
+    "mkdir",
+    "rename",
+    "rmdir",
+    "write",
+    "write_batch",
+    "write_stream",
+];
 
 pub(super) fn find(name: &str) -> Option<&'static Method> {
     let index = METHODS.binary_search_by(|method| method.name.cmp(name));
@@ -26,6 +43,7 @@ macro_rules! methods {
         pub(super) const METHODS: &[Method] = &[$(
             Method {
                 name: stringify!($name),
+                parameters: || fields_of($handler),
                 run: |call, params| Box::pin(async move { $handler(call, parse(params)?).await }),
             },
         )*];

@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 
 use super::Reply;
 use super::call::{Call, Outcome};
+use super::parameters::NoParameters;
 use super::value::{Point, TypedBytes, TypedTime, iso8601};
 
 #[derive(Deserialize)]
@@ -412,11 +413,8 @@ fn line(found: GrepMatch) -> Value {
     line
 }
 
-#[derive(Deserialize)]
-pub(super) struct Nothing {}
-
 /// The directories at the top.
-pub(super) async fn namespaces(call: &Call, Nothing {}: Nothing) -> Outcome {
+pub(super) async fn namespaces(call: &Call, _: NoParameters) -> Outcome {
     let options = ListOptions {
         limit: ListOptions::LIMIT_MAX,
         ..ListOptions::default()

@@ -76,12 +76,12 @@ impl Content {
     /// The bytes; a text is UTF-8 unless the call says that it is base64.
     pub(super) fn decode(self, encoding: Option<&str>) -> Result<Bytes, RpcError> {
         match (self, encoding) {
-            (Self::Bytes(bytes), _) => Ok(bytes),
+            (Self::Bytes(bytes), None | Some("utf-8" | "utf8" | "base64")) => Ok(bytes),
             (Self::Text(text), None | Some("utf-8" | "utf8")) => Ok(text.into()),
             (Self::Text(text), Some("base64")) => {
                 crate::base64::decode(&text).map_err(RpcError::bad_params)
             }
-            (Self::Text(_), Some(_)) => Err(RpcError::bad_params(
+            (_, Some(_)) => Err(RpcError::bad_params(
                 "an encoding is \"base64\" or \"utf-8\"",
             )),
         }
@@ -117,7 +117,7 @@ impl<'de> Visitor<'de> for ContentVisitor {
             match &*key {
                 "__type__" => is_bytes = map.next_value::<Cow<'_, str>>()? == "bytes",
                 "data" => data = Some(map.next_value::<Cow<'_, str>>()?),
-                _ => drop(map.next_value::<serde::de::IgnoredAny>()?),
+                other => return Err(A::Error::unknown_field(other, &["__type__", "data"])),
             }
         }
         match data {

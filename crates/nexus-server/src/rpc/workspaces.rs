@@ -14,6 +14,7 @@ use serde_json::{Map, Value, json};
 use super::Reply;
 use super::call::{Call, Outcome};
 use super::error::RpcError;
+use super::parameters::NoParameters;
 use super::value::TypedTime;
 
 /// Longest a registration holds, beyond which the filesystem refuses it anyway.
@@ -35,12 +36,15 @@ pub(super) struct Register {
 /// `{"__type__": "timedelta", "seconds": 1.5}`.
 #[derive(Deserialize)]
 struct TimeDelta {
+    #[serde(rename = "__type__")]
+    kind: Option<String>,
     seconds: f64,
 }
 
 impl TimeDelta {
     fn length(&self) -> Result<Duration, RpcError> {
-        if (0.0..TTL_SECONDS_MAX).contains(&self.seconds) {
+        let is_delta = self.kind.as_deref().is_none_or(|kind| kind == "timedelta");
+        if is_delta && (0.0..TTL_SECONDS_MAX).contains(&self.seconds) {
             return Ok(Duration::from_secs_f64(self.seconds));
         }
         Err(RpcError::bad_params("a ttl is a length of time"))
@@ -93,10 +97,7 @@ pub(super) async fn info(call: &Call, ask: Of) -> Outcome {
     Reply::of(&registered.as_ref().map(workspace))
 }
 
-#[derive(Deserialize)]
-pub(super) struct List {}
-
-pub(super) async fn list(call: &Call, List {}: List) -> Outcome {
+pub(super) async fn list(call: &Call, _: NoParameters) -> Outcome {
     let (mut all, mut cursor) = (Vec::new(), None);
     loop {
         let page = call.files.workspaces(PAGE, cursor.as_deref()).await?;

@@ -77,11 +77,11 @@ async fn calls_that_are_not_well_formed_get_json_rpcs_codes_and_http_200() {
 }
 
 #[tokio::test]
-async fn parameters_that_are_null_or_unknown_do_not_matter() {
+async fn parameters_that_are_null_count_as_absent() {
     let server = Server::start().await;
     let params = json!({
         "path": "/a", "content": "x", "if_match": null, "if_none_match": null, "force": null,
-        "metadata": null, "search_mode": "auto",
+        "metadata": null, "search_mode": null,
     });
     assert_eq!(server.rpc_ok("write", params).await["version"], 1);
 }

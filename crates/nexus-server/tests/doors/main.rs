@@ -18,6 +18,7 @@ mod mcp;
 mod messages;
 mod observing;
 mod on_behalf_of;
+mod parameters;
 mod parts;
 mod points;
 mod rates;

@@ -4,6 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::{Request, StatusCode};
 use nexus_service_api::{PrincipalKind, Rights};
+use sha2::{Digest, Sha256};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -56,6 +57,21 @@ impl<'a> Tus<'a> {
         self.server.send(add, content.to_vec()).await
     }
 
+    async fn add_with(
+        &self,
+        upload: &str,
+        offset: usize,
+        content: &[u8],
+        (name, value): (&str, &str),
+    ) -> Answer {
+        let add = self
+            .request("PATCH", upload)
+            .header("content-type", "application/offset+octet-stream")
+            .header("upload-offset", offset)
+            .header(name, value);
+        self.server.send(add, content.to_vec()).await
+    }
+
     async fn head(&self, upload: &str) -> Answer {
         self.server.send(self.request("HEAD", upload), "").await
     }
@@ -82,6 +98,11 @@ impl<'a> Tus<'a> {
         assert_eq!(&answer, b"HTTP/1.1 100 Continue\r\n\r\n");
         connection
     }
+}
+
+/// `Upload-Checksum` for a body.
+fn checksum(body: &[u8]) -> String {
+    format!("sha256 {}", STANDARD.encode(Sha256::digest(body)))
 }
 
 fn content(length: usize) -> Vec<u8> {
@@ -387,4 +408,104 @@ async fn uploads_of_one_key_are_bounded() {
     }
     let more = other.begin(1, &[("path", "/b")]).await;
     assert_eq!(more.status, StatusCode::PAYLOAD_TOO_LARGE);
+}
+
+/// A body that does not match its checksum leaves no trace, whether it is the last one or not, and
+/// also if it fills whole parts.
+#[tokio::test]
+async fn a_body_with_a_wrong_checksum_is_discarded() {
+    let server = Server::start().await;
+    let (tus, content) = (Tus::new(&server), content(9 * MIB));
+    let upload = tus.begun(content.len(), "/big").await;
+    for range in [0..7, 7..8 * MIB, 8 * MIB..9 * MIB] {
+        let (offset, body) = (range.start, &content[range.clone()]);
+        let sum = checksum(body);
+        let header = ("upload-checksum", sum.as_str());
+        let damaged = vec![b'x'; body.len()];
+        let refused = tus.add_with(&upload, offset, &damaged, header).await;
+        assert_eq!(refused.status.as_u16(), 460, "{refused:?}");
+        assert_eq!(refused.header("tus-resumable"), "1.0.0");
+        assert_eq!(tus.offset(&upload).await, offset);
+        let file = server.get("/api/v2/files/big").await;
+        assert_eq!(file.status, StatusCode::NOT_FOUND);
+        let added = tus.add_with(&upload, offset, body, header).await;
+        assert_eq!(added.status, StatusCode::NO_CONTENT, "{added:?}");
+        assert_eq!(tus.offset(&upload).await, range.end);
+    }
+    assert!(server.get("/api/v2/files/big").await.body == content);
+}
+
+#[tokio::test]
+async fn a_body_with_a_checksum_that_is_cut_off_is_discarded() {
+    let server = Server::start().await;
+    let tus = Tus::new(&server);
+    let upload = tus.begun(10, "/a").await;
+    let head = format!(
+        "PATCH {upload} HTTP/1.1\r\nhost: x\r\nauthorization: Bearer {}\r\ntus-resumable: 1.0.0\r\n\
+         content-type: application/offset+octet-stream\r\nupload-offset: 0\r\n\
+         upload-checksum: {}\r\ncontent-length: 10\r\n\r\n01234",
+        tus.key,
+        checksum(b"0123456789")
+    );
+    let address = server.url.strip_prefix("http://").unwrap();
+    let mut connection = TcpStream::connect(address).await.unwrap();
+    connection.write_all(head.as_bytes()).await.unwrap();
+    connection.shutdown().await.unwrap();
+    let _ = connection.read_to_end(&mut Vec::new()).await;
+    assert_eq!(tus.offset(&upload).await, 0);
+}
+
+#[tokio::test]
+async fn the_checksum_extension_is_announced_with_the_algorithm_that_tus_requires() {
+    let server = Server::start().await;
+    let tus = Tus::new(&server);
+    let options = server
+        .send(tus.request("OPTIONS", "/api/v2/uploads"), "")
+        .await;
+    assert!(options.header("tus-extension").contains("checksum"));
+    assert!(options.header("tus-checksum-algorithm").contains("sha1"));
+    for (body, status) in [("hello w0rld", 460), ("hello world", 201)] {
+        let create = tus
+            .request("POST", "/api/v2/uploads")
+            .header("upload-length", 11)
+            .header("upload-metadata", format!("path {}", STANDARD.encode("/a")))
+            .header("content-type", "application/offset+octet-stream")
+            .header("upload-checksum", "sha1 Kq5sNclPz7QV2+lfQIuc6R7oRu0=");
+        assert_eq!(server.send(create, body).await.status.as_u16(), status);
+    }
+    assert_eq!(server.get("/api/v2/files/a").await.body, "hello world");
+}
+
+#[tokio::test]
+async fn a_header_that_an_upload_would_not_honour_is_refused_by_name() {
+    let server = Server::start().await;
+    let tus = Tus::new(&server);
+    let upload = tus.begun(2, "/a").await;
+    for header in [
+        ("upload-checksum", "crc32 AAAAAA=="),
+        ("upload-checksum", "sha1 AAAA"),
+        ("upload-checksum", "sha1"),
+        ("upload-concat", "partial"),
+        ("upload-defer-length", "1"),
+        ("upload-length", "3"),
+        ("upload-metadata", "path L2I="),
+        ("if-match", "*"),
+        ("if-none-match", "*"),
+        ("x-http-method-override", "DELETE"),
+        ("content-encoding", "gzip"),
+    ] {
+        let refused = tus.add_with(&upload, 0, b"ab", header).await;
+        assert_eq!(refused.status, StatusCode::BAD_REQUEST, "{header:?}");
+        assert_eq!(refused.json()["error"]["context"]["header"], header.0);
+        assert_eq!(refused.header("tus-resumable"), "1.0.0");
+    }
+    assert_eq!(tus.offset(&upload).await, 0);
+    let twice = tus.begin(1, &[("path", "/a"), ("path", "/b")]).await;
+    assert_eq!(twice.status, StatusCode::BAD_REQUEST);
+    let untyped = tus
+        .request("POST", "/api/v2/uploads")
+        .header("upload-length", 2)
+        .header("upload-metadata", "path L2I=");
+    let refused = server.send(untyped, "ab").await;
+    assert_eq!(refused.status, StatusCode::UNSUPPORTED_MEDIA_TYPE);
 }

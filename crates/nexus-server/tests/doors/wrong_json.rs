@@ -97,6 +97,11 @@ async fn no_refusal_of_a_call_speaks_of_types_of_the_program() {
         for name in names {
             for value in values() {
                 let mut params = json!({ "path": "/a", "content": "x" });
+                // Or the method would refuse these, and not look at the value.
+                let own = status["parameters"][method].as_array();
+                let is_own = |name: &str| own.is_some_and(|own| own.contains(&json!(name)));
+                let given = params.as_object_mut().unwrap();
+                given.retain(|name, _| is_own(name));
                 params[name] = value;
                 let answer = server.rpc(method, params.clone()).await;
                 let said = answer["error"]["message"].as_str().unwrap_or_default();

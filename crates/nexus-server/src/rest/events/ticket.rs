@@ -2,14 +2,15 @@
 
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use http::HeaderMap;
 use http::header::CACHE_CONTROL;
+use http::{HeaderMap, Uri};
 use nexus_api::ROOT_ZONE;
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::app::Shared;
 use crate::credential::{bearer, session};
+use crate::rest::refuse_query;
 use crate::rest::{Json, problem};
 use crate::tickets::{self, LIFE_SECONDS};
 
@@ -31,7 +32,12 @@ struct Ticket {
 pub(in crate::rest) async fn events_ticket(
     State(shared): State<Shared>,
     headers: HeaderMap,
+    uri: Uri,
 ) -> Response {
+    // A ticket opens the whole feed, whatever `?path=` would suggest.
+    if let Err(error) = refuse_query(&uri) {
+        return problem::Problem(error).into_response();
+    }
     // One of them has let the request in.
     let secret = bearer(&headers).or_else(|| session(&headers));
     let ticket = tickets::issue(&shared, secret.unwrap_or_default());

@@ -1,5 +1,7 @@
 //! Where an upload goes, as its metadata says.
 
+use std::collections::HashSet;
+
 use http::header::{IF_MATCH, IF_NONE_MATCH};
 use http::{HeaderMap, HeaderValue};
 use nexus_fs::{Precondition, WriteOptions};
@@ -16,9 +18,10 @@ pub(super) struct Target {
 
 impl Target {
     /// Reads `Upload-Metadata`: names with values in Base64, between commas. Clients add names of their
-    /// own, which say nothing here.
+    /// own, which are kept and returned by `HEAD`.
     pub(super) fn parse(metadata: &str) -> Result<Self> {
         let (mut path, mut parents, mut conditions) = (None, false, HeaderMap::new());
+        let mut seen = HashSet::new();
         for pair in metadata.split(',').map(str::trim) {
             let (name, value) = pair.split_once(' ').unwrap_or((pair, ""));
             let wrong = |problem: &str| {
@@ -26,6 +29,9 @@ impl Target {
                     .with("name", name.escape_debug())
                     .with("problem", problem)
             };
+            if !name.is_empty() && !seen.insert(name) {
+                return Err(wrong("this name is given twice"));
+            }
             let text = || {
                 let bytes = base64::decode(value.trim()).map_err(|problem| wrong(&problem))?;
                 String::from_utf8(bytes.into()).map_err(|_| wrong("this is not UTF-8"))

@@ -41,9 +41,9 @@ fn bytes_that_cannot_be_read_are_refused() {
 }
 
 #[test]
-fn unknown_names_beside_the_data_are_ignored() {
+fn unknown_names_beside_the_data_are_refused() {
     let json = r#"{"data":"aGk=","more":[1,{"a":2}],"__type__":"bytes"}"#;
-    assert_eq!(decode(json, None), Ok("hi".into()));
+    assert!(decode(json, None).unwrap_err().contains("`more`"));
 }
 
 #[test]

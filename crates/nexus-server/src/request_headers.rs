@@ -1,0 +1,100 @@
+//! Headers that change what a request means, on any route: each is honoured or refused here.
+
+use axum::extract::Request;
+use axum::middleware::Next;
+use axum::response::Response;
+use http::header::{CONTENT_ENCODING, CONTENT_RANGE};
+use http::{HeaderMap, Method, StatusCode};
+use nexus_kernel::{Error, Result};
+
+use crate::auth::ZONE_HEADERS;
+use crate::checksums::{Checksum, UPLOAD_CHECKSUM, Verification};
+use crate::door::Door;
+use crate::rest::{METHOD_OVERRIDE, Problem, TUS_RESUMABLE, TUS_SPOKEN, refuse_conditions};
+
+/// The status that tus defines for a checksum that does not match.
+const CHECKSUM_MISMATCH: u16 = 460;
+
+pub(crate) async fn check(request: Request, next: Next) -> Response {
+    let door = Door::of(request.uri().path());
+    let checked = refuse_misspelt_zone(request.headers()).and_then(|()| match door {
+        Door::Grpc => refuse_conditions(request.headers()).map(|()| Vec::new()),
+        Door::Rest | Door::JsonRpc => {
+            refuse_unsupported(&request)?;
+            Checksum::all(request.headers())
+        }
+        Door::Mcp | Door::Plain => Ok(Vec::new()),
+    });
+    let is_tus = request.headers().contains_key(TUS_RESUMABLE);
+    let mut response = match checked {
+        Ok(checksums) if checksums.is_empty() => return next.run(request).await,
+        Ok(checksums) => run_verified(request, next, checksums).await,
+        Err(error) => door.refuse(error),
+    };
+    if is_tus {
+        response.headers_mut().insert(TUS_RESUMABLE, TUS_SPOKEN);
+    }
+    response
+}
+
+/// A handler sees a mismatch as a body that breaks off at its end, and so changes nothing.
+async fn run_verified(mut request: Request, next: Next, checksums: Vec<Checksum>) -> Response {
+    let verification = Verification::default();
+    request.extensions_mut().insert(verification.clone());
+    let request = request.map(|body| verification.clone().verify(body, checksums));
+    let response = next.run(request).await;
+    let Some(header) = verification.mismatch() else {
+        return response;
+    };
+    let error = Error::invalid(
+        "the body does not match its checksum, and nothing of it was kept; send it again",
+    );
+    let status = match header {
+        UPLOAD_CHECKSUM => StatusCode::from_u16(CHECKSUM_MISMATCH).expect("it has three digits"),
+        _ => StatusCode::BAD_REQUEST,
+    };
+    Problem(error.with("header", header)).with_status(status)
+}
+
+/// With `X-Nexus-Zone` ignored, the request would run in another zone than its sender meant.
+fn refuse_misspelt_zone(headers: &HeaderMap) -> Result<()> {
+    let is_misspelt = |name: &&str| {
+        (name.starts_with("x-nexus-zone") || name.starts_with("x-nexus-tenant"))
+            && !ZONE_HEADERS.contains(name)
+    };
+    let mut names = headers.keys().map(http::HeaderName::as_str);
+    match names.find(is_misspelt) {
+        None => Ok(()),
+        Some(name) => Err(Error::invalid(
+            "there is no such header; name the zone in X-Nexus-Zone-ID",
+        )
+        .with("header", name)),
+    }
+}
+
+fn refuse_unsupported(request: &Request) -> Result<()> {
+    let (headers, method) = (request.headers(), request.method());
+    let refused = |header: http::HeaderName, why| Err(Error::invalid(why).with("header", header));
+    let mut encodings = headers.get_all(CONTENT_ENCODING).iter();
+    if encodings.any(|encoding| !encoding.as_bytes().eq_ignore_ascii_case(b"identity")) {
+        return refused(
+            CONTENT_ENCODING,
+            "a body is not decoded; send it uncompressed",
+        );
+    }
+    // RFC 9110, section 14.5: the part would be stored as the whole file.
+    if headers.contains_key(CONTENT_RANGE) {
+        return refused(
+            CONTENT_RANGE,
+            "a part of a file cannot be written this way; send all of it, or resume with /api/v2/uploads",
+        );
+    }
+    let is_upload = method == Method::POST && request.uri().path().starts_with("/api/v2/uploads/");
+    match headers.get(METHOD_OVERRIDE) {
+        Some(meant) if !is_upload && meant != method.as_str() => refused(
+            METHOD_OVERRIDE,
+            "only a POST to an upload can stand for another method; send the method itself",
+        ),
+        _ => Ok(()),
+    }
+}
