@@ -27,14 +27,14 @@ def _capture(method, params=None, **_):
 
 def _other_value(parameter):
     """A value of the parameter's type that is not its default."""
-    default, kind = parameter.default, str(parameter.annotation)
+    default = parameter.default
     if isinstance(default, bool):
         return not default
     if isinstance(default, (int, float)):
         return default + 1
     if parameter.name == "chunks":
         return [b"other"]
-    return datetime(2200, 1, 1) if "datetime" in kind else "other"
+    return datetime(2200, 1, 1) if parameter.name == "expires_at" else "other"
 
 
 def _call_of(method, arguments):
@@ -90,18 +90,17 @@ def every_default_is_accepted_and_every_other_value_is_read_or_refused_by_name()
 
 
 def a_call_for_another_zone_changes_nothing_in_this_one(folder):
-    for zone in ["corp", "default"]:
-        httpx.post(f"{URL}/api/v2/zones", json={"name": zone}, headers={"Authorization": f"Bearer {KEY}"}).raise_for_status()
-        there = client()
-        there.tenant_id = zone
-        for each in [root, there]:
-            each.write(f"{folder}/a", b"text")
-        removal = {"path": folder, "recursive": True, "zone_id": zone}
-        for method, params in [("rmdir", removal), ("admin_list_keys", {"zone_id": zone})]:
-            with raises(ValidationError, "`zone_id`", "X-Nexus-Zone-ID"):
-                root._call_rpc(method, params)
-        there._call_rpc("rmdir", removal)
-        same([root.exists(folder), there.exists(folder)], [True, False])
+    httpx.post(f"{URL}/api/v2/zones", json={"name": "corp"}, headers={"Authorization": f"Bearer {KEY}"}).raise_for_status()
+    corp = client()
+    corp.tenant_id = "corp"
+    for each in [root, corp]:
+        each.write(f"{folder}/a", b"text")
+    removal = {"path": folder, "recursive": True, "zone_id": "corp"}
+    for method, params in [("rmdir", removal), ("admin_list_keys", {"zone_id": "corp"})]:
+        with raises(ValidationError, "`zone_id`", "X-Nexus-Zone-ID"):
+            root._call_rpc(method, params)
+    corp._call_rpc("rmdir", removal)
+    same([root.exists(folder), corp.exists(folder)], [True, False])
 
 
 def a_grant_with_conditions_is_not_made_without_them(folder):

@@ -102,7 +102,9 @@ def grep_finds_lines(folder):
     same(len(nx.grep("hello", folder, ignore_case=True)), 3)
     same(len(nx.grep("hello", folder, ignore_case=True, file_pattern="*.py")), 1)
     same(len(nx.grep("hello", folder, ignore_case=True, max_results=1)), 1)
-    same(nx.grep("hello", folder, search_mode="thorough")[0]["match"], "hello")
+    same(nx.grep("hello", folder, search_mode="raw")[0]["match"], "hello")
+    with raises(ValidationError, "`search_mode`"):
+        nx.grep("hello", folder, search_mode="thorough")
     same(nx.grep("not there", folder), [])
 
 

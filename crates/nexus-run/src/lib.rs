@@ -8,7 +8,7 @@
 //! | --- | --- |
 //! | `runs`, `run`, `journal` | the runs of a user; one of them; what it stores |
 //! | `stage`, `thing`, `files` | what was changed; what can be at a path; the bytes of both sides |
-//! | `rules` | what may be done where |
+//! | `rules` | what may be done where, also under the other paths of a file |
 //! | `session` | one command in a run, from start to end |
 //! | `sandbox` | its namespaces and mounts |
 //! | `view` | the filesystem that it sees |

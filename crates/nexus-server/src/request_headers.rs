@@ -91,7 +91,7 @@ fn refuse_unsupported(request: &Request) -> Result<()> {
     }
     let is_upload = method == Method::POST && request.uri().path().starts_with("/api/v2/uploads/");
     match headers.get(METHOD_OVERRIDE) {
-        Some(meant) if !is_upload && meant != method.as_str() => refused(
+        Some(meant) if !is_upload && !meant.is_empty() && meant != method.as_str() => refused(
             METHOD_OVERRIDE,
             "only a POST to an upload can stand for another method; send the method itself",
         ),

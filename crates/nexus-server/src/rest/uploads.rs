@@ -1,12 +1,11 @@
 //! Uploads that go on after a cut: the protocol tus 1.0 (<https://tus.io/protocols/resumable-upload>),
 //! with its extensions for creation, checksums, expiration and termination.
 
-use axum::body::HttpBody;
 use axum::extract::Request;
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use futures::TryStreamExt;
-use http::header::{CACHE_CONTROL, CONTENT_TYPE, LOCATION};
+use http::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE, LOCATION};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use nexus_fs::{CONTENT_BYTES_MAX, Changed, Session, Upload};
 use nexus_kernel::{ByteStream, Error, Result};
@@ -95,7 +94,7 @@ pub(super) async fn create(Files(files): Files, request: Request) -> Answer<Resp
     let about = about.unwrap_or_default().to_owned();
     let target = Target::parse(&about)?;
     let has_content = is_offset_stream(headers);
-    if !has_content && request.body().size_hint().lower() > 0 {
+    if !has_content && number(headers, &CONTENT_LENGTH).is_ok_and(|bytes| bytes > 0) {
         return Ok(wrong_type());
     }
     if !has_content && size > 0 && headers.contains_key(UPLOAD_CHECKSUM) {

@@ -147,9 +147,9 @@ pub(super) async fn list(call: &Call, ask: List) -> Outcome {
     {
         let Some(named) = named else { continue };
         if zone::can_enter(call, named).await {
-            zone::check(call, parameter, named).await?;
+            zone::check(call, parameter, named)?;
         }
-        is_elsewhere |= !zone::is_current(call, named).await;
+        is_elsewhere |= !zone::is_current(call, named);
     }
     let now = call.shared.app.clock.now();
     let mut keys = Vec::new();

@@ -24,7 +24,7 @@ const SHOWN_CHARS_MAX: usize = 80;
 pub(super) struct NoParameters {}
 
 /// Refuses the parameters that the method would not read. `null` counts as absent.
-pub(super) async fn check(call: &Call, method: &Method, params: &str) -> Result<(), RpcError> {
+pub(super) fn check(call: &Call, method: &Method, params: &str) -> Result<(), RpcError> {
     // Such a method refuses every call, with a better reason.
     let Some(fields) = (method.parameters)() else {
         return Ok(());
@@ -37,11 +37,11 @@ pub(super) async fn check(call: &Call, method: &Method, params: &str) -> Result<
         if zone::PARAMETERS.contains(&name.as_str()) {
             let named: String = serde_json::from_str(value.get())
                 .map_err(|_| RpcError::bad_params(format!("`{name}` is the name of a zone")))?;
-            zone::check(call, &name, &named).await?;
+            zone::check(call, &name, &named)?;
         } else if let Some(parameter) = limited::find(method.name, &name) {
             parameter.check(call, value)?;
         } else {
-            return Err(unknown(method.name, &name, fields));
+            return Err(unknown(&name, fields));
         }
     }
     Ok(())
@@ -62,13 +62,11 @@ pub(super) fn parse<P: DeserializeOwned>(params: &str) -> Result<P, RpcError> {
 }
 
 fn note_nested(path: &Path<'_>, first: &mut Option<String>) {
-    if !matches!(
-        path,
-        Path::Map {
-            parent: Path::Root,
-            ..
-        }
-    ) {
+    let parent = match path {
+        Path::Map { parent, .. } => parent,
+        _ => path,
+    };
+    if !matches!(parent, Path::Root) {
         // A question mark stands for an optional value.
         first.get_or_insert_with(|| path.to_string().replace(".?", ""));
     }
@@ -78,13 +76,13 @@ fn malformed(error: serde_json::Error) -> RpcError {
     RpcError::bad_params(in_words(&error))
 }
 
-fn unknown(method: &str, name: &str, fields: &[&str]) -> RpcError {
+fn unknown(name: &str, fields: &[&str]) -> RpcError {
     let known = match fields {
         [] => "none".to_owned(),
         _ => format!("`{}`", fields.join("`, `")),
     };
     RpcError::bad_params(format!(
-        "there is no parameter `{}`; leave it out. `{method}` takes {known}",
+        "there is no parameter `{}`; leave it out. This method takes {known}",
         shown(name)
     ))
 }

@@ -137,7 +137,7 @@ pub(super) async fn check_batch(call: &Call, ask: Checks) -> Outcome {
     for check in ask.checks {
         tokio::task::coop::consume_budget().await;
         if let Some(named) = &check.tenant_id {
-            zone::check(call, "zone_id", named).await?;
+            zone::check(call, "zone_id", named)?;
         }
         let check = Check {
             subject: check.subject,

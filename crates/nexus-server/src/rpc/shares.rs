@@ -25,7 +25,7 @@ pub(super) struct Share {
 
 pub(super) async fn share(call: &Call, ask: Share) -> Outcome {
     if let Some(named) = &ask.user_tenant_id
-        && !zone::is_current(call, named).await
+        && !zone::is_current(call, named)
     {
         let message = "`user_tenant_id` names another zone; share with other zones by a link";
         return Err(nexus_kernel::Error::unsupported(message).into());

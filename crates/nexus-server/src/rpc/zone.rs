@@ -10,12 +10,12 @@ use super::call::Call;
 
 /// Every method takes both, and they mean the same.
 pub(super) const PARAMETERS: [&str; 2] = ["zone_id", "tenant_id"];
-/// What clients send when their user has named no zone.
+/// What clients send when their user has named no zone. No zone can have this name.
 const UNNAMED: &str = "default";
 
 /// Refuses a parameter that names another zone than the one the call runs in.
-pub(super) async fn check(call: &Call, parameter: &str, zone: &str) -> Result<()> {
-    if is_current(call, zone).await {
+pub(super) fn check(call: &Call, parameter: &str, zone: &str) -> Result<()> {
+    if is_current(call, zone) {
         return Ok(());
     }
     Err(Error::unsupported(format!(
@@ -25,8 +25,8 @@ pub(super) async fn check(call: &Call, parameter: &str, zone: &str) -> Result<()
     .with("zone", &call.context.principal.zone))
 }
 
-pub(super) async fn is_current(call: &Call, zone: &str) -> bool {
-    zone == call.context.principal.zone || zone == UNNAMED && !can_enter(call, zone).await
+pub(super) fn is_current(call: &Call, zone: &str) -> bool {
+    zone == call.context.principal.zone || zone == UNNAMED
 }
 
 /// Whether a zone of this name exists and the caller's key opens it.

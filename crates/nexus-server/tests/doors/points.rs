@@ -121,7 +121,8 @@ async fn a_point_that_is_none_is_no_empty_past() {
             "glob",
             "grep",
         ] {
-            let params = json!({ "path": "/a", "pattern": "a*", "at": at });
+            let pattern = ["glob", "grep"].contains(&method).then_some("a*");
+            let params = json!({ "path": "/a", "pattern": pattern, "at": at });
             let answer = server.rpc(method, params).await;
             assert_eq!(answer["result"], Value::Null, "{method} at {at}");
             assert_eq!(answer["error"]["code"], code, "{method} at {at}: {answer}");
