@@ -135,7 +135,9 @@ fn check_head(parts: &Parts, method: &str) -> nexus_kernel::Result<()> {
 async fn dispatch(call: &Call, request: &envelope::Request<'_>) -> Result<Reply, RpcError> {
     let method =
         table::find(&request.method).ok_or_else(|| RpcError::no_method(&request.method))?;
-    parameters::check(call, method, request.params)?;
+    if let Some(fields) = (method.parameters)() {
+        parameters::check(call, method.name, fields, request.params)?;
+    }
     let result = (method.run)(call, request.params).await;
     result.map_err(|error| error.about(request.params))
 }

@@ -155,11 +155,13 @@ fn a_read_only_key_reads_and_changes_nothing() {
         }
     }
     let http = guarded.node.http().with_key(&key);
-    for target in ["/api/v2/gc", "/api/v2/verify", "/api/v2/keys"] {
-        let answer = http.post(
-            target,
-            &json!({ "name": "k", "id": "x", "rights": "admin" }),
-        );
+    let new_key = json!({ "name": "k", "id": "x", "rights": "admin" });
+    for (target, body) in [
+        ("/api/v2/gc", json!({})),
+        ("/api/v2/verify", json!({})),
+        ("/api/v2/keys", new_key),
+    ] {
+        let answer = http.post(target, &body);
         assert_eq!(answer.status, 403, "{target}: {}", answer.text());
     }
     guarded.assert_as_before();

@@ -6,9 +6,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::Reply;
-use super::call::{Call, Outcome};
+use super::call::{Call, NoParameters, Outcome};
 use super::keys::in_days;
-use super::parameters::NoParameters;
 use super::value::iso8601;
 
 /// How long the key lasts that an agent is registered with; no longer than its user's.

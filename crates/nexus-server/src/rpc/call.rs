@@ -5,7 +5,7 @@ use nexus_fs::{At, Etag, Precondition, Session};
 use nexus_kernel::Error;
 use nexus_knowledge::{Asker, Knowledge};
 use nexus_service_api::Context;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::Reply;
 use super::error::RpcError;
@@ -14,6 +14,10 @@ use crate::door::expected_etag;
 
 /// What a method answers.
 pub(super) type Outcome = Result<Reply, RpcError>;
+
+/// The parameters of a method that has none.
+#[derive(Deserialize)]
+pub(super) struct NoParameters {}
 
 /// Who calls, and what on.
 pub(super) struct Call {

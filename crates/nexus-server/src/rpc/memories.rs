@@ -10,8 +10,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::Reply;
-use super::call::{Call, Outcome, if_found};
-use super::parameters::NoParameters;
+use super::call::{Call, NoParameters, Outcome, if_found};
 use super::search::{Mode, mode};
 use super::value::iso8601;
 

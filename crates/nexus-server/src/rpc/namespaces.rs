@@ -5,8 +5,7 @@ use nexus_services::sharing::Namespace;
 use serde::Deserialize;
 
 use super::Reply;
-use super::call::{Call, Outcome};
-use super::parameters::NoParameters;
+use super::call::{Call, NoParameters, Outcome};
 
 #[derive(Deserialize)]
 pub(super) struct Register {

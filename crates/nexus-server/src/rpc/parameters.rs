@@ -5,30 +5,25 @@
 
 use std::collections::BTreeMap;
 
-use serde::Deserialize;
 use serde::de::{DeserializeOwned, Deserializer, Error as _, Visitor, value};
 use serde_ignored::Path;
 use serde_json::value::RawValue;
 
 use super::call::Call;
 use super::error::RpcError;
-use super::table::Method;
 use super::{limited, zone};
 use crate::wrong_json::in_words;
 
 /// Most characters of an unknown name that an error repeats.
 const SHOWN_CHARS_MAX: usize = 80;
 
-/// The parameters of a method that has none.
-#[derive(Deserialize)]
-pub(super) struct NoParameters {}
-
 /// Refuses the parameters that the method would not read. `null` counts as absent.
-pub(super) fn check(call: &Call, method: &Method, params: &str) -> Result<(), RpcError> {
-    // Such a method refuses every call, with a better reason.
-    let Some(fields) = (method.parameters)() else {
-        return Ok(());
-    };
+pub(super) fn check(
+    call: &Call,
+    method: &str,
+    fields: &[&str],
+    params: &str,
+) -> Result<(), RpcError> {
     let given: BTreeMap<String, &RawValue> = serde_json::from_str(params).map_err(malformed)?;
     for (name, value) in given {
         if fields.contains(&name.as_str()) || value.get() == "null" {
@@ -38,7 +33,7 @@ pub(super) fn check(call: &Call, method: &Method, params: &str) -> Result<(), Rp
             let named: String = serde_json::from_str(value.get())
                 .map_err(|_| RpcError::bad_params(format!("`{name}` is the name of a zone")))?;
             zone::check(call, &name, &named)?;
-        } else if let Some(parameter) = limited::find(method.name, &name) {
+        } else if let Some(parameter) = limited::find(method, &name) {
             parameter.check(call, value)?;
         } else {
             return Err(unknown(&name, fields));

@@ -6,8 +6,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::Reply;
-use super::call::{Call, Outcome};
-use super::parameters::NoParameters;
+use super::call::{Call, NoParameters, Outcome};
 
 /// Shorter than these clients wait for an answer.
 const INDEXED_WITHIN_MS: u64 = 25_000;

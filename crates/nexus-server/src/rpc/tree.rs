@@ -13,8 +13,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::Reply;
-use super::call::{Call, Outcome};
-use super::parameters::NoParameters;
+use super::call::{Call, NoParameters, Outcome};
 use super::value::{Point, TypedBytes, TypedTime, iso8601};
 
 #[derive(Deserialize)]

@@ -12,9 +12,8 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::Reply;
-use super::call::{Call, Outcome};
+use super::call::{Call, NoParameters, Outcome};
 use super::error::RpcError;
-use super::parameters::NoParameters;
 use super::value::TypedTime;
 
 /// Longest a registration holds, beyond which the filesystem refuses it anyway.
