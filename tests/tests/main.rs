@@ -34,6 +34,7 @@ mod records;
 mod refusals;
 mod released;
 mod runs;
+mod settings_paths;
 mod sharing;
 mod streaming;
 mod tls;

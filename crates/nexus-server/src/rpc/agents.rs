@@ -3,11 +3,10 @@
 use nexus_api::{Agent, Delegate, RegisterAgent, Rights, ask};
 use nexus_kernel::Kind;
 use serde::Deserialize;
-use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
 use super::Reply;
-use super::call::{Call, Outcome};
+use super::call::{Call, NoParameters, Outcome};
 use super::keys::in_days;
 use super::value::iso8601;
 
@@ -55,7 +54,7 @@ pub(super) async fn register(call: &Call, ask: Register) -> Outcome {
     Reply::of(&reply)
 }
 
-pub(super) async fn list(call: &Call, _: IgnoredAny) -> Outcome {
+pub(super) async fn list(call: &Call, _: NoParameters) -> Outcome {
     let agents = call
         .shared
         .services
