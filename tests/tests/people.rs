@@ -233,6 +233,35 @@ fn people_sign_in_at_a_provider() {
     refused(&ann, "ls", "no account");
 }
 
+/// Okta's access tokens have the login as `sub`, and the subject of the ID tokens as `uid`.
+#[test]
+fn oktas_tokens_find_one_account_whatever_the_login_is() {
+    let (provider, home) = (OidcServer::start(), Home::new());
+    let node = home.start_with(&[
+        ("NEXUS_PUBLIC_URL", "https://nexus.example"),
+        ("NEXUS_OIDC_ISSUER", &provider.issuer()),
+        ("NEXUS_OIDC_CLIENT_ID", CLIENT_ID),
+    ]);
+    let admin = node.cli();
+    let access = |uid: &str, login: &str| {
+        let claims = json!({ "ver": 1, "jti": "AT.0mP4", "cid": "0oa1", "uid": uid, "sub": login });
+        node.cli_with(&provider.token_with(&claims.to_string()))
+    };
+    let id = |subject: &str| node.cli_with(&provider.token(subject));
+    ok(&admin, "users add ann --email 00uann@example.org");
+    assert!(ok(&id("00uann"), "whoami").contains("ann"));
+    assert!(ok(&access("00uann", "a@example.org"), "whoami").contains("ann"));
+    for login in ["00uann", "00uann@example.org", "a@example.org"] {
+        refused(&access("00ueve", login), "ls", "no account");
+    }
+    // An account that was set up with the login keeps working, and from then on has the permanent subject.
+    ok(&admin, "users add bob");
+    ok(&admin, "users set bob --subject b@example.org");
+    assert!(ok(&access("00u2", "b@example.org"), "whoami").contains("bob"));
+    assert!(ok(&id("00u2"), "whoami").contains("bob"));
+    refused(&access("00ueve", "b@example.org"), "ls", "no account");
+}
+
 /// What an administrator has suspended is freed neither by its owner nor by getting another.
 #[test]
 fn a_suspension_by_an_administrator_stays() {

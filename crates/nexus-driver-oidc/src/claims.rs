@@ -11,6 +11,8 @@ use crate::error::Check;
 const SECOND: i64 = 1_000_000_000;
 /// By how much the clocks of node and provider may differ.
 const LEEWAY: i64 = 60 * SECOND;
+/// The prefix of Okta's user ids.
+const OKTA_USER: &str = "00u";
 
 #[derive(Deserialize)]
 pub(crate) struct Claims {
@@ -25,6 +27,10 @@ pub(crate) struct Claims {
     events: Option<IgnoredAny>,
     /// Of a token that is only good with a proof, which nobody here has checked.
     cnf: Option<IgnoredAny>,
+    /// These three identify Okta's access tokens and their holders. Other providers give them any type.
+    jti: Option<Value>,
+    cid: Option<Value>,
+    uid: Option<Value>,
     #[serde(flatten)]
     pub(crate) person: Person,
 }
@@ -52,7 +58,8 @@ impl Claims {
         if !self.audiences().iter().any(|one| one == audience) {
             return Err(Check::Audience.failed().with("audience", audience));
         }
-        Check::Claims.holds(!self.person.sub.is_empty())?;
+        let subject = self.subject().filter(|subject| !subject.is_empty());
+        let subject = subject.ok_or_else(|| Check::Claims.failed())?;
         Check::Purpose.holds(self.events.is_none() && self.cnf.is_none())?;
         let expires = moment(self.exp);
         Check::Expiry.holds(now < expires.plus_nanos(LEEWAY))?;
@@ -60,10 +67,36 @@ impl Claims {
         Check::Start.holds(starts.all(|start| start <= now.plus_nanos(LEEWAY)))?;
         Ok(Vouched {
             issuer: issuer.to_owned(),
-            subject: self.person.sub.clone(),
+            subject: subject.to_owned(),
             email: self.person.verified_email(),
             expires,
         })
+    }
+
+    /// The holder's permanent id.
+    ///
+    /// In Okta's access tokens `sub` is a login name, which users may be able to choose. Their `uid` is the `sub` of
+    /// the same user's ID tokens, and a token without `uid` belongs to the client `cid` itself.
+    fn subject(&self) -> Option<&str> {
+        match (self.okta_client(), &self.uid) {
+            (None, _) => Some(&self.person.sub),
+            (Some(_), Some(user)) => user.as_str(),
+            // Whoever registers a client can choose its id.
+            (Some(client), None) => Some(client).filter(|client| !client.starts_with(OKTA_USER)),
+        }
+    }
+
+    /// The login in a user's access token from Okta. It must contain `@`, so it cannot be a user's or client's id.
+    pub(crate) fn login(&self) -> Option<&str> {
+        let is_of_user = self.okta_client().is_some() && self.uid.is_some();
+        Some(self.person.sub.as_str()).filter(|login| is_of_user && login.contains('@'))
+    }
+
+    /// The client, if this is an access token from Okta. The issuer does not show that, as Okta has custom domains,
+    /// and neither does `uid`, which elsewhere can be an attribute that users edit. No user chooses `jti`.
+    fn okta_client(&self) -> Option<&str> {
+        let is_access_token = self.jti.as_ref()?.as_str()?.starts_with("AT.");
+        self.cid.as_ref()?.as_str().filter(|_| is_access_token)
     }
 
     /// Only for signing in: in the token of a program, `azp` is that program.

@@ -12,8 +12,8 @@ use crate::keys::Keys;
 #[derive(Deserialize)]
 struct Document {
     issuer: String,
-    authorization_endpoint: String,
-    token_endpoint: String,
+    authorization_endpoint: Option<String>,
+    token_endpoint: Option<String>,
     jwks_uri: String,
     userinfo_endpoint: Option<String>,
     token_endpoint_auth_methods_supported: Option<Vec<String>>,
@@ -22,12 +22,36 @@ struct Document {
 pub(crate) struct Published {
     /// As the provider spells it.
     pub(crate) issuer: String,
-    pub(crate) authorization: Url,
-    pub(crate) token: Url,
+    /// Only sign-in uses these two. Issuers for workloads omit them (GitHub Actions) or put a URN there (Amazon EKS).
+    authorization: Option<String>,
+    token: Option<String>,
     pub(crate) userinfo: Option<Url>,
     /// The client's secret goes into the form. Else it goes into a header, which is the default.
     pub(crate) secret_in_form: bool,
     pub(crate) keys: Keys,
+}
+
+/// The endpoints of the code flow.
+pub(crate) struct CodeFlow {
+    pub(crate) authorization: Url,
+    pub(crate) token: Url,
+}
+
+impl Published {
+    pub(crate) fn code_flow(&self) -> Result<CodeFlow> {
+        let (Some(authorization), Some(token)) = (&self.authorization, &self.token) else {
+            return Err(Error::unsupported(
+                "the identity provider has no sign-in for browsers, as it publishes no authorization_endpoint or token_endpoint; send its token in place of a key, or sign in with a password",
+            ));
+        };
+        let endpoint = |name, text: &str| {
+            endpoint(&self.issuer, text).map_err(|why| why.with("endpoint", name))
+        };
+        Ok(CodeFlow {
+            authorization: endpoint("authorization", authorization)?,
+            token: endpoint("token", token)?,
+        })
+    }
 }
 
 pub(crate) async fn discover(http: &Client, issuer: &str) -> Result<Published> {
@@ -52,8 +76,8 @@ pub(crate) async fn discover(http: &Client, issuer: &str) -> Result<Published> {
     let offers = |method| methods.iter().flatten().any(|offered| offered == method);
     Ok(Published {
         issuer: document.issuer,
-        authorization: endpoint("authorization", &document.authorization_endpoint)?,
-        token: endpoint("token", &document.token_endpoint)?,
+        authorization: document.authorization_endpoint,
+        token: document.token_endpoint,
         userinfo: userinfo
             .map(|text| endpoint("userinfo", text))
             .transpose()?,

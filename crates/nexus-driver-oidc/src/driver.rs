@@ -73,7 +73,7 @@ impl OidcProvider {
     async fn exchange(&self, attempt: &SignInAttempt, code: &str) -> Result<Vouched> {
         Check::Code.holds((1..=TOKEN_MAX).contains(&code.len()))?;
         let published = self.cache.get().await?;
-        let answer = ask("tokens", self.token_request(&published, attempt, code)).await?;
+        let answer = ask("tokens", self.token_request(&published, attempt, code)?).await?;
         if let Some(error) = answer.refusal().as_deref().and_then(of_token_endpoint) {
             return Err(error);
         }
@@ -96,8 +96,8 @@ impl OidcProvider {
         published: &Published,
         attempt: &SignInAttempt,
         code: &str,
-    ) -> RequestBuilder {
-        let mut request = self.http.post(published.token.clone());
+    ) -> Result<RequestBuilder> {
+        let mut request = self.http.post(published.code_flow()?.token);
         let mut form = vec![
             ("grant_type", "authorization_code"),
             ("code", code),
@@ -116,9 +116,17 @@ impl OidcProvider {
                 request = request.basic_auth(escaped(id), Some(escaped(secret)));
             }
         }
-        request
+        Ok(request
             .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
-            .body(Serializer::new(String::new()).extend_pairs(form).finish())
+            .body(Serializer::new(String::new()).extend_pairs(form).finish()))
+    }
+
+    /// Checks a token that a program sent in place of a key.
+    async fn check_bearer(&self, token: &str) -> Result<(Vouched, Claims)> {
+        let config = &self.config;
+        let audience = config.audience.as_ref().unwrap_or(&config.client_id);
+        let checked = self.check(token, audience).await;
+        checked.map_err(|why| self.named(why))
     }
 
     fn named(&self, error: Error) -> Error {
@@ -131,7 +139,8 @@ impl IdentityProvider for OidcProvider {
     async fn sign_in_address(&self, attempt: &SignInAttempt) -> Result<String> {
         let published = self.cache.get().await.map_err(|why| self.named(why))?;
         let challenge = BASE64_URL_SAFE_NO_PAD.encode(digest(&SHA256, attempt.verifier.as_bytes()));
-        let mut address = published.authorization.clone();
+        let flow = published.code_flow().map_err(|why| self.named(why))?;
+        let mut address = flow.authorization;
         address.query_pairs_mut().extend_pairs([
             ("response_type", "code"),
             ("scope", "openid email"),
@@ -151,11 +160,13 @@ impl IdentityProvider for OidcProvider {
     }
 
     async fn verify(&self, token: &str) -> Result<Vouched> {
-        let config = &self.config;
-        let audience = config.audience.as_ref().unwrap_or(&config.client_id);
-        let checked = self.check(token, audience).await;
-        let (vouched, _) = checked.map_err(|why| self.named(why))?;
+        let (vouched, _) = self.check_bearer(token).await?;
         Ok(vouched)
+    }
+
+    async fn login_subject(&self, token: &str) -> Result<Option<String>> {
+        let (_, claims) = self.check_bearer(token).await?;
+        Ok(claims.login().map(str::to_owned))
     }
 }
 

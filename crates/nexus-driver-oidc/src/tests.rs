@@ -1,6 +1,7 @@
 //! Against a real provider, and against a scripted one for what that would never answer.
 
 mod answers;
+mod hosted;
 mod real;
 mod rotation;
 mod scripted;

@@ -18,6 +18,13 @@ pub trait IdentityProvider: Send + Sync + 'static {
 
     /// Whose token a program has sent.
     async fn verify(&self, token: &str) -> Result<Vouched>;
+
+    /// The login name in a valid token whose `sub` claim is a login, and not the permanent subject that
+    /// [`verify`](Self::verify) returns. An account that has this login as its subject is moved to the permanent one.
+    async fn login_subject(&self, token: &str) -> Result<Option<String>> {
+        let _ = token;
+        Ok(None)
+    }
 }
 
 /// What ties the provider's answer to one browser's question: three texts of 64 hexadecimal digits that nobody

@@ -100,6 +100,12 @@ impl OidcServer {
         self.ask(&["token", login])
     }
 
+    /// A token with these claims, a JSON object on one line. It is for [`CLIENT_ID`] and lasts an hour.
+    #[must_use]
+    pub fn token_with(&self, claims: &str) -> String {
+        self.ask(&["tokenWith", claims])
+    }
+
     fn ask(&self, question: &[&str]) -> String {
         let (questions, answers) = &mut *self.talk.lock();
         writeln!(questions, "{}", question.join("\t")).expect("the provider runs");

@@ -88,7 +88,7 @@ impl Scripted {
     }
 
     /// A good token but for the changes.
-    fn token(&self, key: u8, changes: &Value) -> String {
+    pub(super) fn token(&self, key: u8, changes: &Value) -> String {
         let claims = json!({
             "iss": self.issuer, "sub": "ada", "aud": CLIENT_ID,
             "exp": NOW + 86_400, "nonce": attempt().nonce,

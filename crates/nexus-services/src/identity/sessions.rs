@@ -91,6 +91,7 @@ impl People {
     /// Whose token of the provider this is.
     pub async fn authenticate(&self, token: &str) -> Result<Principal> {
         let vouched = self.provider()?.verify(token).await?;
+        self.replace_login_subject(token, &vouched).await?;
         let expires = Some(vouched.expires);
         let (name, account) = self.account_of(vouched).await?;
         let user = self
@@ -103,6 +104,30 @@ impl People {
 
     fn provider(&self) -> Result<&dyn IdentityProvider> {
         self.provider.as_deref().ok_or_else(|| Error::unsupported("this node has no provider of OpenID Connect; set oidc.issuer, or sign in by a password"))
+    }
+
+    /// Moves an account whose subject is the token's login name to the permanent subject, because logins change hands.
+    async fn replace_login_subject(&self, token: &str, vouched: &Vouched) -> Result<()> {
+        let has = |user: &Account, subject: &str| {
+            user.subject.as_deref() == Some(subject)
+                && user.issuer.as_ref().is_none_or(|it| *it == vouched.issuer)
+        };
+        if self.user_with(|user| has(user, &vouched.subject)).is_some() {
+            return Ok(());
+        }
+        let Some(login) = self.provider()?.login_subject(token).await? else {
+            return Ok(());
+        };
+        let found = self.user_with(|user| has(user, &login) && user.ceiling().is_some());
+        let Some((name, _)) = found else {
+            return Ok(());
+        };
+        let (system, subject) = (Context::system(), Some(vouched.subject.clone()));
+        let moved = self.change_user(&system, &name, move |found| match found? {
+            user if user.subject == Some(login) => Ok(Account { subject, ..user }),
+            user => Ok(user),
+        });
+        moved.await.map(drop)
     }
 
     /// An address finds an account once. From then on the subject does, since addresses change hands (OpenID

@@ -1,6 +1,6 @@
 // The provider and a browser for it. A line of the input is a question, its words parted by tabs,
 // and gets one line of the output. The process ends with its input.
-import { generateKeyPair, randomUUID } from 'node:crypto';
+import { generateKeyPair, randomUUID, sign } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { createInterface } from 'node:readline';
@@ -29,6 +29,8 @@ const claimsOf = (login) => ({
   email_verified: login !== 'unverified',
 });
 
+const rsa = { ...(await key('rsa', { modulusLength: 2048 })), kid: 'rsa' };
+
 const provider = new Provider(issuer, {
   clients: [
     { client_id: clientId, client_secret: secret, token_endpoint_auth_method: method },
@@ -46,7 +48,7 @@ const provider = new Provider(issuer, {
   findAccount: (_, login) => ({ accountId: login, claims: () => claimsOf(login) }),
   jwks: {
     keys: [
-      await key('rsa', { modulusLength: 2048 }),
+      rsa,
       await key('ec', { namedCurve: 'P-256' }),
       await key('ec', { namedCurve: 'P-384' }),
       await key('ed25519', {}),
@@ -100,6 +102,13 @@ const questions = {
     const token = new provider.IdToken(claimsOf(login), { client });
     token.scope = 'openid email';
     return token.issue({ use: 'idtoken' });
+  },
+
+  tokenWith(claims) {
+    const usual = { iss: issuer, aud: clientId, exp: Math.floor(Date.now() / 1000) + HOUR };
+    const parts = [{ alg: 'RS256', kid: rsa.kid }, { ...usual, ...JSON.parse(claims) }];
+    const message = parts.map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.');
+    return `${message}.${sign('sha256', Buffer.from(message), { key: rsa, format: 'jwk' }).toString('base64url')}`;
   },
 };
 
