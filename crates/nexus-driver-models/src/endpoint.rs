@@ -8,16 +8,36 @@ use nexus_kernel::{Error, Result};
 use nexus_service_api::{Embedder, LanguageModel};
 use reqwest::header::CONTENT_TYPE;
 use reqwest::redirect::Policy;
-use reqwest::{Client, StatusCode, Url};
+use reqwest::{Client, Response, StatusCode, Url};
 use serde_json::{Value, json};
 
 use crate::config::EndpointConfig;
+use crate::rate_limit::RateLimit;
 
-const EMBEDS_WITHIN: Duration = Duration::from_secs(60);
-const ANSWERS_WITHIN: Duration = Duration::from_secs(120);
+/// A search waits 5 seconds for its vector and the index retries by itself, so a long pause is not waited for here.
+const EMBEDDINGS: Route = Route {
+    path: "embeddings",
+    timeout: Duration::from_secs(60),
+    pauses_max: Duration::from_secs(3),
+};
+const COMPLETIONS: Route = Route {
+    path: "chat/completions",
+    timeout: Duration::from_secs(120),
+    pauses_max: Duration::from_secs(60),
+};
+/// Most times that one request is sent.
+const ATTEMPTS_MAX: usize = 5;
 /// A text that every model takes.
 const PROBE: &str = "dimension";
 const ANSWER_BYTES_MAX: usize = 32 << 20;
+
+struct Route {
+    path: &'static str,
+    /// Of one attempt.
+    timeout: Duration,
+    /// How long one call waits in all because of rate limits, before it fails.
+    pauses_max: Duration,
+}
 
 /// A model at an address.
 #[derive(Clone)]
@@ -26,6 +46,7 @@ pub(crate) struct Endpoint {
     base: Url,
     model: String,
     key: Option<String>,
+    rate_limit: Arc<RateLimit>,
 }
 
 impl Endpoint {
@@ -59,6 +80,7 @@ impl Endpoint {
             base,
             model: model.to_owned(),
             key: key.clone(),
+            rate_limit: Arc::default(),
         })
     }
 
@@ -76,11 +98,7 @@ impl Endpoint {
     async fn vectors(&self, texts: Vec<String>) -> Result<Vec<Vec<f32>>> {
         let count = texts.len();
         let answer = self
-            .post(
-                "embeddings",
-                json!({"model": self.model, "input": texts}),
-                EMBEDS_WITHIN,
-            )
+            .post(&EMBEDDINGS, json!({"model": self.model, "input": texts}))
             .await?;
         let mut vectors = vec![Vec::new(); count];
         // They need not come in order.
@@ -101,28 +119,43 @@ impl Endpoint {
         }
     }
 
-    async fn post(&self, path: &str, body: Value, within: Duration) -> Result<Value> {
-        let lost = |why: reqwest::Error| {
-            self.failed(if why.is_timeout() {
-                "it did not answer in time"
-            } else {
-                "it cannot be reached"
-            })
-            .because(why)
-        };
-        let mut request = self
-            .http
-            .post(format!("{}{path}", self.base))
-            .timeout(within);
-        if let Some(key) = &self.key {
-            request = request.bearer_auth(key);
+    /// Sends a request, but never before the time that the endpoint has asked any caller to wait for.
+    async fn send(&self, route: &Route, body: &Value) -> Result<Response> {
+        let (mut attempts, mut may_wait) = (0, route.pauses_max);
+        loop {
+            let pause = self.rate_limit.pause();
+            if pause > may_wait || attempts == ATTEMPTS_MAX {
+                return Err(Error::unavailable(
+                    "the model's endpoint is limiting requests; try again later, or raise its rate limit or quota",
+                )
+                .with("model", &self.model)
+                .with("retry_in_seconds", pause.as_secs_f64().ceil()));
+            }
+            if !pause.is_zero() {
+                may_wait -= pause;
+                tokio::time::sleep(pause).await;
+                // Another caller may have been given a longer pause meanwhile.
+                continue;
+            }
+            let mut request = self
+                .http
+                .post(format!("{}{}", self.base, route.path))
+                .timeout(route.timeout)
+                .header(CONTENT_TYPE, "application/json")
+                .body(body.to_string());
+            if let Some(key) = &self.key {
+                request = request.bearer_auth(key);
+            }
+            let answer = request.send().await.map_err(|why| self.lost(why))?;
+            if !self.rate_limit.record(answer.status(), answer.headers()) {
+                return Ok(answer);
+            }
+            attempts += 1;
         }
-        let mut answer = request
-            .header(CONTENT_TYPE, "application/json")
-            .body(body.to_string())
-            .send()
-            .await
-            .map_err(lost)?;
+    }
+
+    async fn post(&self, route: &Route, body: Value) -> Result<Value> {
+        let mut answer = self.send(route, &body).await?;
         // What it says besides is left out: it may repeat the key, or a text.
         match answer.status() {
             StatusCode::BAD_REQUEST
@@ -138,13 +171,22 @@ impl Endpoint {
             _ => {}
         }
         let mut bytes = Vec::new();
-        while let Some(piece) = answer.chunk().await.map_err(lost)? {
+        while let Some(piece) = answer.chunk().await.map_err(|why| self.lost(why))? {
             bytes.extend(piece);
             if bytes.len() > ANSWER_BYTES_MAX {
                 return Err(self.failed("its answer has more than 32 MiB"));
             }
         }
         serde_json::from_slice(&bytes).map_err(|_| self.failed("its answer is no JSON"))
+    }
+
+    fn lost(&self, why: reqwest::Error) -> Error {
+        self.failed(if why.is_timeout() {
+            "it did not answer in time"
+        } else {
+            "it cannot be reached"
+        })
+        .because(why)
     }
 
     fn refuses(&self) -> Error {
@@ -167,9 +209,8 @@ impl LanguageModel for Endpoint {
         let messages = json!([{"role": "system", "content": instructions}, {"role": "user", "content": input}]);
         let answer = self
             .post(
-                "chat/completions",
+                &COMPLETIONS,
                 json!({"model": self.model, "messages": messages}),
-                ANSWERS_WITHIN,
             )
             .await?;
         let said = answer["choices"][0]["message"]["content"].as_str();

@@ -10,6 +10,8 @@ mod driver;
 mod endpoint;
 mod error;
 mod files;
+#[cfg(feature = "endpoint")]
+mod rate_limit;
 mod table;
 #[cfg(feature = "onnx")]
 mod transformer;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use nexus_kernel::{Error, Kind, Result};
-use nexus_ranking::Meaning;
+use nexus_ranking::{Meaning, Vectors};
 use nexus_service_api::Embedder;
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
@@ -68,6 +68,41 @@ impl Meanings {
             _ => *self.failure.lock() = None,
         }
         vectors
+    }
+
+    /// Appends the vectors that each text still lacks to its entry in `vectors`. `passages` are all passages in
+    /// order, each with the index of its text. After an error, `vectors` holds all that arrived before it.
+    pub(crate) async fn complete(
+        &self,
+        vectors: &mut [Vec<u8>],
+        mut passages: Vec<(usize, String)>,
+        at_once: usize,
+    ) -> Result<()> {
+        let mut one = Vec::new();
+        Vectors::append(&mut one, &vec![0.0; self.embedder().await?.dimension()]);
+        let mut wanted = vec![0; vectors.len()];
+        for (text, _) in &passages {
+            wanted[*text] += one.len();
+        }
+        for (bytes, wanted) in vectors.iter_mut().zip(wanted) {
+            // What cannot be the beginning of the text's vectors is damaged.
+            if bytes.len() > wanted || bytes.len() % one.len() != 0 {
+                bytes.clear();
+            }
+        }
+        let mut passed = vec![0; vectors.len()];
+        passages.retain(|(text, _)| {
+            passed[*text] += one.len();
+            passed[*text] > vectors[*text].len()
+        });
+        let mut passages = passages.into_iter().peekable();
+        while passages.peek().is_some() {
+            let (texts, some): (Vec<usize>, Vec<String>) = passages.by_ref().take(at_once).unzip();
+            for (text, vector) in texts.into_iter().zip(self.embed(some).await?) {
+                Vectors::append(&mut vectors[text], &vector);
+            }
+        }
+        Ok(())
     }
 
     /// Or why there is none.

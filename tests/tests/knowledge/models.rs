@@ -3,8 +3,9 @@
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
 
-use nexus_tests::{Home, installed_tools};
+use nexus_tests::{Home, WAIT_MAX, installed_tools};
 use serde_json::{Value, json};
 
 use super::{answer, each, found, write};
@@ -59,6 +60,28 @@ struct Endpoint {
     /// With 0 it answers nothing.
     dimension: usize,
     asked: Vec<String>,
+    /// After so many more requests it answers 429, with this `Retry-After`.
+    limit: Option<(usize, u64)>,
+    paused_until: Option<Instant>,
+    /// Requests that came before the `Retry-After` was over.
+    too_early: usize,
+}
+
+impl Endpoint {
+    /// The `Retry-After` of this request, if it is refused.
+    fn limits(&mut self) -> Option<u64> {
+        if self.paused_until.is_some_and(|end| Instant::now() < end) {
+            self.too_early += 1;
+            return Some(1);
+        }
+        let (left, seconds) = self.limit.take()?;
+        if left > 0 {
+            self.limit = Some((left - 1, seconds));
+            return None;
+        }
+        self.paused_until = Some(Instant::now() + Duration::from_secs(seconds));
+        Some(seconds)
+    }
 }
 
 fn serve() -> (String, Arc<Mutex<Endpoint>>) {
@@ -77,6 +100,15 @@ fn serve() -> (String, Arc<Mutex<Endpoint>>) {
         let mut silent = Vec::new();
         for stream in port.incoming().flatten() {
             let (request, mut state) = (request(&stream), shared.lock().unwrap());
+            if let Some(seconds) = state.limits() {
+                let head = "HTTP/1.1 429 Too Many Requests\r\nconnection: close";
+                let body = r#"{"error": {"type": "requests", "code": "rate_limit_exceeded"}}"#;
+                drop(write!(
+                    &stream,
+                    "{head}\r\nretry-after: {seconds}\r\n\r\n{body}"
+                ));
+                continue;
+            }
             let inputs = request["input"]
                 .as_array()
                 .into_iter()
@@ -188,8 +220,60 @@ fn an_endpoint_sees_each_content_once_and_may_change_or_fall_silent() {
 }
 
 #[test]
+fn a_rate_limit_is_waited_for_and_no_vector_is_bought_twice() {
+    let ((url, endpoint), home) = (serve(), Home::new());
+    let settings = [
+        ("NEXUS_SEARCH_EMBEDDER", &*url),
+        ("NEXUS_SEARCH_MODEL", "m"),
+        ("NEXUS_SEARCH_KEY", "env:KEY"),
+        ("KEY", "sesame"),
+    ];
+    // The probe and two batches are answered.
+    endpoint.lock().unwrap().limit = Some((3, 3_000));
+    let node = home.start_with(&settings);
+    let section = |number| {
+        let animal = if number == 77 { "cat" } else { "dog" };
+        format!(
+            "# Part {number}\n\n{}\n\n",
+            format!("{animal} {number}. ").repeat(100)
+        )
+    };
+    write(
+        &node.cli(),
+        "/long.md",
+        &(0..80).map(section).collect::<String>(),
+    );
+    let began = Instant::now();
+    while !ok(&node.cli(), "search status --wait --json").contains("limiting requests") {
+        assert!(began.elapsed() < WAIT_MAX, "the limit is not reported");
+    }
+    assert_eq!(found(&node.cli(), "dog").first().unwrap(), "/long.md");
+    node.stop();
+    let paid = endpoint.lock().unwrap().asked.len();
+    assert!((2..80).contains(&paid), "{paid}");
+
+    // The work continues after a restart, and through a short pause.
+    endpoint.lock().unwrap().paused_until = None;
+    endpoint.lock().unwrap().limit = Some((2, 1));
+    let node = home.start_with(&settings);
+    let status = answer(&node.cli(), "search status --wait");
+    assert_eq!(status["without_vectors"], 0, "{status}");
+    let hits = answer(&node.cli(), "search bobcat");
+    assert!(
+        hits["hits"][0]["text"].as_str().unwrap().contains("cat 77"),
+        "{hits}"
+    );
+    let endpoint = endpoint.lock().unwrap();
+    let bought = endpoint.asked.iter().filter(|text| text.contains("Part"));
+    assert_eq!(status["passages"], bought.count());
+    assert_eq!((endpoint.limit, endpoint.too_early), (None, 0));
+}
+
+#[test]
 fn lessons_of_a_model_wait_for_approval() {
-    let ((url, _endpoint), home) = (serve(), Home::new());
+    let ((url, endpoint), home) = (serve(), Home::new());
+    // The first request is refused, and sent again when the endpoint allows it.
+    endpoint.lock().unwrap().limit = Some((0, 1));
     let node = home.start_with(&[
         ("NEXUS_MODEL_URL", &*url),
         ("NEXUS_MODEL_NAME", "m"),
@@ -205,6 +289,7 @@ fn lessons_of_a_model_wait_for_approval() {
         "{results}"
     );
     assert_eq!(ok(&cli, "trajectories list --relearn"), "");
+    assert_eq!(endpoint.lock().unwrap().too_early, 0);
     let lessons = &answer(&cli, "recall --pending --kind lesson --wait")["memories"];
     assert_eq!(
         (each(lessons, "text"), &lessons[0]["sources"][0]["source"]),

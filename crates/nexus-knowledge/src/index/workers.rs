@@ -241,8 +241,8 @@ impl Index {
                 embedder.model()
             )
         };
-        let vectors_of = |content: &Content, bytes: Vec<u8>| {
-            Vectors::from_bytes(&bytes, content.read()?.digest.passages(), dimension)
+        let vectors_of = |content: &Content, bytes: &[u8]| {
+            Vectors::from_bytes(bytes, content.read()?.digest.passages(), dimension)
         };
         let (mut new, mut texts) = (Vec::new(), Vec::new());
         for content in contents {
@@ -251,7 +251,7 @@ impl Index {
             } else {
                 None
             };
-            match kept.and_then(|bytes| vectors_of(content, bytes)) {
+            match kept.as_deref().and_then(|bytes| vectors_of(content, bytes)) {
                 Some(vectors) => Self::hold(content, vectors),
                 None => {
                     texts.push(
@@ -259,38 +259,31 @@ impl Index {
                             .of(&self.files, self.open(content).await?)
                             .await?,
                     );
-                    new.push((content, Vec::new()));
+                    new.push((content, kept.unwrap_or_default()));
                 }
             }
         }
-        let mut passages = computed(move || passages_of(&texts))
-            .await?
-            .into_iter()
-            .peekable();
-        while passages.peek().is_some() {
-            let some = passages.by_ref().take(if is_stored {
-                SLOW_AT_ONCE
-            } else {
-                QUICK_AT_ONCE
-            });
-            let (owners, some): (Vec<usize>, Vec<String>) = some.unzip();
-            for (owner, vector) in owners.into_iter().zip(model.embed(some).await?) {
-                Vectors::append(&mut new[owner].1, &vector);
+        let passages = computed(move || passages_of(&texts)).await?;
+        let at_once = if is_stored {
+            SLOW_AT_ONCE
+        } else {
+            QUICK_AT_ONCE
+        };
+        let (contents, mut vectors): (Vec<_>, Vec<_>) = new.into_iter().unzip();
+        let done = model.complete(&mut vectors, passages, at_once).await;
+        // Vectors cost money, so those that arrived before a failure are stored too. The next attempt continues there.
+        for (content, bytes) in contents.into_iter().zip(vectors) {
+            let complete = vectors_of(content, &bytes);
+            if is_stored && !bytes.is_empty() {
+                self.texts.keep(content.etag, &kind(content), bytes).await;
+            }
+            match complete {
+                Some(vectors) => Self::hold(content, vectors),
+                None if done.is_err() => {}
+                None => return Err(Error::invalid("the model gave no vector for each passage")),
             }
         }
-        for (content, bytes) in new {
-            if is_stored {
-                self.texts
-                    .keep(content.etag, &kind(content), bytes.clone())
-                    .await;
-            }
-            Self::hold(
-                content,
-                vectors_of(content, bytes)
-                    .ok_or_else(|| Error::invalid("the model gave no vector for each passage"))?,
-            );
-        }
-        Ok(())
+        done
     }
 
     fn hold(content: &Content, vectors: Vectors) {
