@@ -7,7 +7,10 @@ use std::process::{Child, ChildStdin, ChildStdout, Stdio};
 use nexus_tests::{Cli, Home, Http, WAIT_MAX};
 use serde_json::{Value, json};
 
+mod client;
+mod names;
 mod reference;
+mod unseen;
 
 /// A program that has started the command and talks to it.
 pub(crate) struct Program {
@@ -17,14 +20,18 @@ pub(crate) struct Program {
 }
 
 impl Program {
-    pub(crate) fn start(cli: &Cli, options: &[&str]) -> Self {
-        let mut command = cli.command(["mcp"]);
-        command.args(options);
+    /// Without the handshake, which protocol 2026-07-28 does not have.
+    fn spawn(cli: &Cli, words: &[&str]) -> Self {
+        let mut command = cli.command(words);
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.spawn().unwrap();
         let (to, from) = (child.stdin.take().unwrap(), child.stdout.take().unwrap());
         let from = BufReader::new(from);
-        let mut program = Self { child, to, from };
+        Self { child, to, from }
+    }
+
+    pub(crate) fn start(cli: &Cli, options: &[&str]) -> Self {
+        let mut program = Self::spawn(cli, &[&["mcp"], options].concat());
         let hello = json!({
             "protocolVersion": "2025-11-25",
             "capabilities": {},

@@ -2,14 +2,14 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use nexus_kernel::Error;
+use nexus_kernel::{Error, Outcome};
 use rmcp::model::{CallToolResult, ContentBlock};
 
 /// Most bytes of text in an answer: about 15,000 tokens. Programs of agents refuse or cut what is much
 /// longer.
 pub(crate) const TEXT_BYTES_MAX: usize = 60_000;
-/// Longest line that is shown whole.
-const LINE_BYTES_MAX: usize = 2_000;
+/// Longest line that is usually shown whole.
+pub(crate) const LINE_BYTES_MAX: usize = 2_000;
 
 pub(crate) enum Answer {
     Text(String),
@@ -31,7 +31,17 @@ impl From<Answer> for CallToolResult {
 
 /// An error as the agent reads it: what failed, on what, and what to do.
 pub(crate) fn refusal(error: &Error) -> CallToolResult {
-    CallToolResult::error(vec![ContentBlock::text(error.to_string())])
+    // A model that is given the current etag retries with it, and overwrites content that it has never seen.
+    let facts = error
+        .context()
+        .iter()
+        .filter(|(name, _)| !name.ends_with("etag"));
+    let bare = Error::new(error.kind(), error.message().to_owned());
+    let mut shown = facts.fold(bare, |shown, (name, value)| shown.with(name, value));
+    if error.outcome() == Outcome::Unknown {
+        shown = shown.outcome_unknown();
+    }
+    CallToolResult::error(vec![ContentBlock::text(shown.to_string())])
 }
 
 /// Lines, as many as fit into an answer.
@@ -44,7 +54,12 @@ pub(crate) struct Lines {
 impl Lines {
     /// Adds a line, unless the answer is full.
     pub(crate) fn add(&mut self, line: &str) -> bool {
-        let shown = shortened(line);
+        self.add_up_to(line, LINE_BYTES_MAX)
+    }
+
+    /// As [`add`](Self::add), with another limit for the line.
+    pub(crate) fn add_up_to(&mut self, line: &str, bytes_max: usize) -> bool {
+        let shown = shortened(line, bytes_max);
         if self.text.len() + shown.len() > TEXT_BYTES_MAX {
             return false;
         }
@@ -65,11 +80,11 @@ impl Lines {
     }
 }
 
-fn shortened(line: &str) -> std::borrow::Cow<'_, str> {
-    if line.len() <= LINE_BYTES_MAX {
+fn shortened(line: &str, bytes_max: usize) -> std::borrow::Cow<'_, str> {
+    if line.len() <= bytes_max {
         return line.into();
     }
-    let end = line.floor_char_boundary(LINE_BYTES_MAX);
+    let end = line.floor_char_boundary(bytes_max);
     format!(
         "{}[{} more bytes in this line]",
         &line[..end],

@@ -16,22 +16,22 @@ use rmcp::service::{RequestContext, SubscriptionContext};
 use rmcp::{ErrorData, RoleServer, ServerHandler};
 
 use crate::answer::refusal;
+use crate::conversations::Conversations;
 use crate::operations::Operations;
 use crate::profile::Profile;
 use crate::seen::Seen;
 use crate::tools::Call;
 use crate::watching::{self, WATCHED_MAX, Watched};
-use crate::{WorkflowTool, prompts, resources, skills};
+use crate::{WorkflowTool, lookalike, prompts, resources, schema, skills};
 
 /// One session of a client; of a protocol without sessions, one request.
 pub struct Door {
     zone: Zone,
     profile: Profile,
     operations: Option<Arc<dyn Operations>>,
-    seen: Seen,
+    seen: Arc<Seen>,
     watched: Watched,
-    /// Counts the doors that are open.
-    _open: Arc<()>,
+    conversations: Arc<Conversations>,
 }
 
 impl Door {
@@ -39,22 +39,29 @@ impl Door {
         zone: Zone,
         profile: Profile,
         operations: Option<Arc<dyn Operations>>,
-        open: Arc<()>,
+        conversations: Arc<Conversations>,
     ) -> Self {
         Self {
             zone,
             profile,
             operations,
-            seen: Seen::default(),
+            seen: Arc::default(),
             watched: Watched::default(),
-            _open: open,
+            conversations,
         }
     }
 
     fn call(&self, request: &RequestContext<RoleServer>) -> Result<Call<'_>, ErrorData> {
+        let (parts, context) = caller(request)?;
+        let seen = self
+            .conversations
+            .of(context, &parts.headers, self.profile, &self.seen);
+        let seen = seen.map_err(resources::told)?;
         Ok(Call {
-            files: self.files(request)?,
-            seen: &self.seen,
+            files: self.zone.session(context.clone()),
+            has_session: seen.is_some(),
+            seen: seen.unwrap_or_else(|| Arc::clone(&self.seen)),
+            paths: Default::default(),
             operations: self.operations.as_deref(),
         })
     }
@@ -77,13 +84,18 @@ impl Door {
 
     /// The files as the caller of this request sees them.
     fn files(&self, request: &RequestContext<RoleServer>) -> Result<Session, ErrorData> {
-        let parts = request.extensions.get::<Parts>();
-        let context = parts.and_then(|parts| parts.extensions.get::<Context>());
-        let context = context.ok_or_else(|| {
-            ErrorData::invalid_request("the request came without the identity of its caller", None)
-        })?;
+        let (_, context) = caller(request)?;
         Ok(self.zone.session(context.clone()))
     }
+}
+
+/// The HTTP request of a message, and who sent it.
+fn caller(request: &RequestContext<RoleServer>) -> Result<(&Parts, &Context), ErrorData> {
+    let parts = request.extensions.get::<Parts>();
+    let caller = parts.and_then(|parts| Some((parts, parts.extensions.get::<Context>()?)));
+    caller.ok_or_else(|| {
+        ErrorData::invalid_request("the request came without the identity of its caller", None)
+    })
 }
 
 impl ServerHandler for Door {
@@ -114,6 +126,9 @@ impl ServerHandler for Door {
     ) -> Result<ListToolsResult, ErrorData> {
         let (mut tools, workflows) = (self.profile.tools(), self.workflows(&context).await?);
         tools.extend(workflows.into_iter().map(WorkflowTool::described));
+        for tool in &mut tools {
+            schema::make_portable(Arc::make_mut(&mut tool.input_schema));
+        }
         Ok(ListToolsResult::with_all_items(tools))
     }
 
@@ -151,7 +166,13 @@ impl ServerHandler for Door {
         if let (Err(error), Some(operations)) = (&answer, call.operations) {
             operations.failed(call.files.context(), &request.name, error);
         }
-        let answer = answer.unwrap_or_else(|error| refusal(&error));
+        let answer = match answer {
+            Ok(answer) => answer,
+            Err(error) => {
+                let paths = std::mem::take(&mut *call.paths.lock());
+                refusal(&lookalike::with_hint(&call.files, &paths, error).await)
+            }
+        };
         Ok(answer.into())
     }
 

@@ -55,13 +55,22 @@ fn told(text: impl Into<String>) -> CallToolResult {
     told
 }
 
+/// The directories that the caller's key is for.
+fn allowed_directories<'c>(call: &'c Call<'_>) -> Vec<&'c str> {
+    let others = call.files.context().principal.prefixes().skip(1);
+    std::iter::once(place::home(&call.files))
+        .chain(others)
+        .collect()
+}
+
 /// The path that is meant, if the caller may go there.
 fn path(call: &Call<'_>, asked: &str) -> Result<String> {
-    let home = place::home(&call.files);
-    let path = place::absolute(asked, home);
-    if !place::is_within(&path, home) {
+    let path = call.path(if asked.is_empty() { "." } else { asked })?;
+    let allowed = allowed_directories(call);
+    if !allowed.iter().any(|one| place::is_within(&path, one)) {
         return Err(Error::denied(format!(
-            "Access denied - path outside allowed directories: {path} not in {home}"
+            "Access denied - path outside allowed directories: {path} not in {}",
+            allowed.join(", ")
         )));
     }
     Ok(path)

@@ -17,8 +17,12 @@ use rmcp::transport::streamable_http_server::{StreamableHttpServerConfig, Stream
 use tokio_util::sync::CancellationToken;
 
 mod answer;
+mod conversations;
 mod door;
+mod endpoint;
 mod filesystem;
+mod line_ends;
+mod lookalike;
 mod memory;
 mod operations;
 mod place;
@@ -26,13 +30,17 @@ mod profile;
 mod prompts;
 mod resources;
 mod rewrite;
+mod schema;
 mod seen;
+mod shares;
 mod skills;
+mod text_file;
 mod tools;
 mod watching;
 mod workflows;
 
 pub use door::Door;
+pub use endpoint::Endpoint;
 pub use operations::{Offered, Operations};
 pub use profile::Profile;
 pub use workflows::WorkflowTool;
@@ -45,7 +53,8 @@ pub const SESSION_IDLE_MAX: Duration = Duration::from_secs(4 * 60 * 60);
 /// Answers HTTP requests that have a [`Context`](nexus_service_api::Context).
 pub type Service = StreamableHttpService<Door, LocalSessionManager>;
 
-/// Serves a zone with these tools until `closing`.
+/// Serves a zone with these tools until `closing`. It refuses sessions beyond [`SESSIONS_MAX`], where an
+/// [`Endpoint`] evicts old ones.
 #[must_use]
 pub fn service(
     zone: Zone,
@@ -53,15 +62,19 @@ pub fn service(
     operations: Option<Arc<dyn Operations>>,
     closing: CancellationToken,
 ) -> Service {
+    StreamableHttpService::new(
+        doors(zone, profile, operations),
+        session_manager(),
+        config(closing),
+    )
+}
+
+fn session_manager() -> Arc<LocalSessionManager> {
     let mut sessions = SessionConfig::default();
     sessions.keep_alive = Some(SESSION_IDLE_MAX);
     let mut manager = LocalSessionManager::default();
     manager.session_config = sessions;
-    StreamableHttpService::new(
-        doors(zone, profile, operations),
-        Arc::new(manager),
-        config(closing),
-    )
+    Arc::new(manager)
 }
 
 /// Opens a [`Door`] for each session, up to [`SESSIONS_MAX`].
@@ -70,15 +83,16 @@ pub fn doors(
     profile: Profile,
     operations: Option<Arc<dyn Operations>>,
 ) -> impl Fn() -> io::Result<Door> + Clone {
-    let open = Arc::new(());
+    let conversations = Arc::default();
     move || {
-        if Arc::strong_count(&open) > SESSIONS_MAX {
+        // Each open door holds one reference.
+        if Arc::strong_count(&conversations) > SESSIONS_MAX {
             return Err(io::Error::other(
                 "too many sessions are open; end some, or try later",
             ));
         }
-        let (operations, open) = (operations.clone(), Arc::clone(&open));
-        Ok(Door::new(zone.clone(), profile, operations, open))
+        let (operations, conversations) = (operations.clone(), Arc::clone(&conversations));
+        Ok(Door::new(zone.clone(), profile, operations, conversations))
     }
 }
 

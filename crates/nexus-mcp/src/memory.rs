@@ -17,10 +17,10 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::answer::{Answer, Lines};
-use crate::place;
 use crate::rewrite::{rewrite, whole};
 use crate::tools::read::image;
 use crate::tools::{Call, Run, run};
+use crate::{lookalike, place};
 
 const ROOT: &str = "/memories";
 /// Levels that a listing shows.
@@ -122,10 +122,8 @@ impl Place {
             )));
         }
         let home = place::home(&call.files).trim_end_matches('/');
-        Ok(Self {
-            told,
-            path: format!("{home}{below}"),
-        })
+        let path = call.path(&format!("{home}{below}"))?;
+        Ok(Self { told, path })
     }
 
     fn is_root(&self) -> bool {
@@ -264,6 +262,7 @@ async fn create(call: &Call<'_>, place: &Place, text: String) -> Result<String> 
         parents: true,
         ..WriteOptions::default()
     };
+    lookalike::check_new(&call.files, &place.path).await?;
     let written = call.files.write(&place.path, text.into(), options).await;
     written.map_err(|error| match error.kind() {
         Kind::AlreadyExists => {

@@ -60,6 +60,10 @@ impl Offered {
         format!("{}: {help}\n  takes {takes}\n  needs {needs}\n", self.name)
     }
 
+    fn needs(&self, argument: &str) -> bool {
+        each(&self.request, "required").any(|name| name == argument)
+    }
+
     /// How many of these words it is about; its name counts twice.
     fn fits(&self, words: &[String]) -> usize {
         let help = self.help.to_lowercase();
@@ -114,9 +118,31 @@ pub(crate) struct Named {
     arguments: JsonObject,
 }
 
-pub(crate) async fn call(call: &Call<'_>, ask: Named) -> Result<Answer> {
+pub(crate) async fn call(call: &Call<'_>, mut ask: Named) -> Result<Answer> {
+    // Beside a `path`, or without a `to`, `from` is a version or a revision.
+    let paths: &[&str] = match offered(call)?.all().iter().find(|one| one.name == ask.name) {
+        Some(one) if one.request["properties"].get("path").is_some() => &["path"],
+        Some(one) if one.needs("from") && one.needs("to") => &["from", "to"],
+        _ => &["path_prefix"],
+    };
+    for name in paths {
+        if let Some(Value::String(path)) = ask.arguments.get_mut(*name)
+            && !path.is_empty()
+            && !path.starts_with('/')
+        {
+            *path = call.path(path)?;
+        }
+    }
     let answer = offered(call)?.call(call.files.context(), &ask.name, ask.arguments);
-    let answer = String::from_utf8_lossy(&answer.await?).into_owned();
+    let mut answer = String::from_utf8_lossy(&answer.await?).into_owned();
+    // `edit` reports its refusal as an answer, and no refusal may carry the current etag.
+    if ask.name == "edit"
+        && let Ok(mut edited) = answer.parse::<Value>()
+        && edited["applied"] == false
+    {
+        edited["stat"]["etag"] = Value::Null;
+        answer = edited.to_string();
+    }
     if answer.len() <= TEXT_BYTES_MAX {
         return Ok(Answer::Text(answer));
     }

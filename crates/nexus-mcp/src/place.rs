@@ -1,10 +1,51 @@
 //! Paths as programs write them: relative ones, too, and with `.` and `..`.
 
-use nexus_fs::Session;
+use nexus_fs::{PathPattern, Session};
 
 /// The directory that the caller's key is for; the first, if there are several.
 pub(crate) fn home(files: &Session) -> &str {
     files.context().principal.prefixes().next().unwrap_or("/")
+}
+
+/// The absolute path that a caller means. A relative path, and `~`, begin at [`home`].
+pub(crate) fn resolve(files: &Session, path: &str) -> String {
+    let path = match path {
+        "~" => ".",
+        _ => path.strip_prefix("~/").unwrap_or(path),
+    };
+    absolute(path, home(files))
+}
+
+/// Where a search begins, and the glob relative to that. Without a `directory`, a glob that names directories begins
+/// at [`home`], and any other search covers all that the caller may see.
+pub(crate) fn search_base(
+    files: &Session,
+    directory: Option<String>,
+    mut glob: &str,
+    matches_at_any_depth: bool,
+) -> (String, String) {
+    let is_anywhere = matches_at_any_depth || glob.starts_with('/') || glob.starts_with("**");
+    let usual = if is_anywhere { "/" } else { home(files) };
+    let mut directory = directory.unwrap_or_else(|| usual.to_owned());
+    // A longer glob is refused by the search.
+    while glob.len() <= PathPattern::BYTES_MAX
+        && let Some((step @ ("." | ".."), rest)) = glob.split_once('/')
+    {
+        (directory, glob) = (absolute(step, &directory), rest);
+    }
+    (directory, glob.to_owned())
+}
+
+/// Whether `path` has a component `.git` below `directory`. Recursive listings skip those.
+pub(crate) fn is_in_git(path: &str, directory: &str) -> bool {
+    let below = path
+        .strip_prefix(directory)
+        .filter(|_| is_within(path, directory));
+    names_git(below.unwrap_or(path))
+}
+
+pub(crate) fn names_git(path: &str) -> bool {
+    path.split('/').any(|name| name == ".git")
 }
 
 /// `path` seen from the directory `base`, with each `..` taken back as text.

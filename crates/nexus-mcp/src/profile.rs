@@ -17,8 +17,8 @@ pub enum Profile {
 }
 
 const FILES: &str = "Files that several agents and people share. Every change is recorded and can be undone: \
-                     `history` shows who changed what, `undo` takes it back. Paths begin with `/`. Read a file \
-                     before you write it whole; use `edit` for small changes.";
+                     `history` shows who changed what, `undo` takes it back. A relative path begins at the \
+                     directory that your key is for. Read a file before you write it whole; use `edit` for small changes.";
 const FILESYSTEM: &str =
     "Files that several agents and people share. Every change is recorded and can be undone.";
 const MEMORY: &str = "Notes that outlast a conversation. View /memories before you begin a task.";

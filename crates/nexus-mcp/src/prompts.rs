@@ -5,6 +5,7 @@ use nexus_kernel::{Error, Result};
 use rmcp::model::{GetPromptResult, JsonObject, Prompt, PromptArgument, PromptMessage, Role};
 use serde::Deserialize;
 
+use crate::place::resolve;
 use crate::tools::history::recorded;
 use crate::tools::parse;
 
@@ -68,6 +69,7 @@ pub(crate) async fn get(
 
 async fn changed(files: &Session, arguments: JsonObject) -> Result<String> {
     let Since { since, path } = parse(arguments)?;
+    let path = path.map(|path| resolve(files, &path));
     let place = below(path.as_deref());
     let query = LogQuery {
         path_prefix: path,
@@ -84,6 +86,7 @@ async fn changed(files: &Session, arguments: JsonObject) -> Result<String> {
 
 async fn review(files: &Session, arguments: JsonObject) -> Result<String> {
     let Review { run, path } = parse(arguments)?;
+    let path = path.map(|path| resolve(files, &path));
     let run = match run {
         Some(run) => run,
         None => last_run(files, path.as_deref()).await?,

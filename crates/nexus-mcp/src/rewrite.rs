@@ -1,14 +1,15 @@
 //! Whole texts: read, and changed as what others do meanwhile allows.
 
-use nexus_fs::{At, Etag, Precondition, WriteOptions};
+use nexus_fs::{At, Etag, WriteOptions};
 use nexus_kernel::{Error, Kind, Result};
 
+use crate::text_file::{TextFile, not_text};
 use crate::tools::Call;
 
 /// Largest text or medium that is taken whole.
 pub(crate) const WHOLE_BYTES_MAX: u64 = 16 << 20;
 /// Tries of a change that keeps losing races.
-const TRIES_MAX: usize = 32;
+pub(crate) const TRIES_MAX: usize = 32;
 
 /// A file's bytes, unless there are too many.
 pub(crate) async fn whole(call: &Call<'_>, path: &str) -> Result<(bytes::Bytes, Option<Etag>)> {
@@ -26,6 +27,12 @@ pub(crate) async fn whole(call: &Call<'_>, path: &str) -> Result<(bytes::Bytes, 
     Ok((file.bytes, file.stat.etag))
 }
 
+/// As [`whole`], for a file that is about to be edited.
+pub(crate) async fn whole_text(call: &Call<'_>, path: &str) -> Result<TextFile> {
+    let (bytes, etag) = whole(call, path).await?;
+    TextFile::decode(&bytes, etag).ok_or_else(|| not_text(path))
+}
+
 /// Replaces a text by what `change` makes of it, from the start again where others were first. Answers what
 /// else `change` says.
 pub(crate) async fn rewrite<T>(
@@ -34,22 +41,18 @@ pub(crate) async fn rewrite<T>(
     change: impl Fn(&str) -> Result<(String, T)>,
 ) -> Result<T> {
     for _ in 0..TRIES_MAX {
-        let (bytes, etag) = whole(call, path).await?;
-        let text = std::str::from_utf8(&bytes).map_err(|_| {
-            Error::unsupported("the file is not UTF-8 text, and is left as it is")
-                .with("path", path)
-        })?;
-        let (changed, said) = change(text)?;
-        if changed == text {
+        let file = whole_text(call, path).await?;
+        let (changed, said) = change(&file.text)?;
+        if changed == file.text {
             return Ok(said);
         }
         let options = WriteOptions {
-            precondition: etag.map_or(Precondition::Exists, Precondition::Etag),
+            precondition: file.unchanged(),
             ..WriteOptions::default()
         };
-        match call.files.write(path, changed.into(), options).await {
+        match call.files.write(path, file.encode(changed), options).await {
             Ok(written) => {
-                if call.seen.of(path) == etag {
+                if call.seen.of(path) == file.etag {
                     call.seen.is(path, written.stat.and_then(|stat| stat.etag));
                 }
                 return Ok(said);
@@ -58,5 +61,9 @@ pub(crate) async fn rewrite<T>(
             Err(error) => return Err(error),
         }
     }
-    Err(Error::conflict("others keep changing the file; try again in a moment").with("path", path))
+    Err(busy(path))
+}
+
+pub(crate) fn busy(path: &str) -> Error {
+    Error::conflict("others keep changing the file; try again in a moment").with("path", path)
 }

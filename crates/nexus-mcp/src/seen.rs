@@ -16,9 +16,10 @@ const PATHS_MAX: usize = 10_000;
 /// The content that a session knows of each path.
 pub(crate) struct Seen(Cache<String, Known>);
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 struct Known {
-    base: Etag,
+    /// None until the session has been shown all of one content.
+    base: Option<Etag>,
     /// The session has been told to read it again.
     is_outdated: bool,
     /// A newer content, and how many lines of it were shown from its beginning on.
@@ -28,9 +29,8 @@ struct Known {
 impl Known {
     fn new(base: Etag) -> Self {
         Self {
-            base,
-            is_outdated: false,
-            newer: None,
+            base: Some(base),
+            ..Self::default()
         }
     }
 }
@@ -47,7 +47,7 @@ impl Seen {
         self.0
             .get(path)
             .filter(|known| !known.is_outdated)
-            .map(|known| known.base)
+            .and_then(|known| known.base)
     }
 
     /// The session knows all of this content. None if the file is no longer what it knows.
@@ -65,9 +65,10 @@ impl Seen {
 
     /// The session was shown these of `all` lines, counted from 0.
     pub(crate) fn shown(&self, path: &str, etag: Option<Etag>, lines: Range<usize>, all: usize) {
-        let (Some(etag), Some(before)) = (etag, self.0.get(path)) else {
-            return self.is(path, etag);
+        let Some(etag) = etag else {
+            return self.is(path, None);
         };
+        let before = self.0.get(path).unwrap_or_default();
         let so_far = before
             .newer
             .filter(|(newer, _)| *newer == etag)
@@ -77,19 +78,28 @@ impl Seen {
         } else {
             so_far
         };
-        let base = if so_far >= all { etag } else { before.base };
+        let base = if so_far >= all {
+            Some(etag)
+        } else {
+            before.base
+        };
         self.0.insert(
             path.to_owned(),
             Known {
+                base,
+                is_outdated: false,
                 newer: Some((etag, so_far)),
-                ..Known::new(base)
             },
         );
     }
 
-    /// The session was shown some of it.
+    /// The session was shown some of it. This is for the profile whose `write_file` replaces unread files: even a
+    /// partly read content is a base that protects later changes of others.
     pub(crate) fn glimpsed(&self, path: &str, etag: Option<Etag>) {
-        self.shown(path, etag, 0..0, usize::MAX);
+        match self.0.get(path) {
+            Some(_) => self.shown(path, etag, 0..0, usize::MAX),
+            None => self.is(path, etag),
+        }
     }
 
     pub(crate) fn moved(&self, from: &str, to: &str) {

@@ -6,12 +6,14 @@ use futures::future::BoxFuture;
 use nexus_fs::Session;
 use nexus_kernel::{Error, Result};
 use nexus_service_api::wrong_json::in_words;
+use parking_lot::Mutex;
 use rmcp::handler::server::common::schema_for_type;
 use rmcp::model::{CallToolResult, JsonObject, Tool, ToolAnnotations};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::operations::{self, Operations};
+use crate::place;
 use crate::seen::Seen;
 
 mod change;
@@ -24,8 +26,31 @@ mod undo;
 /// Who calls, and what the session knows.
 pub(crate) struct Call<'c> {
     pub(crate) files: Session,
-    pub(crate) seen: &'c Seen,
+    pub(crate) seen: Arc<Seen>,
+    /// Whether later calls share `seen`. If not, a write has to name its etag.
+    pub(crate) has_session: bool,
+    /// The paths that this call has named, for a hint if one is not found.
+    pub(crate) paths: Mutex<Vec<String>>,
     pub(crate) operations: Option<&'c dyn Operations>,
+}
+
+impl Call<'_> {
+    /// The absolute path that an argument means.
+    pub(crate) fn path(&self, asked: &str) -> Result<String> {
+        if asked.is_empty() {
+            return Err(Error::invalid(
+                "the path is empty; name a file or directory, or `.` for the key's directory",
+            ));
+        }
+        let path = place::resolve(&self.files, asked);
+        nexus_fs::normalize(&path)?;
+        self.paths.lock().push(path.clone());
+        Ok(path)
+    }
+
+    pub(crate) fn optional_path(&self, asked: Option<&str>) -> Result<Option<String>> {
+        asked.map(|asked| self.path(asked)).transpose()
+    }
 }
 
 /// What a tool does to the files.
@@ -75,15 +100,15 @@ macro_rules! tools {
 
 tools! {
     read, Reads, read::read, read::Read:
-        "Read a file: text or a document with line numbers, or an image. Long files come in parts; the last line says how \
-         to go on.";
+        "Read a file: text with line numbers, a document converted to text, or an image. Long files come in parts; \
+         the last line says how to go on.";
     write, Replaces, change::write, change::Write:
-        "Write a whole file. Over one that exists only after reading it; what others have changed since is \
-         merged with it by lines, or the write is refused.";
+        "Write a whole text file. To replace one, read all of it first and pass the etag that `read` showed as \
+         `based_on`. What others have changed since is merged by lines, or the write is refused.";
     edit, Replaces, change::edit, change::Edit:
         "Replace a passage of a text file. It must be there once, unless `replace_all` is set.";
-    list, Reads, find::list, find::List: "List a directory; directories end with /.";
-    glob, Reads, find::glob, find::Glob: "Find files by name, the newest first.";
+    list, Reads, find::list, find::List: "List a directory; directories end with /. A recursive listing skips .git.";
+    glob, Reads, find::glob, find::Glob: "Find files by name, the newest first. Skips .git unless it is named.";
     grep, Reads, find::grep, find::Grep: "Find lines by a regular expression, as path:line: text.";
     search, Reads, knowledge::search, knowledge::Search:
         "Find the passages that answer a question, in texts, code, PDFs and documents of Office.";

@@ -12,7 +12,7 @@ use futures::StreamExt;
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
 use http_body_util::Full;
-use nexus_mcp::{Operations, Profile};
+use nexus_mcp::{Endpoint, Operations, Profile};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -34,7 +34,7 @@ pub(crate) fn router(shared: &Shared) -> Router<Shared> {
     let operations: Arc<dyn Operations> = Arc::new(Catalog(shared.clone()));
     Profile::ALL.iter().fold(Router::new(), |router, profile| {
         let (zone, closing) = (shared.app.zone.clone(), shared.app.closing.clone());
-        let service = nexus_mcp::service(zone, *profile, Some(Arc::clone(&operations)), closing);
+        let service = Endpoint::new(zone, *profile, Some(Arc::clone(&operations)), closing);
         let shared = shared.clone();
         let handler = move |request| answer(service.clone(), shared.clone(), request);
         let router = match profile {
@@ -45,7 +45,7 @@ pub(crate) fn router(shared: &Shared) -> Router<Shared> {
     })
 }
 
-async fn answer(service: nexus_mcp::Service, shared: Shared, request: Request) -> Response {
+async fn answer(service: Endpoint, shared: Shared, request: Request) -> Response {
     let (parts, body) = request.into_parts();
     let mut pieces = body.into_data_stream();
     let sent = match whole(&parts.headers, &mut pieces, &shared).await {

@@ -24,6 +24,8 @@ use relay::Relay;
 
 /// Calls that are under way at once; more wait.
 const CALLS_MAX: usize = 32;
+/// The node remembers under this header's value which files the client has read.
+const CONVERSATION: &str = "x-nexus-conversation";
 const NOT_JSON: i64 = -32_700;
 const FAILED: i64 = -32_603;
 
@@ -70,7 +72,12 @@ impl Mcp {
         {
             return Err(error);
         }
-        let relay = Relay::new(app.headers(&run)?, url, trust, Arc::clone(&out))?;
+        // This process is the session, whichever protocol version its client speaks. The run's name cannot
+        // identify it, because several processes may be given the same one.
+        let conversation = format!("{}-{}", app.now.0, std::process::id());
+        let mut headers = app.headers(&run)?;
+        headers.insert(CONVERSATION, conversation.parse().expect("it is ASCII"));
+        let relay = Relay::new(headers, url, trust, Arc::clone(&out))?;
         let (relay, mut calls) = (Arc::new(relay), Calls::default());
         let mut input = BufReader::new(tokio::io::stdin());
         loop {

@@ -1,11 +1,14 @@
 //! Changes of files and directories.
 
-use nexus_fs::{MkdirOptions, MoveOptions, Replace, WriteOptions};
+use nexus_fs::{MkdirOptions, MoveOptions, Precondition, Replace, WriteOptions};
 use nexus_kernel::{Error, Kind, Result};
 use rmcp::model::CallToolResult;
 use serde::Deserialize;
 
 use super::{as_node_says, path, told};
+use crate::lookalike;
+use crate::rewrite::{TRIES_MAX, busy};
+use crate::text_file::TextFile;
 use crate::tools::Call;
 
 #[derive(Deserialize)]
@@ -14,36 +17,59 @@ pub(super) struct Write {
     content: String,
 }
 
-/// Replaces what is there, as this tool promises. But over a file that the session has read, what others have
+/// Replaces a text file, as this tool promises. But over a file that the session has read, what others have
 /// written since is kept or the write refused, until it is read again.
 pub(super) async fn write(call: &Call<'_>, ask: Write) -> Result<CallToolResult> {
     let path = path(call, &ask.path)?;
-    let options = WriteOptions::default;
-    let content = bytes::Bytes::from(ask.content);
-    let mut text = format!("Successfully wrote to {}", ask.path);
-    if let Some(base) = call.seen.of(&path) {
-        let written = call
-            .files
-            .write_based_on(&path, content.clone(), base, options());
-        match written.await {
-            Ok(written) => {
-                let etag = written.changed.stat.and_then(|stat| stat.etag);
-                if written.merged {
-                    text.push_str("; it has the lines that others wrote since you read it, too");
-                } else {
-                    call.seen.is(&path, etag);
-                }
-                return Ok(told(text));
-            }
-            // It is gone, and made anew.
-            Err(error) if error.kind() == Kind::NotFound => {}
-            Err(error) => return Err(error),
+    for _ in 0..TRIES_MAX {
+        let notes = try_write(call, &path, &ask.content).await;
+        if let Some(notes) = notes.map_err(|error| as_node_says(error, "open", &path))? {
+            let joint = if notes.is_empty() { "" } else { "\n" };
+            let notes = notes.trim_start();
+            return Ok(told(format!(
+                "Successfully wrote to {}{joint}{notes}",
+                ask.path
+            )));
         }
     }
-    let written = call.files.write(&path, content, options()).await;
-    let written = written.map_err(|error| as_node_says(error, "open", &path))?;
-    call.seen.is(&path, written.stat.and_then(|stat| stat.etag));
-    Ok(told(text))
+    Err(busy(&path))
+}
+
+/// Returns what the answer has to add, or none if the file changed between the check and the write.
+async fn try_write(call: &Call<'_>, path: &str, content: &str) -> Result<Option<String>> {
+    let current = TextFile::read_if_exists(&call.files, path).await?;
+    // Unlike `read`, this profile shows line ends as they are, so it also stores them as they are given.
+    let ((bytes, mut notes), precondition) = match &current {
+        Some(current) => (current.replacement(content, false), current.unchanged()),
+        None => {
+            lookalike::check_new(&call.files, path).await?;
+            (
+                (content.to_owned().into(), String::new()),
+                Precondition::Absent,
+            )
+        }
+    };
+    let options = WriteOptions {
+        precondition,
+        ..WriteOptions::default()
+    };
+    let changed = match call.seen.of(path).filter(|_| current.is_some()) {
+        Some(base) => match call.files.write_based_on(path, bytes, base, options).await {
+            Ok(written) if written.merged => {
+                notes.push_str(" It has the lines that others wrote since you read it, too.");
+                return Ok(Some(notes));
+            }
+            Err(error) if error.kind() == Kind::NotFound => return Ok(None),
+            written => written?.changed,
+        },
+        None => match call.files.write(path, bytes, options).await {
+            Err(error) if error.kind() == Kind::AlreadyExists => return Ok(None),
+            Err(error) if error.fact("expected_etag").is_some() => return Ok(None),
+            changed => changed?,
+        },
+    };
+    call.seen.is(path, changed.stat.and_then(|stat| stat.etag));
+    Ok(Some(notes))
 }
 
 #[derive(Deserialize)]
@@ -61,6 +87,7 @@ pub(super) async fn create_directory(
         ..MkdirOptions::default()
     };
     let path = path(call, &ask.path)?;
+    lookalike::check_new(&call.files, &path).await?;
     let made = call.files.mkdir(&path, options).await;
     made.map_err(|error| as_node_says(error, "mkdir", &path))?;
     Ok(told(format!("Successfully created directory {}", ask.path)))

@@ -8,7 +8,8 @@ use rmcp::model::CallToolResult;
 use serde::Deserialize;
 
 use super::{as_node_says, path, told};
-use crate::rewrite::{rewrite, whole};
+use crate::line_ends;
+use crate::rewrite::{rewrite, whole_text};
 use crate::tools::Call;
 
 /// Lines around a change.
@@ -36,22 +37,12 @@ pub(super) async fn edit(call: &Call<'_>, ask: Edits) -> Result<CallToolResult> 
         let old = text.replace("\r\n", "\n");
         let new = edited(&old, &ask.edits)?;
         let difference = difference(&old, &new, &path);
-        // A file keeps the line ends it has, if they are all the same.
-        let has_returns =
-            text.contains('\n') && text.matches("\r\n").count() == text.matches('\n').count();
-        Ok((
-            if has_returns {
-                new.replace('\n', "\r\n")
-            } else {
-                new
-            },
-            difference,
-        ))
+        Ok((line_ends::restore(text, &new), difference))
     };
     let difference = match ask.dry_run {
-        true => whole(call, &path)
+        true => whole_text(call, &path)
             .await
-            .and_then(|(bytes, _)| Ok(change(&String::from_utf8_lossy(&bytes))?.1)),
+            .and_then(|file| Ok(change(&file.text)?.1)),
         false => rewrite(call, &path, change).await,
     };
     Ok(told(

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::listing::{ENTRIES_MAX, entries};
 use super::{path, told};
+use crate::place::names_git;
 use crate::tools::Call;
 
 #[derive(Serialize)]
@@ -26,6 +27,7 @@ struct Walk<'a> {
     call: &'a Call<'a>,
     root: String,
     excluded: Vec<PathPattern>,
+    skips_git: bool,
     left: usize,
 }
 
@@ -36,7 +38,8 @@ impl Walk<'_> {
             let mut nodes = Vec::new();
             for entry in entries(self.call, directory, &mut self.left).await? {
                 let place = relative(&entry.path, &self.root);
-                if self.excluded.iter().any(|glob| glob.matches(place)) {
+                let is_skipped = self.skips_git && names_git(entry.name());
+                if is_skipped || self.excluded.iter().any(|glob| glob.matches(place)) {
                     continue;
                 }
                 let is_directory = entry.kind == FileKind::Directory;
@@ -89,6 +92,7 @@ pub(super) async fn tree(call: &Call<'_>, ask: Tree) -> Result<CallToolResult> {
         call,
         root: root.clone(),
         excluded,
+        skips_git: true,
         left,
     };
     let nodes = walk.below(&root).await?;
@@ -116,6 +120,7 @@ pub(super) async fn search(call: &Call<'_>, ask: Search) -> Result<CallToolResul
         call,
         root: root.clone(),
         excluded,
+        skips_git: !names_git(&ask.pattern),
         left,
     };
     let nodes = walk.below(&root).await?;

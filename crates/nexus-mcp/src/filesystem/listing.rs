@@ -8,8 +8,7 @@ use nexus_kernel::{Error, Result, Timestamp};
 use rmcp::model::CallToolResult;
 use serde::Deserialize;
 
-use super::{as_node_says, path, told};
-use crate::place;
+use super::{allowed_directories, as_node_says, path, told};
 use crate::tools::Call;
 
 /// Most entries of one answer.
@@ -179,6 +178,6 @@ fn date(time: Timestamp) -> String {
 pub(super) struct Allowed {}
 
 pub(super) async fn allowed(call: &Call<'_>, _: Allowed) -> Result<CallToolResult> {
-    let home = place::home(&call.files);
-    Ok(told(format!("Allowed directories:\n{home}")))
+    let all = allowed_directories(call).join("\n");
+    Ok(told(format!("Allowed directories:\n{all}")))
 }

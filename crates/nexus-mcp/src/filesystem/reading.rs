@@ -3,15 +3,17 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use nexus_fs::{At, Etag};
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Kind, Result};
 use rmcp::model::{CallToolResult, ContentBlock, ResourceContents};
 use serde::Deserialize;
 use serde_json::json;
 
 use super::{as_node_says, path, told};
-use crate::resources;
 use crate::rewrite::whole;
+use crate::text_file::TextFile;
 use crate::tools::Call;
+use crate::tools::read::{Converted, convert};
+use crate::{lookalike, resources};
 
 /// By the end of a name in lower case.
 const MEDIA: [(&str, &str); 11] = [
@@ -43,27 +45,32 @@ pub(super) async fn text(call: &Call<'_>, ask: Text) -> Result<CallToolResult> {
             .map(|count| count as usize)
     };
     let path = path(call, &ask.path)?;
-    let text = match (lines(ask.head), lines(ask.tail)) {
-        (Some(_), Some(_)) => {
-            return Err(Error::invalid(
-                "Cannot specify both head and tail parameters simultaneously",
-            ));
+    let (head, tail) = (lines(ask.head), lines(ask.tail));
+    if head.is_some() && tail.is_some() {
+        return Err(Error::invalid(
+            "Cannot specify both head and tail parameters simultaneously",
+        ));
+    }
+    let Fetched { note, text, etag } = fetch(call, &path).await?;
+    let text = match (head, tail) {
+        (Some(count), _) => first(&text, count),
+        (None, Some(count)) => last(&text, count),
+        (None, None) => {
+            call.seen.is(&path, etag);
+            text
         }
-        (Some(count), None) => first(&fetch(call, &path).await?.0, count),
-        (None, Some(count)) => last(&fetch(call, &path).await?.0, count),
-        (None, None) => read(call, &path).await?,
     };
-    Ok(told(text))
+    Ok(told(note + &text))
 }
 
-/// A text that is shown whole.
-async fn read(call: &Call<'_>, path: &str) -> Result<String> {
-    let (text, etag) = fetch(call, path).await?;
-    call.seen.is(path, etag);
-    Ok(text)
+struct Fetched {
+    /// A line to show first if `text` is not what the file holds; else empty.
+    note: String,
+    text: String,
+    etag: Option<Etag>,
 }
 
-async fn fetch(call: &Call<'_>, path: &str) -> Result<(String, Option<Etag>)> {
+async fn fetch(call: &Call<'_>, path: &str) -> Result<Fetched> {
     let stat = call.files.stat(path, At::Latest).await;
     if stat
         .map_err(|error| as_node_says(error, "open", path))?
@@ -74,7 +81,19 @@ async fn fetch(call: &Call<'_>, path: &str) -> Result<(String, Option<Etag>)> {
         ));
     }
     let (bytes, etag) = whole(call, path).await?;
-    Ok((String::from_utf8_lossy(&bytes).into_owned(), etag))
+    let (note, text) = match TextFile::decode(&bytes, etag) {
+        Some(file) => (String::new(), file.text),
+        None => match convert(call, path, None).await {
+            Ok(Converted { text, note }) => (format!("[{note}]\n"), text),
+            // The reference server shows any file like this.
+            Err(error) if error.kind() == Kind::Unsupported => (
+                "[this is a lossy conversion of a binary file, which cannot be edited or written back]\n".to_owned(),
+                String::from_utf8_lossy(&bytes).into_owned(),
+            ),
+            Err(error) => return Err(error),
+        },
+    };
+    Ok(Fetched { note, text, etag })
 }
 
 fn first(text: &str, count: usize) -> String {
@@ -98,12 +117,21 @@ pub(super) async fn several(call: &Call<'_>, ask: Several) -> Result<CallToolRes
     if ask.paths.is_empty() {
         return Err(Error::invalid("At least one file path must be provided"));
     }
-    let mut texts = Vec::new();
+    let (mut texts, mut shown) = (Vec::new(), Vec::new());
     let mut left = crate::rewrite::WHOLE_BYTES_MAX;
     for asked in ask.paths {
-        let read = async { read(call, &path(call, &asked)?).await };
+        let read = async {
+            let path = path(call, &asked)?;
+            match fetch(call, &path).await {
+                Ok(file) => Ok((path, file)),
+                Err(error) => Err(lookalike::with_hint(&call.files, &[path], error).await),
+            }
+        };
         let text = match read.await {
-            Ok(text) => format!("{asked}:\n{text}\n"),
+            Ok((path, Fetched { note, text, etag })) => {
+                shown.push((path, etag));
+                format!("{asked}:\n{note}{text}\n")
+            }
             Err(error) => format!("{asked}: Error - {error}"),
         };
         left = left.checked_sub(text.len() as u64).ok_or_else(|| {
@@ -111,6 +139,10 @@ pub(super) async fn several(call: &Call<'_>, ask: Several) -> Result<CallToolRes
                 .with("bytes_max", crate::rewrite::WHOLE_BYTES_MAX)
         })?;
         texts.push(text);
+    }
+    // Only now is it certain that the model gets them.
+    for (path, etag) in shown {
+        call.seen.is(&path, etag);
     }
     Ok(told(texts.join("\n---\n")))
 }

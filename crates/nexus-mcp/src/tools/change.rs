@@ -9,96 +9,117 @@ use serde::Deserialize;
 
 use super::Call;
 use crate::answer::Answer;
+use crate::lookalike;
+use crate::text_file::TextFile;
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Write {
-    /// Absolute path. Missing directories are made.
+    /// The file. Missing directories are made.
     path: String,
     /// The whole new text.
     content: String,
-    /// The etag of the content that this was made from, as `read` shows it. What this session has read
-    /// is known.
+    /// The etag of the content that this was made from, as `read` showed it. Not needed for a new file.
     based_on: Option<String>,
+    /// Store the line ends as they are in `content`. Otherwise a file with CRLF line ends keeps them.
+    #[serde(default)]
+    exact_line_ends: bool,
 }
 
 pub(crate) async fn write(call: &Call<'_>, ask: Write) -> Result<Answer> {
+    let path = call.path(&ask.path)?;
     let named: Option<Etag> = ask.based_on.as_deref().map(str::parse).transpose()?;
-    let options = WriteOptions {
-        parents: true,
-        ..WriteOptions::default()
+    let current = TextFile::read_if_exists(&call.files, &path).await?;
+    let (current, base) = match (current, named.or_else(|| call.seen.of(&path))) {
+        (Some(current), Some(base)) => (current, base),
+        (Some(_), None) => return Err(unread(call, &path)),
+        (None, Some(_)) => return Err(deleted(call, &path)),
+        (None, None) => return create(call, &path, ask.content).await,
     };
-    let text = ask.content.into();
-    let Some(base) = named.or_else(|| call.seen.of(&ask.path)) else {
-        return create(call, &ask.path, text, options).await;
-    };
+    let (bytes, notes) = current.replacement(&ask.content, !ask.exact_line_ends);
     let written = call
         .files
-        .write_based_on(&ask.path, text, base, options)
+        .write_based_on(&path, bytes, base, WriteOptions::default())
         .await;
     let written = written.map_err(|error| {
-        call.seen.is(&ask.path, None);
+        call.seen.is(&path, None);
         match error.kind() {
-            Kind::NotFound => Error::conflict(
-                "others have deleted the file since it was read; write it again to make it anew",
-            )
-            .with("path", &ask.path),
+            Kind::NotFound => deleted(call, &path),
             _ => error,
         }
     })?;
     let revision = written.changed.revision;
     if written.merged {
         // The session does not know what the others have written.
-        call.seen.is(&ask.path, None);
+        call.seen.is(&path, None);
         return Ok(Answer::Text(format!(
-            "Written as revision {revision}. Others had changed the file since it was read, and their lines \
+            "Written as revision {revision}.{notes} Others had changed the file since it was read, and their lines \
              are in it too: read it again before you write it whole."
         )));
     }
-    call.seen
-        .is(&ask.path, written.changed.stat.and_then(|stat| stat.etag));
-    Ok(Answer::Text(format!("Written as revision {revision}.")))
+    let etag = written.changed.stat.and_then(|stat| stat.etag);
+    let next = record_own_write(call, &path, etag);
+    Ok(Answer::Text(format!(
+        "Written as revision {revision}.{notes}{next}"
+    )))
 }
 
 /// Writes a file that is not there yet.
-async fn create(
-    call: &Call<'_>,
-    path: &str,
-    text: bytes::Bytes,
-    options: WriteOptions,
-) -> Result<Answer> {
+async fn create(call: &Call<'_>, path: &str, text: String) -> Result<Answer> {
+    lookalike::check_new(&call.files, path).await?;
     let options = WriteOptions {
         precondition: Precondition::Absent,
-        ..options
+        parents: true,
+        ..WriteOptions::default()
     };
-    match call.files.write(path, text, options).await {
-        Ok(changed) => {
-            call.seen.is(path, changed.stat.and_then(|stat| stat.etag));
-            Ok(Answer::Text(format!(
-                "Created as revision {}.",
-                changed.revision
-            )))
+    let changed = call.files.write(path, text.into(), options).await;
+    let changed = changed.map_err(|error| match error.kind() {
+        Kind::AlreadyExists => unread(call, path),
+        _ => error,
+    })?;
+    let next = record_own_write(call, path, changed.stat.and_then(|stat| stat.etag));
+    Ok(Answer::Text(format!(
+        "Created as revision {}.{next}",
+        changed.revision
+    )))
+}
+
+/// The model knows a content that it wrote itself. Without a session, returns a sentence with the etag of that content.
+fn record_own_write(call: &Call<'_>, path: &str, etag: Option<Etag>) -> String {
+    call.seen.is(path, etag);
+    let etag = etag.filter(|_| !call.has_session);
+    etag.map(|etag| format!(" To write it again, pass etag {etag} as `based_on`."))
+        .unwrap_or_default()
+}
+
+fn unread(call: &Call<'_>, path: &str) -> Error {
+    let message = match call.has_session {
+        true => {
+            "the file exists, and this session has not been shown all of it: read the file first, to its end, or \
+             change a part of it with `edit`"
         }
-        Err(error) if error.kind() == Kind::AlreadyExists => {
-            let error = Error::conflict(
-                "the file exists, and it is not known what this text was made from: read the file first, \
-                 or name its etag as `based_on` to replace it",
-            );
-            let current = call.files.stat(path, At::Latest).await?.etag;
-            let error = error.with("path", path);
-            Err(match current {
-                Some(current) => error.with("current_etag", current),
-                None => error,
-            })
+        false => {
+            "the file exists, and without a session the server cannot know what you have read: pass the etag from \
+             the last line of your `read` as `based_on`, or read the file now to get one"
         }
-        Err(error) => Err(error),
-    }
+    };
+    Error::conflict(message).with("path", path)
+}
+
+fn deleted(call: &Call<'_>, path: &str) -> Error {
+    call.seen.is(path, None);
+    // Its kind brings a hint if only the spelling of the name is wrong.
+    Error::not_found(
+        "the file is not there; others may have deleted it since it was read; write it again without `based_on` to \
+         make it anew",
+    )
+    .with("path", path)
 }
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Edit {
-    /// Absolute path.
+    /// The file.
     path: String,
     /// The passage as it is in the file, without line numbers.
     old_string: String,
@@ -110,31 +131,33 @@ pub(crate) struct Edit {
 }
 
 pub(crate) async fn edit(call: &Call<'_>, ask: Edit) -> Result<Answer> {
+    let path = call.path(&ask.path)?;
+    // Refuses a document, of which the model has seen only a conversion.
+    TextFile::read(&call.files, &path).await?;
     let edits = [edit::Edit {
         old: ask.old_string,
         new: ask.new_string,
         all: ask.replace_all,
         ..edit::Edit::default()
     }];
-    let known = call.seen.of(&ask.path);
+    let known = call.seen.of(&path);
     let options = |if_match| EditOptions {
         if_match,
         ..EditOptions::default()
     };
-    let mut edited = call.files.edit(&ask.path, &edits, options(known)).await;
+    let mut edited = call.files.edit(&path, &edits, options(known)).await;
     let mut is_known = known.is_some();
     if known.is_some() && matches!(&edited, Err(error) if error.kind() == Kind::Conflict) {
         // Others have changed the file since; the passage may still be there.
-        edited = call.files.edit(&ask.path, &edits, options(None)).await;
+        edited = call.files.edit(&path, &edits, options(None)).await;
         is_known = false;
     }
     let edited = edited?;
     if !edited.applied {
         let problem = edited.problem.unwrap_or_default();
-        return Err(Error::conflict(problem).with("path", &ask.path));
+        return Err(Error::conflict(problem).with("path", &path));
     }
-    call.seen
-        .is(&ask.path, edited.stat.etag.filter(|_| is_known));
+    call.seen.is(&path, edited.stat.etag.filter(|_| is_known));
     Ok(Answer::Text(match edited.revision {
         Some(revision) => format!("Edited as revision {revision}.\n{}", edited.diff),
         None => "The file says that already; nothing was changed.".to_owned(),
@@ -144,20 +167,21 @@ pub(crate) async fn edit(call: &Call<'_>, ask: Edit) -> Result<Answer> {
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Move {
-    /// Absolute path of what is moved.
+    /// The file or directory to move.
     from: String,
     /// Its new path. Missing directories are made.
     to: String,
 }
 
 pub(crate) async fn rename(call: &Call<'_>, ask: Move) -> Result<Answer> {
+    let (from, to) = (call.path(&ask.from)?, call.path(&ask.to)?);
     let options = MoveOptions {
         replace: Replace::Refuse,
         parents: true,
         ..MoveOptions::default()
     };
-    let moved = call.files.rename(&ask.from, &ask.to, options).await?;
-    call.seen.moved(&ask.from, &ask.to);
+    let moved = call.files.rename(&from, &to, options).await?;
+    call.seen.moved(&from, &to);
     Ok(Answer::Text(format!(
         "Moved as revision {}.",
         moved.revision
@@ -167,7 +191,7 @@ pub(crate) async fn rename(call: &Call<'_>, ask: Move) -> Result<Answer> {
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Delete {
-    /// Absolute path.
+    /// The file or directory.
     path: String,
     /// Needed for a directory that is not empty.
     #[serde(default)]
@@ -175,15 +199,16 @@ pub(crate) struct Delete {
 }
 
 pub(crate) async fn delete(call: &Call<'_>, ask: Delete) -> Result<Answer> {
+    let path = call.path(&ask.path)?;
     let options = RemoveOptions {
         recursive: ask.recursive,
         ..RemoveOptions::default()
     };
-    let removed = match call.files.lstat(&ask.path, At::Latest).await?.is_dir() {
-        true => call.files.rmdir(&ask.path, options).await?,
-        false => call.files.remove(&ask.path, options).await?,
+    let removed = match call.files.lstat(&path, At::Latest).await?.is_dir() {
+        true => call.files.rmdir(&path, options).await?,
+        false => call.files.remove(&path, options).await?,
     };
-    call.seen.is(&ask.path, None);
+    call.seen.is(&path, None);
     let revision = removed.revision;
     Ok(Answer::Text(format!(
         "Deleted as revision {revision}; undo with operation {revision} brings it back."

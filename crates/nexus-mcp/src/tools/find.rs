@@ -10,6 +10,7 @@ use serde::Deserialize;
 
 use super::Call;
 use crate::answer::{Answer, Lines};
+use crate::{lookalike, place};
 
 /// Entries of a directory in one answer.
 const ENTRIES: usize = 1_000;
@@ -23,7 +24,7 @@ const MATCHES: usize = 200;
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct List {
-    /// Absolute path of a directory; the root if not given.
+    /// A directory; if not given, the one that the key is for, or the root.
     path: Option<String>,
     /// All below it, too.
     #[serde(default)]
@@ -33,21 +34,38 @@ pub(crate) struct List {
 }
 
 pub(crate) async fn list(call: &Call<'_>, ask: List) -> Result<Answer> {
-    let options = ListOptions {
-        recursive: ask.recursive,
-        limit: ENTRIES,
-        cursor: ask.cursor,
-        ..ListOptions::default()
+    let has_several = call.files.context().principal.prefixes().count() > 1;
+    let usual = if has_several { "/" } else { "." };
+    let path = call.path(ask.path.as_deref().unwrap_or(usual))?;
+    let page = |cursor, limit| {
+        let options = ListOptions {
+            recursive: ask.recursive,
+            limit,
+            cursor,
+            ..ListOptions::default()
+        };
+        call.files.list(&path, options)
     };
-    let path = ask.path.as_deref().unwrap_or("/");
-    let page = call.files.list(path, options).await?;
-    let mut lines = Lines::default();
-    for entry in &page.entries {
-        lines.add(&shown(entry));
+    let (mut lines, mut cursor) = (Lines::default(), ask.cursor);
+    loop {
+        let next = page(cursor.clone(), ENTRIES).await?;
+        let first_left_out = next.entries.iter().position(|entry| {
+            let is_skipped = ask.recursive && place::is_in_git(&entry.path, &path);
+            !is_skipped && (lines.count == ENTRIES || !lines.add(&shown(entry)))
+        });
+        cursor = match first_left_out {
+            None => next.next,
+            Some(0) => cursor,
+            // The cursor has to point behind the last entry that fitted.
+            Some(fitted) => page(cursor, fitted).await?.next,
+        };
+        if first_left_out.is_some() || cursor.is_none() {
+            break;
+        }
     }
-    let note = match page.next {
+    let note = match cursor {
         Some(next) => format!("[there are more; go on with cursor {next}]"),
-        None if page.entries.is_empty() => "[the directory is empty]".to_owned(),
+        None if lines.count == 0 => "[the directory is empty]".to_owned(),
         None => String::new(),
     };
     Ok(lines.and(&note))
@@ -65,21 +83,28 @@ fn shown(entry: &DirEntry) -> String {
 pub(crate) struct Glob {
     /// Such as `**/*.rs`: `*` stays within a name, `**` crosses directories.
     pattern: String,
-    /// The directory to look in; the root if not given.
+    /// The directory to look in; if not given, the one that the key is for.
     path: Option<String>,
     /// Most files to show.
     limit: Option<usize>,
 }
 
 pub(crate) async fn glob(call: &Call<'_>, ask: Glob) -> Result<Answer> {
+    let directory = call.optional_path(ask.path.as_deref())?;
+    let (path, pattern) = place::search_base(&call.files, directory, &ask.pattern, false);
+    let as_path = place::absolute(&pattern, &path);
+    let skips_git = !place::names_git(&as_path);
     let query = GlobQuery {
-        pattern: ask.pattern,
-        path: ask.path.unwrap_or_else(|| "/".to_owned()),
+        pattern,
+        path,
         ..GlobQuery::default()
     };
     let mut found: Vec<DirEntry> = Vec::new();
     let mut entries = call.files.glob(query);
     while let Some(entry) = entries.try_next().await? {
+        if skips_git && place::names_git(&entry.path) {
+            continue;
+        }
         if found.len() == FOUND_MAX {
             return Err(Error::limit(
                 "too many names match; name a directory or a narrower pattern",
@@ -97,7 +122,10 @@ pub(crate) async fn glob(call: &Call<'_>, ask: Glob) -> Result<Answer> {
     }
     let left = found.len() - lines.count;
     let note = match (found.len(), left) {
-        (0, _) => "[nothing matches]".to_owned(),
+        (0, _) => match lookalike::hint(&call.files, &as_path).await {
+            Some(hint) => format!("[nothing matches, but {hint}]"),
+            None => "[nothing matches]".to_owned(),
+        },
         (_, 0) => String::new(),
         _ => format!("[{left} older ones match too; narrow the pattern to see them]"),
     };
@@ -109,7 +137,7 @@ pub(crate) async fn glob(call: &Call<'_>, ask: Glob) -> Result<Answer> {
 pub(crate) struct Grep {
     /// A regular expression.
     pattern: String,
-    /// The file or directory to look in; the root if not given.
+    /// The file or directory to look in; everywhere if not given.
     path: Option<String>,
     /// Only files that match this glob.
     glob: Option<String>,
@@ -130,10 +158,13 @@ pub(crate) struct Grep {
 }
 
 pub(crate) async fn grep(call: &Call<'_>, ask: Grep) -> Result<Answer> {
+    let directory = call.optional_path(ask.path.as_deref())?;
+    let glob = ask.glob.as_deref().unwrap_or_default();
+    let (path, glob) = place::search_base(&call.files, directory, glob, !glob.contains('/'));
     let query = GrepQuery {
         pattern: ask.pattern,
-        path: ask.path.unwrap_or_else(|| "/".to_owned()),
-        file_pattern: ask.glob,
+        path,
+        file_pattern: Some(glob).filter(|glob| !glob.is_empty()),
         literal: ask.literal,
         ignore_case: ask.ignore_case,
         before: ask.context,

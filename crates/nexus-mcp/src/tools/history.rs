@@ -17,7 +17,7 @@ const CHANGES: usize = 20;
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct History {
-    /// Absolute path of a file or directory; the root if not given.
+    /// A file or directory; the root if not given.
     path: Option<String>,
     /// Show what this version of the file changed.
     version: Option<u64>,
@@ -28,7 +28,8 @@ pub(crate) struct History {
 }
 
 pub(crate) async fn history(call: &Call<'_>, ask: History) -> Result<Answer> {
-    let path = ask.path.as_deref().unwrap_or("/");
+    let path = call.optional_path(ask.path.as_deref())?;
+    let path = path.as_deref().unwrap_or("/");
     if let Some(version) = ask.version {
         return difference(call, path, version).await;
     }

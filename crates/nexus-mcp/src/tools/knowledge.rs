@@ -21,10 +21,11 @@ pub(crate) struct Search {
 }
 
 pub(crate) async fn search(call: &Call<'_>, asked: Search) -> Result<Answer> {
+    let path = call.optional_path(asked.path.as_deref())?;
     let found = ask(
         call,
         "search",
-        json!({"query": asked.query, "path": asked.path, "limit": asked.limit}),
+        json!({"query": asked.query, "path": path, "limit": asked.limit}),
     )
     .await?;
     let mut lines = Lines::default();
@@ -76,7 +77,8 @@ pub(crate) struct Remember {
     supersedes: Option<String>,
 }
 
-pub(crate) async fn remember(call: &Call<'_>, asked: Remember) -> Result<Answer> {
+pub(crate) async fn remember(call: &Call<'_>, mut asked: Remember) -> Result<Answer> {
+    asked.supersedes = call.optional_path(asked.supersedes.as_deref())?;
     let done = ask(call, "remember", json!(asked)).await?;
     Ok(Answer::Text(format!(
         "{}: {}",

@@ -1,24 +1,29 @@
 //! Reading a file as an agent does: by lines, with their numbers.
 
+use std::ops::Range;
+
 use nexus_fs::At;
 use nexus_kernel::{Error, Kind, Result, Revision};
 use schemars::JsonSchema;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::Call;
-use crate::answer::{Answer, Lines};
+use crate::answer::{Answer, LINE_BYTES_MAX, Lines, TEXT_BYTES_MAX};
 use crate::operations;
+use crate::text_file::TextFile;
 
 /// Lines that are read if no number is given.
 const LINES: usize = 2_000;
+/// Longest line that is shown whole to a caller who names an offset. The rest of an answer says where it was cut.
+const LONG_LINE_BYTES_MAX: usize = TEXT_BYTES_MAX - 100;
 /// Largest image that is sent.
 const IMAGE_BYTES_MAX: usize = 5 << 20;
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Read {
-    /// Absolute path.
+    /// The file.
     path: String,
     /// The first line to read, from 1.
     offset: Option<usize>,
@@ -29,16 +34,11 @@ pub(crate) struct Read {
 }
 
 pub(crate) async fn read(call: &Call<'_>, ask: Read) -> Result<Answer> {
+    let path = call.path(&ask.path)?;
     let file = match ask.version {
-        Some(version) => call.files.read_version(&ask.path, version).await?,
-        None => call.files.read(&ask.path, At::Latest).await?,
+        Some(version) => call.files.read_version(&path, version).await?,
+        None => call.files.read(&path, At::Latest).await?,
     };
-    if ask.version.is_none()
-        && (image(&file.bytes).is_some() || std::str::from_utf8(&file.bytes).is_err())
-    {
-        // It has no lines to be shown some of.
-        call.seen.is(&ask.path, file.stat.etag);
-    }
     if let Some(mime) = image(&file.bytes) {
         return match file.bytes.len() <= IMAGE_BYTES_MAX {
             true => Ok(Answer::Image {
@@ -50,55 +50,119 @@ pub(crate) async fn read(call: &Call<'_>, ask: Read) -> Result<Answer> {
             }
         };
     }
-    let document;
-    let text = match std::str::from_utf8(&file.bytes) {
-        Ok(text) if !text.starts_with("%PDF-") => text,
-        _ => {
-            document = text_of(call, &ask, file.stat.revision).await?;
-            operations::text(&document, "text")
-        }
+    let Some(plain) = TextFile::decode(&file.bytes, file.stat.etag) else {
+        let at = ask.version.map(|_| file.stat.revision);
+        let Converted { text, note } = convert(call, &path, at).await?;
+        return Ok(Page::of(&text, &ask).ending_with(Some(note)));
     };
-    let first = ask.offset.unwrap_or(1).max(1);
-    let all = text.lines().count();
-    let mut lines = Lines::default();
-    for (index, line) in text
-        .lines()
-        .enumerate()
-        .skip(first - 1)
-        .take(ask.limit.unwrap_or(LINES))
-    {
-        if !lines.add(&format!("{:>6}\t{line}", index + 1)) {
-            break;
-        }
-    }
-    let next = first + lines.count;
-    let mut etag = file.stat.etag;
+    let page = Page::of(&plain.text, &ask);
+    let mut etag = None;
     if ask.version.is_none() {
-        call.seen.shown(&ask.path, etag, first - 1..next - 1, all);
-        // It may come back as `based_on`.
-        etag = call.seen.of(&ask.path);
+        call.seen
+            .shown(&path, plain.etag, page.whole.clone(), page.all);
+        etag = call.seen.of(&path);
     }
-    let etag = etag.map(|etag| format!("etag {etag}")).unwrap_or_default();
-    let note = match next <= all {
-        true => format!("[{etag}; {all} lines in all; go on with offset {next}]"),
-        false => format!("[{etag}; end of file]"),
-    };
-    Ok(lines.and(&note))
+    // The etag may come back as `based_on`. Earlier pages may have been read outside of this session.
+    let etag = etag.or(plain.etag.filter(|_| page.whole.end >= page.all));
+    Ok(page.ending_with(etag.map(|etag| match call.has_session {
+        true => format!("etag {etag}"),
+        false => format!("etag {etag} is what `write` needs as `based_on`"),
+    })))
 }
 
-/// Of a document, or of a text in another encoding.
-async fn text_of(call: &Call<'_>, ask: &Read, revision: Revision) -> Result<Value> {
-    let no_text = || {
-        Error::unsupported("the file is neither UTF-8 text nor an image, and no document")
-            .with("path", &ask.path)
-    };
-    let at = ask.version.map(|_| revision.to_string());
-    match operations::ask(call, "read_text", json!({"path": ask.path, "at": at})).await {
-        Err(error) if matches!(error.kind(), Kind::WrongType | Kind::Unsupported) => {
-            Err(no_text().because(error))
+/// The numbered lines of one answer.
+struct Page {
+    lines: Lines,
+    /// The lines that are shown before the first cut one, counted from 0.
+    whole: Range<usize>,
+    /// How many lines the text has.
+    all: usize,
+    /// Why a line was cut, and what to do.
+    cut: Option<String>,
+}
+
+impl Page {
+    fn of(text: &str, ask: &Read) -> Self {
+        let first = ask.offset.unwrap_or(1).max(1) - 1;
+        let bytes_max = ask.offset.map_or(LINE_BYTES_MAX, |_| LONG_LINE_BYTES_MAX);
+        let mut page = Self {
+            lines: Lines::default(),
+            whole: first..first,
+            all: text.lines().count(),
+            cut: None,
+        };
+        let wanted = text.lines().enumerate().skip(first);
+        for (index, line) in wanted.take(ask.limit.unwrap_or(LINES)) {
+            let number = index + 1;
+            let line = format!("{number:>6}\t{line}");
+            if !page.lines.add_up_to(&line, bytes_max) {
+                break;
+            }
+            if page.cut.is_some() {
+                continue;
+            }
+            if line.len() <= bytes_max {
+                page.whole.end = number;
+            } else if line.len() <= LONG_LINE_BYTES_MAX {
+                page.cut = Some(format!(
+                    "long lines are cut; read with offset {number} to see them whole"
+                ));
+            } else {
+                page.cut = Some(format!(
+                    "line {number} is too long to show, so change this file with `edit`"
+                ));
+            }
         }
-        text => text,
+        page
     }
+
+    fn ending_with(self, note: Option<String>) -> Answer {
+        let (next, all) = (self.whole.start + self.lines.count + 1, self.all);
+        let position = match next <= all {
+            true => format!("{all} lines in all; go on with offset {next}"),
+            false => "end of file".to_owned(),
+        };
+        let notes: Vec<String> = [note, self.cut, Some(position)]
+            .into_iter()
+            .flatten()
+            .collect();
+        self.lines.and(&format!("[{}]", notes.join("; ")))
+    }
+}
+
+/// The text of a document, or of a file in an old encoding.
+pub(crate) struct Converted {
+    pub(crate) text: String,
+    /// Tells the model that this is not what the file holds.
+    pub(crate) note: String,
+}
+
+pub(crate) async fn convert(
+    call: &Call<'_>,
+    path: &str,
+    at: Option<Revision>,
+) -> Result<Converted> {
+    let at = at.map(|revision| revision.to_string());
+    let answer = operations::ask(call, "read_text", json!({"path": path, "at": at})).await;
+    let answer = answer.map_err(|error| match error.kind() {
+        Kind::WrongType | Kind::Unsupported => {
+            Error::unsupported("the file is neither UTF-8 text nor an image, and no document")
+                .with("path", path)
+                .because(error)
+        }
+        _ => error,
+    })?;
+    let source = match operations::text(&answer, "format") {
+        "pdf" => "a PDF document",
+        "office" => "an Office document",
+        _ => "another encoding",
+    };
+    Ok(Converted {
+        text: operations::text(&answer, "text").to_owned(),
+        note: format!(
+            "this is a conversion: text converted from {source}, which cannot be edited or written back"
+        ),
+    })
 }
 
 /// The kind of an image by its first bytes.

@@ -38,7 +38,7 @@ pub(crate) async fn undo(call: &Call<'_>, ask: Undo) -> Result<Answer> {
     };
     let options = UndoOptions {
         dry_run: ask.preview,
-        path_prefix: ask.path,
+        path_prefix: call.optional_path(ask.path.as_deref())?,
         on_conflict: match ask.skip_conflicts {
             true => OnConflict::Skip,
             false => OnConflict::Abort,

@@ -12,6 +12,7 @@ use crate::support::{Answer, Server};
 
 mod filesystem;
 mod memory;
+mod sessions;
 mod watching;
 
 /// A session of a program, by a version of the protocol that has sessions.
@@ -255,7 +256,7 @@ async fn no_agent_overwrites_what_it_does_not_know() {
     let write = |text: &str| agent.call("write", json!({ "path": "/plan", "content": text }));
     let unread = write("mine\n").await.unwrap_err();
     assert!(
-        unread.contains("read the file first") && unread.contains("current_etag"),
+        unread.contains("read the file first") && !unread.contains("b3-"),
         "{unread}"
     );
     agent
@@ -308,27 +309,36 @@ async fn a_look_at_some_lines_renews_no_stale_copy() {
 async fn without_a_session_a_write_names_what_it_is_based_on() {
     let server = Server::start().await;
     put(&server, "/plan", "a\n").await;
-    let call = async |arguments: Value| {
+    let call = async |tool: &str, arguments: Value| {
         let headers = [
             ("mcp-protocol-version", "2026-07-28"),
             ("mcp-method", "tools/call"),
-            ("mcp-name", "write"),
+            ("mcp-name", tool),
         ];
         let meta = json!({
             "io.modelcontextprotocol/protocolVersion": "2026-07-28",
             "io.modelcontextprotocol/clientInfo": { "name": "test", "version": "1" },
             "io.modelcontextprotocol/clientCapabilities": {},
         });
-        let params = json!({ "name": "write", "arguments": arguments, "_meta": meta });
+        let params = json!({ "name": tool, "arguments": arguments, "_meta": meta });
         let body = json!({ "jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params });
         message(&post(&server, &server.admin, &headers, body.to_string()).await)["result"].take()
     };
-    let refused = call(json!({ "path": "/plan", "content": "b\n" })).await;
+    let refused = call("write", json!({ "path": "/plan", "content": "b\n" })).await;
     assert_eq!(refused["isError"], true, "{refused}");
     let told = refused["content"][0]["text"].as_str().unwrap();
-    let (_, etag) = told.split_once("current_etag: ").unwrap();
-    let etag = etag.trim_end_matches(')');
-    let done = call(json!({ "path": "/plan", "content": "b\n", "based_on": etag })).await;
+    assert!(told.contains("based_on") && !told.contains("b3-"), "{told}");
+    let read = call("read", json!({ "path": "/plan" })).await;
+    let read = read["content"][0]["text"].as_str().unwrap();
+    let etag = read
+        .split(' ')
+        .find(|word| word.starts_with("b3-"))
+        .unwrap();
+    let done = call(
+        "write",
+        json!({ "path": "/plan", "content": "b\n", "based_on": etag }),
+    )
+    .await;
     assert_eq!(done["isError"], false, "{done}");
     assert_eq!(text(&server, "/plan").await, "b\n");
 }

@@ -1,0 +1,107 @@
+//! One profile served over HTTP, with a bounded number of sessions.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::{HeaderMap, Method, Request, Response, StatusCode};
+use http_body_util::combinators::BoxBody;
+use http_body_util::{BodyExt, Full};
+use nexus_fs::Zone;
+use nexus_service_api::Context;
+use parking_lot::Mutex;
+use rmcp::transport::streamable_http_server::session::local::LocalSessionManager;
+use rmcp::transport::streamable_http_server::session::{SessionId, SessionManager};
+use tokio_util::sync::CancellationToken;
+
+use crate::door::Door;
+use crate::shares::{self, Shares};
+use crate::{Operations, Profile, SESSIONS_MAX, Service, config, session_manager};
+
+pub(crate) const SESSION: &str = "mcp-session-id";
+
+/// Like [`service`](crate::service), but a new session is never refused. Many clients never end their sessions, so
+/// beyond [`SESSIONS_MAX`] the key that has the most loses its least recently used one.
+#[derive(Clone)]
+pub struct Endpoint {
+    service: Service,
+    manager: Arc<LocalSessionManager>,
+    sessions: Arc<Mutex<Shares<SessionId, ()>>>,
+}
+
+impl Endpoint {
+    /// Serves a zone with these tools until `closing`.
+    #[must_use]
+    pub fn new(
+        zone: Zone,
+        profile: Profile,
+        operations: Option<Arc<dyn Operations>>,
+        closing: CancellationToken,
+    ) -> Self {
+        let (manager, conversations) = (session_manager(), Arc::default());
+        let door = move || {
+            let conversations = Arc::clone(&conversations);
+            Ok(Door::new(
+                zone.clone(),
+                profile,
+                operations.clone(),
+                conversations,
+            ))
+        };
+        Self {
+            service: Service::new(door, Arc::clone(&manager), config(closing)),
+            manager,
+            sessions: Arc::default(),
+        }
+    }
+
+    /// Answers a request that has a [`Context`] among its extensions.
+    pub async fn handle(
+        &self,
+        request: Request<Full<Bytes>>,
+    ) -> Response<BoxBody<Bytes, Infallible>> {
+        let owner = request.extensions().get::<Context>().map(shares::owner);
+        let ends_session = request.method() == Method::DELETE;
+        let mut busy = session_id(request.headers()).and_then(|id| self.sessions.lock().get(&id));
+        let mut response = self.service.handle(request).await;
+        if let (None, Some(id)) = (&busy, session_id(response.headers())) {
+            busy = Some(self.sessions.lock().insert(id, owner.unwrap_or_default()));
+            self.evict().await;
+        }
+        // Version 1 of the official Python client warns unless this is 200 or 204.
+        if ends_session && response.status() == StatusCode::ACCEPTED {
+            *response.status_mut() = StatusCode::NO_CONTENT;
+        }
+        // The session is busy for as long as the response streams.
+        response.map(|body| {
+            let holding = body.map_err(move |error| {
+                let _held = &busy;
+                error
+            });
+            holding.boxed()
+        })
+    }
+
+    async fn evict(&self) {
+        let evicted: Vec<SessionId> = {
+            let open = self.manager.sessions.read().await;
+            let mut sessions = self.sessions.lock();
+            sessions.retain(|id| open.contains_key(id));
+            // A client that hung up during `initialize` has left a session without an owner.
+            for id in open.keys() {
+                if !sessions.contains(id) {
+                    sessions.insert(Arc::clone(id), String::new());
+                }
+            }
+            std::iter::from_fn(|| sessions.evict(SESSIONS_MAX)).collect()
+        };
+        for id in evicted {
+            // The session is removed even if its worker cannot be told.
+            _ = self.manager.close_session(&id).await;
+        }
+    }
+}
+
+fn session_id(headers: &HeaderMap) -> Option<SessionId> {
+    headers.get(SESSION)?.to_str().ok().map(SessionId::from)
+}

@@ -1,0 +1,97 @@
+//! Names that look the same and are not: `é` as one character or two, or the narrow space in a Mac's screenshots.
+//! A model cannot see the difference, so it is told the name that exists.
+
+use std::fmt::Write as _;
+
+use nexus_fs::{At, ListOptions, Session};
+use nexus_kernel::{Error, Kind, Result};
+use unicode_normalization::UnicodeNormalization;
+
+/// Most pages of one directory that are searched.
+const PAGES_MAX: usize = 10;
+
+/// Adds a hint to a `NotFound` error if one of the call's `paths` has a lookalike.
+pub(crate) async fn with_hint(files: &Session, paths: &[String], error: Error) -> Error {
+    for path in paths.iter().filter(|_| error.kind() == Kind::NotFound) {
+        if let Some(hint) = hint(files, path).await {
+            return error.with("hint", hint);
+        }
+    }
+    error
+}
+
+/// Refuses to create a file or directory beside one whose name looks the same.
+pub(crate) async fn check_new(files: &Session, path: &str) -> Result<()> {
+    // Most new names are plain, and are not worth listing a directory for.
+    if path.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Ok(());
+    }
+    hint(files, path).await.map_or(Ok(()), |hint| {
+        let error = Error::conflict(
+            "nothing was created; use the existing name, or one that looks different",
+        );
+        Err(error.with("path", path).with("hint", hint))
+    })
+}
+
+/// Names the path that was probably meant, also with escapes that a model can copy.
+pub(crate) async fn hint(files: &Session, path: &str) -> Option<String> {
+    let meant = meant(files, path).await;
+    (meant != path.trim_end_matches('/')).then(|| {
+        let mut escaped = String::new();
+        for unit in meant.encode_utf16() {
+            match u8::try_from(unit) {
+                Ok(byte @ b' '..=b'~') if !b"\"\\".contains(&byte) => escaped.push(byte.into()),
+                _ => _ = write!(escaped, "\\u{unit:04x}"),
+            }
+        }
+        format!(
+            "an existing name differs only by Unicode form or a special space; did you mean {meant}, in JSON \"{escaped}\"?"
+        )
+    })
+}
+
+/// The path with each missing name replaced by an existing one that looks the same.
+async fn meant(files: &Session, path: &str) -> String {
+    let (mut meant, mut exists) = (String::new(), true);
+    for name in path.split('/').filter(|name| !name.is_empty()) {
+        let mut next = format!("{meant}/{name}");
+        if exists
+            && let Err(error) = files.lstat(&next, At::Latest).await
+            && error.kind() == Kind::NotFound
+        {
+            let directory = if meant.is_empty() { "/" } else { &meant };
+            match entry_like(files, directory, name).await {
+                Some(found) => next = found,
+                None => exists = false,
+            }
+        }
+        meant = next;
+    }
+    meant
+}
+
+/// A listing shows only what the caller may see, so a hint reveals nothing.
+async fn entry_like(files: &Session, directory: &str, name: &str) -> Option<String> {
+    let (wanted, mut cursor) = (folded(name), None);
+    for _ in 0..PAGES_MAX {
+        let options = ListOptions {
+            limit: ListOptions::LIMIT_MAX,
+            cursor,
+            ..ListOptions::default()
+        };
+        let page = files.list(directory, options).await.ok()?;
+        let mut entries = page.entries.into_iter();
+        if let Some(entry) = entries.find(|entry| folded(entry.name()) == wanted) {
+            return Some(entry.path);
+        }
+        cursor = Some(page.next?);
+    }
+    None
+}
+
+fn folded(name: &str) -> String {
+    let has_width = |c: &char| !matches!(c, '\u{200b}' | '\u{2060}' | '\u{feff}');
+    let plain = |c: char| if c.is_whitespace() { ' ' } else { c };
+    name.chars().filter(has_width).nfkc().map(plain).collect()
+}

@@ -1,0 +1,101 @@
+//! Which files a model may replace with text, and what of their form has to survive that.
+
+use bytes::Bytes;
+use nexus_fs::{At, Etag, Precondition, Session};
+use nexus_kernel::{Error, Kind, Result};
+
+use crate::line_ends;
+
+const BYTE_ORDER_MARK: char = '\u{feff}';
+
+/// How UTF-16 writes a code unit.
+type ByteOrder = fn(u16) -> [u8; 2];
+
+/// A file that holds its text as it is, so that writing the text back loses nothing.
+pub(crate) struct TextFile {
+    /// With its byte order mark, if it has one.
+    pub(crate) text: String,
+    pub(crate) etag: Option<Etag>,
+    utf16: Option<ByteOrder>,
+}
+
+impl TextFile {
+    /// None for a document, any other binary file, and text in an encoding other than UTF-8 and UTF-16.
+    pub(crate) fn decode(bytes: &[u8], etag: Option<Etag>) -> Option<Self> {
+        let wide = |unit: fn([u8; 2]) -> u16| {
+            let (units, rest) = bytes.as_chunks();
+            let text: Option<String> = char::decode_utf16(units.iter().copied().map(unit))
+                .map(std::result::Result::ok)
+                .collect();
+            // UTF-32 has the same beginning, followed by a zero.
+            text.filter(|text| rest.is_empty() && !text.starts_with("\u{feff}\0"))
+        };
+        let (text, utf16): (_, Option<ByteOrder>) = match bytes {
+            [0xff, 0xfe, ..] => (wide(u16::from_le_bytes)?, Some(u16::to_le_bytes)),
+            [0xfe, 0xff, ..] => (wide(u16::from_be_bytes)?, Some(u16::to_be_bytes)),
+            // A PDF or a ZIP archive can happen to be valid UTF-8.
+            [b'%', b'P', b'D', b'F', b'-', ..] | [b'P', b'K', 3, 4, ..] => return None,
+            _ => (std::str::from_utf8(bytes).ok()?.to_owned(), None),
+        };
+        Some(Self { text, etag, utf16 })
+    }
+
+    /// Reads a file that is about to be changed, and refuses one that is not plain text.
+    pub(crate) async fn read(files: &Session, path: &str) -> Result<Self> {
+        let file = files.read(path, At::Latest).await?;
+        Self::decode(&file.bytes, file.stat.etag).ok_or_else(|| not_text(path))
+    }
+
+    /// As [`read`](Self::read); none if the file does not exist.
+    pub(crate) async fn read_if_exists(files: &Session, path: &str) -> Result<Option<Self>> {
+        match Self::read(files, path).await {
+            Err(error) if error.kind() == Kind::NotFound => Ok(None),
+            file => file.map(Some),
+        }
+    }
+
+    pub(crate) fn unchanged(&self) -> Precondition {
+        self.etag.map_or(Precondition::Exists, Precondition::Etag)
+    }
+
+    pub(crate) fn encode(&self, text: String) -> Bytes {
+        match self.utf16 {
+            Some(unit) => text.encode_utf16().flat_map(unit).collect(),
+            None => text.into(),
+        }
+    }
+
+    /// The bytes that replace this file, in its encoding, and a sentence on whatever the model could not see happen.
+    /// With `keeps_line_ends`, a `text` without CRLF gets the file's line ends.
+    pub(crate) fn replacement(&self, text: &str, keeps_line_ends: bool) -> (Bytes, String) {
+        let mut notes = String::new();
+        let mut text = text.to_owned();
+        if self.text.starts_with(BYTE_ORDER_MARK) && !text.starts_with(BYTE_ORDER_MARK) {
+            text.insert(0, BYTE_ORDER_MARK);
+            notes.push_str(" The file keeps its encoding and byte order mark.");
+        }
+        let given = line_ends::name(&text);
+        if keeps_line_ends && !text.contains("\r\n") {
+            text = line_ends::restore(&self.text, &text);
+        }
+        match (line_ends::name(&self.text), line_ends::name(&text)) {
+            (Some(old), Some(new)) if Some(new) != given => {
+                notes.push_str(&format!(" The file keeps its {old} line ends."));
+            }
+            (Some(old), Some(new)) if old != new => {
+                notes.push_str(&format!(" The line ends changed from {old} to {new}."));
+            }
+            _ => {}
+        }
+        (self.encode(text), notes)
+    }
+}
+
+pub(crate) fn not_text(path: &str) -> Error {
+    Error::unsupported(
+        "the file is a document, another binary file, or text in an encoding other than UTF-8 or UTF-16, and was \
+         left as it is; reading it shows at most a conversion, and storing that would destroy the original; put your \
+         text into a new file, such as a .md file beside it",
+    )
+    .with("path", path)
+}
