@@ -158,6 +158,8 @@ fn lines_that_were_left_out_or_cut_do_not_count_as_read() {
         );
         client.refused("write", text("/a", "one\n"), "all of it");
     }
+    let beyond = client.ok("read", json!({ "path": "/a", "offset": 4 }));
+    assert_eq!(beyond, "[end of file]");
     let rest = client.ok("read", json!({ "path": "/a", "offset": 2 }));
     assert!(rest.contains(&long), "{rest}");
     client.ok("write", text("/a", "one\n"));

@@ -63,7 +63,8 @@ pub(crate) async fn read(call: &Call<'_>, ask: Read) -> Result<Answer> {
         etag = call.seen.of(&path);
     }
     // The etag may come back as `based_on`. Earlier pages may have been read outside of this session.
-    let etag = etag.or(plain.etag.filter(|_| page.whole.end >= page.all));
+    let shows_the_end = page.whole.contains(&page.all.saturating_sub(1)) || page.all == 0;
+    let etag = etag.or(plain.etag.filter(|_| shows_the_end));
     Ok(page.ending_with(etag.map(|etag| match call.has_session {
         true => format!("etag {etag}"),
         false => format!("etag {etag} is what `write` needs as `based_on`"),
