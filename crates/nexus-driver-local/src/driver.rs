@@ -118,8 +118,12 @@ impl LocalObjectStore {
     ///
     /// Those of [`ObjectStore::sync`]. Nothing is lost; the journal stays in use.
     pub async fn checkpoint(&self) -> Result<()> {
+        self.empty_journal(Change::Rotate).await
+    }
+
+    async fn empty_journal(&self, rotation: Change) -> Result<()> {
         self.sync().await?;
-        self.queue.submit(Change::Rotate, false).await?;
+        self.queue.submit(rotation, false).await?;
         let core = Arc::clone(&self.core);
         Ok(blocking(move || core.backlog.wait_until_empty()).await?)
     }
@@ -344,6 +348,11 @@ impl ObjectStore for LocalObjectStore {
     ) -> Result<PutOutcome> {
         let blob = self.get(from, None).await?;
         self.put(to, blob.body, options).await
+    }
+
+    async fn scrub(&self) -> Result<Vec<String>> {
+        self.empty_journal(Change::Renew).await?;
+        Ok(Vec::new())
     }
 
     async fn sync(&self) -> Result<()> {

@@ -37,7 +37,7 @@ pub(crate) struct Journal {
     begin: u64,
     /// How long it may get.
     room: u64,
-    /// Whether nothing may follow in the active segment, because a failed write left something there.
+    /// Whether nothing may follow in the active segment, because a failed write or an earlier use left something there.
     spoilt: bool,
     /// Set when the journal may hold what was not promised, or not hold what was.
     broken: Option<Failure>,
@@ -159,6 +159,13 @@ impl Journal {
                 (record.into_iter().collect(), Done::Deleted { existed })
             }
             Change::Log { staged } => (self.log(&staged), Done::Nothing),
+            Change::Renew => {
+                self.append(run, flushing);
+                self.core.segments.lock().stop_reusing()?;
+                self.spoilt = true;
+                self.rotate()?;
+                return Ok(Done::Nothing);
+            }
             Change::Rotate => {
                 self.append(run, flushing);
                 self.rotate()?;

@@ -57,6 +57,8 @@ pub(crate) enum Change {
     },
     /// End the segment, so that its blobs become files.
     Rotate,
+    /// The same even if it is empty, and use no file of the journal so far again: they hold deleted blobs.
+    Renew,
 }
 
 /// What a change came to.

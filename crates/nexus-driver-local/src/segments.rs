@@ -51,6 +51,8 @@ pub(crate) struct Segments {
     bytes: u64,
     next: u64,
     spares: Vec<u64>,
+    /// Segments before this one do not become spares.
+    reused_from: u64,
     /// Set when names were lost that a later flush would not bring back, and yet say yes.
     broken: Option<Failure>,
 }
@@ -64,6 +66,7 @@ impl Segments {
             bytes,
             next,
             spares: Vec::new(),
+            reused_from: 0,
             broken: None,
         }
     }
@@ -166,12 +169,22 @@ impl Segments {
         }
     }
 
+    /// Removes all spares, and lets no segment that exists now become one.
+    pub(crate) fn stop_reusing(&mut self) -> Result<()> {
+        self.reused_from = self.next;
+        while let Some(spare) = self.spares.last() {
+            unless_missing(self.disk.remove(&layout::spare(*spare)))?;
+            self.spares.pop();
+        }
+        Ok(())
+    }
+
     /// Takes a segment out of the journal, durably. `idle` says that nobody reads it.
     pub(crate) fn retire(&mut self, segment: &Segment, idle: bool) -> Result<()> {
         let number = segment.number;
         let spares_max = if self.room.is_short() { 1 } else { SPARES_MAX };
         let is_whole = segment.room() >= self.bytes;
-        let keep = idle && is_whole && self.spares.len() < spares_max;
+        let keep = idle && is_whole && number >= self.reused_from && self.spares.len() < spares_max;
         let log = layout::log(number);
         let gone = if keep {
             self.disk.rename(&log, &layout::spare(number))

@@ -11,6 +11,7 @@ use crate::{LocalConfig, LocalObjectStore};
 
 mod power_loss;
 mod reopening;
+mod scrubbing;
 
 fn small(dir: &TempDir) -> LocalConfig {
     LocalConfig {

@@ -124,6 +124,10 @@ impl Metastore for MemoryMetastore {
         Ok(self.wait_until(|newest| newest > after).await)
     }
 
+    async fn scrub(&self) -> Result<Vec<String>> {
+        Ok(Vec::new())
+    }
+
     async fn sync(&self) -> Result<Revision> {
         self.state.read().check_whole()?;
         self.pass_barrier().await?;

@@ -132,6 +132,10 @@ impl ObjectStore for MemoryObjectStore {
         Ok(self.insert(to, stored.bytes, options.mode))
     }
 
+    async fn scrub(&self) -> Result<Vec<String>> {
+        Ok(Vec::new())
+    }
+
     async fn sync(&self) -> Result<()> {
         Ok(())
     }

@@ -1,11 +1,12 @@
 //! Writing memtables into the file, with one flush.
 
 use nexus_kernel::{Error, Revision};
-use redb::{Database, StorageError, WriteTransaction};
+use redb::{StorageError, WriteTransaction};
 
 use crate::layers::FileRows;
 use crate::layout::{self, FACTS, RECENT, RESERVED_FACT, REVISION_FACT, ROWS, bounds};
 use crate::memtable::Memtable;
+use crate::open::Opened;
 use crate::recent::TxnIds;
 use crate::{damage, error};
 
@@ -44,16 +45,16 @@ pub(crate) enum Failure {
 
 impl Batch<'_> {
     /// Writes and flushes; returns what the file holds then.
-    pub(crate) fn write(&self, db: &Database) -> Result<FileRows, Failure> {
-        damage::caught(|| self.commit(db))
+    pub(crate) fn write(&self, opened: &Opened) -> Result<FileRows, Failure> {
+        damage::caught(|| self.commit(opened))
     }
 
-    fn commit(&self, db: &Database) -> Result<FileRows, Failure> {
-        let mut txn = db.begin_write().map_err(Failure::before)?;
+    fn commit(&self, opened: &Opened) -> Result<FileRows, Failure> {
+        let mut txn = opened.db().begin_write().map_err(Failure::before)?;
         txn.set_quick_repair(self.notes_free_pages);
         self.fill(&txn).map_err(Failure::before)?;
         txn.commit().map_err(Failure::during)?;
-        FileRows::newest(db).map_err(Failure::during)
+        FileRows::newest(opened.db(), opened.readers()).map_err(Failure::during)
     }
 
     fn fill(&self, txn: &WriteTransaction) -> Result<(), redb::Error> {

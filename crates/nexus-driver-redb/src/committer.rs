@@ -3,6 +3,7 @@
 mod group;
 mod in_memory;
 mod restoring;
+mod rewriting;
 mod syncing;
 
 use std::collections::VecDeque;

@@ -14,6 +14,7 @@ use nexus_kernel::{RestoreStep, Result, Txn};
 use parking_lot::Mutex;
 
 use crate::committer::{Committer, RunsIn};
+use crate::config::RedbConfig;
 use crate::evaluate::Verdict;
 use crate::queue::{Closed, Queue};
 
@@ -24,6 +25,8 @@ const PATIENCE: Duration = Duration::from_micros(20);
 /// The one place from which anything is committed.
 pub(crate) struct CommitterLock {
     committer: Mutex<Option<Committer>>,
+    /// Held by the thread around a flush, and while the file is replaced. Taken before the committer.
+    file: Mutex<()>,
     queue: Arc<Queue>,
 }
 
@@ -31,6 +34,7 @@ impl CommitterLock {
     pub(crate) fn new(committer: Committer, queue: Arc<Queue>) -> Self {
         Self {
             committer: Mutex::new(Some(committer)),
+            file: Mutex::default(),
             queue,
         }
     }
@@ -40,6 +44,7 @@ impl CommitterLock {
     pub(crate) fn serve(&self) {
         let _panics = EndsTheCommitterInAPanic(self);
         while self.queue.wait_for_work() {
+            let _file = self.file.lock();
             let flush = self.with_committer(|committer| {
                 committer.serve_waiting(RunsIn::Thread);
                 committer.begin_flush()
@@ -81,6 +86,12 @@ impl CommitterLock {
     /// Takes a step of a restore; `None` when the store is closed. Blocks until it is durable.
     pub(crate) fn restore(&self, step: &RestoreStep) -> Option<Result<()>> {
         self.with_committer(|committer| committer.restore(step))
+    }
+
+    /// Replaces the file by a copy without deleted data; `None` when the store is closed. Blocks until that is durable.
+    pub(crate) fn rewrite(&self, config: &RedbConfig) -> Option<Result<()>> {
+        let _file = self.file.lock();
+        self.with_committer(|committer| committer.rewrite(config))
     }
 
     /// For whoever found the lock taken until now: the thread may be busy with a flush.

@@ -1,4 +1,3 @@
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 
@@ -39,7 +38,8 @@ pub struct RedbMetastore {
     newest: watch::Receiver<Revision>,
     committer: Arc<CommitterLock>,
     thread: Mutex<Option<JoinHandle<()>>>,
-    path: Option<PathBuf>,
+    /// None on a backend of the caller's.
+    file: Option<RedbConfig>,
 }
 
 impl RedbMetastore {
@@ -50,8 +50,8 @@ impl RedbMetastore {
     /// `Unavailable` when another node has it open or it cannot be read, `Unsupported` when
     /// a newer version wrote it, `Corrupt` when it is damaged.
     pub fn open(config: &RedbConfig) -> Result<Arc<Self>> {
-        let (opened, path) = (open::file(config)?, Some(config.path.clone()));
-        Self::start(config, open::progress(&opened)?, opened, path)
+        let (opened, file) = (open::file(config)?, Some(config.clone()));
+        Self::start(config, open::progress(&opened)?, opened, file)
     }
 
     /// As [`open`](Self::open), for who keeps a log and commits again, in their order, all that a crash has taken
@@ -61,8 +61,8 @@ impl RedbMetastore {
     ///
     /// As [`open`](Self::open).
     pub fn open_to_replay(config: &RedbConfig) -> Result<Arc<Self>> {
-        let (opened, path) = (open::file(config)?, Some(config.path.clone()));
-        Self::start(config, open::progress_to_replay(&opened)?, opened, path)
+        let (opened, file) = (open::file(config)?, Some(config.clone()));
+        Self::start(config, open::progress_to_replay(&opened)?, opened, file)
     }
 
     /// Opens a database on `backend`, or creates it there; `config.path` is not used.
@@ -78,8 +78,8 @@ impl RedbMetastore {
     /// Numbers for metrics.
     #[must_use]
     pub fn stats(&self) -> RedbStats {
-        let length = |path: &PathBuf| path.metadata().ok().map(|meta| meta.len());
-        let file_bytes = self.path.as_ref().and_then(length).unwrap_or(0);
+        let length = |file: &RedbConfig| file.path.metadata().ok().map(|meta| meta.len());
+        let file_bytes = self.file.as_ref().and_then(length).unwrap_or(0);
         let bytes = |view: &View| view.memtables().map(Memtable::bytes).sum();
         let memtable_bytes = self.view.read().as_ref().map_or(0, bytes);
         self.counters
@@ -103,7 +103,7 @@ impl RedbMetastore {
         config: &RedbConfig,
         progress: open::Progress,
         opened: Opened,
-        path: Option<PathBuf>,
+        file: Option<RedbConfig>,
     ) -> Result<Arc<Self>> {
         let view = View::new(opened, progress.revision, progress.restoring.clone());
         let view = view.map_err(error::storage)?;
@@ -116,7 +116,7 @@ impl RedbMetastore {
             barrier: barrier.clone(),
             counters: counters.clone(),
         };
-        let space = path.is_some().then(|| DiskSpace::new(config));
+        let space = file.is_some().then(|| DiskSpace::new(config));
         let committer = Committer::new(parts, progress, space, config);
         let newest = committer.newest();
         let committer = Arc::new(CommitterLock::new(committer, queue.clone()));
@@ -133,7 +133,7 @@ impl RedbMetastore {
             newest,
             committer,
             thread: Mutex::new(Some(thread.map_err(|error| error::io(&error))?)),
-            path,
+            file,
         }))
     }
 
@@ -277,13 +277,32 @@ impl Metastore for RedbMetastore {
         self.barrier.set(barrier);
     }
 
+    async fn scrub(&self) -> Result<Vec<String>> {
+        self.check_whole()?;
+        let Some(config) = self.file.clone() else {
+            return Ok(vec![
+                "the freed pages of a metastore on a custom backend are not overwritten".into(),
+            ]);
+        };
+        let committer = self.committer.clone();
+        let done = tokio::task::spawn_blocking(move || committer.rewrite(&config)).await;
+        done.ok()
+            .flatten()
+            .ok_or_else(|| self.queue.why_closed())??;
+        Ok(Vec::new())
+    }
+
     async fn snapshot(&self) -> Result<Arc<dyn MetastoreSnapshot>> {
         // What is in the file costs a snapshot nothing; what is in memory it copies.
         self.sync().await?;
         let most = self.limits().snapshots_max;
-        let (place, revision) = self.look(|view| view.snapshots.add(view.whole(), most))??;
+        let (added, checks) = self.look(|view| {
+            let checks = Arc::downgrade(&view.opened.checks);
+            (view.snapshots.add(view.whole(), most), checks)
+        })?;
+        let (place, revision) = added?;
         let store = (self.view.clone(), self.queue.clone());
-        Ok(Arc::new(RedbSnapshot::new(store, place, revision)))
+        Ok(Arc::new(RedbSnapshot::new(store, checks, place, revision)))
     }
 
     async fn restore(&self, step: RestoreStep) -> Result<()> {

@@ -53,6 +53,6 @@ impl Flush {
             reserved: &Reserved::UpTo(reserved),
             notes_free_pages: !self.is_urgent,
         };
-        batch.write(self.opened.db())
+        batch.write(&self.opened)
     }
 }

@@ -14,7 +14,7 @@ use crate::damage;
 use crate::layout::{self, ROWS, bounds};
 use crate::memtable::Memtable;
 use crate::merge::{Merge, Row, RowInFile, Source};
-use crate::open::Opened;
+use crate::open::{Opened, Readers};
 use crate::recent::TxnIds;
 use crate::snapshots::Snapshots;
 
@@ -50,7 +50,11 @@ pub(crate) struct Sealed {
 }
 
 /// The rows of the file after some durable commit.
-pub(crate) struct FileRows(ReadOnlyTable<&'static [u8], &'static [u8]>);
+pub(crate) struct FileRows {
+    table: ReadOnlyTable<&'static [u8], &'static [u8]>,
+    /// Dropped after the table.
+    _readers: Arc<Readers>,
+}
 
 /// Memtables, the newest first, over the rows of the file.
 #[derive(Clone, Copy)]
@@ -65,7 +69,7 @@ impl View {
         revision: Revision,
         restoring: Option<Restoring>,
     ) -> Result<Self, redb::Error> {
-        let base = FileRows::newest(opened.db())?;
+        let base = FileRows::newest(opened.db(), opened.readers())?;
         Ok(Self {
             opened: Arc::new(opened),
             active: Memtable::default(),
@@ -101,13 +105,18 @@ impl FrozenLayers {
 
 impl FileRows {
     /// The state after the last commit of redb.
-    pub(crate) fn newest(db: &Database) -> Result<Self, redb::Error> {
-        damage::caught(|| Ok(Self(db.begin_read()?.open_table(ROWS)?)))
+    pub(crate) fn newest(db: &Database, readers: Arc<Readers>) -> Result<Self, redb::Error> {
+        damage::caught(|| {
+            Ok(Self {
+                table: db.begin_read()?.open_table(ROWS)?,
+                _readers: readers,
+            })
+        })
     }
 
     /// How much of the file its rows take.
     pub(crate) fn bytes(&self) -> Result<u64> {
-        let stats = self.0.stats()?;
+        let stats = self.table.stats()?;
         Ok(stats.stored_bytes() + stats.metadata_bytes() + stats.fragmented_bytes())
     }
 
@@ -116,7 +125,7 @@ impl FileRows {
     }
 
     fn look<T>(&self, key: &[u8], see: impl FnOnce(Option<&[u8]>) -> T) -> Result<T> {
-        let row = ReadableTable::get(&self.0, key)?;
+        let row = ReadableTable::get(&self.table, key)?;
         Ok(see(row.as_ref().map(AccessGuard::value)))
     }
 }
@@ -145,7 +154,7 @@ impl<'a> Layers<'a> {
             let rows = in_order(rows, direction);
             sources.push(Source::new(rows, Some(memtable.removed()))?);
         }
-        let rows = ReadableTable::range(&self.base.0, bounds(range))?;
+        let rows = ReadableTable::range(&self.base.table, bounds(range))?;
         let rows = in_order(rows.map(in_file), direction);
         sources.push(Source::new(rows, None)?);
         Ok(Merge::new(sources, direction))

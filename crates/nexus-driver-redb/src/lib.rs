@@ -26,6 +26,7 @@
 //! | `reading` | what callers read of the layers |
 //! | `snapshots` | states that stay while somebody reads them |
 //! | `restore` | an empty file on its way to the state of another store |
+//! | `rewrite` | a copy of the file without freed pages, which replaces it |
 //! | `flush`, `batch` | memtables on their way into the file |
 //! | `barrier` | what becomes durable before that |
 //! | `recent` | transaction ids for retries |
@@ -60,6 +61,7 @@ mod reading;
 mod recent;
 mod recovery;
 mod restore;
+mod rewrite;
 mod snapshots;
 mod space;
 mod stats;

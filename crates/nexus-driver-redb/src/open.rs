@@ -3,10 +3,11 @@
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 
 use nexus_kernel::{Restoring, Result, Revision};
+use parking_lot::Mutex;
 use redb::backends::FileBackend;
 use redb::{Builder, Database, ReadableDatabase, StorageBackend};
 
@@ -15,7 +16,7 @@ use crate::config::RedbConfig;
 use crate::layout::{FACTS, FORMAT, FORMAT_FACT, RECENT, RESERVED_FACT, REVISION_FACT, ROWS};
 use crate::lock::{LastEnd, Lock};
 use crate::recent::RecentTxnIds;
-use crate::{damage, error, page_cache, recovery, restore};
+use crate::{damage, error, page_cache, recovery, restore, rewrite};
 
 /// An open database, with the lock on its file when it stands on one. Dropping it closes
 /// the file before the lock is let go.
@@ -23,11 +24,29 @@ pub(crate) struct Opened {
     /// There until it is closed.
     db: Option<Database>,
     pub(crate) checks: Arc<Checks>,
-    lock: Option<Lock>,
+    lock: Mutex<Option<Lock>>,
     damaged: AtomicBool,
+    readers: Mutex<Weak<Readers>>,
 }
 
+/// Shared by all who read one file. Once the file is replaced, this keeps it open until the last of them is done.
+#[derive(Default)]
+pub(crate) struct Readers(OnceLock<Arc<Opened>>);
+
 impl Opened {
+    pub(crate) fn readers(&self) -> Arc<Readers> {
+        let mut known = self.readers.lock();
+        let readers = known.upgrade().unwrap_or_default();
+        *known = Arc::downgrade(&readers);
+        readers
+    }
+
+    /// Passes the lock to the file that has replaced this one.
+    pub(crate) fn hand_over(self: &Arc<Self>, next: &Self) {
+        *next.lock.lock() = self.lock.lock().take();
+        drop(self.readers().0.set(Arc::clone(self)));
+    }
+
     pub(crate) fn db(&self) -> &Database {
         let db = self.db.as_ref();
         db.expect("it is closed when nobody has it any more")
@@ -57,7 +76,7 @@ impl Opened {
     }
 
     fn end(&self, how: LastEnd) {
-        self.lock.iter().for_each(|lock| lock.end(how));
+        self.lock.lock().iter().for_each(|lock| lock.end(how));
     }
 }
 
@@ -98,10 +117,11 @@ pub(crate) fn file(config: &RedbConfig) -> Result<Opened> {
     recovery::follow(&mut builder, file);
     let file = open_file(&config.path).map_err(|error| at(error::io(&error)))?;
     let file = FileBackend::new(file).map_err(|error| at(error::opening(error)))?;
-    let mut opened = open(&builder, file).map_err(at)?;
+    let opened = open(&builder, file).map_err(at)?;
     // Not before: a damage is told again until the file is another one.
     lock.begin().map_err(|error| at(error::io(&error)))?;
-    opened.lock = Some(lock);
+    *opened.lock.lock() = Some(lock);
+    rewrite::remove_unfinished(&config.path).map_err(|error| at(error::io(&error)))?;
     Ok(opened)
 }
 
@@ -123,8 +143,9 @@ fn open(builder: &Builder, file: impl StorageBackend) -> Result<Opened> {
     Ok(Opened {
         db: Some(db),
         checks,
-        lock: None,
+        lock: Mutex::default(),
         damaged: AtomicBool::new(false),
+        readers: Mutex::default(),
     })
 }
 
@@ -212,14 +233,14 @@ fn read_progress(db: &Database) -> Result<(Option<u64>, Progress), redb::Error> 
     Ok((fact(FORMAT_FACT)?, progress))
 }
 
-fn remove_if_there(path: &Path) -> io::Result<()> {
+pub(crate) fn remove_if_there(path: &Path) -> io::Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
         _ => Ok(()),
     }
 }
 
-fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
+pub(crate) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(suffix);
     name.into()

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
 use nexus_kernel::{Error, Limits, MetastoreSnapshot, Page, Result, Revision, Scan};
@@ -51,6 +51,8 @@ impl Snapshots {
 pub(crate) struct RedbSnapshot {
     view: Shared,
     queue: Arc<Queue>,
+    /// Of the file that it reads, which may have been replaced since.
+    checks: Weak<Checks>,
     place: u64,
     revision: Revision,
     /// Once somebody verifies it.
@@ -58,10 +60,16 @@ pub(crate) struct RedbSnapshot {
 }
 
 impl RedbSnapshot {
-    pub(crate) fn new((view, queue): (Shared, Arc<Queue>), place: u64, revision: Revision) -> Self {
+    pub(crate) fn new(
+        (view, queue): (Shared, Arc<Queue>),
+        checks: Weak<Checks>,
+        place: u64,
+        revision: Revision,
+    ) -> Self {
         Self {
             view,
             queue,
+            checks,
             place,
             revision,
             read_back: Mutex::default(),
@@ -70,18 +78,15 @@ impl RedbSnapshot {
 
     fn read_on(&self) -> Result<io::Result<Option<u64>>> {
         let _keeps_its_pages = self.state()?;
-        let checks = self.checks()?;
+        let checks = self
+            .checks
+            .upgrade()
+            .ok_or_else(|| self.queue.why_closed())?;
         let mut walk = self.read_back.lock();
         Ok(match &mut *walk {
             Some(walk) => walk.step(&checks),
             None => ReadBack::begin(&checks).and_then(|begun| walk.insert(begun).step(&checks)),
         })
-    }
-
-    fn checks(&self) -> Result<Arc<Checks>> {
-        let view = self.view.read();
-        let view = view.as_ref().ok_or_else(|| self.queue.why_closed())?;
-        Ok(view.opened.checks.clone())
     }
 
     fn state(&self) -> Result<Arc<PinnedState>> {

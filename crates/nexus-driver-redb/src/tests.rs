@@ -6,6 +6,7 @@ mod groups;
 mod model;
 mod power_loss;
 mod restoring;
+mod rewriting;
 mod syncing;
 
 use nexus_testkit::metastore_contract;

@@ -196,6 +196,10 @@ impl RecordStore for SqlRecordStore {
         self.engine.check_reader().await
     }
 
+    async fn scrub(&self) -> Result<Vec<String>> {
+        self.engine.scrub(&self.writer).await
+    }
+
     async fn release(&self) {
         let fence = self.fence.swap(NO_FENCE, Ordering::Relaxed);
         if fence != NO_FENCE && self.engine.dialect().now_ms.is_some() {

@@ -41,5 +41,12 @@ pub(crate) trait Engine: Send + Sync + 'static {
         Ok(())
     }
 
+    /// As [`RecordStore::scrub`](nexus_store_api::RecordStore::scrub).
+    async fn scrub(&self, _writer: &DatabaseConnection) -> Result<Vec<String>> {
+        Ok(vec![
+            "PostgreSQL keeps deleted rows of the SQL tables until VACUUM FULL, and in its write-ahead log".into(),
+        ])
+    }
+
     async fn query(&self, sql: &str, limits: QueryLimits) -> Result<Rows>;
 }

@@ -1,14 +1,14 @@
 //! The tables in a file.
 
 use async_trait::async_trait;
-use nexus_kernel::Result;
+use nexus_kernel::{Error, Result};
 use nexus_store_api::{QueryLimits, Rows};
-use sea_orm::{DatabaseConnection, SqlxSqliteConnector};
+use sea_orm::{ConnectionTrait, DatabaseConnection, SqlxSqliteConnector};
 use sqlx::ConnectOptions;
 use sqlx::sqlite::{SqliteConnectOptions, SqliteJournalMode, SqlitePoolOptions, SqliteSynchronous};
 
 use crate::config::SqliteConfig;
-use crate::driver::SqlRecordStore;
+use crate::driver::{SqlRecordStore, answered, row};
 use crate::engine::{Dialect, Engine};
 use crate::error::{cannot_open, full};
 
@@ -33,6 +33,7 @@ const DIALECT: Dialect = Dialect {
 
 /// Memory for pages, and what the write-ahead log shrinks to.
 const CACHE_BYTES: u64 = 16 << 20;
+const CHECKPOINT_ATTEMPTS: usize = 3;
 
 impl SqlRecordStore {
     /// The tables in a file of SQLite.
@@ -90,6 +91,23 @@ impl Engine for SqliteConfig {
     async fn check(&self, _: &DatabaseConnection) -> Result<bool> {
         self.check_room()?;
         Ok(self.file.exists())
+    }
+
+    async fn scrub(&self, writer: &DatabaseConnection) -> Result<Vec<String>> {
+        self.check_room()?;
+        // VACUUM copies the whole database, which must not happen in memory.
+        let vacuum = "PRAGMA temp_store = file; VACUUM; PRAGMA temp_store = memory";
+        answered(writer.execute_unprepared(vacuum)).await?;
+        // The log still has the pages as they were. Each attempt waits a while for readers.
+        for _ in 0..CHECKPOINT_ATTEMPTS {
+            let done = row(writer, "PRAGMA wal_checkpoint(TRUNCATE)").await?;
+            if done.is_some_and(|done| matches!(done.try_get_by_index::<i64>(0), Ok(0))) {
+                return Ok(Vec::new());
+            }
+        }
+        Err(Error::conflict(
+            "a long query keeps SQLite's write-ahead log in use; let it end",
+        ))
     }
 
     async fn query(&self, sql: &str, limits: QueryLimits) -> Result<Rows> {

@@ -271,6 +271,10 @@ impl ObjectStore for TieredStore {
         self.put(to, blob.body, options).await
     }
 
+    async fn scrub(&self) -> Result<Vec<String>> {
+        self.core.scrub().await
+    }
+
     async fn sync(&self) -> Result<()> {
         self.core.sync().await
     }

@@ -15,6 +15,7 @@
 //! | `pack.rs` | what a pack looks like |
 //! | `index.rs` | which blob is in which pack, in a metastore |
 //! | `nearby.rs` | what contents are called nearby, and which are kept there although they are far away |
+//! | `scrubbing.rs` | replaces every pack that still holds a deleted blob |
 //! | `ending.rs` | work that ends by itself when its caller gives up |
 //! | `sweeper.rs` | takes away packs that are dead, and packs anew those that mostly are |
 //!
@@ -38,6 +39,7 @@ mod nearby;
 mod opening;
 mod pack;
 mod reading;
+mod scrubbing;
 mod sweeper;
 mod uploads;
 mod writing;

@@ -269,6 +269,11 @@ impl ObjectStore for MovingStore {
         self.put(to, blob.body, options).await
     }
 
+    async fn scrub(&self) -> Result<Vec<String>> {
+        let from = self.stores.from.scrub().await?;
+        Ok([from, self.stores.to.scrub().await?].concat())
+    }
+
     async fn sync(&self) -> Result<()> {
         self.stores.from.sync().await?;
         self.stores.to.sync().await

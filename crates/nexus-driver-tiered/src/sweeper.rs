@@ -51,7 +51,7 @@ impl Core {
     }
 
     /// Lets what is in use of a pack wait for another.
-    async fn pack_anew(&self, pack: &PackRow) -> Result<()> {
+    pub(crate) async fn pack_anew(&self, pack: &PackRow) -> Result<()> {
         let size = self.far.head(&pack.id.key()).await?.size;
         for blob in self.read_table(pack.id, size).await? {
             let key = blob.key()?;

@@ -83,6 +83,14 @@ pub trait Metastore: Send + Sync + 'static {
         Ok(())
     }
 
+    /// Removes from the store's files what they still hold of deleted or overwritten values. Returns a sentence for each
+    /// place where such data may remain.
+    async fn scrub(&self) -> Result<Vec<String>> {
+        Ok(vec![
+            "the metastore's database may keep deleted data, such as PostgreSQL's dead rows and write-ahead log".into(),
+        ])
+    }
+
     /// The newest state, to be read at leisure. `LimitExceeded` while
     /// [`Limits::snapshots_max`] others are held.
     async fn snapshot(&self) -> Result<Arc<dyn MetastoreSnapshot>>;

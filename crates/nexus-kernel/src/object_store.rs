@@ -88,6 +88,14 @@ pub trait ObjectStore: Send + Sync + 'static {
         options: PutOptions,
     ) -> Result<PutOutcome>;
 
+    /// Removes from the store's files what they still hold of deleted blobs. Returns a sentence for each place where such
+    /// data may remain.
+    async fn scrub(&self) -> Result<Vec<String>> {
+        Ok(vec![
+            "the service that stores the contents may keep deleted data, such as a bucket with versioning or soft delete, or PostgreSQL's dead rows".into(),
+        ])
+    }
+
     /// Makes every put and delete that returned before the call durable.
     async fn sync(&self) -> Result<()>;
 }

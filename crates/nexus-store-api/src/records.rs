@@ -53,6 +53,19 @@ pub trait RecordStore: Send + Sync + 'static {
     /// As [`claim`](Self::claim).
     async fn check(&self) -> Result<()>;
 
+    /// Removes from the database's files what they still hold of deleted rows. Returns a sentence for each place where
+    /// such data may remain.
+    ///
+    /// # Errors
+    ///
+    /// As [`claim`](Self::claim).
+    async fn scrub(&self) -> Result<Vec<String>> {
+        Ok(vec![format!(
+            "the {} database of the SQL tables may keep deleted rows",
+            self.dialect()
+        )])
+    }
+
     /// Gives the lease back, if the database can be reached; else it runs out.
     async fn release(&self);
 

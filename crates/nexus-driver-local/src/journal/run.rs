@@ -54,7 +54,7 @@ impl Run {
             Change::Put { key, .. } | Change::Place { key, .. } | Change::Delete { key, .. } => {
                 self.keys.contains(key)
             }
-            Change::Log { .. } | Change::Rotate => !self.keys.is_empty(),
+            Change::Log { .. } | Change::Rotate | Change::Renew => !self.keys.is_empty(),
         }
     }
 

@@ -130,6 +130,14 @@ impl Metastore for Replicated {
         self.leader.lasting(revision_of(self.rows()).await)
     }
 
+    async fn scrub(&self) -> Result<Vec<String>> {
+        let mut remains = self.leader.lasting(self.rows().scrub().await)?;
+        remains.push(
+            "the cluster's log, and the freed space, SQL tables and search caches of the other members, may keep the data".into(),
+        );
+        Ok(remains)
+    }
+
     fn set_barrier(&self, barrier: Arc<dyn FlushBarrier>) {
         *self.barrier.write() = Some(barrier);
     }

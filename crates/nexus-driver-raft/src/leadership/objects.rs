@@ -145,6 +145,10 @@ impl ObjectStore for Replicated {
             .await
     }
 
+    async fn scrub(&self) -> Result<Vec<String>> {
+        self.leader.lasting(self.own.scrub().await)
+    }
+
     /// All that was answered is durable.
     async fn sync(&self) -> Result<()> {
         Ok(())

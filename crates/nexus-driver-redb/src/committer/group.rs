@@ -94,7 +94,7 @@ impl Committer {
             // Somebody waits for it.
             notes_free_pages: false,
         };
-        batch.write(view.opened.db())
+        batch.write(&view.opened)
     }
 
     fn answer(&self, group: Vec<Waiting>, verdicts: Vec<Verdict>) {

@@ -35,7 +35,7 @@ impl Committer {
     ) -> Result<(), redb::Error> {
         let opened = self.view().opened.clone();
         let restoring = restore::take(opened.db(), step, begun)?;
-        let base = FileRows::newest(opened.db())?;
+        let base = FileRows::newest(opened.db(), opened.readers())?;
         let mut view = self.view_mut();
         view.below = Arc::new(FrozenLayers::from(base));
         view.restoring = restoring;

@@ -47,7 +47,7 @@ fn txn(ops: impl Into<Vec<Op>>) -> Txn {
 #[test]
 fn of_the_last_room_deletions_leave_some_to_collection() {
     let (db, config, _folder) = emptied(0);
-    let base = FileRows::newest(&db).unwrap();
+    let base = FileRows::newest(&db, std::sync::Arc::default()).unwrap();
     let writes = txn([put(10)]);
     let removes = txn([Op::Delete("key".into()), put(10), put(10)]);
     let collects = txn([Op::Delete("a".into()), Op::Delete("b".into()), put(10)]);
@@ -73,7 +73,7 @@ fn of_the_last_room_deletions_leave_some_to_collection() {
 #[test]
 fn a_transaction_larger_than_the_last_room_is_refused() {
     let (db, config, _folder) = emptied(0);
-    let base = FileRows::newest(&db).unwrap();
+    let base = FileRows::newest(&db, std::sync::Arc::default()).unwrap();
     let mut space = DiskSpace::new(&config);
     space.free = 40 * MIB;
     let large = txn([Op::Delete("a".into()), put(30 * MIB as usize)]);
@@ -83,7 +83,7 @@ fn a_transaction_larger_than_the_last_room_is_refused() {
 #[test]
 fn what_was_deleted_in_the_file_counts_as_room() {
     let (db, config, _folder) = emptied(8192);
-    let base = FileRows::newest(&db).unwrap();
+    let base = FileRows::newest(&db, std::sync::Arc::default()).unwrap();
     let mut space = DiskSpace::new(&config);
     space.free = RESERVE - 2 * MIB;
     let (small, large) = (txn([put(10)]), txn([put(MIB as usize)]));

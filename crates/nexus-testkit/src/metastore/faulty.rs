@@ -144,6 +144,11 @@ impl Metastore for FaultyMetastore {
         self.inner.sync().await
     }
 
+    async fn scrub(&self) -> Result<Vec<String>> {
+        self.before()?;
+        self.inner.scrub().await
+    }
+
     async fn observe(&self, observer: Arc<dyn CommitObserver>) -> Result<()> {
         self.inner.observe(observer).await
     }

@@ -125,6 +125,10 @@ impl<W: Watcher> Metastore for WatchedMetastore<W> {
         Ok(durable)
     }
 
+    async fn scrub(&self) -> Result<Vec<String>> {
+        self.inner.scrub().await
+    }
+
     async fn observe(&self, observer: Arc<dyn CommitObserver>) -> Result<()> {
         self.inner.observe(observer).await
     }

@@ -183,6 +183,11 @@ impl ObjectStore for FaultyObjectStore {
         self.after(self.inner.copy(from, to, options).await)
     }
 
+    async fn scrub(&self) -> Result<Vec<String>> {
+        self.before()?;
+        self.inner.scrub().await
+    }
+
     async fn sync(&self) -> Result<()> {
         self.before()?;
         self.after(self.inner.sync().await)

@@ -1,0 +1,37 @@
+//! Scrubbing: no file of the journal keeps a deleted blob.
+
+use std::fs;
+
+use nexus_kernel::{Durability, ObjectStore, PutMode, PutOptions};
+use nexus_testkit::object_store::{Store, body, key, read};
+
+use super::fresh;
+
+#[tokio::test]
+async fn a_deleted_blob_leaves_spare_and_reused_segments() {
+    let (store, dir) = fresh(|_| {});
+    let options = PutOptions {
+        mode: PutMode::Overwrite,
+        durability: Durability::Sync,
+    };
+    let segments_with_it = || {
+        let files = fs::read_dir(dir.path().join("journal")).unwrap();
+        let read = files.map(|file| fs::read(file.unwrap().path()).unwrap());
+        read.filter(|bytes| String::from_utf8_lossy(bytes).contains("rosebud"))
+            .count()
+    };
+    // Two segments get it. Then one is a spare, and the other is in use again.
+    for name in ["a", "b"] {
+        let content = body("rosebud".repeat(1_000));
+        store.put(&key(name), content, options).await.unwrap();
+        store.delete(&key(name)).await.unwrap();
+        store.checkpoint().await.unwrap();
+    }
+    store.put(&key("c"), body("stays"), options).await.unwrap();
+    assert!(segments_with_it() > 0);
+
+    assert!(store.scrub().await.unwrap().is_empty());
+    assert_eq!(segments_with_it(), 0);
+    let store: Store = store;
+    assert_eq!(read(&store, "c").await.unwrap(), "stays");
+}

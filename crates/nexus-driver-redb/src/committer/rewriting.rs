@@ -1,0 +1,75 @@
+//! Replacing the file by a [copy](crate::rewrite) without deleted data. Commits wait meanwhile; reads go on.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use nexus_kernel::{Error, Result, Revision};
+
+use super::{ClosesTheQueueInAPanic, Committer};
+use crate::batch::{Failure, Reserved};
+use crate::config::RedbConfig;
+use crate::layers::{FileRows, FrozenLayers};
+use crate::memtable::Memtable;
+use crate::{error, rewrite};
+
+impl Committer {
+    /// No flush may be under way. If the copy fails, the store goes on with the old file.
+    pub(crate) fn rewrite(&mut self, config: &RedbConfig) -> Result<()> {
+        let _panics = ClosesTheQueueInAPanic(self.queue.clone());
+        self.queue.check_closed_gracefully()?;
+        self.empty_memtables().map_err(|failure| {
+            if !failure.may_be_tried_again() {
+                self.stop(&failure.answer());
+            }
+            failure.answer()
+        })?;
+        self.check_room_for_a_copy()?;
+        let replaced = self.replace_file(config);
+        if let Err(cause) = rewrite::remove_unfinished(&config.path) {
+            tracing::warn!(%cause, "an unfinished copy of the metastore stays until the next start");
+        }
+        replaced
+    }
+
+    fn empty_memtables(&mut self) -> Result<(), Failure> {
+        if self.durable == self.visible && self.view().sealed().is_none() {
+            return Ok(());
+        }
+        self.barrier.flush().map_err(Failure::Barrier)?;
+        let reserved = Reserved::UpTo(Revision(self.visible.0 + self.relaxed_commits_max));
+        self.write(&Memtable::default(), self.visible, reserved)
+    }
+
+    fn check_room_for_a_copy(&mut self) -> Result<()> {
+        let base = Arc::clone(&self.view().below.base);
+        let needed = base.bytes().map_err(error::storage)?;
+        let Some(space) = &mut self.space else {
+            return Ok(());
+        };
+        space.refresh(Instant::now());
+        if space.spare() < needed {
+            return Err(Error::limit(
+                "the disk has no room for a copy of the metastore file; free some space",
+            )
+            .with("bytes needed", needed));
+        }
+        Ok(())
+    }
+
+    fn replace_file(&mut self, config: &RedbConfig) -> Result<()> {
+        let old = Arc::clone(&self.view().opened);
+        let new = rewrite::copy(old.db(), config)?;
+        let base = FileRows::newest(new.db(), new.readers()).map_err(error::storage)?;
+        let folder = rewrite::replace(&config.path)?;
+        old.hand_over(&new);
+        let mut view = self.view_mut();
+        view.opened = Arc::new(new);
+        view.below = Arc::new(FrozenLayers::from(base));
+        drop(view);
+        // A power loss could bring the old file back, so nothing more may be acknowledged.
+        folder
+            .sync_all()
+            .map_err(|cause| error::io(&cause))
+            .inspect_err(|error| self.stop(error))
+    }
+}

@@ -1,0 +1,54 @@
+//! Takes deleted blobs out of the far store at once. The sweeper waits until half of a pack is dead.
+
+use std::collections::{HashMap, HashSet};
+
+use nexus_kernel::Result;
+
+use crate::driver::Core;
+use crate::error::not_uploaded;
+use crate::index::{PackRow, PackState};
+
+impl Core {
+    pub(crate) async fn scrub(&self) -> Result<Vec<String>> {
+        self.sync().await?;
+        self.finish_uploads().await?;
+        let stale = self.packs_with_dead_blobs().await?;
+        for (pack, _) in stale.iter().filter(|(_, used)| *used > 0) {
+            self.pack_anew(pack).await?;
+            // One pack at a time, so that its copies fit on the local disk.
+            self.uploaded(self.backlog.ask_all()).await?;
+        }
+        self.sweep().await?;
+        let stale: HashSet<_> = stale.iter().map(|(pack, _)| pack.id).collect();
+        let packs = self.index.packs().await?;
+        let left = packs.iter().filter(|pack| stale.contains(&pack.id)).count();
+        let mut remains = [self.near.scrub().await?, self.far.scrub().await?].concat();
+        if left > 0 {
+            remains.push(format!(
+                "{left} of the packs in the bucket may hold deleted contents, and could not be removed yet"
+            ));
+        }
+        Ok(remains)
+    }
+
+    /// Waits for the uploads under way, which may have read a blob before it was deleted.
+    async fn finish_uploads(&self) -> Result<()> {
+        let all = u32::try_from(self.config.uploads_max.max(1)).unwrap_or(u32::MAX);
+        let idle = tokio::time::timeout(self.config.patience, self.uploads.acquire_many(all));
+        match idle.await {
+            Ok(Ok(_slots)) => Ok(()),
+            _ => Err(not_uploaded(self.config.patience)),
+        }
+    }
+
+    /// Each with its bytes that are still in use.
+    async fn packs_with_dead_blobs(&self) -> Result<Vec<(PackRow, u64)>> {
+        let packs = self.index.packs().await?;
+        let used: HashMap<_, _> = self.index.bytes_in_use().await?.into_iter().collect();
+        Ok(packs
+            .into_iter()
+            .map(|pack| (pack, used.get(&pack.id).copied().unwrap_or(0)))
+            .filter(|(pack, used)| pack.state != PackState::Whole || *used < pack.bytes)
+            .collect())
+    }
+}
