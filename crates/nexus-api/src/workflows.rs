@@ -30,6 +30,8 @@ operations! { "workflows":
         "cancel_workflow_run", Post "/api/v2/workflows/cancel", "Workflows/Cancel";
     RetryRun => WorkflowRun:
         "retry_workflow_run", Post "/api/v2/workflows/retry", "Workflows/Retry";
+    DeleteRun => WorkflowRun:
+        "delete_workflow_run", Delete "/api/v2/workflows/runs/{id}", "Workflows/DeleteRun";
 }
 
 /// Whether a workflow runs.
@@ -304,6 +306,15 @@ pub struct GetRun {
 #[non_exhaustive]
 pub struct CancelRun {
     /// Which.
+    pub id: u64,
+}
+
+/// Delete the record of a run that has ended, with the outputs of its steps. What the steps did stays.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct DeleteRun {
+    /// The number of the run.
     pub id: u64,
 }
 

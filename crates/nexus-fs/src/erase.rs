@@ -1,10 +1,14 @@
 //! Removing a file together with all that it ever held.
 //!
 //! Its states stay in history as those of an empty file. So the log, undo, snapshots and forks keep their shape, and none
-//! of them has anything to show.
+//! of them has anything to show. [`Session::erase`] does this to one file, for whoever may delete it; [`trees`] does it to all
+//! that ever was at a path, for administrators.
 
 use std::collections::{BTreeSet, HashSet};
 
+use async_stream::try_stream;
+use futures::TryStreamExt;
+use futures::stream::BoxStream;
 use nexus_kernel::{Durability, Entry, Error, KeyRange, Op, Result, Revision};
 use nexus_service_api::Action;
 use nexus_tree::Compiled;
@@ -24,6 +28,12 @@ use crate::view::{View, next_key};
 use crate::{keys, path};
 
 mod bounds;
+mod copies;
+mod finding;
+mod leftovers;
+mod trees;
+
+pub use trees::TreeErasure;
 
 /// Rows read at a time.
 const PAGE: usize = 500;
@@ -101,12 +111,7 @@ impl Session {
     ) -> Result<Erasure> {
         let collecting = tx.collecting().await?;
         let mut files = self.remove_for_good(tx, path, if_match).await?;
-        let forks = all(tx.view(), keys::all_parts()).await?;
-        let parts: BTreeSet<u64> = forks
-            .iter()
-            .map(|part| keys::last_number(&part.key))
-            .chain([0])
-            .collect();
+        let parts = parts(tx.view()).await?;
         let (mut erasure, mut seen) = (Erasure::default(), HashSet::new());
         let refused = |error: Error| error.with("path", path);
         while let Some((file, is_named)) = files.pop() {
@@ -116,9 +121,7 @@ impl Session {
             }
             for ino in parts.iter().map(|part| in_part(*part, file)) {
                 if self.zone.handles.is_open(ino) {
-                    return Err(refused(Error::conflict(
-                        "a program has this file open; close it first",
-                    )));
+                    return Err(refused(is_open()));
                 }
                 let (states, earlier) = erasure.empty(tx, ino).await?;
                 // A fork's part has a greater number than those that it is made from.
@@ -275,9 +278,7 @@ impl Erasure {
             states.push((live, (since, tx.tree().revision().await?)));
         }
         if states.iter().any(|(state, _)| state.external.is_some()) {
-            return Err(Error::unsupported(
-                "a mounted store keeps what it likes of a file, so nothing can be erased there; remove it with `rm`",
-            ));
+            return Err(is_mounted());
         }
         // A content is counted once for each version that has it.
         for version in states.chunk_by(|(a, _), (b, _)| a.version == b.version) {
@@ -292,14 +293,37 @@ impl Erasure {
     }
 }
 
-async fn all(view: View<'_>, mut range: KeyRange) -> Result<Vec<Entry>> {
-    let mut rows = Vec::new();
-    loop {
-        let page = view.scan(range.clone(), PAGE).await?;
-        rows.extend(page.entries);
-        match rows.last().filter(|_| page.more) {
-            Some(last) => range.start = next_key(&last.key),
-            None => return Ok(rows),
+fn is_open() -> Error {
+    Error::conflict("a program has this file open; close it first")
+}
+
+fn is_mounted() -> Error {
+    Error::unsupported(
+        "a mounted store keeps what it likes of a file, so nothing can be erased there; remove it with `rm`",
+    )
+}
+
+/// The parts that an inode can have a counterpart in: 0, and those of all forks.
+async fn parts(view: View<'_>) -> Result<BTreeSet<u64>> {
+    let forks = all(view, keys::all_parts()).await?;
+    let forks = forks.iter().map(|part| keys::last_number(&part.key));
+    Ok(forks.chain([0]).collect())
+}
+
+fn rows(view: View<'_>, mut range: KeyRange) -> BoxStream<'_, Result<Entry>> {
+    Box::pin(try_stream! {
+        let mut more = true;
+        while more {
+            let page = view.scan(range.clone(), PAGE).await?;
+            more = page.more;
+            for row in page.entries {
+                range.start = next_key(&row.key);
+                yield row;
+            }
         }
-    }
+    })
+}
+
+async fn all(view: View<'_>, range: KeyRange) -> Result<Vec<Entry>> {
+    rows(view, range).try_collect().await
 }

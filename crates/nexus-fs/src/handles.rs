@@ -157,9 +157,10 @@ impl Session {
     ///
     /// `NotFound`, `PermissionDenied`.
     pub async fn getattr(&self, ino: Ino) -> Result<Stat> {
-        self.caller.permit_inode(Action::Stat, ino).await?;
+        let (path, _) = self.caller.permit_inode(Action::Stat, ino).await?;
         let found = self.attributes_of(ino.0).await?;
-        found.ok_or_else(|| gone(ino.0))
+        let stat = found.ok_or_else(|| gone(ino.0))?;
+        self.caller.without_unsafe_target(&path, stat).await
     }
 
     /// None if there is no such inode.

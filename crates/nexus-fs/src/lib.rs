@@ -120,7 +120,7 @@ pub use diff_tree::{
     TreeDiff, TreeDiffPage, TreeDiffQuery,
 };
 pub use edits::{EditOptions, Edited};
-pub use erase::Erased;
+pub use erase::{Erased, TreeErasure};
 pub use etag::{Etag, HashAlgorithm, Hasher};
 pub use feed::{
     CURSOR_NAME_BYTES_MAX, CURSORS_LIMIT_MAX, CURSORS_MAX, CursorName, CursorOwner, CursorPage,

@@ -72,6 +72,7 @@ impl ServiceRows for ZoneRows {
         let caller = Caller {
             tree: Arc::clone(&self.tree),
             context: who.clone(),
+            distrusts_links: false,
         };
         for attempt in 0..ATTEMPTS_MAX {
             let mut tx = Tx::begin(&caller, attempt);

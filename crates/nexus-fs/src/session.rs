@@ -31,7 +31,11 @@ impl Session {
     pub(crate) fn new(zone: &Arc<Shared>, context: Context) -> Self {
         let tree = Arc::clone(&zone.tree);
         Self {
-            caller: Caller { tree, context },
+            caller: Caller {
+                tree,
+                context,
+                distrusts_links: false,
+            },
             zone: Arc::clone(zone),
             receipt: None,
             note: None,
@@ -59,6 +63,15 @@ impl Session {
     pub fn standing_on(&self, fences: Vec<Fence>) -> Self {
         let mut session = self.clone();
         session.caller.context.fences.extend(fences);
+        session
+    }
+
+    /// The same caller, for work on paths that others control. It follows a symbolic link only to a file in the same directory
+    /// with the same owner; any other link on a path is `PermissionDenied`.
+    #[must_use]
+    pub fn distrusting_links(&self) -> Self {
+        let mut session = self.clone();
+        session.caller.distrusts_links = true;
         session
     }
 

@@ -293,6 +293,7 @@ impl CommitHooks for Hooks {
         let caller = Caller {
             tree: Arc::clone(tree),
             context: context.clone(),
+            distrusts_links: false,
         };
         crate::locks::fence_guards(&caller, now).await
     }

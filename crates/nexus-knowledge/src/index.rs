@@ -23,6 +23,7 @@ use crate::texts::Texts;
 
 mod catalog;
 mod content;
+mod erasing;
 mod follower;
 mod sight;
 mod workers;

@@ -139,6 +139,11 @@ impl Texts {
         Ok(parsed)
     }
 
+    /// Whether the store has ever kept anything.
+    pub(crate) fn is_stored(&self) -> bool {
+        self.store.as_ref().is_some_and(|store| store.is_in_use())
+    }
+
     /// Without the store all goes on, more slowly.
     pub(crate) async fn kept(&self, etag: Etag, kind: &str) -> Option<Vec<u8>> {
         let kept = self

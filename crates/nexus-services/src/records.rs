@@ -166,6 +166,21 @@ impl Records {
         self.status(who).await
     }
 
+    /// Rebuilds the tables after an erasure, and [scrubs](RecordStore::scrub) the database.
+    ///
+    /// # Errors
+    ///
+    /// As [`rebuild`](Self::rebuild); whatever keeps the tables from following the zone.
+    pub async fn scrub(&self, who: &Context) -> Result<Vec<String>> {
+        administer(&*self.authorizer, who).await?;
+        let (progress, newest) = (&self.projector.progress, self.projector.newest().await?);
+        // This fails for the tables of another zone, which a rebuild would replace.
+        progress.reach(newest, TIME_MAX, OnFailure::GiveUp).await?;
+        progress.ask_for_rebuild()?;
+        progress.reach(newest, TIME_MAX, OnFailure::GiveUp).await?;
+        self.projector.store.scrub().await
+    }
+
     /// Figures for metrics.
     #[must_use]
     pub fn figures(&self) -> RecordsFigures {

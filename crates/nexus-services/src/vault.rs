@@ -17,6 +17,10 @@ use crate::authorizer::administer;
 use crate::identity::KeyParts;
 use crate::register::{Register, Registered, check_label};
 
+mod texts;
+
+pub use texts::SealedText;
+
 type Key = [u8; 32];
 const NONCE_BYTES: usize = 24;
 

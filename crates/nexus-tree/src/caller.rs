@@ -15,12 +15,15 @@ use crate::types::{At, Ino};
 use crate::view::View;
 
 mod intercepted;
+mod links;
 
 /// Who asks, and which tree.
 #[derive(Clone)]
 pub struct Caller {
     pub tree: Arc<Tree>,
     pub context: Context,
+    /// It acts on paths that others control, so it follows only [harmless links](Self::check_links).
+    pub distrusts_links: bool,
 }
 
 impl Caller {
@@ -29,6 +32,7 @@ impl Caller {
         Self {
             tree,
             context: Context::system(),
+            distrusts_links: false,
         }
     }
 
@@ -95,6 +99,9 @@ impl Caller {
                 permitted.map_err(|refusal| as_told(refusal, &link.on))?;
             }
             return Err(as_told(refused, &link.on));
+        }
+        if self.distrusts_links && !place.links.is_empty() {
+            Box::pin(self.check_links(place)).await?;
         }
         match place.asked {
             Some(asked) => {

@@ -307,6 +307,7 @@ impl MountedStores {
         Ok(Caller {
             tree: self.tree()?,
             context,
+            distrusts_links: false,
         })
     }
 }

@@ -127,6 +127,7 @@ impl MountedStores {
         let author = Caller {
             tree: self.tree()?,
             context: intent.author.context(),
+            distrusts_links: false,
         };
         author.run(step, Durability::Relaxed).await.map(drop)
     }

@@ -14,6 +14,8 @@ use nexus_testkit::authorizer::Open;
 use crate::forks::fork;
 use crate::support::{fresh, memory_stores, open, put, text, tree};
 
+mod trees;
+
 const SECRET: &str = "rosebud";
 
 async fn mv(files: &Session, from: &str, to: &str) {

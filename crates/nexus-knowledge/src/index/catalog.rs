@@ -1,6 +1,6 @@
 //! The names of a zone as of one revision.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use nexus_fs::{Erased, Ino};
@@ -134,10 +134,12 @@ impl Catalog {
     }
 
     fn remove(&mut self, erased: &Erased) {
+        let inodes: HashSet<_> = erased.inodes.iter().collect();
+        let contents: HashSet<_> = erased.contents.iter().collect();
         let mut directories = vec![&mut self.root];
         while let Some(directory) = directories.pop() {
             directory.files_mut().retain(|_, file| {
-                !(erased.inodes.contains(&file.ino) && erased.contents.contains(&file.content.etag))
+                !(inodes.contains(&file.ino) && contents.contains(&file.content.etag))
             });
             directories.extend(directory.directories.values_mut());
         }

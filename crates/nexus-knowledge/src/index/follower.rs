@@ -80,14 +80,7 @@ pub(super) async fn sweep(index: Arc<Index>) {
         sleep(AFTER_FAILURE).await;
     }
     loop {
-        let used: HashSet<_> = index
-            .contents
-            .lock()
-            .iter()
-            .filter(|(_, content)| content.strong_count() > 0)
-            .map(|((etag, _), _)| *etag)
-            .collect();
-        if let Err(error) = index.texts.sweep(move |etag| used.contains(&etag)).await {
+        if let Err(error) = index.sweep_store().await {
             tracing::warn!(%error, "what search has worked out cannot be cleared away");
         }
         sleep(SWEEP_EVERY).await;
@@ -95,6 +88,18 @@ pub(super) async fn sweep(index: Arc<Index>) {
 }
 
 impl Index {
+    /// Needs a complete catalog.
+    pub(super) async fn sweep_store(&self) -> Result<()> {
+        let used: HashSet<_> = self
+            .contents
+            .lock()
+            .iter()
+            .filter(|(_, content)| content.strong_count() > 0)
+            .map(|((etag, _), _)| *etag)
+            .collect();
+        self.texts.sweep(move |etag| used.contains(&etag)).await
+    }
+
     pub(super) fn skips(&self, path: &str) -> bool {
         path.split('/')
             .any(|name| self.means.skipped.iter().any(|skipped| skipped == name))

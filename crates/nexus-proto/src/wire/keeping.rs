@@ -52,6 +52,9 @@ messages! {
     }
     Rate = Rate { per_second, burst, }
     KeyPage = ListKeysResponse { keys, next, }
+    EraseReport = EraseResponse {
+        files, versions, bytes, paths, workflow_runs, copies, out_of_reach, unfinished, dry_run,
+    }
     GcReport = GcResponse { rows, versions, blobs, bytes, dry_run, }
     VerifyProgress = VerifyProgress {
         checked_files, checked_blobs, checked_bytes, checked_metadata_bytes, problem, done,
@@ -91,6 +94,7 @@ requests! {
     GetKey = GetKeyRequest { key_id, }
     LimitKey = LimitKeyRequest { key_id, rate, }
     RevokeKey = RevokeKeyRequest { key_id, }
+    ErasePath = EraseRequest { path, dry_run, confirm, }
     CollectGarbage = GcRequest { dry_run, }
     Verify = VerifyRequest { }
 }

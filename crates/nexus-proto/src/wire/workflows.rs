@@ -27,5 +27,6 @@ requests! {
     ListRuns = ListRunsRequest { workflow, state, limit, cursor, }
     GetRun = GetRunRequest { id, wait_ms, }
     CancelRun = CancelRunRequest { id, }
+    DeleteRun = DeleteRunRequest { id, }
     RetryRun = RetryRunRequest { id, }
 }

@@ -1,0 +1,72 @@
+//! Finds the files that keep an erased content, because they are copies or were made from one.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+
+use futures::TryStreamExt;
+use nexus_kernel::{Result, Revision};
+
+use super::finding::{path_now, states};
+use super::{all, rows};
+use crate::etag::Etag;
+use crate::keys;
+use crate::records::{self, Ended, InodeRecord};
+use crate::view::View;
+
+/// The tag and the inode number, with which the keys of present and past states begin.
+const INODE_KEY_BYTES: usize = 9;
+
+/// Their paths, at most `most`. This reads every inode of the zone, present and past.
+pub(super) async fn of(
+    view: View<'_>,
+    files: &BTreeMap<u64, String>,
+    contents: &HashSet<Etag>,
+    most: usize,
+) -> Result<BTreeSet<String>> {
+    // Each with a revision in which it had a path.
+    let mut copies = BTreeMap::new();
+    for (range, is_past) in [
+        (keys::all_inodes(), false),
+        (keys::all_inode_history(), true),
+    ] {
+        let mut rows = rows(view, range);
+        while copies.len() < most
+            && let Some(row) = rows.try_next().await?
+        {
+            let (mut since, mut state) = (row.value.revision, row.value.bytes);
+            if is_past {
+                let ended: Ended = records::decode(state)?;
+                if ended.collected().is_some() {
+                    continue;
+                }
+                (since, state) = (Revision(ended.since), ended.into_known());
+            }
+            let (ino, state) = (
+                keys::last_number(&row.key[..INODE_KEY_BYTES]),
+                records::decode::<InodeRecord>(state)?,
+            );
+            let is_same = state
+                .content_etag()?
+                .is_some_and(|etag| contents.contains(&etag));
+            if is_same && !files.contains_key(&ino) {
+                copies.insert(ino, since);
+            }
+        }
+    }
+    for file in files.keys() {
+        for row in all(view, keys::descendants(*file)).await? {
+            if let Some((ino, since)) = keys::parse_descendant(&row.key)
+                && !files.contains_key(&ino)
+                && states(view, ino).await?.iter().any(|state| state.size > 0)
+            {
+                copies.entry(ino).or_insert(since);
+            }
+        }
+    }
+    let mut paths = BTreeSet::new();
+    for (ino, since) in copies.into_iter().take(most) {
+        let then = view.as_of(since.max(view.tree.oldest_readable()));
+        let path = path_now(view, ino).await?.or(path_now(then, ino).await?);
+        paths.insert(path.unwrap_or_else(|| format!("inode {ino}, in a snapshot or fork")));
+    }
+    Ok(paths)
+}

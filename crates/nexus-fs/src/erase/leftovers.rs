@@ -1,0 +1,167 @@
+//! What is left of erased data outside the files' own rows: in the log, in the history of services, and in the stores.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::TryStreamExt;
+use nexus_kernel::{Durability, Entry, Error, Guard, KeyRange, Op, Result, Revision, Txn};
+use nexus_service_api::Service;
+use nexus_tree::Compiled;
+use nexus_tree::log::keys_of_more;
+
+use super::rows;
+use crate::etag::Etag;
+use crate::keys;
+use crate::log::ChangeKind;
+use crate::records::{self, ChangeRecord, LogRecord};
+use crate::session::Session;
+use crate::types::At;
+
+/// How often, and after which pause, contents are tried again that a writer or an export holds.
+const RELEASE_ATTEMPTS: u32 = 50;
+const RELEASE_PAUSE: Duration = Duration::from_millis(100);
+
+impl Session {
+    /// Removes the sizes and hashes of these files from the log: a hash would confirm a guess of the content. Returns the
+    /// paths that the files have had.
+    pub(super) async fn erase_in_log(
+        &self,
+        files: &BTreeMap<u64, String>,
+        dry_run: bool,
+    ) -> Result<BTreeSet<String>> {
+        let view = self.zone.view(At::Latest).await?;
+        let empty = Etag::of(self.zone.content.algorithm(), b"").to_bytes();
+        let newest = self.zone.revision().await?;
+        let mut heads = rows(view, keys::log_between(Revision::ZERO, newest));
+        let mut paths = BTreeSet::new();
+        while let Some(head) = heads.try_next().await? {
+            let more = records::decode::<LogRecord>(head.value.bytes.clone())?.more_rows;
+            let further = keys_of_more(Revision(keys::last_number(&head.key)), more)?;
+            let mut parts = vec![head];
+            for key in further {
+                let value = view.get(&key).await?;
+                parts.extend(value.map(|value| Entry { key, value }));
+            }
+            for Entry { key, value } in parts {
+                let mut record: LogRecord = records::decode(value.bytes)?;
+                let mut is_changed = false;
+                for change in &mut record.changes {
+                    let is_erased = files.contains_key(&change.ino);
+                    follow(&mut paths, change, is_erased);
+                    if is_erased && change.size > 0 {
+                        (change.size, change.etag) = (0, Bytes::copy_from_slice(&empty));
+                        is_changed = true;
+                    }
+                }
+                if is_changed && !dry_run {
+                    let txn = Txn {
+                        // If this fails, retention has collected the record.
+                        guards: vec![Guard::RevisionIs(key.clone(), value.revision)],
+                        ops: vec![
+                            Op::Put(key, records::encode(&record)),
+                            Op::Delete(keys::ROOM.into()),
+                        ],
+                        durability: Durability::Relaxed,
+                        ..Txn::default()
+                    };
+                    let _ = self.zone.metastore.commit(txn).await?;
+                }
+            }
+        }
+        paths.extend(files.values().cloned());
+        Ok(paths)
+    }
+
+    /// Deletes the contents that no file refers to, and has both stores remove what their files still hold of deleted data.
+    /// Returns, for each of the three steps, a sentence for each place where data may remain, or why the step failed.
+    ///
+    /// # Errors
+    ///
+    /// `PermissionDenied` for who is no administrator.
+    pub fn scrub_stores(&self) -> Compiled<'_, [Result<Vec<String>>; 3]> {
+        Box::pin(async move {
+            self.caller.administer().await?;
+            Ok([
+                self.release_contents().await.map(|()| Vec::new()),
+                self.zone.content.objects.scrub().await,
+                self.zone.metastore.scrub().await,
+            ])
+        })
+    }
+
+    async fn release_contents(&self) -> Result<()> {
+        // This also takes the versions that retention has let go, and blobs that nothing counts.
+        self.gc(false).await?;
+        for _ in 0..RELEASE_ATTEMPTS {
+            let manifests = self.unused(keys::all_manifest_references()).await?;
+            let blobs = self.unused(keys::all_references()).await?;
+            if manifests.is_empty() && blobs.is_empty() {
+                return Ok(());
+            }
+            tokio::time::sleep(RELEASE_PAUSE).await;
+            self.release_manifests().await?;
+            for blob in blobs {
+                self.collect(blob, false).await?;
+            }
+        }
+        Err(Error::conflict(
+            "an export, backup or upload is running, and keeps contents from being deleted; let it end",
+        ))
+    }
+
+    /// The contents whose reference count is zero.
+    async fn unused(&self, counts: KeyRange) -> Result<Vec<Etag>> {
+        let mut rows = rows(self.zone.view(At::Latest).await?, counts);
+        let mut unused = Vec::new();
+        while let Some(row) = rows.try_next().await? {
+            if row.value.bytes.iter().all(|byte| *byte == 0) {
+                unused.push(keys::parse_references(&row.key)?);
+            }
+        }
+        Ok(unused)
+    }
+
+    /// Deletes the former values of a service's rows, such as secrets from before they were encrypted. With `scrub`, the
+    /// metastore then removes them from its files too.
+    ///
+    /// # Errors
+    ///
+    /// `PermissionDenied` for who is no administrator; whatever the metastore answers.
+    pub async fn erase_service_history(&self, service: Service, scrub: bool) -> Result<()> {
+        self.caller.administer().await?;
+        // The key of an empty name, without the zero that ends the name.
+        let prefix = keys::service_history(service, "");
+        let range = KeyRange::prefix(prefix.slice(..prefix.len() - 1));
+        let view = self.zone.view(At::Latest).await?;
+        if view.scan(range.clone(), 1).await?.entries.is_empty() {
+            return Ok(());
+        }
+        let txn = Txn {
+            ops: vec![Op::DeleteRange(range)],
+            durability: Durability::Sync,
+            ..Txn::default()
+        };
+        let _ = self.zone.metastore.commit(txn).await?;
+        if scrub {
+            self.zone.metastore.scrub().await?;
+        }
+        Ok(())
+    }
+}
+
+/// Adds the paths that a change gives erased files: its own, or those below a directory that it moves.
+fn follow(paths: &mut BTreeSet<String>, change: &ChangeRecord, is_erased: bool) {
+    if is_erased {
+        paths.insert(change.path.clone());
+    } else if let Some(old) = &change.old_path
+        && change.kind == ChangeKind::DirRename.code()
+    {
+        // `0` is the character after the slash.
+        let below = paths.range(format!("{old}/")..format!("{old}0"));
+        let moved: Vec<_> = below
+            .map(|path| format!("{}{}", change.path, &path[old.len()..]))
+            .collect();
+        paths.extend(moved);
+    }
+}

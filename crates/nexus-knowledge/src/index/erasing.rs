@@ -1,0 +1,36 @@
+//! Taking erased files out of the index and its store.
+
+use nexus_fs::Erased;
+use nexus_kernel::{Error, Result};
+use tokio::time::Instant;
+
+use super::Patience;
+use crate::Knowledge;
+
+impl Knowledge {
+    /// Drops the index entries, parsed texts and vectors of erased files, and of all other contents that no file has any more.
+    ///
+    /// # Errors
+    ///
+    /// `Unavailable` if the store cannot be written, or the index does not catch up.
+    pub async fn erase(&self, erased: &Erased) -> Result<()> {
+        self.index.forget(erased).await?;
+        if !self.index.texts.is_stored() {
+            return Ok(());
+        }
+        // The hashes of versions that retention or an interrupted erasure has taken are no longer known.
+        self.start()?;
+        let wanted = Some(erased.revision);
+        self.index
+            .wait(Instant::now() + Patience::MOST, |progress| {
+                progress.revision >= wanted || progress.problem.is_some()
+            })
+            .await;
+        if self.index.progress.borrow().revision < wanted {
+            return Err(Error::unavailable(
+                "the search index has not caught up; the node's log says why",
+            ));
+        }
+        self.index.sweep_store().await
+    }
+}

@@ -1,0 +1,69 @@
+//! The symbolic links that a caller may follow who acts on paths that others control.
+//!
+//! Anybody can make a link to anywhere. Followed with a workflow's rights, it would lend those rights to whoever made it.
+
+use nexus_kernel::{Error, Result};
+
+use super::Caller;
+use crate::resolve::{End, ResolvedPath, resolve};
+use crate::types::{At, FileKind, Stat};
+
+impl Caller {
+    /// Refuses a path that went through a link, unless that is its last name and leads to a file in the same directory with
+    /// the same owner. It judges the resolution that the operation then uses, so no link can be swapped in afterwards.
+    pub(super) async fn check_links(&self, place: &ResolvedPath<'_>) -> Result<()> {
+        let Some(link) = place.links.first() else {
+            return Ok(());
+        };
+        if let ([_], Some((from, above)), Some((to, beside))) = (
+            &place.links[..],
+            link.chain.split_last(),
+            place.chain.split_last(),
+        ) && link.path == link.on
+            && above == beside
+            && place.kind() == Some(FileKind::File)
+            && self.have_one_owner(*from, *to).await?
+        {
+            return Ok(());
+        }
+        Err(Error::denied(
+            "automation follows a symbolic link only to a file in the same directory with the same owner; use the real path",
+        )
+        .with("link", &link.path))
+    }
+
+    /// On a mount the kernel follows links, by the targets that it reads here. So this leaves out the target of a link that
+    /// the caller must not follow.
+    pub async fn without_unsafe_target(&self, path: &str, mut stat: Stat) -> Result<Stat> {
+        if let Some(target) = stat.target.as_ref().filter(|_| self.distrusts_links)
+            && !Box::pin(self.may_read_link(path, stat.ino.0, target)).await?
+        {
+            stat.target = None;
+        }
+        Ok(stat)
+    }
+
+    /// It may if it made the link itself, or if the link is relative and has the owner of what it leads to.
+    async fn may_read_link(&self, path: &str, ino: u64, target: &str) -> Result<bool> {
+        let view = self.tree.view(At::Latest).await?;
+        let link = view.inode(ino).await?;
+        if link.is_some_and(|link| link.record.owner == self.actor()) {
+            return Ok(true);
+        }
+        // The kernel takes `..` after another link differently than `resolve` does.
+        let mut names = target.split('/').skip_while(|name| *name == "..");
+        if target.starts_with('/') || names.any(|name| name == "..") {
+            return Ok(false);
+        }
+        match resolve(&view, path, true).await?.end {
+            End::Found(found) => self.have_one_owner(ino, found.ino).await,
+            _ => Ok(false),
+        }
+    }
+
+    async fn have_one_owner(&self, one: u64, other: u64) -> Result<bool> {
+        let view = self.tree.view(At::Latest).await?;
+        let both = view.inode(one).await?.zip(view.inode(other).await?);
+        Ok(both.is_some_and(|(one, other)| one.record.owner == other.record.owner))
+    }
+}
