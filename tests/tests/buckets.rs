@@ -16,6 +16,7 @@ use tokio::runtime::Runtime;
 
 mod credentials;
 mod damage;
+mod erase;
 mod outage;
 
 /// A server of S3, and another program that uses its bucket.

@@ -10,6 +10,7 @@ mod compare;
 mod crash;
 mod doors;
 mod edits;
+mod erase;
 mod every_door;
 mod faults;
 mod feed;

@@ -12,3 +12,4 @@ mod suites;
 mod together;
 mod trouble;
 mod work;
+mod workflow_links;

@@ -12,14 +12,21 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::ground::{Ground, encode, read_entry};
+use crate::sealing::{Stored, open_register};
 use crate::subscription::{Events, Position, Status, Subscribed, Tasks, taken};
 
 const EXPORTERS_MAX: usize = 16;
 /// Published at a time.
 const MESSAGES_MAX: usize = 256;
 
-#[derive(Serialize, Deserialize)]
-struct Exporter(Subscribed);
+#[derive(Clone, Serialize, Deserialize)]
+struct Exporter {
+    #[serde(flatten)]
+    of: Subscribed,
+    /// The URL with its password or token, sealed. Then `of` has the URL without.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    login: Option<Stored>,
+}
 
 impl Registered for Exporter {
     const SERVICE: Service = Service {
@@ -40,7 +47,7 @@ impl Exporters {
     pub(crate) async fn open(ground: &Arc<Ground>) -> Result<Self> {
         Ok(Self {
             ground: Arc::clone(ground),
-            all: Register::open(&*ground.zone.settings()).await?,
+            all: open_register(ground, Exporter::reseal).await?,
             tasks: Tasks::default(),
         })
     }
@@ -85,16 +92,21 @@ impl Exporters {
         };
         subscribed.check(files).await?;
         connect(&self.ground, &subscribed.url).await?;
+        let mut exporter = Exporter {
+            of: subscribed,
+            login: None,
+        };
+        exporter.reseal(&self.ground);
         let new = || match self.all.all() {
             all if all.contains_key(&ask.name) => Err(taken(Exporter::NOUN, &ask.name)),
             all if all.len() >= EXPORTERS_MAX => {
                 Err(Error::limit("a zone has at most 16 exporters; remove one"))
             }
-            _ => Ok(Exporter(subscribed)),
+            _ => Ok(exporter),
         };
         let exporter = self.all.put(files.context(), &ask.name, new).await?;
         self.follow(&ask.name, Arc::clone(&exporter));
-        Ok(exporter.0.told(&ask.name, Status::default()))
+        Ok(exporter.of.told(&ask.name, Status::default()))
     }
 
     /// Which there are.
@@ -103,7 +115,7 @@ impl Exporters {
         let all = self.all.all();
         let told = all
             .iter()
-            .map(|(name, one)| one.0.told(name, self.tasks.status(name)));
+            .map(|(name, one)| one.of.told(name, self.tasks.status(name)));
         Ok(ExporterList {
             exporters: told.collect(),
         })
@@ -122,14 +134,26 @@ impl Exporters {
             .journal()
             .commit(edits, Durability::Relaxed)
             .await?;
-        Ok(exporter.0.told(name, status))
+        Ok(exporter.of.told(name, status))
     }
 }
 
 impl Exporter {
+    fn reseal(&mut self, ground: &Ground) -> bool {
+        if let Some(login) = &mut self.login {
+            return login.reseal(ground, &self.of.id);
+        }
+        let public = self.of.public_url();
+        if ground.vault.can_seal() && public != self.of.url {
+            let url = std::mem::replace(&mut self.of.url, public);
+            self.login = Some(Stored::new(ground, &self.of.id, &url));
+        }
+        self.login.is_some()
+    }
+
     /// Where its position is.
     fn entry(&self) -> String {
-        format!("exporters/{}", self.0.id)
+        format!("exporters/{}", self.of.id)
     }
 }
 
@@ -143,11 +167,13 @@ async fn connect(ground: &Ground, url: &str) -> Result<Arc<dyn Topic>> {
 }
 
 async fn export(ground: &Arc<Ground>, exporter: &Exporter, status: &Mutex<Status>) -> Result<()> {
-    let (journal, Exporter(of)) = (ground.zone.journal(), exporter);
+    let (journal, of) = (ground.zone.journal(), &exporter.of);
     let stored = read_entry(&journal, &exporter.entry()).await?;
     let mut stored = stored.unwrap_or(Position::after(of.since));
     status.lock().revision = Some(stored.revision());
-    let topic = connect(ground, &of.url).await?;
+    let login = exporter.login.as_ref();
+    let url = login.map(|login| login.open(ground, &of.id)).transpose()?;
+    let topic = connect(ground, url.as_ref().unwrap_or(&of.url)).await?;
     let mut events = Events::open(ground, of, stored, status).await?;
     loop {
         let (position, has_sent) = match events.fill(Duration::from_secs(5)).await? {

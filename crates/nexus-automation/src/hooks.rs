@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::ground::Ground;
+use crate::sealing::open_register;
 use crate::signing::Secret;
 use crate::subscription::taken;
 
@@ -38,7 +39,7 @@ struct Rule {
     on_failure: HookFailure,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 struct Added {
     rule: Rule,
     endpoint: Endpoint,
@@ -69,7 +70,10 @@ impl Hooks {
         let (settings, (table, telling)) = (ground.zone.settings(), Table::new(&ground.means));
         let hooks = Self {
             ground: Arc::clone(ground),
-            added: Register::open(&*settings).await?,
+            added: open_register(ground, |added: &mut Added, ground| {
+                added.endpoint.reseal(ground)
+            })
+            .await?,
             installed: Register::open(&*settings).await?,
             plugins: Mutex::default(),
             table,
@@ -122,10 +126,11 @@ impl Hooks {
     pub async fn add(&self, files: &Session, ask: AddHook) -> Result<nexus_api::Hook> {
         files.check_administers().await?;
         check_label(Added::NOUN, &ask.name)?;
-        let endpoint = match (ask.url, ask.program) {
-            (Some(url), None) => Endpoint::Address {
+        let secret = ask.url.as_ref().map(|_| Secret::new(&self.ground));
+        let endpoint = match (ask.url.zip(secret.as_ref()), ask.program) {
+            (Some((url, secret)), None) => Endpoint::Address {
                 url: url.trim().to_owned(),
-                secret: Secret::new(&self.ground),
+                secret: secret.stored(&self.ground, url.trim()),
             },
             (None, Some(name)) => Endpoint::Program(name),
             _ => {
@@ -144,7 +149,7 @@ impl Hooks {
             on_failure: ask.on_failure,
         };
         let added = Added { rule, endpoint };
-        let (hook, secret) = (self.hook(&ask.name, &added)?, added.endpoint.secret());
+        let hook = self.hook(&ask.name, &added)?;
         let new = || match self.added.all() {
             all if all.contains_key(&ask.name) => Err(taken(Added::NOUN, &ask.name)),
             all if all.len() >= HOOKS_MAX => {
@@ -156,7 +161,7 @@ impl Hooks {
         self.added.put(files.context(), &ask.name, new).await?;
         self.table.replace(&ask.name, vec![Arc::clone(&hook)]);
         Ok(nexus_api::Hook {
-            secret,
+            secret: secret.as_ref().map(Secret::reveal),
             ..hook.told()
         })
     }

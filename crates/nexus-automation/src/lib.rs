@@ -9,11 +9,13 @@ use std::sync::Arc;
 
 use nexus_kernel::Result;
 
+mod causes;
 mod drafts;
 mod event;
 mod exporters;
 mod ground;
 mod hooks;
+mod sealing;
 mod signing;
 mod subscription;
 mod webhooks;

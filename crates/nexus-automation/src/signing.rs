@@ -6,19 +6,28 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use hmac::{Hmac, KeyInit, Mac};
+use nexus_kernel::Result;
 use nexus_service_api::HttpRequest;
-use serde::{Deserialize, Serialize};
 use sha2::Sha256;
 
 use crate::ground::Ground;
+use crate::sealing::Stored;
 
-/// The key, in Base64.
-#[derive(Clone, Serialize, Deserialize)]
+/// The key, in Base64. It is stored as a [`Stored`].
 pub(crate) struct Secret(String);
 
 impl Secret {
     pub(crate) fn new(ground: &Ground) -> Self {
         Self(STANDARD.encode(ground.random::<32>()))
+    }
+
+    /// `url` is where it signs for.
+    pub(crate) fn stored(&self, ground: &Ground, url: &str) -> Stored {
+        Stored::new(ground, url, &self.0)
+    }
+
+    pub(crate) fn open(ground: &Ground, url: &str, stored: &Stored) -> Result<Self> {
+        stored.open(ground, url).map(Self)
     }
 
     /// As verifiers take it.

@@ -14,9 +14,9 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::event;
 use crate::ground::{Ground, Owner};
 use crate::workflows::causes_of;
+use crate::{causes, event};
 
 /// Where nothing is to be sent, the position is stored after so many commits.
 const STORED_EVERY: u64 = 10_000;
@@ -60,12 +60,17 @@ impl Subscribed {
         })
     }
 
-    pub(crate) fn told(&self, name: &str, status: Status) -> nexus_api::Subscription {
+    /// The URL without user and password.
+    pub(crate) fn public_url(&self) -> String {
         let (scheme, rest) = self.url.split_once("://").unwrap_or_default();
         let user_end = rest[..rest.find('/').unwrap_or(rest.len())].rfind('@');
+        format!("{scheme}://{}", &rest[user_end.map_or(0, |at| at + 1)..])
+    }
+
+    pub(crate) fn told(&self, name: &str, status: Status) -> nexus_api::Subscription {
         nexus_api::Subscription {
             name: name.to_owned(),
-            url: format!("{scheme}://{}", &rest[user_end.map_or(0, |at| at + 1)..]),
+            url: self.public_url(),
             paths: self.paths.clone(),
             kinds: self.kinds.clone(),
             actor: self.actor.clone(),
@@ -136,6 +141,8 @@ pub(crate) async fn open_feed(
 /// The CloudEvents of a subscription.
 pub(crate) struct Events {
     ground: Arc<Ground>,
+    /// As the subscription's owner sees them.
+    files: Session,
     feed: Feed,
     /// Read and not yet sent, each with the position after it.
     pub unsent: VecDeque<(Position, Value)>,
@@ -148,12 +155,14 @@ impl Events {
         after: Position,
         status: &Mutex<Status>,
     ) -> Result<Self> {
-        let (feed, gap) = open_feed(&ground.files_of(&of.owner)?, of.query(after.into())?).await?;
+        let files = ground.files_of(&of.owner)?;
+        let (feed, gap) = open_feed(&files, of.query(after.into())?).await?;
         if gap.is_some() {
             status.lock().gap = gap;
         }
         Ok(Self {
             ground: Arc::clone(ground),
+            files,
             feed,
             unsent: VecDeque::new(),
         })
@@ -169,6 +178,7 @@ impl Events {
         };
         for record in batch.records() {
             let causes = causes_of(&self.ground.zone.journal(), record).await?;
+            let causes = causes::seen_by(&self.files, causes).await;
             for change in &record.changes {
                 let after = FeedPosition::within(record.revision, change.sequence);
                 self.unsent.push_back((

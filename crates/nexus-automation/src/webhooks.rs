@@ -13,6 +13,7 @@ use nexus_services::register::{Register, Registered, check_label};
 use serde::{Deserialize, Serialize};
 
 use crate::ground::{Ground, administers, check_may_change, later, page_size};
+use crate::sealing::{Stored, open_register};
 use crate::signing::Secret;
 use crate::subscription::{Status, Subscribed, Tasks, taken};
 
@@ -30,9 +31,26 @@ const DAY_SECONDS: u64 = 24 * 60 * 60;
 struct Webhook {
     #[serde(flatten)]
     of: Subscribed,
-    secret: Secret,
+    secret: Stored,
     /// The one before, and until when it signs too.
-    old_secret: Option<(Secret, i64)>,
+    old_secret: Option<(Stored, i64)>,
+}
+
+impl Webhook {
+    fn reseal(&mut self, ground: &Ground) -> bool {
+        let old = self.old_secret.as_mut();
+        let old = old.is_some_and(|(old, _)| old.reseal(ground, &self.of.url));
+        self.secret.reseal(ground, &self.of.url) || old
+    }
+
+    /// The secrets that sign at this time.
+    fn secrets(&self, ground: &Ground, now: i64) -> Result<Vec<Secret>> {
+        let old = self.old_secret.iter().filter(|(_, until)| now < *until);
+        let stored = std::iter::once(&self.secret).chain(old.map(|(secret, _)| secret));
+        stored
+            .map(|stored| Secret::open(ground, &self.of.url, stored))
+            .collect()
+    }
 }
 
 impl Registered for Webhook {
@@ -56,7 +74,7 @@ impl Webhooks {
     pub(crate) async fn open(ground: &Arc<Ground>) -> Result<Self> {
         Ok(Self {
             ground: Arc::clone(ground),
-            all: Register::open(&*ground.zone.settings()).await?,
+            all: open_register(ground, Webhook::reseal).await?,
             tasks: Tasks::default(),
             changing: tokio::sync::Mutex::default(),
         })
@@ -109,6 +127,7 @@ impl Webhooks {
         } else {
             OF_OWNER_MAX
         };
+        let secret = Secret::new(&self.ground);
         let new = || {
             let all = self.all.all();
             if all.contains_key(&ask.name) {
@@ -123,8 +142,8 @@ impl Webhooks {
                 ));
             }
             Ok(Webhook {
+                secret: secret.stored(&self.ground, &of.url),
                 of,
-                secret: Secret::new(&self.ground),
                 old_secret: None,
             })
         };
@@ -132,7 +151,7 @@ impl Webhooks {
         let webhook = self.all.put(files.context(), &ask.name, new).await?;
         self.follow(&ask.name, Arc::clone(&webhook));
         Ok(Subscription {
-            secret: Some(webhook.secret.reveal()),
+            secret: Some(secret.reveal()),
             ..webhook.of.told(&ask.name, Status::default())
         })
     }
@@ -176,19 +195,20 @@ impl Webhooks {
             self.find(files, &ask.name).await?,
             self.tasks.status(&ask.name),
         );
+        let (secret, url) = (Secret::new(&self.ground), &old.of.url);
+        let until = later(self.ground.now(), Duration::from_secs(overlap));
+        // One whose master key is lost signs no more.
+        let opens = old.secret.open(&self.ground, url).is_ok();
         let new = Webhook {
             of: old.of.clone(),
-            secret: Secret::new(&self.ground),
-            old_secret: Some((
-                old.secret.clone(),
-                later(self.ground.now(), Duration::from_secs(overlap)),
-            )),
+            secret: secret.stored(&self.ground, url),
+            old_secret: opens.then(|| (old.secret.clone(), until)),
         };
         let new = self.all.put(files.context(), &ask.name, || Ok(new)).await?;
         self.tasks.stop(&ask.name).await;
         self.follow(&ask.name, Arc::clone(&new));
         Ok(Subscription {
-            secret: Some(new.secret.reveal()),
+            secret: Some(secret.reveal()),
             ..new.of.told(&ask.name, status)
         })
     }

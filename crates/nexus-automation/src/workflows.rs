@@ -11,6 +11,7 @@ use nexus_api::{
 use nexus_fs::{GlobQuery, Session, is_within, normalize};
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_service_api::Action;
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::ground::{Ground, administers};
 use crate::yaml;
@@ -20,6 +21,7 @@ mod catalog;
 mod command;
 mod condition;
 mod definition;
+mod deleting;
 mod dialect;
 mod engine;
 mod mcp;
@@ -47,7 +49,9 @@ const LISTED_MAX: usize = 20_000;
 pub struct Workflows {
     ground: Arc<Ground>,
     catalog: Arc<Catalog>,
-    engine: EngineHandle,
+    engine: Arc<EngineHandle>,
+    /// Deletes runs whose history retention has collected.
+    expiring: parking_lot::Mutex<Option<AbortOnDropHandle<()>>>,
     /// Held while one is enabled or disabled.
     changing: tokio::sync::Mutex<()>,
 }
@@ -57,7 +61,8 @@ impl Workflows {
         Ok(Self {
             ground: Arc::clone(ground),
             catalog: Arc::new(Catalog::open(ground).await?),
-            engine: EngineHandle::new(),
+            engine: Arc::new(EngineHandle::new()),
+            expiring: parking_lot::Mutex::default(),
             changing: tokio::sync::Mutex::default(),
         })
     }
@@ -69,9 +74,17 @@ impl Workflows {
             catalog,
             sandbox,
         });
+        let expiring =
+            deleting::expire_hourly(Arc::clone(&self.ground), Arc::downgrade(&self.engine));
+        *self.expiring.lock() = Some(AbortOnDropHandle::new(tokio::spawn(expiring)));
     }
 
     pub(crate) async fn close(&self) {
+        let expiring = self.expiring.lock().take();
+        if let Some(expiring) = expiring {
+            expiring.abort();
+            drop(expiring.await);
+        }
         self.engine.close().await;
     }
 

@@ -249,6 +249,8 @@ commands! {
     Sync(care::Sync),
     /// Remove content that nothing refers to any more
     Gc(care::Gc),
+    /// Erase a file or directory with every version, for good
+    Erase(crate::commands::erase::Erase),
     /// Read everything back and compare it with its hashes
     Verify(care::Verify),
     /// Long work of the node: start, list, show, pause, resume, cancel

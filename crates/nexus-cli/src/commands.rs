@@ -12,6 +12,7 @@ pub(crate) mod cursors;
 pub(crate) mod delegate;
 pub(crate) mod diff;
 pub(crate) mod edit;
+pub(crate) mod erase;
 pub(crate) mod grep;
 pub(crate) mod history;
 pub(crate) mod hooks;

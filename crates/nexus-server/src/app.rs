@@ -10,7 +10,7 @@ use nexus_automation::Automation;
 use nexus_fs::{At, Session, Zone};
 use nexus_kernel::{Error, Result};
 use nexus_knowledge::{Asker, Knowledge};
-use nexus_service_api::{Clock, Context, Entropy, KeyService, Principal};
+use nexus_service_api::{Clock, Context, Entropy, KeyService, Principal, PrincipalKind};
 use nexus_services::audit::Audit;
 use nexus_services::identity::People;
 use nexus_services::links::Links;
@@ -292,7 +292,16 @@ impl Shared {
 
     /// The files as `context`'s principal sees them.
     pub(crate) fn files(&self, context: Context) -> Session {
-        self.app.zone.session(context)
+        let who = &context.principal;
+        // The command of a workflow's `run` step, with the key that was delegated for it.
+        let is_command =
+            who.kind == PrincipalKind::Agent && who.id == "workflow" && who.expires.is_some();
+        let files = self.app.zone.session(context);
+        if is_command {
+            files.distrusting_links()
+        } else {
+            files
+        }
     }
 
     /// Where `path` is read: in `files`, or among those that are made up.

@@ -26,6 +26,7 @@ mod automation;
 mod care;
 mod catalog;
 mod changes;
+mod erase;
 mod feed;
 mod files;
 mod history;
@@ -125,6 +126,7 @@ pub(crate) static TABLE: LazyLock<Vec<Arc<Served>>> = LazyLock::new(|| {
     feed::serve(&mut table);
     keys::serve(&mut table);
     care::serve(&mut table);
+    erase::serve(&mut table);
     jobs::serve(&mut table);
     people::serve(&mut table);
     zones::serve(&mut table);

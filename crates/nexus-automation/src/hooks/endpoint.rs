@@ -18,6 +18,7 @@ use tokio::process::Command;
 use tokio::sync::Semaphore;
 
 use crate::ground::{Ground, encode};
+use crate::sealing::Stored;
 use crate::signing::{Letter, Secret};
 
 const ANSWER_BYTES_MAX: usize = 8 << 20;
@@ -32,7 +33,7 @@ static PROGRAMS: Semaphore = Semaphore::const_new(32);
 pub(super) enum Endpoint {
     Address {
         url: String,
-        secret: Secret,
+        secret: Stored,
     },
     /// By its name in the node's folder for them.
     Program(String),
@@ -55,10 +56,10 @@ impl Endpoint {
         }
     }
 
-    pub(super) fn secret(&self) -> Option<String> {
+    pub(super) fn reseal(&mut self, ground: &Ground) -> bool {
         match self {
-            Self::Address { secret, .. } => Some(secret.reveal()),
-            Self::Program(_) => None,
+            Self::Address { url, secret } => secret.reseal(ground, url),
+            Self::Program(_) => false,
         }
     }
 
@@ -71,6 +72,7 @@ impl Endpoint {
         let body = question(&ground.name, call);
         let answer = match self {
             Self::Address { url, secret } => {
+                let secret = Secret::open(ground, url, secret)?;
                 let (id, content_type) =
                     (&format!("hook_{}", ground.random_id()), "application/json");
                 let letter = Letter {
@@ -84,7 +86,7 @@ impl Endpoint {
                 let answer = ground
                     .means
                     .http
-                    .send(letter.signed(ground.now(), [secret]))
+                    .send(letter.signed(ground.now(), [&secret]))
                     .await?;
                 if !answer.is_success() {
                     return Err(Error::unavailable(format!(

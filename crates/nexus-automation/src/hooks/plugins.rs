@@ -113,7 +113,7 @@ impl Plugged {
             .hook(
                 &call,
                 Arc::new(Reach {
-                    files,
+                    files: files.distrusting_links(),
                     caller: None,
                 }),
             )
@@ -325,8 +325,8 @@ impl Hooks {
             )));
         }
         let reach = Arc::new(Reach {
-            files: self.ground.files_of(&of.owner)?,
-            caller: Some(caller.clone()),
+            files: self.ground.files_of(&of.owner)?.distrusting_links(),
+            caller: Some(caller.distrusting_links()),
         });
         let text = tokio::time::timeout(
             COMMAND_WITHIN,

@@ -56,6 +56,8 @@ async fn send_all(
     ledger: &mut Ledger,
     status: &Mutex<Status>,
 ) -> Result<()> {
+    // Without their master key, events wait in the log and use up no attempt.
+    webhook.secrets(ground, ground.now())?;
     let mut events = Events::open(ground, &webhook.of, ledger.progress.position, status).await?;
     let mut pending = Share::of(ground, |counts| &counts.deliveries_pending);
     loop {
@@ -99,7 +101,6 @@ async fn send_all(
 
 async fn send(ground: &Ground, webhook: &Webhook, delivery: &Delivery) -> Result<HttpAnswer> {
     let now = ground.now();
-    let old = webhook.old_secret.iter().filter(|(_, until)| now < *until);
     let letter = Letter {
         url: &webhook.of.url,
         id: &message_id(&webhook.of, &delivery.event),
@@ -108,8 +109,7 @@ async fn send(ground: &Ground, webhook: &Webhook, delivery: &Delivery) -> Result
         timeout: TIMEOUT,
         answer_bytes_max: ANSWER_BYTES_MAX,
     };
-    let secrets = std::iter::once(&webhook.secret).chain(old.map(|(secret, _)| secret));
-    let request = letter.signed(now, secrets);
+    let request = letter.signed(now, &webhook.secrets(ground, now)?);
     ground.means.http.send(request).await
 }
 

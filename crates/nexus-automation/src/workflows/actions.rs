@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use nexus_api::{ReadText, SearchPassages, StepState, ask};
-use nexus_fs::{MoveOptions, Replace, Session, WriteOptions};
+use nexus_fs::{At, MoveOptions, Replace, Session, WriteOptions};
 use nexus_kernel::{Durability, Error, Result};
 use nexus_knowledge::{Asker, Knowledge};
 use nexus_service_api::{HttpAnswer, HttpRequest, LanguageModel};
@@ -25,7 +25,8 @@ const QUOTED_BYTES_MAX: usize = 1_000;
 pub(super) struct Attempt<'a> {
     pub ground: &'a Ground,
     pub workflow: &'a Definition,
-    pub files: &'a Session,
+    /// They distrust symbolic links, since others may control the paths of a step.
+    pub files: Session,
     pub scope: &'a Scope,
     /// None in a test.
     pub recorded: Option<(&'a Workshop, &'a Entry<'a>)>,
@@ -44,13 +45,13 @@ impl<'a> Attempt<'a> {
     pub(super) fn unrecorded(
         ground: &'a Ground,
         workflow: &'a Definition,
-        files: &'a Session,
+        files: &Session,
         scope: &'a Scope,
     ) -> Self {
         Self {
             ground,
             workflow,
-            files,
+            files: files.distrusting_links(),
             scope,
             recorded: None,
         }
@@ -213,10 +214,12 @@ impl<'a> Attempt<'a> {
         let path = self.path(parse.path.as_ref())?;
         let read = self
             .knowledge()?
-            .text(self.files, ask!(ReadText { path }))
+            .text(&self.files, ask!(ReadText { path: path.clone() }))
             .await?;
+        // An erasure finds the run by this.
+        let (source, _) = self.files.locate(&path, At::Latest).await?;
         let (text, truncated) = self.cut(&read.text, TEXT_BYTES_MAX);
-        let mut output = json!({ "text": text, "truncated": truncated, "format": read.format });
+        let mut output = json!({ "text": text, "truncated": truncated, "format": read.format, "source": source });
         if let Some(to) = &parse.to {
             let path = self.path(Some(to))?;
             output["path"] = json!(path);
@@ -245,7 +248,7 @@ impl<'a> Attempt<'a> {
             path,
             limit: search.limit
         });
-        Ok(json!(self.knowledge()?.search(self.files, ask).await?))
+        Ok(json!(self.knowledge()?.search(&self.files, ask).await?))
     }
 
     /// It always has a name, so that its path is known beforehand.

@@ -54,7 +54,7 @@ impl Attempt<'_> {
         let sandbox = sandbox.ok_or_else(|| Error::unsupported("this node runs no commands"))?;
         let script = script(&run.script, self.pairs(&run.env)?);
         let _turn = COMMANDS.acquire().await;
-        let ran = sandbox.run(self.files, directory, script, timeout).await?;
+        let ran = sandbox.run(&self.files, directory, script, timeout).await?;
         self.check(&ran, timeout)?;
         let [(stdout, more), (stderr, more_errors)] =
             [&ran.stdout, &ran.stderr].map(|text| self.cut(text, TEXT_BYTES_MAX / 2));

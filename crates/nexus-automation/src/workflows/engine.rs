@@ -46,6 +46,8 @@ pub(super) enum Order {
     /// By whom.
     Cancel(u64, String),
     Retry(u64),
+    /// Runs that have ended.
+    Delete(Vec<u64>),
 }
 
 /// With the number of the run that it is about.
@@ -176,6 +178,7 @@ struct Engine {
     changed: BTreeSet<u64>,
     ended: HashMap<u64, Run>,
     keys: HashMap<String, u64>,
+    deleted: BTreeSet<u64>,
     edits: JournalEdits,
     replies: Vec<(Reply, Result<u64>)>,
 }
@@ -200,6 +203,7 @@ impl Engine {
             changed: BTreeSet::new(),
             ended: HashMap::new(),
             keys: HashMap::new(),
+            deleted: BTreeSet::new(),
             edits: JournalEdits::default(),
             replies: Vec::new(),
             ground,
@@ -330,6 +334,7 @@ impl Engine {
             Order::Start(run) => self.start(*run).await,
             Order::Cancel(id, actor) => self.cancel(id, &actor),
             Order::Retry(id) => self.retry(id).await,
+            Order::Delete(ids) => self.delete(ids).await,
         };
         self.replies.push((reply, answer));
         Ok(())
@@ -365,6 +370,7 @@ impl Engine {
         }
         self.ended.clear();
         self.keys.clear();
+        self.deleted.clear();
         for (id, enabled) in begun {
             let (workshop, run) = (Arc::clone(&self.workshop), self.open[&id].clone());
             let steps = AssertUnwindSafe(async move { workshop.go_on(id, &run, &enabled).await })

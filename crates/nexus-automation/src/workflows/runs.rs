@@ -18,6 +18,7 @@ use super::catalog::Enabled;
 use super::definition::{PRIORITIES, is_named};
 use super::engine::Order;
 use super::run::{RUNS, Run, finished_steps, key_entry};
+use crate::causes;
 use crate::ground::{administers, check_depth, check_may_change, decode, from_ordinal, page_size};
 
 const WAIT_MAX: Duration = Duration::from_mins(5);
@@ -129,13 +130,14 @@ impl Workflows {
     }
 
     /// A run that the caller may know of, and whether of all of it.
-    async fn seen(&self, files: &Session, id: u64) -> Result<(Run, bool)> {
-        let run = Run::get(&self.ground.zone.journal(), id)
+    pub(super) async fn seen(&self, files: &Session, id: u64) -> Result<(Run, bool)> {
+        let mut run = Run::get(&self.ground.zone.journal(), id)
             .await?
             .ok_or_else(|| Run::missing(id))?;
         let sees_all = self
             .sight(files, administers(files).await, &run)
             .ok_or_else(|| Run::missing(id))?;
+        run.causes = causes::seen_by(files, run.causes).await;
         Ok((run, sees_all))
     }
 
@@ -170,11 +172,12 @@ impl Workflows {
                 if runs.len() == size {
                     return Ok(RunPage { runs, next: cursor });
                 }
-                let run: Run = decode(&entry)?;
+                let mut run: Run = decode(&entry)?;
                 if let Some(sees_all) = self
                     .sight(files, administers, &run)
                     .filter(|_| is_meant(&run))
                 {
+                    run.causes = causes::seen_by(files, run.causes).await;
                     runs.push(
                         if sees_all { run } else { outside_of(run) }
                             .told(from_ordinal(&id)?, Vec::new()),

@@ -14,9 +14,9 @@ use super::catalog::{AHEAD_MAX, Enabled};
 use super::definition::stem;
 use super::run::{Run, causes_of, tick_entry};
 use crate::drafts::fork_of;
-use crate::event;
 use crate::ground::{Ground, encode, rfc3339};
 use crate::subscription::{Position, open_feed};
+use crate::{causes, event};
 
 pub(super) struct Triggers {
     ground: Arc<Ground>,
@@ -168,7 +168,7 @@ impl Triggers {
                 (event["outputs"], event["reason"]) = (ended.outputs.clone(), json!(ended.reason));
             }
             runs.push(Run {
-                causes: ended.chain(),
+                causes: causes::seen_by(&files, ended.chain()).await,
                 ..enabled.run(event, None, self.ground.now())?
             });
         }
@@ -302,7 +302,7 @@ impl Triggers {
             return Ok(None);
         }
         Ok(Some(Run {
-            causes,
+            causes: causes::seen_by(&files, causes).await,
             ..enabled.run(event::of_change(record, change), None, self.ground.now())?
         }))
     }

@@ -2,10 +2,12 @@
 #![expect(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 mod definitions;
+mod deleting;
 mod hooks;
 mod kills;
 mod rights;
 mod runs;
 mod schedules;
+mod secrecy;
 mod webhooks;
 mod world;

@@ -16,7 +16,7 @@ use nexus_service_api::{
 };
 use nexus_services::authorizer::KeyAuthorizer;
 use nexus_services::identity::{KeyParts, Keys, People};
-use nexus_services::vault::Vault;
+use nexus_services::vault::{MasterKeys, Vault};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -119,6 +119,7 @@ pub(crate) struct Lasting {
     pub clock: Arc<Calendar>,
     pub outside: Arc<Outside>,
     pub plugins: Option<Arc<dyn PluginEngine>>,
+    pub masters: MasterKeys,
 }
 
 impl Lasting {
@@ -137,6 +138,7 @@ impl Lasting {
                 answering: Mutex::new(Box::new(|_| answer(200, ""))),
             }),
             plugins: None,
+            masters: "0123456789abcdef0123456789abcdef".parse().unwrap(),
             clock,
         }
     }
@@ -187,11 +189,7 @@ impl Lasting {
         let admin = people
             .bearer(&nexus_services::identity::Voucher::Key(first))
             .unwrap();
-        let vault = Arc::new(
-            Vault::open(parts, "0123456789abcdef0123456789abcdef".parse().unwrap())
-                .await
-                .unwrap(),
-        );
+        let vault = Arc::new(Vault::open(parts, self.masters.clone()).await.unwrap());
         let mut means = Means::new(self.outside.clone(), self.clock.clone(), entropy);
         means.model = Some(self.outside.clone());
         means.plugins.clone_from(&self.plugins);

@@ -2,8 +2,8 @@
 
 use clap::{Args, Subcommand};
 use nexus_api::{
-    AllowCommands, CancelRun, DisableWorkflow, EnableWorkflow, GetRun, ListRuns, ListWorkflows,
-    RetryRun, RunState, RunWorkflow, TestWorkflow, WorkflowRun, ask,
+    AllowCommands, CancelRun, DeleteRun, DisableWorkflow, EnableWorkflow, GetRun, ListRuns,
+    ListWorkflows, RetryRun, RunState, RunWorkflow, TestWorkflow, WorkflowRun, ask,
 };
 use nexus_client::{Client, Error, Result, Revision, Timestamp};
 use serde_json::Value;
@@ -97,6 +97,13 @@ enum Action {
     Retry {
         /// Its number
         run: u64,
+    },
+    /// Delete the records of runs that have ended; what their steps have done stays
+    #[command(alias = "rm")]
+    Delete {
+        /// Their numbers
+        #[arg(required = true, value_name = "RUN")]
+        runs: Vec<u64>,
     },
     /// Tell what a workflow would do, and change nothing
     Test {
@@ -193,6 +200,7 @@ impl Workflow {
                 return to_its_end(app, &client, client.call(ask!(RetryRun { id: run })).await?)
                     .await;
             }
+            Action::Delete { runs } => return delete(app, &client, runs).await,
             Action::Test {
                 workflow,
                 inputs,
@@ -242,6 +250,15 @@ impl Run {
             false => to_its_end(app, client, run).await,
         }
     }
+}
+
+async fn delete(app: &mut App, client: &Client, runs: Vec<u64>) -> Result<()> {
+    for id in runs {
+        let run = client.call(ask!(DeleteRun { id })).await?;
+        app.out
+            .show_each(&[run], |run, _| format!("deleted run {}", run.id))?;
+    }
+    Ok(())
 }
 
 async fn to_its_end(app: &mut App, client: &Client, mut run: WorkflowRun) -> Result<()> {

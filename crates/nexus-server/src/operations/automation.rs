@@ -2,10 +2,11 @@
 
 use futures::future::BoxFuture;
 use nexus_api::{
-    AddHook, AllowCommands, CallPlugin, CancelRun, CreateExporter, CreateWebhook, DisablePlugin,
-    DisableWorkflow, EnablePlugin, EnableWorkflow, GetRun, ListDeliveries, ListExporters,
-    ListHooks, ListPlugins, ListRuns, ListWebhooks, ListWorkflows, RemoveExporter, RemoveHook,
-    RemoveWebhook, ReplayWebhook, RetryRun, RotateWebhookSecret, RunWorkflow, TestWorkflow,
+    AddHook, AllowCommands, CallPlugin, CancelRun, CreateExporter, CreateWebhook, DeleteRun,
+    DisablePlugin, DisableWorkflow, EnablePlugin, EnableWorkflow, GetRun, ListDeliveries,
+    ListExporters, ListHooks, ListPlugins, ListRuns, ListWebhooks, ListWorkflows, RemoveExporter,
+    RemoveHook, RemoveWebhook, ReplayWebhook, RetryRun, RotateWebhookSecret, RunWorkflow,
+    TestWorkflow,
 };
 use nexus_automation::Automation;
 use nexus_fs::Session;
@@ -52,6 +53,7 @@ pub(super) fn serve(table: &mut Table) {
         GetRun => { note_wait(ask.wait_ms > 0); it.workflows.get(files, ask.id, ask.wait_ms) };
         CancelRun => it.workflows.cancel(files, ask.id);
         RetryRun => it.workflows.retry(files, ask.id);
+        DeleteRun => it.workflows.delete(files, ask.id);
         ListWebhooks => it.webhooks.list(files);
         ListDeliveries => it.webhooks.deliveries(files, ask);
         ListExporters => it.exporters.list(files);

@@ -11,7 +11,17 @@ pub(super) fn serve(table: &mut Table) {
     table.serve(|call, ask: CollectGarbage| async move {
         let (kind, dry_run) = (JobKind::Gc, ask.dry_run);
         let ticket = attend(&call, ask!(StartJob { kind, dry_run })).await?;
-        ticket.run(call.files.gc_with(dry_run, &ticket)).await
+        let report = ticket.run(call.files.gc_with(dry_run, &ticket)).await?;
+        if let Some(automation) = call
+            .shared
+            .services
+            .automation
+            .as_ref()
+            .filter(|_| !dry_run)
+        {
+            automation.workflows.expire(&call.files).await?;
+        }
+        Ok(report)
     });
     table.stream(|call, _: Verify| async move {
         let reports = async_stream::try_stream! {

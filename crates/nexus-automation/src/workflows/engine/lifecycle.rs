@@ -14,7 +14,7 @@ use super::{Engine, OPEN_MAX};
 use crate::ground::{beginning, encode, later, read_entry};
 use crate::workflows::catalog::Enabled;
 use crate::workflows::definition::{ARRIVALS, BURST_MAX, Definition, Policy};
-use crate::workflows::run::{ENDED, Failure, OPEN, Run, entry};
+use crate::workflows::run::{ENDED, Failure, OPEN, RUNS, Run, entry, steps_of};
 use crate::workflows::runner::Outcome;
 
 /// A run with so many workflows among its causes is refused.
@@ -175,6 +175,7 @@ impl Engine {
         Ok(self
             .ground
             .system()
+            .distrusting_links()
             .is_being_written(path)
             .await?
             .then_some(pause.0))
@@ -369,6 +370,7 @@ impl Engine {
     pub(super) async fn retry(&mut self, id: u64) -> Result<u64> {
         let stored = Run::get(&self.journal, id)
             .await?
+            .filter(|_| !self.deleted.contains(&id))
             .ok_or_else(|| Run::missing(id))?;
         let mut run = self
             .open
@@ -398,6 +400,29 @@ impl Engine {
         self.changed.insert(id);
         self.enqueue(id);
         Ok(id)
+    }
+
+    /// Removes all that the journal has of these runs. Those that are gone already are skipped.
+    pub(super) async fn delete(&mut self, ids: Vec<u64>) -> Result<u64> {
+        if let Some(id) = ids.iter().find(|id| self.open.contains_key(id)) {
+            return Err(Error::conflict(format!(
+                "run {id} has not ended; cancel it first"
+            )));
+        }
+        for id in ids {
+            let stored = Run::get(&self.journal, id).await?;
+            let Some(run) = self.ended.remove(&id).or(stored) else {
+                continue;
+            };
+            self.edits.remove(&entry(RUNS, id));
+            self.edits.remove_all(&steps_of(id));
+            let ended = run.ended.map(|(_, number)| entry(ENDED, number));
+            for name in ended.iter().chain(&run.key) {
+                self.edits.remove(name);
+            }
+            self.deleted.insert(id);
+        }
+        Ok(0)
     }
 
     pub(super) fn find_orphans(&mut self) {

@@ -1,0 +1,67 @@
+//! Secrets at rest: sealed with the master key, if the node has one.
+
+use nexus_kernel::Result;
+use nexus_service_api::Context;
+use nexus_services::register::{Register, Registered};
+use nexus_services::vault::SealedText;
+use serde::{Deserialize, Serialize};
+
+use crate::ground::Ground;
+
+/// A secret in a row. A sealed one opens only for the purpose that it was stored for.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(untagged)]
+pub(crate) enum Stored {
+    Plain(String),
+    Sealed(SealedText),
+}
+
+impl Stored {
+    pub(crate) fn new(ground: &Ground, purpose: &str, text: &str) -> Self {
+        let sealed = ground.vault.seal_text(purpose, text);
+        sealed.map_or_else(|| Self::Plain(text.to_owned()), Self::Sealed)
+    }
+
+    pub(crate) fn open(&self, ground: &Ground, purpose: &str) -> Result<String> {
+        match self {
+            Self::Plain(text) => Ok(text.clone()),
+            Self::Sealed(sealed) => ground.vault.open_text(purpose, sealed),
+        }
+    }
+
+    /// Seals it with the first master key, unless it is so or does not open. Returns whether it changed.
+    pub(crate) fn reseal(&mut self, ground: &Ground, purpose: &str) -> bool {
+        if matches!(self, Self::Sealed(sealed) if ground.vault.is_current(sealed)) {
+            return false;
+        }
+        let text = self.open(ground, purpose);
+        text.map(|text| *self = Self::new(ground, purpose, &text))
+            .is_ok()
+    }
+}
+
+/// Opens a register and, where there is a master key, seals its secrets. `reseal` does that to one entry, and returns whether
+/// it changed.
+pub(crate) async fn open_register<T: Registered + Clone>(
+    ground: &Ground,
+    reseal: fn(&mut T, &Ground) -> bool,
+) -> Result<Register<T>> {
+    let register = Register::<T>::open(&*ground.zone.settings()).await?;
+    if !ground.vault.can_seal() {
+        return Ok(register);
+    }
+    let mut has_changed = false;
+    for (name, entry) in register.all().iter() {
+        let mut entry = T::clone(entry);
+        if reseal(&mut entry, ground) {
+            register.put(&Context::system(), name, || Ok(entry)).await?;
+            has_changed = true;
+        }
+    }
+    // The former rows have the secrets as they were.
+    let system = ground.system();
+    if let Err(error) = system.erase_service_history(T::SERVICE, has_changed).await {
+        tracing::warn!(%error, "unencrypted secrets may remain in the metastore file; rotate them");
+    }
+    Ok(register)
+}

@@ -1,0 +1,208 @@
+//! Deleting the records of runs, which hold what their steps read: on request, with an erased file, and with history.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use nexus_api::WorkflowRun;
+use nexus_fs::{At, Journal, Session, TreeErasure, is_within};
+use nexus_kernel::{Error, Kind, Result, Revision, Timestamp};
+use serde_json::Value;
+
+use super::Workflows;
+use super::definition::parts_of;
+use super::engine::{EngineHandle, Order};
+use super::run::{Finished, RUNS, Run, finished_steps};
+use crate::ground::{Ground, check_may_change, decode, from_ordinal};
+
+/// Runs that are read, or deleted, at a time.
+const PAGE: usize = 256;
+const EXPIRE_EVERY: Duration = Duration::from_hours(1);
+/// The fact of an error that says that retention has collected what was asked for.
+const COLLECTED: &str = "oldest_readable";
+
+impl Workflows {
+    /// Deletes a run that has ended, and returns it without its steps.
+    pub async fn delete(&self, files: &Session, id: u64) -> Result<WorkflowRun> {
+        check_may_change(files)?;
+        let (run, sees_all) = self.seen(files, id).await?;
+        if !sees_all {
+            return Err(Error::denied(
+                "a run is deleted by whoever enabled its workflow, or by an administrator",
+            ));
+        }
+        self.engine.order(Order::Delete(vec![id])).await?;
+        Ok(run.told(id, Vec::new()))
+    }
+
+    /// Cancels and deletes the runs that may hold something of erased files, unless it is a dry run. Adds them to the report,
+    /// and the files that they wrote to its copies.
+    pub async fn erase(&self, files: &Session, erasure: &mut TreeErasure) -> Result<()> {
+        files.check_administers().await?;
+        let (mut runs, mut written) = (BTreeSet::new(), BTreeSet::new());
+        // Each run that came after another, with that one.
+        let mut followers = Vec::new();
+        let mut pages = Pages::of(&self.ground);
+        while let Some(page) = pages.next().await? {
+            for (id, run) in page {
+                let steps = finished_steps(&pages.journal, id).await?;
+                if holds_some(&run, &steps, erasure) {
+                    runs.insert(id);
+                    let paths = steps
+                        .iter()
+                        .filter_map(|(_, step)| step.output["path"].as_str());
+                    written.extend(paths.map(str::to_owned));
+                } else if run.event["kind"] == "after" {
+                    followers.extend(run.event["run"].as_u64().map(|leader| (id, leader)));
+                }
+            }
+        }
+        // The oldest first, since a follower may have followers.
+        for (id, leader) in followers.into_iter().rev() {
+            if runs.contains(&leader) {
+                runs.insert(id);
+            }
+        }
+        written.retain(|path| !erasure.former_paths.contains(path));
+        written.extend(erasure.report.copies.drain(..));
+        erasure.report.copies = written.into_iter().take(TreeErasure::LISTED_MAX).collect();
+        let runs: Vec<u64> = runs.into_iter().collect();
+        if !erasure.report.dry_run {
+            self.cancel_open(files, &runs).await?;
+            delete_all(&self.engine, &runs).await?;
+        }
+        erasure.report.workflow_runs = runs;
+        Ok(())
+    }
+
+    async fn cancel_open(&self, files: &Session, runs: &[u64]) -> Result<()> {
+        for id in runs {
+            let cancel = Order::Cancel(*id, files.context().principal.actor());
+            match self.engine.order(cancel).await {
+                // A conflict says that it has ended already.
+                Err(error) if error.kind() != Kind::Conflict => return Err(error),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes the ended runs whose history retention has collected. This also happens by itself, every hour.
+    pub async fn expire(&self, files: &Session) -> Result<()> {
+        files.check_administers().await?;
+        expire(&self.ground, &self.engine).await
+    }
+}
+
+pub(super) async fn expire_hourly(ground: Arc<Ground>, engine: Weak<EngineHandle>) {
+    loop {
+        tokio::time::sleep(EXPIRE_EVERY).await;
+        let Some(engine) = engine.upgrade() else {
+            return;
+        };
+        if let Err(error) = expire(&ground, &engine).await {
+            tracing::warn!(%error, "runs whose history was collected stay for now");
+        }
+    }
+}
+
+/// A run goes with the version of the file that started it, or else with the history of the time when it ended.
+async fn expire(ground: &Ground, engine: &EngineHandle) -> Result<()> {
+    let (files, mut pages) = (ground.system(), Pages::of(ground));
+    while let Some(page) = pages.next().await? {
+        let mut expired = Vec::new();
+        for (id, run) in page {
+            let Some((ended, _)) = run.ended else {
+                continue;
+            };
+            let (path, at) = match run.event["path"]
+                .as_str()
+                .zip(run.event["revision"].as_u64())
+            {
+                Some((path, revision)) => (path, At::Revision(Revision(revision))),
+                None => ("/", At::Time(Timestamp(ended))),
+            };
+            let then = files.lstat(path, at).await;
+            if then.is_err_and(|error| error.fact(COLLECTED).is_some()) {
+                expired.push(id);
+            }
+        }
+        delete_all(engine, &expired).await?;
+    }
+    Ok(())
+}
+
+async fn delete_all(engine: &EngineHandle, runs: &[u64]) -> Result<()> {
+    for some in runs.chunks(PAGE) {
+        engine.order(Order::Delete(some.to_vec())).await?;
+    }
+    Ok(())
+}
+
+/// Whether a run names one of the erased files, or has output whose source is not known and could be one of them.
+fn holds_some(run: &Run, steps: &[(String, Finished)], erasure: &TreeErasure) -> bool {
+    let paths = &erasure.former_paths;
+    if run.ended.is_some_and(|(time, _)| time < erasure.since) {
+        return false;
+    }
+    let outputs = || steps.iter().map(|(_, step)| &step.output);
+    let mut values = [&run.event, &run.inputs, &run.outputs]
+        .into_iter()
+        .chain(outputs());
+    if values.any(|value| names_one(value, paths)) {
+        return true;
+    }
+    // Earlier versions did not record what `parse` had read.
+    let has_no_source = |output: &Value| output["format"].is_string() && output["source"].is_null();
+    if run.event["path"].is_null() && outputs().any(has_no_source) {
+        return true;
+    }
+    // A command can print any file in the directory of its workflow.
+    let (directory, _) = parts_of(&run.workflow).unwrap_or(("/", ""));
+    let texts = outputs().flat_map(|output| [&output["stdout"], &output["stderr"]]);
+    let mut printed = texts.filter_map(Value::as_str);
+    let errors = outputs().filter_map(|output| output["error"].as_str());
+    let mut errors = errors.chain(run.failures.iter().map(|failure| &*failure.error));
+    let has_printed = printed.any(|text| !text.is_empty())
+        || errors.any(|error| error.contains("\nstdout:\n") || error.contains("\nstderr:\n"));
+    has_printed && paths.iter().any(|path| is_within(path, directory))
+}
+
+fn names_one(value: &Value, paths: &BTreeSet<String>) -> bool {
+    match value {
+        Value::String(text) => paths.contains(text),
+        Value::Array(items) => items.iter().any(|item| names_one(item, paths)),
+        Value::Object(fields) => fields.values().any(|field| names_one(field, paths)),
+        _ => false,
+    }
+}
+
+/// All runs, from the newest on.
+struct Pages {
+    journal: Journal,
+    before: Option<String>,
+}
+
+impl Pages {
+    fn of(ground: &Ground) -> Self {
+        Self {
+            journal: ground.zone.journal(),
+            before: None,
+        }
+    }
+
+    async fn next(&mut self) -> Result<Option<Vec<(u64, Run)>>> {
+        let entries = self
+            .journal
+            .last(RUNS, self.before.as_deref(), PAGE)
+            .await?;
+        let Some((last, _)) = entries.last() else {
+            return Ok(None);
+        };
+        self.before = Some(last.clone());
+        let runs = entries
+            .iter()
+            .map(|(id, run)| Ok((from_ordinal(id)?, decode(run)?)));
+        runs.collect::<Result<_>>().map(Some)
+    }
+}

@@ -1,0 +1,101 @@
+//! `erase`.
+
+use clap::Args;
+use nexus_api::{ErasePath, EraseReport, ask};
+use nexus_client::{Error, Result};
+
+use crate::app::App;
+use crate::exit::Exit;
+use crate::format::{count, printable_lines, size};
+use crate::io::io_error;
+use crate::json;
+use crate::location::RemotePath;
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Erases every version of all that is or was at the path: in history, snapshots, forks, the search
+index, the SQL tables, workflow runs and the freed space of the stores. It takes an administrator,
+and cannot be undone. It shows what would go and asks first, and ends by saying what it cannot reach.
+
+Examples:
+  nexus erase /hr/sick-note.pdf --dry-run
+  nexus erase /customers/acme --yes")]
+pub struct Erase {
+    /// The file or directory; it may be deleted already
+    path: RemotePath,
+    /// Show what would be erased, and change nothing
+    #[arg(short = 'n', long, conflicts_with = "yes")]
+    dry_run: bool,
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    yes: bool,
+}
+
+impl Erase {
+    pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+        let client = app.client().await?;
+        let erase = |dry_run| {
+            client.call(ask!(ErasePath {
+                path: self.path.to_string(),
+                confirm: self.path.to_string(),
+                dry_run
+            }))
+        };
+        if !self.dry_run && !self.yes {
+            confirm(&erase(true).await?)?;
+        }
+        let report = erase(self.dry_run).await?;
+        if !report.unfinished.is_empty() {
+            app.exit = Exit::Failure;
+        }
+        app.out.show(|| json::of(&report), |_| text(&report))
+    }
+}
+
+#[expect(clippy::print_stderr, reason = "a question is asked even with --quiet")]
+fn confirm(plan: &EraseReport) -> Result<()> {
+    eprint!("{}\nThis cannot be undone. Type yes to erase: ", text(plan));
+    let mut answer = String::new();
+    let read = std::io::stdin().read_line(&mut answer);
+    read.map_err(|error| io_error("the answer cannot be read", &error))?;
+    if !answer.ends_with('\n') {
+        eprintln!();
+    }
+    match answer.trim().eq_ignore_ascii_case("yes") {
+        true => Ok(()),
+        false => Err(Error::invalid(
+            "nothing was erased; answer yes, or add --yes in a script",
+        )),
+    }
+}
+
+fn text(report: &EraseReport) -> String {
+    let mut lines = vec![format!(
+        "{} {} with {} ({}), and {}",
+        if report.dry_run {
+            "would erase"
+        } else {
+            "erased"
+        },
+        count(report.files, "file"),
+        count(report.versions, "version"),
+        size(report.bytes),
+        count(report.workflow_runs.len() as u64, "workflow run"),
+    )];
+    lines.extend(report.paths.iter().map(|path| format!("  {path}")));
+    for (heading, items) in [
+        (
+            "other files that may hold the content; erase them too if they should go:",
+            &report.copies,
+        ),
+        ("out of reach:", &report.out_of_reach),
+        (
+            "NOT FINISHED; fix this, and erase the path again:",
+            &report.unfinished,
+        ),
+    ] {
+        lines.extend((!items.is_empty()).then(|| heading.to_owned()));
+        lines.extend(items.iter().map(|item| format!("  {item}")));
+    }
+    printable_lines(&lines)
+}
