@@ -55,7 +55,8 @@ async fn a_tree_goes_with_what_was_deleted_replaced_linked_or_forked() {
     let plan = files.erase_tree("/d", true).await.unwrap().report;
     assert_eq!(files.revision().await.unwrap(), before);
     let report = erase(&files, "/d").await;
-    assert_eq!((&plan.paths, plan.versions), (&report.paths, 8));
+    // Seven, and in the fork the version that it showed and the one that it wrote.
+    assert_eq!((&plan.paths, plan.versions), (&report.paths, 9));
     assert!(report.copies.is_empty(), "{report:?}");
     assert_eq!(stored(&stores).await, (0, 0));
 
