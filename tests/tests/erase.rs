@@ -59,7 +59,7 @@ fn after_an_erasure_no_file_of_the_data_folder_has_the_text() {
     write_versions(&cli, "/hr/old.txt");
     ok(&cli, "rm /hr/old.txt");
     ok(&cli, &format!("write /hr/note.txt {MARKER}"));
-    ok(&cli, &format!("meta set /hr/note.txt summary {MARKER}"));
+    ok(&cli, &format!("meta set /hr/note.txt summary={MARKER}"));
     ok(&cli, &format!("tag add /hr/note.txt {MARKER}"));
     let pdf = include_bytes!("../samples/documents/contract.pdf");
     cli.ok_with_input(["write", "/hr/contract.pdf"], pdf);

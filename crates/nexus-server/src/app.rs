@@ -293,9 +293,8 @@ impl Shared {
     /// The files as `context`'s principal sees them.
     pub(crate) fn files(&self, context: Context) -> Session {
         let who = &context.principal;
-        // The command of a workflow's `run` step, with the key that was delegated for it.
-        let is_command =
-            who.kind == PrincipalKind::Agent && who.id == "workflow" && who.expires.is_some();
+        // The command of a workflow's `run` step. Its key is delegated to the agent `workflow`, and the key's id follows.
+        let is_command = who.kind == PrincipalKind::Agent && who.id.starts_with("workflow~");
         let files = self.app.zone.session(context);
         if is_command {
             files.distrusting_links()
