@@ -370,6 +370,30 @@ async fn changes_reach_nats_once_and_in_order_whoever_goes_away() {
     assert_eq!(subjects, ["/0", "/1", "/2", "/3"]);
 }
 
+#[tokio::test]
+async fn the_password_of_an_exporter_leaves_the_data_folder_once_there_is_a_master_key() {
+    let (home, nats) = (Home::new(), Server::start().await);
+    let (url, master) = (nats.url("events.root"), "m".repeat(32));
+    let host = url.rsplit('@').next().unwrap().split('/').next().unwrap();
+    let broker = format!("nats://{host}");
+    let settings = [
+        ("NEXUS_OUTBOUND_BROKERS", &*broker),
+        ("NEXUS_MASTER_KEY", "env:MASTER"),
+        ("MASTER", &master),
+    ];
+    let node = home.start_with(&settings[..1]);
+    ok(&node.cli(), &format!("exporters add bus {url}"));
+    node.kill();
+    let node = home.start_with(&settings);
+    crate::erase::assert_nowhere(&home, nexus_driver_nats::testing::PASSWORD);
+    let written: Value = ok(&node.cli(), "--json write /a x").parse().unwrap();
+    let last = written["revision"].as_u64().unwrap();
+    until(&node.cli(), "--json exporters list", |said| {
+        said.parse::<Value>().unwrap()["revision"].as_u64() >= Some(last)
+    });
+    assert_eq!(nats.messages().await.len(), 1);
+}
+
 #[test]
 fn a_program_refuses_rewrites_and_is_not_waited_for_for_ever() {
     const SCRIPT: &str = r#"#!/bin/sh
