@@ -187,7 +187,7 @@ fn a_workflow_parses_and_searches_through_no_link_of_another() {
     ok(&eve, "write /plain.txt x");
     ok(&eve, "ln -s /hr/pay.txt /file.txt");
     ok(&eve, "ln -s /hr /directory");
-    ok(&eve, "ln -s /hr /memories");
+    ok(&cli, "ln -s /hr /memories");
     for step in [
         "parse: {path: file.txt, to: out.txt}",
         "parse: {path: directory/pay.txt}",
