@@ -27,6 +27,7 @@ mod backups;
 mod care;
 mod catalog;
 mod changes;
+mod erase;
 mod feed;
 mod files;
 mod history;
@@ -126,6 +127,7 @@ pub(crate) static TABLE: LazyLock<Vec<Arc<Served>>> = LazyLock::new(|| {
     feed::serve(&mut table);
     keys::serve(&mut table);
     care::serve(&mut table);
+    erase::serve(&mut table);
     jobs::serve(&mut table);
     people::serve(&mut table);
     zones::serve(&mut table);
