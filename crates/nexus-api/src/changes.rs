@@ -35,6 +35,9 @@ pub struct Changed {
     pub revision: Revision,
     /// The attributes after it; none after a removal.
     pub stat: Option<Stat>,
+    /// For people to read: who can newly read files after a move, a copy, a fork or a hard link.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// What became of a write that is based on an earlier content.

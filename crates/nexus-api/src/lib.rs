@@ -30,6 +30,7 @@ mod people;
 mod records;
 mod relations;
 mod retention;
+pub mod run_forks;
 mod search;
 mod sharing;
 mod skills;

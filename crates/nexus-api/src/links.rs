@@ -35,6 +35,9 @@ pub struct PublicLink {
     pub until: Option<Timestamp>,
     /// Told once, when it is made. Without the setting `public_url` it is only what follows the node's URL.
     pub address: Option<String>,
+    /// For people to read, when it is made: the restricted files that it shows.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// Make an address at which a file or directory is read without a key. For its owners.

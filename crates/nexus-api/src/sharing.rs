@@ -118,6 +118,21 @@ pub struct Sharing {
     /// The last commit that changed anybody's role.
     #[serde_as(as = "Number")]
     pub revision: Revision,
+    /// The other names of a file, 100 at most. Each gives access by the roles of its own directory.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hard_links: Vec<HardLinkAccess>,
+}
+
+/// Who may use a file through another of its names.
+#[skip_serializing_none]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct HardLinkAccess {
+    /// The name; none if it is hidden from the caller.
+    pub path: Option<String>,
+    /// Whether it is in a restricted directory. If not, every key that is not denied may use it.
+    pub restricted: bool,
+    /// The roles that count there. For a hidden name only the file's owners get them, with empty paths.
+    pub grants: Vec<Grant>,
 }
 
 /// A role that somebody was given.

@@ -4,18 +4,12 @@ use std::collections::VecDeque;
 
 use parking_lot::Mutex;
 
-/// `nexus run` calls a fork `.run-` and its name, and a node calls a sandbox `sb-` and 16 digits.
-const MARK: &str = "/.run-sb-";
-const DIGITS: usize = 16;
 /// More than there are sandboxes at a time.
 const REFUSALS_MAX: usize = 256;
 
 /// The fork that a path is in, or is.
 pub(crate) fn fork_of(path: &str) -> Option<&str> {
-    let start = path.find(MARK)? + MARK.len();
-    let digits = path[start..].split('/').next()?;
-    (digits.len() == DIGITS && digits.bytes().all(|digit| digit.is_ascii_hexdigit()))
-        .then(|| &path[..start + DIGITS])
+    nexus_api::run_forks::sandbox_of(path).map(|(fork, _)| fork)
 }
 
 /// The first change that a hook has refused, for each of the last forks with one. A shell does not tell of a write that fails

@@ -46,6 +46,13 @@ pub(crate) fn warn(text: &str) {
     let _ = writeln!(stderr(), "warning: {}", format::printable(text));
 }
 
+/// Writes the warnings of an answer to standard error.
+pub(crate) fn warn_all(warnings: &[String]) {
+    for warning in warnings {
+        warn(warning);
+    }
+}
+
 /// Writes to standard error what is good to know.
 pub(crate) fn note(text: &str) {
     if voice() != Voice::Quiet {
@@ -104,6 +111,7 @@ fn error_json(error: &Error) -> Value {
 
 /// Shows what a change to a file made of it.
 pub(crate) fn wrote(app: &mut App, path: &str, changed: &Changed) -> Result<()> {
+    warn_all(&changed.warnings);
     app.out.show(
         || json::of(changed),
         |_| match &changed.stat {
@@ -122,6 +130,7 @@ pub(crate) fn wrote(app: &mut App, path: &str, changed: &Changed) -> Result<()> 
 
 /// Shows a change that leaves nothing to tell: silent for people, unless they ask.
 pub(crate) fn done(app: &mut App, path: &str, changed: &Changed) -> Result<()> {
+    warn_all(&changed.warnings);
     app.out.show(
         || json::of(changed),
         |_| match voice() {

@@ -9,6 +9,7 @@
 mod create;
 mod merge;
 mod release;
+mod runs;
 
 pub use merge::{
     MERGE_CHANGES_MAX, MERGE_LINE_STEPS_MAX, MERGE_TEXT_BYTES_MAX, MergeChange, MergeChangeKind,

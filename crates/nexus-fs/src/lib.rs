@@ -81,6 +81,7 @@ mod log;
 mod meta;
 mod mounted;
 mod once;
+mod overriding;
 mod parts;
 mod path_locks;
 mod pattern;

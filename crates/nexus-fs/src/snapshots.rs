@@ -128,7 +128,8 @@ impl Session {
     ///
     /// # Errors
     ///
-    /// As [`snapshot`](Self::snapshot) and [`create_snapshot`](Self::create_snapshot).
+    /// As [`snapshot`](Self::snapshot) and [`create_snapshot`](Self::create_snapshot);
+    /// `PermissionDenied` for all but its maker, the directory's owners and administrators.
     pub async fn update_snapshot(&self, name: &str, update: SnapshotUpdate) -> Result<Snapshot> {
         self.change_snapshot(&SnapshotChange::Update { name, update })
             .await
@@ -138,8 +139,7 @@ impl Session {
     ///
     /// # Errors
     ///
-    /// `Conflict` while it is pinned; as [`snapshot`](Self::snapshot); `PermissionDenied` without
-    /// the right to write to the directory.
+    /// `Conflict` while it is pinned; as [`update_snapshot`](Self::update_snapshot).
     pub async fn delete_snapshot(&self, name: &str) -> Result<Snapshot> {
         self.change_snapshot(&SnapshotChange::Delete { name }).await
     }

@@ -1,12 +1,15 @@
 //! Where things are, for services that go by inodes.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use async_trait::async_trait;
 use nexus_kernel::Result;
-use nexus_service_api::{Action, Context, Place, Places};
+use nexus_service_api::{Action, Context, Place, Places, RunForkPath};
 
+use crate::forks::{in_part, is_forked, part_of};
+use crate::path;
 use crate::session::Session;
 use crate::shared::Shared;
 use crate::types::At;
@@ -44,5 +47,46 @@ impl Places for Whereabouts {
 
     fn moves(&self) -> Option<u64> {
         Some(self.0.counters.moves.load(Ordering::Acquire))
+    }
+
+    async fn hard_links(&self, inode: u64, limit: usize) -> Result<Vec<(String, Vec<u64>)>> {
+        let view = self.0.view(At::Latest).await?;
+        let file = view.inode(inode).await?;
+        let Some(file) = file.filter(|file| !file.record.is_dir() && file.record.links > 1) else {
+            return Ok(Vec::new());
+        };
+        let mut names = Vec::new();
+        for (parent, name) in view.names_of(inode, &file.record).await? {
+            if names.len() < limit
+                && let Some((directory, mut inodes)) = view.path_of(parent).await?
+            {
+                inodes.push(inode);
+                names.push((path::join(&directory, &name), inodes));
+            }
+        }
+        Ok(names)
+    }
+
+    fn has_run_forks(&self) -> bool {
+        self.0.has_run_forks()
+    }
+
+    fn may_be_run_forks(&self, inodes: &[u64]) -> bool {
+        self.0.has_run_forks() && inodes.iter().any(|inode| is_forked(*inode))
+    }
+
+    async fn run_forks_on(&self, inodes: &[u64]) -> Result<Option<RunForkPath>> {
+        self.0.run_forks_on(inodes).await
+    }
+
+    async fn forked_inodes(&self, path: &[u64], originals: &[u64]) -> Result<Vec<u64>> {
+        let mut parts = BTreeSet::new();
+        for inode in path.iter().filter(|inode| is_forked(**inode)) {
+            if let Some(part) = self.0.part(part_of(*inode)).await? {
+                parts.extend(part.record.pairs.iter().map(|pair| pair.part));
+            }
+        }
+        let copies = |part| originals.iter().map(move |inode| in_part(part, *inode));
+        Ok(parts.into_iter().flat_map(copies).collect())
     }
 }

@@ -166,7 +166,8 @@ impl Session {
     ///
     /// # Errors
     ///
-    /// `NotFound` for a directory that is not registered; as
+    /// `NotFound` for a directory that is not registered; `PermissionDenied` for all but whoever
+    /// registered it, its owners and administrators; as
     /// [`register_workspace`](Self::register_workspace).
     pub async fn unregister_workspace(&self, path: &str) -> Result<Workspace> {
         self.change_workspace(None, path).await
@@ -433,6 +434,9 @@ async fn unregister(session: &Session, tx: &mut Tx<'_>, path: &str) -> Result<Wo
     let (standing, guard) = session.registered(&tx.view(), directory).await?;
     tx.insist(guard);
     let record = standing.ok_or_else(|| not_registered(&path))?;
+    session
+        .permit_override(tx.view(), directory, ("workspace", &record.actor))
+        .await?;
     tx.also(Op::Delete(keys::workspace(directory)));
     let change = tx.note(ChangeKind::WorkspaceUnregister, &path, directory, 0);
     change.subject.clone_from(&record.name);

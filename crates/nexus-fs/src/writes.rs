@@ -401,6 +401,9 @@ impl Session {
         match self.run(step, options.durability).await {
             Err(refused) if is_of_a_store(&refused) => {
                 self.check_renumbering(from).await?;
+                if self.lstat(from, crate::At::Latest).await?.is_dir() {
+                    Box::pin(self.check_holds_no_run_fork(from)).await?;
+                }
                 let files = self.any_number_of_times();
                 let copied = files.copy(from, to, options).await?;
                 let whole = RemoveOptions {

@@ -102,6 +102,7 @@ impl Zone {
         quota: Option<Quota>,
     ) -> Result<Self> {
         let shared = open_shared(stores, authorizer, config, quota).await?;
+        shared.look_for_run_forks().await?;
         handles::remove_orphans(&shared.tree).await?;
         let purge = tokio::spawn(crate::purge::run(Arc::clone(&shared)));
         let retention = tokio::spawn(crate::retention::run(Arc::clone(&shared)));
@@ -133,6 +134,7 @@ impl Zone {
             .tree
             .follow(vec![keys::all_service_rows(), mounts.clone()])
             .await?;
+        shared.look_for_run_forks().await?;
         if has_rows(&shared, mounts).await? {
             return Err(Error::unsupported(
                 "a zone with mounted stores is read where it is served",

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use nexus_api::run_forks;
 use nexus_fs::{At, RemoveOptions};
 use nexus_kernel::{Error, Kind, Result, Timestamp};
 use nexus_service_api::{Context, Principal, Rights};
@@ -196,7 +197,7 @@ impl Sandbox {
     fn new(shared: &Shared, context: &Context, asked: NewSandbox) -> Self {
         let now = shared.app.clock.now();
         Self {
-            id: format!("sb-{:016x}", shared.app.entropy.id() as u64),
+            id: run_forks::sandbox_id(shared.app.entropy.id() as u64),
             owner: Arc::clone(&context.principal),
             created: now,
             state: Mutex::new(State {
@@ -243,14 +244,8 @@ impl Sandbox {
         self.ended.cancelled().await;
     }
 
-    /// Where `nexus run --on` makes its fork: beside the directory or, for a key that reaches no
-    /// further, in it.
     fn fork_places(&self) -> [String; 2] {
-        let (directory, id) = (&self.asked.directory, &self.id);
-        [
-            format!("{directory}.run-{id}"),
-            format!("{}/.run-{id}", directory.trim_end_matches('/')),
-        ]
+        run_forks::paths(&self.asked.directory, &self.id)
     }
 
     /// The node does it, as the owner's key is not kept and may have ended.

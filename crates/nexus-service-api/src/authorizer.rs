@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use nexus_kernel::Result;
 
-use crate::Context;
+use crate::{Context, Place};
 
 /// The fact of a refusal that says that the caller is not to know of the target. Who asked for it by its
 /// path or inode is told that it is not there.
@@ -61,6 +61,31 @@ pub trait Authorizer: Send + Sync + 'static {
     async fn check_renumbering(&self, target: Target<'_>) -> Result<()> {
         let _ = target;
         Ok(())
+    }
+
+    /// Whether `who`, who may write to `directory`, may change or end something that `maker` has put on it: a
+    /// snapshot or a workspace registration. Not asked about the maker or an administrator.
+    async fn may_override(&self, who: &Context, directory: &Place, maker: &str) -> Result<bool> {
+        let _ = (who, directory, maker);
+        Ok(true)
+    }
+
+    /// Warnings about who can newly read `from` once it is moved, copied, forked or linked to `to`. Where the
+    /// inode stays the same, the inodes of `to` end with it.
+    async fn warn_of_new_readers(
+        &self,
+        from: Target<'_>,
+        to: Target<'_>,
+        is_directory: bool,
+    ) -> Vec<String> {
+        let _ = (from, to, is_directory);
+        Vec::new()
+    }
+
+    /// Whether this judges the files in a [run fork](crate::RunForkPath) as it judges their originals. Then a run
+    /// needs no right on all that is below its directory: what is hidden there is hidden in the fork.
+    fn guards_run_forks(&self) -> bool {
+        false
     }
 
     /// Whether what `who` may do depends on [`Target::inodes`], and can change while their credential

@@ -40,7 +40,7 @@ pub use keys::{
 };
 pub use models::{Embedder, LanguageModel};
 pub use outbound::{Brokers, HttpAnswer, HttpClient, HttpRequest, Message, Topic};
-pub use places::{Place, Places};
+pub use places::{Place, Places, RunForkPath};
 pub use plugins::{HookCall, Plugin, PluginEngine, PluginFiles, Verdict};
 pub use prefixes::{join_prefixes, split_prefixes};
 pub use provider::{IdentityProvider, SignInAttempt, Vouched};

@@ -108,6 +108,16 @@ impl Authorizer for KeyAuthorizer {
     async fn sees_all_below(&self, who: &Context, target: Target<'_>) -> bool {
         self.reaches_all_below(who, target.path)
     }
+
+    /// Keys make nobody an owner.
+    async fn may_override(
+        &self,
+        _: &Context,
+        _: &nexus_service_api::Place,
+        _: &str,
+    ) -> Result<bool> {
+        Ok(false)
+    }
 }
 
 /// Refuses who may not administer the zone.

@@ -22,7 +22,7 @@ const LINKS_OF_A_MAKER_MAX: usize = 1_000;
 
 /// The links of a zone.
 pub struct Links {
-    links: Register<Link>,
+    links: Arc<Register<Link>>,
     people: People,
     shares: Arc<Shares>,
 }
@@ -57,7 +57,11 @@ impl Links {
     ///
     /// Whatever the zone answers.
     pub async fn open(people: People, shares: Arc<Shares>) -> Result<Self> {
-        let links = Register::open(&*people.parts().settings).await?;
+        let links = Arc::new(Register::open(&*people.parts().settings).await?);
+        let (all, clock) = (Arc::clone(&links), Arc::clone(&people.parts().clock));
+        shares
+            .links
+            .get_or_init(|| Box::new(move |path| grants(&all, path, clock.now())));
         Ok(Self {
             links,
             people,
@@ -81,6 +85,7 @@ impl Links {
                 "the end of a link lies in the future; name a later one",
             ));
         }
+        let warnings = self.shares.shown_by_link(who, &place).await?;
         let all = self.links.all();
         if let Some((id, _)) = all.iter().find(|(_, link)| self.has_expired(link)) {
             self.links.remove(&Context::system(), id).await?;
@@ -115,6 +120,7 @@ impl Links {
         });
         Ok(PublicLink {
             address,
+            warnings,
             ..told(id, &link)
         })
     }
@@ -128,14 +134,16 @@ impl Links {
     /// Those that show a path, as roles.
     #[must_use]
     pub fn grants(&self, path: &str) -> Vec<Grant> {
-        let grant = |link: PublicLink| Grant {
-            path: link.path,
-            subject: format!("link:{}", link.id),
-            role: Role::Viewer,
-            until: link.until,
-        };
-        let showing = self.lasting(|link| is_within(path, link.prefix()));
-        showing.into_iter().map(grant).collect()
+        grants(&self.links, path, self.people.now())
+    }
+
+    /// Whether a link may show the path with these inodes: none shows the private fork of a run.
+    ///
+    /// # Errors
+    ///
+    /// Whatever the zone answers.
+    pub async fn may_show(&self, inodes: &[u64]) -> Result<bool> {
+        Ok(self.shares.run_forks_on(inodes).await?.is_none())
     }
 
     /// Ends one.
@@ -218,7 +226,7 @@ impl Links {
     }
 
     fn has_expired(&self, link: &Link) -> bool {
-        link.until.is_some_and(|end| end <= self.people.now().0)
+        link.has_expired(self.people.now())
     }
 
     fn lasting(&self, is_meant: impl Fn(&Link) -> bool) -> Vec<PublicLink> {
@@ -231,9 +239,28 @@ impl Links {
 }
 
 impl Link {
+    fn has_expired(&self, now: Timestamp) -> bool {
+        self.until.is_some_and(|end| end <= now.0)
+    }
+
     fn prefix(&self) -> Option<&str> {
         Some(&*self.path).filter(|path| *path != "/")
     }
+}
+
+fn grants(links: &Register<Link>, path: &str, now: Timestamp) -> Vec<Grant> {
+    let all = links.all();
+    let showing = all
+        .iter()
+        .filter(|(_, link)| is_within(path, link.prefix()) && !link.has_expired(now));
+    showing
+        .map(|(id, link)| Grant {
+            path: link.path.clone(),
+            subject: format!("link:{id}"),
+            role: Role::Viewer,
+            until: link.until.map(Timestamp),
+        })
+        .collect()
 }
 
 fn is_within(path: &str, prefix: Option<&str>) -> bool {
@@ -253,5 +280,6 @@ fn told(id: &str, link: &Link) -> PublicLink {
         has_password: link.password_hash.is_some(),
         until: link.until.map(Timestamp),
         address: None,
+        warnings: Vec::new(),
     }
 }

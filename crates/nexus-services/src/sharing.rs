@@ -6,13 +6,17 @@
 //! paths and names (`files`, `groups`), as tuples (`relations`), or as other protocols ask (`entities`).
 
 mod authorizer;
+mod barriers;
 mod entities;
 mod files;
 mod groups;
+mod hard_links;
 mod ledger;
 mod names;
 mod namespaces;
+mod new_readers;
 mod relations;
+mod run_forks;
 mod shares;
 mod standing;
 mod table;

@@ -46,6 +46,7 @@ impl From<Changed> for api::Changed {
         Self {
             revision: changed.revision,
             stat: changed.stat.map(Into::into),
+            warnings: changed.warnings,
         }
     }
 }

@@ -9,6 +9,7 @@ pub mod known;
 pub mod numbers;
 pub mod parts;
 pub mod pins;
+mod runs;
 pub mod shown;
 
 pub use numbers::{PART_SHIFT, PARTS_KEPT, WHITEOUT, in_part, is_forked, part_of};

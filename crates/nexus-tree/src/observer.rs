@@ -67,6 +67,9 @@ impl CommitObserver for Observer {
                 Op::Put(key, value) | Op::Max(key, value) if key == keys::COMPACTED => {
                     floor = Revision(keys::last_number(value));
                 }
+                Op::Put(key, part) if keys::all_parts().contains(key) => {
+                    tree.expect_fork(&records::decode(part.clone()).unwrap_or_default());
+                }
                 Op::Put(key, _) | Op::Delete(key) | Op::Max(key, _) => {
                     may_move |= key.starts_with(b"d");
                     drop_from_cache(&tree, &mut changing, key);

@@ -149,6 +149,7 @@ impl Made {
             answers.push(Changed {
                 revision,
                 stat: stat.transpose()?,
+                warnings: Vec::new(),
             });
         }
         Ok(answers)

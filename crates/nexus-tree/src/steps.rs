@@ -27,6 +27,7 @@ mod make;
 mod making;
 mod remove;
 mod rename;
+mod warnings;
 mod write;
 
 pub use attributes::{FACT_KEYS, KEY_BYTES_MAX, KEYS_MAX, VALUE_BYTES_MAX};
@@ -186,10 +187,10 @@ impl Caller {
                     }
                     tx.receipt = Some(receipt.written(work, &inos));
                 }
-                match applied {
+                let warnings = match applied {
                     Err(_) if tx.is_torn() && attempt < TORN_MAX => continue,
                     applied => applied?,
-                }
+                };
                 tx.may_be_rewritten = true;
                 if let Some(note) = note {
                     note.stage(&mut tx);
@@ -200,7 +201,8 @@ impl Caller {
                     }
                     return inos
                         .into_iter()
-                        .map(|ino| changed(&committed, ino))
+                        .zip(warnings)
+                        .map(|(ino, warnings)| changed(&committed, ino, warnings))
                         .collect();
                 }
                 tokio::task::yield_now().await;
@@ -218,21 +220,28 @@ impl Caller {
         let mut tx = Tx::begin(self, 0);
         match apply_all(steps, &mut tx, &mut Vec::new()).await {
             Err(_) if tx.is_torn() => Ok(()),
-            Ok(()) => tx.check_conditions().await,
-            refused => refused,
+            Ok(_) => tx.check_conditions().await,
+            Err(refused) => Err(refused),
         }
     }
 }
 
-async fn apply_all(steps: &[Step], tx: &mut Tx<'_>, inos: &mut Vec<Option<u64>>) -> Result<()> {
+/// Returns the warnings of each step.
+async fn apply_all(
+    steps: &[Step],
+    tx: &mut Tx<'_>,
+    inos: &mut Vec<Option<u64>>,
+) -> Result<Vec<Vec<String>>> {
+    let mut warnings = Vec::with_capacity(steps.len());
     for (position, step) in steps.iter().enumerate() {
         let applied = step.apply(tx).await;
         inos.push(applied.map_err(|error| match steps.len() {
             1 => error,
             _ => error.with("step", position),
         })?);
+        warnings.push(std::mem::take(&mut tx.warnings));
     }
-    Ok(())
+    Ok(warnings)
 }
 
 /// Of how many they are, and of what they write where: a request that streams its content cannot say that beforehand.
@@ -244,11 +253,15 @@ fn digest_of(steps: &[Step]) -> u64 {
     digest(steps.iter().map(line).collect::<String>().as_bytes())
 }
 
-fn changed(committed: &Committed, ino: Option<u64>) -> Result<Changed> {
+fn changed(committed: &Committed, ino: Option<u64>, warnings: Vec<String>) -> Result<Changed> {
     let revision = committed.revision;
     let left = ino.and_then(|ino| Some((ino, committed.inode(ino)?)));
     let stat = left
         .map(|(ino, (record, since))| record.stat(Ino(ino), *since))
         .transpose()?;
-    Ok(Changed { revision, stat })
+    Ok(Changed {
+        revision,
+        stat,
+        warnings,
+    })
 }

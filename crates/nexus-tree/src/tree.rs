@@ -1,6 +1,6 @@
 //! What all work on a zone's tree shares: its stores, what is kept of them in memory, its clock.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
@@ -57,6 +57,8 @@ pub struct Tree {
     pub inos: InoAllocator,
     /// The parts of forks that were asked for: they never change.
     pub parts: quick_cache::sync::Cache<u64, Arc<Part>>,
+    /// See [`Tree::has_run_forks`].
+    pub(crate) run_forks: AtomicBool,
     /// The revision of [`keys::TOPOLOGY`].
     pub topology: AtomicU64,
     pub moments: Moments,
@@ -133,6 +135,7 @@ impl Tree {
             clock: config.clock,
             inos: InoAllocator::default(),
             parts: quick_cache::sync::Cache::new(PARTS_KEPT),
+            run_forks: AtomicBool::new(false),
             topology: AtomicU64::new(topology),
             floor,
             detached: Notify::new(),

@@ -115,6 +115,8 @@ enum Manifest {
 pub struct Tx<'a> {
     pub caller: &'a Caller,
     pub now: Timestamp,
+    /// For the answer of the step that is being applied.
+    pub warnings: Vec<String>,
     moment: Moment,
     view: View<'a>,
     topology: Revision,
@@ -181,6 +183,7 @@ impl<'a> Tx<'a> {
         Self {
             caller,
             now: moment.time,
+            warnings: Vec::new(),
             moment,
             view: View {
                 tree,

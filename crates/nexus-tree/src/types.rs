@@ -148,6 +148,8 @@ pub struct Changed {
     /// The attributes after it, of the file that was written, made, moved or changed; none
     /// after a removal.
     pub stat: Option<Stat>,
+    /// For people to read: who can newly read files after a move, a copy, a fork or a hard link.
+    pub warnings: Vec<String>,
 }
 
 impl Changed {

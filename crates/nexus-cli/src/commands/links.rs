@@ -7,7 +7,7 @@ use nexus_client::Result;
 use crate::app::App;
 use crate::location::RemotePath;
 use crate::style::Style;
-use crate::{password, zones};
+use crate::{password, report, zones};
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
@@ -72,6 +72,7 @@ impl Links {
                         password
                     }))
                     .await?;
+                report::warn_all(&link.warnings);
                 let address = link.address.clone().unwrap_or_default();
                 let node = if address.starts_with('/') {
                     zones::of_node(app.url())

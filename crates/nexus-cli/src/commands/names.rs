@@ -5,7 +5,6 @@ use nexus_client::{
     At, Client, Kind, MkdirOptions, MoveOptions, RemoveOptions, Replace, Result, SetAttributes,
 };
 
-use super::sharing::{audience, warn_of_new_readers};
 use crate::app::App;
 use crate::location::{RemotePath, join};
 use crate::modes::Mode;
@@ -55,13 +54,9 @@ impl Mv {
             parents: self.parents,
             durability: self.durability.into(),
         };
-        let before = audience(&client, &self.from).await;
         let changed = client
             .rename(self.from.as_str(), to.as_str(), options)
             .await?;
-        if let Some((before, after)) = before.zip(audience(&client, &to).await) {
-            warn_of_new_readers(&before, &after);
-        }
         done(app, to.as_str(), &changed)
     }
 }

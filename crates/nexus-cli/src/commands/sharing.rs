@@ -1,20 +1,19 @@
 //! `share`, `unshare`, `restrict`, `who`, `why`, `group`.
 
-use std::collections::BTreeSet;
-
 use clap::{Args, Subcommand};
 use nexus_api::{
-    ChangeGroup, ExplainAccess, GetSharing, ListGroups, Restrict as AskRestrict, Role,
+    ChangeGroup, ExplainAccess, GetSharing, Grant, ListGroups, Restrict as AskRestrict, Role,
     Share as AskShare, Sharing, Unshare as AskUnshare, Verdict, ask,
 };
-use nexus_client::{Client, Error, Result};
+use nexus_client::{Error, Result};
 
 use crate::app::App;
 use crate::exit::Exit;
 use crate::format::{printable, shell_word};
 use crate::json;
 use crate::location::RemotePath;
-use crate::report::{note, warn};
+use crate::report::note;
+use crate::style::Style;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
@@ -228,41 +227,6 @@ impl Group {
     }
 }
 
-/// Who may use something. A move does not depend on that being told, which an older node cannot.
-pub(super) async fn audience(client: &Client, path: &RemotePath) -> Option<Sharing> {
-    let path = path.to_string();
-    client.call(ask!(GetSharing { path })).await.ok()
-}
-
-/// After a move.
-pub(super) fn warn_of_new_readers(before: &Sharing, after: &Sharing) {
-    let (was_open, is_open) = (
-        before.restricted_at.is_none(),
-        after.restricted_at.is_none(),
-    );
-    let named = |sharing: &Sharing, denied: bool| -> BTreeSet<String> {
-        let grants = sharing
-            .grants
-            .iter()
-            .filter(|grant| (grant.role == Role::Denied) == denied);
-        grants.map(|grant| grant.subject.clone()).collect()
-    };
-    let mut new = &named(after, false) - &named(before, false);
-    new.retain(|name| !was_open || name.starts_with("link:"));
-    match (was_open, is_open) {
-        (false, true) => _ = new.insert("everyone with a key".into()),
-        (true, true) => new.extend(&named(before, true) - &named(after, true)),
-        (_, false) => {}
-    }
-    if !new.is_empty() {
-        let new = Vec::from_iter(new).join(", ");
-        warn(&printable(&format!(
-            "{} can now be read by {new}; `nexus undo` moves it back",
-            after.path
-        )));
-    }
-}
-
 fn role(text: &str) -> Result<Role, &'static str> {
     match text.to_lowercase().as_str() {
         "viewer" | "view" | "reader" | "read" => Ok(Role::Viewer),
@@ -282,22 +246,47 @@ fn show(app: &mut App, sharing: &Sharing) -> Result<()> {
                 Some(top) => format!("{} is in {top}, which is restricted", sharing.path),
                 None => format!("{} is open to every key that is not denied", sharing.path),
             });
-            for grant in &sharing.grants {
+            text += &grant_lines(&sharing.grants, &sharing.path, style);
+            for link in &sharing.hard_links {
+                let name = link
+                    .path
+                    .as_deref()
+                    .unwrap_or("a path that is hidden from you");
+                let access = match link.restricted {
+                    true => "restricted",
+                    false => "open to every key that is not denied",
+                };
                 text += &format!(
-                    "\n  {:<6}  {}",
-                    grant.role.as_str(),
-                    printable(&grant.subject)
+                    "\nit has a hard link at {}, which is {access}",
+                    printable(name)
                 );
-                if grant.path != sharing.path {
-                    text += &format!("  from {}", printable(&grant.path));
-                }
-                if let Some(end) = grant.until {
-                    text += &format!("  until {}", style.time(end));
-                }
+                text += &grant_lines(
+                    &link.grants,
+                    link.path.as_deref().unwrap_or_default(),
+                    style,
+                );
             }
             text
         },
     )
+}
+
+fn grant_lines(grants: &[Grant], path: &str, style: Style) -> String {
+    let mut text = String::new();
+    for grant in grants {
+        text += &format!(
+            "\n  {:<6}  {}",
+            grant.role.as_str(),
+            printable(&grant.subject)
+        );
+        if grant.path != path {
+            text += &format!("  from {}", printable(&grant.path));
+        }
+        if let Some(end) = grant.until {
+            text += &format!("  until {}", style.time(end));
+        }
+    }
+    text
 }
 
 pub(super) fn show_verdict(app: &mut App, verdict: &Verdict) -> Result<()> {

@@ -219,6 +219,7 @@ impl Fork {
         };
         let (from, to) = (self.from.to_string(), self.to.to_string());
         let made = client.fork(&from, &to, options).await?;
+        crate::report::warn_all(&made.warnings);
         app.out
             .show(|| json::of(&made), |_| format!("r{}", made.revision))
     }

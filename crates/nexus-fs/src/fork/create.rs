@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use nexus_api::run_forks;
 use nexus_kernel::{Error, Guard, Op, Result, Revision};
 use nexus_service_api::Action;
 
@@ -15,7 +16,7 @@ use crate::lineage::{Origin, Source, SourceKind};
 use crate::log::ChangeKind;
 use crate::path;
 use crate::records::{self, DentryRecord, Pin, kind_code, unreadable};
-use crate::resolve::End;
+use crate::resolve::{End, ResolvedPath};
 use crate::session::Session;
 use crate::steps::{CustomStep, Slot, Step, exists, not_a_directory};
 use crate::tree::newest_format;
@@ -41,6 +42,8 @@ impl Session {
     /// All attributes, links and metadata are as in `from`, and files keep their versions. What
     /// open handles have not flushed is not in it. A file with names outside of `from` has only
     /// those below it.
+    ///
+    /// A name with `.run-` in it makes a [run fork](nexus_api::run_forks), which is private.
     ///
     /// # Errors
     ///
@@ -82,7 +85,7 @@ async fn fork(tx: &mut Tx<'_>, from: &str, to: &str, options: &ForkOptions) -> R
     let target = tx.resolve(to, false).await?;
     tx.permit(Action::Create, &target).await?;
     let origin = source.found()?.ino;
-    tx.permit_below(Action::Read, &source).await?;
+    check_readers(tx, &source, &target).await?;
     if source.kind() != Some(FileKind::Directory) {
         return Err(not_a_directory(&source.path));
     }
@@ -112,6 +115,7 @@ async fn fork(tx: &mut Tx<'_>, from: &str, to: &str, options: &ForkOptions) -> R
         depth,
         of: 0,
     };
+    tx.tree().expect_fork(&record);
     let root = in_part(number, origin);
     let dentry = DentryRecord {
         ino: root,
@@ -144,6 +148,26 @@ async fn fork(tx: &mut Tx<'_>, from: &str, to: &str, options: &ForkOptions) -> R
     tx.note(ChangeKind::DirCopy, &target.path, root, parent)
         .old_path = Some(path);
     tx.as_operation("fork", vec![base.0]);
+    Ok(())
+}
+
+/// A run fork hides what its origin hides. Any other fork has the roles of its new place, so its maker must be
+/// able to read all of the origin.
+async fn check_readers(
+    tx: &mut Tx<'_>,
+    source: &ResolvedPath<'_>,
+    target: &ResolvedPath<'_>,
+) -> Result<()> {
+    let is_run_fork = path::split(&target.path).is_some_and(|(_, name)| run_forks::is_name(name));
+    if is_run_fork && tx.tree().authorizer.guards_run_forks() {
+        tx.warnings.push(format!(
+            "{} is named like the fork of a run, so only you and administrators can see it",
+            target.path
+        ));
+        return Ok(());
+    }
+    tx.permit_below(Action::Read, source).await?;
+    tx.warn_of_copy(source, target).await;
     Ok(())
 }
 

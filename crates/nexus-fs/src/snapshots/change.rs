@@ -155,6 +155,10 @@ async fn next_number(tx: &mut Tx<'_>, directory: u64) -> Result<u64> {
 async fn writable(session: &Session, tx: &mut Tx<'_>, name: &str) -> Result<SnapshotRecord> {
     let (record, written) = session.seen_snapshot(name).await?;
     session.permit_snapshot(Action::Write, &record).await?;
+    let then = tx.view().as_of(record.revision());
+    session
+        .permit_override(then, record.directory, ("snapshot", &record.actor))
+        .await?;
     tx.insist(Guard::RevisionIs(keys::snapshot(name), written));
     Ok(record)
 }

@@ -289,7 +289,12 @@ impl<'c> Comparison<'c> {
         let mut after: Option<String> = None;
         loop {
             let (children, last) = view.children(dir, after.as_deref(), PAGE).await?;
-            all.extend(children.into_iter().map(|child| (child.name, child.dentry)));
+            for child in children {
+                // A run fork is its maker's: restoring the directory around it neither removes nor revives it.
+                if view.tree.run_fork_at(child.dentry.ino).await?.is_none() {
+                    all.insert(child.name, child.dentry);
+                }
+            }
             match last {
                 Some(last) => after = Some(last),
                 None => return Ok(all),

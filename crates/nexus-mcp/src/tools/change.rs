@@ -158,10 +158,9 @@ pub(crate) async fn rename(call: &Call<'_>, ask: Move) -> Result<Answer> {
     };
     let moved = call.files.rename(&ask.from, &ask.to, options).await?;
     call.seen.moved(&ask.from, &ask.to);
-    Ok(Answer::Text(format!(
-        "Moved as revision {}.",
-        moved.revision
-    )))
+    let mut lines = vec![format!("Moved as revision {}.", moved.revision)];
+    lines.extend(moved.warnings);
+    Ok(Answer::Text(lines.join("\nWarning: ")))
 }
 
 #[derive(Deserialize, JsonSchema)]

@@ -15,7 +15,7 @@ enumerations! {
 }
 
 messages! {
-    Changed = Changed { revision, stat, }
+    Changed = Changed { revision, stat, warnings, }
     BatchChanged = BatchResponse { changes, }
     Edit = Edit { old, new, hint_line, all, }
     EditDifference = EditDifference { line, quoted, found, }

@@ -3,7 +3,7 @@
 use super::{messages, requests};
 
 messages! {
-    PublicLink = PublicLink { id, path, maker, has_password, until = until_ns, address, }
+    PublicLink = PublicLink { id, path, maker, has_password, until = until_ns, address, warnings, }
 }
 
 requests! {

@@ -7,7 +7,8 @@ enumerations! {
 }
 
 messages! {
-    Sharing = Sharing { path, restricted_at, grants, revision, }
+    Sharing = Sharing { path, restricted_at, grants, revision, hard_links, }
+    HardLinkAccess = HardLinkAccess { path, restricted, grants, }
     Grant = Grant { path, subject, role, until = until_ns, }
     Verdict = Verdict { allowed, reasons, }
     Group = Group { name, members, }

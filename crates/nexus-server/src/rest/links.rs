@@ -12,6 +12,7 @@ use http::header::{
 use http::{HeaderMap, HeaderValue, Uri};
 use nexus_fs::{At, FileKind, ListOptions, Session};
 use nexus_kernel::{Error, Kind, Result};
+use nexus_services::links::Links;
 use percent_encoding::{NON_ALPHANUMERIC, PercentEncode, percent_decode_str, utf8_percent_encode};
 use serde::Deserialize;
 
@@ -55,11 +56,8 @@ async fn follow(
 async fn show(shared: &Shared, address: &str, page: Page, headers: HeaderMap) -> Answer<Response> {
     let asked = &address[LINKS.len()..];
     let (token, below) = asked.split_once('/').unwrap_or((asked, ""));
-    let (top, reader) = shared
-        .services
-        .links()?
-        .follow(token, password(&headers))
-        .await?;
+    let links = shared.services.links()?;
+    let (top, reader) = links.follow(token, password(&headers)).await?;
     let path = match percent_decode_str(below.trim_end_matches('/')).decode_utf8_lossy() {
         below if below.is_empty() => top,
         below => format!("{}/{below}", top.trim_end_matches('/')),
@@ -67,6 +65,10 @@ async fn show(shared: &Shared, address: &str, page: Page, headers: HeaderMap) ->
     shared.app.keys.admit(&reader.principal)?;
     shared.admit()?;
     let files = shared.files(reader);
+    let (_, inodes) = files.locate(&path, At::Latest).await?;
+    if !links.may_show(&inodes).await? {
+        return Err(Error::not_found("no such file").with("path", path).into());
+    }
     if !files.stat(&path, At::Latest).await?.is_dir() {
         let name = format!("inline; filename*=UTF-8''{}", encoded(last_name(&path)));
         let read = content::read_in(files, path, ReadQuery::default(), headers);
@@ -75,7 +77,7 @@ async fn show(shared: &Shared, address: &str, page: Page, headers: HeaderMap) ->
     if !address.ends_with('/') {
         return Ok(Redirect::to(&format!("./{}/", last_name(address))).into_response());
     }
-    let page = listing(&files, &path, page.cursor).await?;
+    let page = listing(links, &files, &path, page.cursor).await?;
     Ok((
         [(CONTENT_SECURITY_POLICY, "default-src 'none'")],
         Html(page),
@@ -83,7 +85,12 @@ async fn show(shared: &Shared, address: &str, page: Page, headers: HeaderMap) ->
         .into_response())
 }
 
-async fn listing(files: &Session, path: &str, cursor: Option<String>) -> Result<String> {
+async fn listing(
+    links: &Links,
+    files: &Session,
+    path: &str,
+    cursor: Option<String>,
+) -> Result<String> {
     let page = files
         .list(
             path,
@@ -98,6 +105,9 @@ async fn listing(files: &Session, path: &str, cursor: Option<String>) -> Result<
         "<!doctype html>\n<meta name=viewport content=\"width=device-width\">\n<title>{title}</title>\n<h1>{title}</h1>\n<ul>\n"
     );
     for entry in &page.entries {
+        if !links.may_show(&[entry.ino.0]).await? {
+            continue;
+        }
         let name = last_name(&entry.path);
         let slash = if entry.kind == FileKind::Directory {
             "/"

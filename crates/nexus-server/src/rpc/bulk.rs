@@ -12,7 +12,7 @@ use super::Reply;
 use super::call::{Call, Outcome};
 use super::content::{ContentAndMetadata, Written, with_parents};
 use super::error::RpcError;
-use super::tree::{etag, existing, move_to};
+use super::tree::{etag, existing, move_to, with_warnings};
 use super::value::{Content, Point, TypedBytes};
 
 #[derive(Deserialize)]
@@ -126,7 +126,8 @@ pub(super) async fn rename(call: &Call, ask: RenameBulk) -> Outcome {
     let mut results = BTreeMap::new();
     for (from, to) in ask.renames {
         let renamed = move_to(call, &from, &to).await;
-        let renamed = renamed.map(|()| json!({ "success": true, "new_path": to }));
+        let renamed = renamed
+            .map(|warnings| with_warnings(json!({ "success": true, "new_path": to }), warnings));
         results.insert(from, outcome(renamed));
     }
     Reply::of(&results)

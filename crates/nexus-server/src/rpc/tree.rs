@@ -45,18 +45,28 @@ pub(super) struct Rename {
 }
 
 pub(super) async fn rename(call: &Call, ask: Rename) -> Outcome {
-    move_to(call, &ask.old_path, &ask.new_path).await?;
-    Reply::of(&json!({ "renamed": true }))
+    let warnings = move_to(call, &ask.old_path, &ask.new_path).await?;
+    Reply::of(&with_warnings(json!({ "renamed": true }), warnings))
 }
 
-/// Renames as these clients expect it: nothing is replaced, missing parents are made.
-pub(super) async fn move_to(call: &Call, from: &str, to: &str) -> Result<(), Error> {
+pub(super) fn with_warnings(
+    mut answer: serde_json::Value,
+    warnings: Vec<String>,
+) -> serde_json::Value {
+    if !warnings.is_empty() {
+        answer["warnings"] = warnings.into();
+    }
+    answer
+}
+
+/// Renames as these clients expect it: nothing is replaced, missing parents are made. Returns the warnings.
+pub(super) async fn move_to(call: &Call, from: &str, to: &str) -> Result<Vec<String>, Error> {
     let options = MoveOptions {
         replace: Replace::Refuse,
         parents: true,
         ..MoveOptions::default()
     };
-    call.files.rename(from, to, options).await.map(drop)
+    Ok(call.files.rename(from, to, options).await?.warnings)
 }
 
 #[derive(Deserialize)]
@@ -70,10 +80,9 @@ pub(super) async fn copy(call: &Call, ask: Copy) -> Outcome {
         parents: true,
         ..MoveOptions::default()
     };
-    call.files
-        .copy(&ask.src_path, &ask.dst_path, options)
-        .await?;
-    Reply::of(&json!({ "copied": true }))
+    let copied = call.files.copy(&ask.src_path, &ask.dst_path, options);
+    let warnings = copied.await?.warnings;
+    Reply::of(&with_warnings(json!({ "copied": true }), warnings))
 }
 
 #[derive(Deserialize)]

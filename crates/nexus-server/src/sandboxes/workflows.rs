@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::StreamExt;
-use nexus_api::{Delegate, ROOT_ZONE, ask};
+use nexus_api::{Delegate, ROOT_ZONE, ask, run_forks};
 use nexus_automation::{Ran, Sandbox};
 use nexus_fs::{GlobQuery, RemoveOptions, Session};
 use nexus_kernel::{Error, Result};
@@ -114,7 +114,7 @@ async fn run(
 /// Removes the forks that a node has left there when it was killed. A sandbox is known before its fork is made.
 async fn clear_leftovers(sandboxes: &Sandboxes, files: &Session, directory: &str) {
     let query = GlobQuery {
-        pattern: format!(".run-sb-{}", "[0-9a-f]".repeat(16)),
+        pattern: run_forks::sandbox_pattern(),
         path: directory.into(),
         ..GlobQuery::default()
     };
@@ -124,8 +124,8 @@ async fn clear_leftovers(sandboxes: &Sandboxes, files: &Session, directory: &str
     };
     let mut forks = files.glob(query);
     while let Some(Ok(fork)) = forks.next().await {
-        let id = fork.path.rsplit(".run-").next().unwrap_or_default();
-        let is_left = !sandboxes.all.lock().contains_key(id);
+        let is_left = run_forks::sandbox_of(&fork.path)
+            .is_some_and(|(_, id)| !sandboxes.all.lock().contains_key(id));
         if is_left && let Err(error) = files.remove(&fork.path, whole).await {
             tracing::debug!(%error, "the fork of an earlier sandbox stays");
         }

@@ -4,15 +4,14 @@ use std::collections::HashSet;
 use std::sync::{Arc, OnceLock, Weak};
 
 use async_trait::async_trait;
-use nexus_api::Role;
-use nexus_kernel::{Error, Result};
-use nexus_relations::{Access, Filter, Paging};
+use nexus_kernel::{Error, Kind, Result};
+use nexus_relations::Access;
 use nexus_service_api::{
-    Action, Authorizer, Clock, Context, HIDDEN, KeyService, Places, Rights, Settings, Target,
+    Action, Authorizer, Clock, Context, HIDDEN, KeyService, Place, Places, Rights, Settings, Target,
 };
 
-use super::files::STOP;
 use super::ledger::Ledger;
+use super::run_forks::InRunFork;
 use super::shares::Shares;
 use super::standing::Standing;
 use super::ways::Ways;
@@ -24,6 +23,7 @@ use crate::authorizer::KeyAuthorizer;
 /// * What the caller may not view is [hidden](HIDDEN), but for the root and the directories on the way to
 ///   something shared with them, which may be stat-ed.
 /// * Removing or moving something takes an editor of its directory too, or its owner.
+/// * A [run fork](nexus_api::run_forks) is hidden from all but its maker, who has the roles of the originals in it.
 ///
 /// A zone is opened with it, and then it is [opened](Self::open) on the zone. Until then, and once the
 /// [`Shares`] are dropped, it serves administrators only.
@@ -63,6 +63,7 @@ impl SharingAuthorizer {
             clock,
             by_key: self.by_key.clone(),
             ways: Ways::default(),
+            links: OnceLock::new(),
         });
         let set = self.shares.set(Arc::downgrade(&shares));
         set.map_err(|_| Error::conflict("an authorizer guards one zone; make another"))?;
@@ -75,7 +76,7 @@ impl SharingAuthorizer {
             return Ok(None);
         }
         let shares = self.shares()?;
-        let has_any = !shares.ledger.index()?.engine().is_empty();
+        let has_any = !shares.ledger.index()?.engine().is_empty() || shares.places.has_run_forks();
         Ok(has_any.then_some(shares))
     }
 
@@ -94,7 +95,14 @@ impl Authorizer for SharingAuthorizer {
             return self.by_key.judge(who, action, target.path);
         }
         let shares = self.shares()?;
-        let by_role = shares.standing_if_any(who, |standing| allows(standing, action, target))?;
+        let fork = shares.in_run_fork(who, target.inodes).await?;
+        let target = InRunFork::target(fork.as_ref(), target);
+        let by_role = match &fork {
+            None => shares.standing_if_any(who, |standing| allows(standing, action, target))?,
+            Some(fork) => Some(shares.standing(who, |standing| {
+                allows(standing, action, target) || fork.allows(standing, action, exists(target))
+            })?),
+        };
         let Some(is_allowed) = by_role else {
             return self.by_key.judge(who, action, target.path);
         };
@@ -120,7 +128,15 @@ impl Authorizer for SharingAuthorizer {
         let Some(shares) = self.binding(who)? else {
             return Ok(seen);
         };
-        let mut closed = shares.standing(who, |standing| without_view(standing, targets))?;
+        let mut forks = Vec::with_capacity(targets.len());
+        for target in targets {
+            forks.push(shares.in_run_fork(who, target.inodes).await?);
+        }
+        let targets = forks.iter().zip(targets);
+        let targets: Vec<_> = targets
+            .map(|(fork, target)| InRunFork::target(fork.as_ref(), *target))
+            .collect();
+        let mut closed = shares.standing(who, |standing| without_view(standing, &targets))?;
         closed.retain(|i| seen[*i]);
         if !closed.is_empty() {
             let inodes = closed.iter().filter_map(|i| targets[*i].inodes.last());
@@ -136,7 +152,8 @@ impl Authorizer for SharingAuthorizer {
         Ok(seen)
     }
 
-    /// The target may be of the past, when directories were elsewhere: so any barrier may be below it.
+    /// The target may be of the past, when directories were elsewhere: so any barrier may be below it,
+    /// and so may any run fork.
     async fn sees_all_below(&self, who: &Context, target: Target<'_>) -> bool {
         let is_clear = |standing: &Standing<'_>| {
             standing.access(target.inodes) >= Access::View
@@ -144,9 +161,11 @@ impl Authorizer for SharingAuthorizer {
                     .barriers(Access::View)
                     .all(|inode| target.inodes.contains(&inode))
         };
-        let by_role = self
-            .binding(who)
-            .and_then(|shares| shares.map_or(Ok(true), |shares| shares.standing(who, is_clear)));
+        let by_role = self.binding(who).and_then(|shares| {
+            shares.map_or(Ok(true), |shares| {
+                Ok(!shares.places.has_run_forks() && shares.standing(who, is_clear)?)
+            })
+        });
         by_role.unwrap_or(false) && self.by_key.reaches_all_below(who, target.path)
     }
 
@@ -155,9 +174,13 @@ impl Authorizer for SharingAuthorizer {
             let views = standing.views_in(directory.inodes);
             entries.iter().all(|inode| views(*inode))
         };
-        let by_role = self
-            .binding(who)
-            .and_then(|shares| shares.map_or(Ok(true), |shares| shares.standing(who, views)));
+        let by_role = self.binding(who).and_then(|shares| {
+            shares.map_or(Ok(true), |shares| {
+                Ok(!shares.places.may_be_run_forks(directory.inodes)
+                    && !shares.places.may_be_run_forks(entries)
+                    && shares.standing(who, views)?)
+            })
+        });
         by_role.unwrap_or(false) && self.by_key.reaches_all_below(who, directory.path)
     }
 
@@ -170,9 +193,17 @@ impl Authorizer for SharingAuthorizer {
         let Some(shares) = self.binding(who)? else {
             return Ok(());
         };
+        let fork = shares.in_run_fork(who, target.inodes).await?;
+        if action == Action::Delete && fork.is_some_and(|fork| fork.is_own_top()) {
+            return Ok(());
+        }
         let barriers: Vec<u64> =
             shares.standing(who, |standing| standing.barriers(needed(action)).collect())?;
-        if holds_any(&shares, target, barriers).await? {
+        if !shares
+            .barriers_below(target.inodes, barriers)
+            .await?
+            .is_empty()
+        {
             return Err(denied(
                 "this takes a role on all that is in the directory, and some of it is restricted; do it with the parts that are yours",
                 target,
@@ -183,42 +214,58 @@ impl Authorizer for SharingAuthorizer {
 
     async fn check_renumbering(&self, target: Target<'_>) -> Result<()> {
         let shares = self.shares()?;
-        for relation in [STOP, Role::Denied.as_str()] {
-            let filter = Filter {
-                relation: Some(relation),
-                ..Filter::default()
-            };
-            let tuples = shares
-                .ledger
-                .index()?
-                .engine()
-                .read(&filter, Paging::ALL)?
-                .items;
-            let barriers = tuples
-                .iter()
-                .filter_map(|(tuple, _)| tuple.object.inode())
-                .collect();
-            if holds_any(&shares, target, barriers).await? {
-                return Err(Error::conflict("a mounted store keeps no restriction or denial, and this has some; lift them first, or copy it").with("path", target.path.escape_debug()));
-            }
+        let barriers = shares.all_barriers()?;
+        if !shares
+            .barriers_below(target.inodes, barriers)
+            .await?
+            .is_empty()
+        {
+            return Err(Error::conflict("a mounted store keeps no restriction or denial, and this has some; lift them first, or copy it").with("path", target.path.escape_debug()));
         }
         Ok(())
+    }
+
+    /// An owner needs a role on all that is below the directory, as its history is at stake.
+    async fn may_override(&self, who: &Context, directory: &Place, maker: &str) -> Result<bool> {
+        let shares = self.shares()?;
+        if shares.behind(maker) == who.principal.actor() {
+            return Ok(true);
+        }
+        if !shares.owns(who, directory)? {
+            return Ok(false);
+        }
+        let target = Target {
+            path: &directory.path,
+            inodes: &directory.inodes,
+        };
+        match self.authorize_below(who, Action::Write, target).await {
+            Err(error) if error.kind() == Kind::PermissionDenied => Ok(false),
+            permitted => permitted.map(|()| true),
+        }
+    }
+
+    async fn warn_of_new_readers(
+        &self,
+        from: Target<'_>,
+        to: Target<'_>,
+        is_directory: bool,
+    ) -> Vec<String> {
+        let warnings = async { self.shares()?.new_readers(from, to, is_directory).await };
+        warnings.await.unwrap_or_else(|error| {
+            vec![format!(
+                "could not check who can now read {}: {error}",
+                to.path
+            )]
+        })
+    }
+
+    fn guards_run_forks(&self) -> bool {
+        true
     }
 
     fn follows_inodes(&self, who: &Context) -> bool {
         !matches!(self.binding(who), Ok(None))
     }
-}
-
-/// Whether one of these inodes is the target's, or below it.
-async fn holds_any(shares: &Shares, target: Target<'_>, inodes: Vec<u64>) -> Result<bool> {
-    for inode in inodes {
-        let (_, way) = shares.places.way_to(inode).await?.unwrap_or_default();
-        if target.inodes.last().is_some_and(|top| way.contains(top)) {
-            return Ok(true);
-        }
-    }
-    Ok(false)
 }
 
 const fn needed(action: Action) -> Access {

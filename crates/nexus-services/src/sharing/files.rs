@@ -109,7 +109,19 @@ impl Shares {
     ///
     /// As a read.
     pub async fn who(&self, who: &Context, ask: GetSharing) -> Result<Sharing> {
-        self.sharing(&self.places.find(who, Action::Read, &ask.path).await?)
+        let place = self.places.find(who, Action::Read, &ask.path).await?;
+        let mut sharing = self.sharing(&place)?;
+        sharing.hard_links = self.hard_links(who, &place).await?;
+        if let Some((fork, maker, _)) = self.run_fork_of(&place).await? {
+            sharing.restricted_at = Some(fork.clone());
+            sharing.grants = vec![Grant {
+                path: fork,
+                subject: maker,
+                role: Role::Editor,
+                until: None,
+            }];
+        }
+        Ok(sharing)
     }
 
     /// Why somebody has a role, or why not.
@@ -121,11 +133,23 @@ impl Shares {
         let place = self.places.find(who, Action::Stat, &ask.path).await?;
         let known = self.known().await?;
         let asked = known.one(&ask.subject);
-        if !asked.as_ref().is_ok_and(|asked| *asked == caller(who)) {
+        let fork = self.run_fork_of(&place).await?;
+        if fork.is_none() && !asked.as_ref().is_ok_and(|asked| *asked == caller(who)) {
             self.owned(who, &ask.path).await?;
         }
         let asked = asked?.object;
-        let mut verdict = self.verdict(&place, &asked, ask.role)?;
+        let mut verdict = match fork {
+            None => self.verdict(&place, &asked, ask.role)?,
+            Some((fork, maker, original)) => {
+                let is_for_them = shown(&asked) == maker && ask.role != Role::Owner;
+                Verdict {
+                    allowed: is_for_them && self.verdict(&original, &asked, ask.role)?.allowed,
+                    reasons: vec![format!(
+                        "{fork} is the fork of a run: only {maker} uses it, with the roles of the original"
+                    )],
+                }
+            }
+        };
         let now = self.clock.now();
         let mut keys = known
             .keys_of(&asked)
@@ -181,14 +205,19 @@ impl Shares {
     /// What a path leads to, if the caller may say who uses it.
     pub(crate) async fn owned(&self, who: &Context, path: &str) -> Result<Place> {
         let place = self.places.find(who, Action::Write, path).await?;
-        let access = self.standing(who, |standing| standing.access(&place.inodes))?;
-        if access == Access::Own || self.is_makers(&place, &who.principal.actor())? {
+        self.check_outside_run_forks(&place).await?;
+        if self.owns(who, &place)? {
             return Ok(place);
         }
         Err(Error::denied(
             "only its owners and administrators say who uses this; `nexus who` tells the owners",
         )
         .with("path", place.path.escape_debug()))
+    }
+
+    pub(super) fn owns(&self, who: &Context, place: &Place) -> Result<bool> {
+        let access = self.standing(who, |standing| standing.access(&place.inodes))?;
+        Ok(access == Access::Own || self.is_makers(place, &who.principal.actor())?)
     }
 
     /// Where nothing is restricted, people own what they made. In the restricted directory of another they
@@ -202,7 +231,12 @@ impl Shares {
 
     /// What an agent makes under a delegation, as when it saves a file anew, is made by who delegated.
     pub(crate) fn maker_of(&self, place: &Place) -> String {
-        let agent = place.maker.strip_prefix("agent:").and_then(|id| {
+        self.behind(&place.maker)
+    }
+
+    /// Who delegated to this actor; the actor itself if nobody did.
+    pub(super) fn behind(&self, actor: &str) -> String {
+        let agent = actor.strip_prefix("agent:").and_then(|id| {
             Some(nexus_service_api::Principal {
                 kind: PrincipalKind::Agent,
                 id: id.to_owned(),
@@ -211,7 +245,7 @@ impl Shares {
             })
         });
         let delegation = agent.and_then(|agent| self.keys.delegation(&agent));
-        delegation.map_or_else(|| place.maker.clone(), |chain| chain.from.actor())
+        delegation.map_or_else(|| actor.to_owned(), |chain| chain.from.actor())
     }
 
     async fn others(&self, who: &Context, name: &str) -> Result<Vec<Subject>> {
@@ -271,7 +305,21 @@ impl Shares {
             restricted_at,
             grants,
             revision: index.engine().revision(),
+            hard_links: Vec::new(),
         })
+    }
+
+    /// The roles at a path with these inodes, and the public links that show it.
+    pub(super) fn sharing_with_links(&self, path: &str, inodes: &[u64]) -> Result<Sharing> {
+        let mut sharing = self.sharing(&Place {
+            path: path.to_owned(),
+            inodes: inodes.to_vec(),
+            is_directory: false,
+            is_in_store: false,
+            maker: String::new(),
+        })?;
+        sharing.grants.extend(self.links_to(path));
+        Ok(sharing)
     }
 }
 

@@ -11,7 +11,7 @@ use super::ledger::Ledger;
 pub(super) const GROUP: &str = "group";
 pub(super) const MEMBER: &str = "member";
 const KINDS: [&str; 3] = ["user", "agent", GROUP];
-const ALL: &str = "everyone";
+pub(super) const ALL: &str = "everyone";
 /// What the id of a key may have, and a relationship would take for its own notation. The percent sign
 /// comes first.
 const ESCAPES: [(char, &str); 6] = [

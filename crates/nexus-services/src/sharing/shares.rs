@@ -1,7 +1,8 @@
 //! What the service stands on.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
+use nexus_api::Grant;
 use nexus_kernel::Result;
 use nexus_relations::{Files, Object};
 use nexus_service_api::{Clock, Context, KeyService, Places, PrincipalKind, Rights};
@@ -25,13 +26,21 @@ pub struct Shares {
     pub(super) clock: Arc<dyn Clock>,
     pub(super) by_key: KeyAuthorizer,
     pub(super) ways: Ways,
+    pub(crate) links: OnceLock<LinksTo>,
 }
+
+/// Finds the public links that show a path, as roles.
+pub(crate) type LinksTo = Box<dyn Fn(&str) -> Vec<Grant> + Send + Sync>;
 
 impl Shares {
     /// Answers `PermissionDenied` to who may not administer the zone.
     pub async fn administer(&self, who: &Context) -> Result<()> {
         who.principal.check_in_force(|| self.clock.now())?;
         administer(&self.by_key, who).await
+    }
+
+    pub(super) fn links_to(&self, path: &str) -> Vec<Grant> {
+        self.links.get().map_or_else(Vec::new, |links| links(path))
     }
 
     /// Asks about a caller's roles, as they are at one moment.

@@ -9,6 +9,9 @@ use super::names::escaped;
 /// What everybody has where nothing is restricted: there keys alone decide.
 pub(super) const UNRESTRICTED: Access = Access::Edit;
 
+/// Stands for the inodes of somebody else's run fork, to which no role gives access. No inode has this number.
+pub(super) const CLOSED: u64 = u64::MAX;
+
 pub(super) struct Standing<'a> {
     /// Of the caller, or of whoever delegated to it; none for an administrator, whom no role binds.
     roles: Option<relations::Rights<'a>>,
@@ -41,6 +44,9 @@ impl<'a> Standing<'a> {
 
     /// What they may do with the last of these inodes.
     pub(super) fn access(&self, inodes: &[u64]) -> Access {
+        if inodes.last() == Some(&CLOSED) {
+            return Access::None;
+        }
         let own = self.roles.map_or(Access::Own, |roles| {
             roles.access_given(inodes, UNRESTRICTED)
         });
@@ -66,6 +72,7 @@ impl<'a> Standing<'a> {
         let is_open = !denials.iter().any(|inode| directory.contains(inode));
         move |inode| {
             is_open
+                && inode != CLOSED
                 && !denials.contains(&inode)
                 && own.as_ref().is_none_or(|own| own(inode) >= Access::View)
         }

@@ -65,6 +65,7 @@ impl Shares {
                 }
                 if let Some((_, mut way)) = self.places.way_to(*granted).await?
                     && self.standing(who, |standing| standing.access(&way) >= Access::View)?
+                    && self.run_forks_on(&way).await?.is_none()
                 {
                     way.pop();
                     ways.extend(way);

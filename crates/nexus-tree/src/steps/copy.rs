@@ -45,6 +45,7 @@ pub(super) async fn copy(
             .with("from", source.path)
             .with("to", target.path));
     }
+    tx.warn_of_copy(&source, &target).await;
     let slot = match target.end {
         End::Blocked | End::Circle => return Err(target.obstacle()),
         End::Found(_) if options.replace == Replace::Refuse || directory => {
@@ -139,12 +140,17 @@ async fn add_children(
     loop {
         tx.caller.check_goes_on()?;
         let (children, last) = tx.children(dir.dentry.ino, after.as_deref(), PAGE).await?;
-        work.extend(children.into_iter().map(|Child { name, dentry }| Work {
-            dentry,
-            from: path::join(&dir.from, &name),
-            to: path::join(&dir.to, &name),
-            slot: Slot { parent: copy, name },
-        }));
+        for Child { name, dentry } in children {
+            // A copy of a run fork would be open to everybody who can read the new place.
+            if tx.tree().run_fork_at(dentry.ino).await?.is_none() {
+                work.push(Work {
+                    dentry,
+                    from: path::join(&dir.from, &name),
+                    to: path::join(&dir.to, &name),
+                    slot: Slot { parent: copy, name },
+                });
+            }
+        }
         check_entries(tx, copied + work.len())?;
         if last.is_none() {
             return Ok(());

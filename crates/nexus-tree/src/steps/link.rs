@@ -84,6 +84,7 @@ pub(super) async fn hard_link_of(
         return Err(is_a_directory(&source.path));
     }
     let Slot { parent, name } = free_slot(tx, place).await?;
+    tx.warn_of_new_name(&source, place).await;
     let now = tx.now.0;
     let record = tx.inode_mut(dentry.ino).await?;
     if record.links == 0 {

@@ -57,6 +57,7 @@ pub(super) async fn rename_place(
         End::Blocked | End::Circle => return Err(target.obstacle()),
     };
     check_not_within(&moved, target)?;
+    tx.warn_of_new_name(source, target).await;
     tx.name(moved.parent, &moved.name).await?;
     match taken {
         Some(other) if options.replace == Replace::Refuse => return Err(exists(&other.path)),
@@ -68,6 +69,7 @@ pub(super) async fn rename_place(
             tx.permit(Action::Delete, target).await?;
             tx.permit_below(Action::Delete, target).await?;
             check_not_within(&other, source)?;
+            tx.warn_of_new_name(target, source).await;
             exchange(tx, &moved, &other).await?;
         }
         Some(other) => {

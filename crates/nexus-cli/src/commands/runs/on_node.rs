@@ -35,16 +35,16 @@ async fn client(app: &mut App, fork: &Fork) -> Result<Client> {
     app.client().await
 }
 
-/// Beside the directory; in it, for a key that reaches no further.
+/// Beside the directory, or inside it for a caller who may not write to its parent. The name makes it private.
 pub(super) async fn fork(app: &mut App, origin: &RemotePath, run: &str) -> Result<Fork> {
     let (client, origin) = (app.client().await?, origin.to_string());
-    let mut path = format!("{origin}.run-{run}");
+    let [mut path, inside] = nexus_api::run_forks::paths(&origin, run);
     let mut made = client.fork(&origin, &path, ForkOptions::default()).await;
     if made
         .as_ref()
         .is_err_and(|error| error.kind() == Kind::PermissionDenied)
     {
-        path = format!("{origin}/.run-{run}");
+        path = inside;
         made = client.fork(&origin, &path, ForkOptions::default()).await;
     }
     Ok(Fork {

@@ -2,7 +2,8 @@
 
 use std::collections::HashSet;
 
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Kind, Result};
+use nexus_service_api::{Action, Context};
 
 use super::apply::{Addition, Placement};
 use super::change::Planner;
@@ -16,6 +17,7 @@ use super::{
     MergeOptions, MergeStrategy,
 };
 use crate::diff_tree::{DiffTreeOptions, TreeChange, TreeChangeKind};
+use crate::path;
 use crate::records::{DentryRecord, kind_code};
 use crate::session::Session;
 use crate::tx::Tx;
@@ -69,7 +71,33 @@ impl Plan {
             planner.tx.caller.check_goes_on()?;
             planner.modified(change).await?;
         }
-        Ok(planner.plan)
+        let Planner { tx, plan, .. } = planner;
+        if sides.is_partial {
+            let system = Session::new(&session.zone, Context::system());
+            if self::differences(&system, sides).await?.len() != differences.len() {
+                return Err(reaches_hidden(sides));
+            }
+            plan.check_visible(tx, sides).await?;
+        }
+        Ok(plan)
+    }
+
+    /// The report must name no hidden path. The steps of the merge check the right to write.
+    async fn check_visible(&self, tx: &Tx<'_>, sides: &Sides<'_>) -> Result<()> {
+        let mut paths: Vec<&String> = self.conflicts.iter().map(|one| &one.path).collect();
+        for change in &self.changes {
+            paths.push(&change.path);
+            paths.extend(&change.old_path);
+        }
+        for path in paths {
+            let place = tx.resolve(path, false).await?;
+            let permitted = tx.permit(Action::Read, &place).await;
+            permitted.map_err(|error| match error.kind() {
+                Kind::NotFound | Kind::PermissionDenied => reaches_hidden(sides),
+                _ => error,
+            })?;
+        }
+        Ok(())
     }
 
     pub(super) fn does(&mut self, path: String, act: Act) {
@@ -115,6 +143,32 @@ impl Plan {
     }
 }
 
+fn reaches_hidden(sides: &Sides<'_>) -> Error {
+    Error::denied(
+        "this merge would change files that are not shared with you; ask an administrator to merge the fork",
+    )
+    .with("fork", &sides.fork_path)
+}
+
+/// Run forks inside the fork are private, and are not merged with it.
+async fn without_run_forks(
+    session: &Session,
+    sides: &Sides<'_>,
+    mut changes: Vec<TreeChange>,
+) -> Result<Vec<TreeChange>> {
+    let mut runs = Vec::new();
+    for change in &changes {
+        if let Some(stat) = change.new.as_ref().or(change.old.as_ref())
+            && stat.ino.0 != sides.root()
+            && session.zone.run_fork_at(stat.ino.0).await?.is_some()
+        {
+            runs.push(change.path.clone());
+        }
+    }
+    changes.retain(|change| !runs.iter().any(|run| path::is_within(&change.path, run)));
+    Ok(changes)
+}
+
 /// What changed in the fork.
 async fn differences(session: &Session, sides: &Sides<'_>) -> Result<Vec<TreeChange>> {
     let fork = DentryRecord {
@@ -128,7 +182,7 @@ async fn differences(session: &Session, sides: &Sides<'_>) -> Result<Vec<TreeCha
         .diff_directory(place, fork, revisions, options)
         .await?;
     if diff.changes.len() <= MERGE_CHANGES_MAX {
-        return Ok(diff.changes);
+        return without_run_forks(session, sides, diff.changes).await;
     }
     Err(
         Error::limit("the fork has too many changes to merge in one commit")

@@ -21,6 +21,8 @@ use crate::view::View;
 pub(super) struct Target {
     pub path: String,
     pub ino: u64,
+    /// The inodes on its path.
+    chain: Vec<u64>,
     /// If it is a fork itself, of the same directory.
     sibling: Option<Arc<Part>>,
 }
@@ -34,6 +36,8 @@ pub(super) struct Sides<'a> {
     pub base: Revision,
     pub merged: Revision,
     pub target: Target,
+    /// Of a run fork: the caller lacks a role somewhere in the fork or the target, so each change is checked.
+    pub is_partial: bool,
     view: View<'a>,
     /// The row that tells how far it was merged, and that it is still as it was read.
     record: Bytes,
@@ -44,9 +48,17 @@ impl<'a> Sides<'a> {
     pub(super) async fn find(tx: &mut Tx<'a>, fork: &str, into: Option<&str>) -> Result<Self> {
         let place = tx.resolve(fork, true).await?;
         tx.permit(Action::Read, &place).await?;
-        tx.permit_below(Action::Read, &place).await?;
+        let reads_all = tx.permit_below(Action::Read, &place).await;
         let part = root_of(tx, &place).await?;
         let target = find_target(tx, &part, into).await?;
+        let writes_all = tx
+            .caller
+            .permit_below(Action::Write, &target.path, &target.chain);
+        let may_be_partial = part.record.is_run_fork() && tx.tree().authorizer.guards_run_forks();
+        let is_partial = match reads_all.and(writes_all.await) {
+            Err(error) if may_be_partial && error.kind() == Kind::PermissionDenied => true,
+            permitted => permitted.map(|()| false)?,
+        };
         let record = keys::merged(part.fork(), target.ino);
         let view = tx.view();
         let row = view.get(&record).await?;
@@ -64,6 +76,7 @@ impl<'a> Sides<'a> {
             base,
             merged: tx.tree().revision().await?,
             target,
+            is_partial,
             view,
             record,
             guard,
@@ -176,7 +189,6 @@ async fn find_target(tx: &mut Tx<'_>, part: &Part, into: Option<&str>) -> Result
     if place.kind() != Some(FileKind::Directory) {
         return Err(not_a_directory(&place.path));
     }
-    tx.permit_below(Action::Write, &place).await?;
     let unrelated = || {
         Error::invalid(
             "the two have nothing in common; merge a fork into the directory that it is of, or into another fork of that",
@@ -193,6 +205,7 @@ async fn find_target(tx: &mut Tx<'_>, part: &Part, into: Option<&str>) -> Result
         Some(related.ok_or_else(unrelated)?)
     };
     Ok(Target {
+        chain: place.chain.to_vec(),
         path: place.path.into_owned(),
         ino,
         sibling,

@@ -1,0 +1,44 @@
+//! Warnings of the steps that can make files readable by more people.
+
+use nexus_service_api::Target;
+
+use crate::resolve::{End, ResolvedPath};
+use crate::tx::Tx;
+use crate::types::FileKind;
+
+impl Tx<'_> {
+    /// For a copy or a fork, which has the roles of its new place.
+    pub async fn warn_of_copy(&mut self, from: &ResolvedPath<'_>, to: &ResolvedPath<'_>) {
+        self.warn(from, &to.path, &to.chain).await;
+    }
+
+    /// For a move or a hard link: the inode keeps the roles that were given on it.
+    pub(super) async fn warn_of_new_name(
+        &mut self,
+        from: &ResolvedPath<'_>,
+        to: &ResolvedPath<'_>,
+    ) {
+        // A mount asks by inode, and cannot show a warning.
+        if to.asked.is_some() {
+            return;
+        }
+        let mut inodes = to.chain.clone();
+        if matches!(to.end, End::Found(_)) {
+            inodes.pop();
+        }
+        inodes.extend(from.chain.last().copied());
+        self.warn(from, &to.path, &inodes).await;
+    }
+
+    async fn warn(&mut self, from: &ResolvedPath<'_>, path: &str, inodes: &[u64]) {
+        let is_directory = from.kind() == Some(FileKind::Directory);
+        let from = Target {
+            path: &from.path,
+            inodes: &from.chain,
+        };
+        let authorizer = &self.caller.tree.authorizer;
+        let warnings = authorizer.warn_of_new_readers(from, Target { path, inodes }, is_directory);
+        let warnings = warnings.await;
+        self.warnings.extend(warnings);
+    }
+}
