@@ -4,7 +4,10 @@ use nexus_tests::{Cli, Home, Node};
 
 mod leaks;
 mod links;
+mod new_readers;
+mod overriding;
 mod reports;
+mod run_forks;
 
 pub(crate) fn key(node: &Node<'_>, name: &str) -> String {
     node.cli()

@@ -4,8 +4,10 @@ use std::path::Path;
 use std::process::Command;
 
 use nexus_tests::{Home, python_with_client, run};
+use serde_json::json;
 
 use crate::automation::{enable, until};
+use crate::sharing::key;
 
 /// Over TLS, so that the node's own mounts of itself go by its certificate.
 #[test]
@@ -82,6 +84,35 @@ steps:
     until(&cli, "ls -a /p", |said| {
         said.contains("in") && !said.contains(".run-")
     });
+}
+
+#[test]
+fn the_forks_of_sandboxes_and_workflows_are_hidden_from_colleagues() {
+    let home = Home::new();
+    let node = home.start_with(&[("NEXUS_SANDBOXES_FOR", "writers")]);
+    let [hana, eve] = ["hana", "eve"].map(|name| key(&node, name));
+    let (as_hana, cli, eve) = (
+        node.http().with_key(&hana),
+        node.cli_with(&hana),
+        node.cli_with(&eve),
+    );
+    cli.ok(["write", "-p", "/p/hr/pay", "high"]);
+    cli.ok(["restrict", "/p/hr"]);
+    node.cli().ok(["workflow", "commands", "/p"]);
+    enable(
+        &cli,
+        "/p/.nexus/workflows/w.yaml",
+        "on: {manual: true}\nsteps: [{run: 'cp hr/pay hr/again'}]",
+    );
+    cli.ok(["workflow", "run", "w"]);
+    assert_eq!(cli.ok(["cat", "/p/hr/again"]), "high");
+    let new = json!({"name": "s", "provider": "local", "template_id": "/p"});
+    let made = as_hana.rpc("sandbox_create", &new).to_string();
+    assert!(made.contains("/p.run-sb-"), "{made}");
+    assert!(cli.ok(["log"]).contains("/p/.run-sb-"));
+    for said in [eve.ok(["log"]), eve.ok(["ls", "-R", "/"])] {
+        assert!(!said.contains(".run-"), "{said}");
+    }
 }
 
 /// The shell empties the file, and does not tell that what it then wrote was refused.

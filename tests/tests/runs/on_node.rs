@@ -30,3 +30,25 @@ fn a_run_works_in_a_fork_with_the_rights_of_its_key() {
         node.key()
     ));
 }
+
+#[test]
+fn a_run_on_a_restricted_directory_shows_it_to_nobody_else() {
+    let home = Home::new();
+    let node = home.start();
+    Desk::with("true").sh(&format!(
+        r#"export NEXUS_URL={} NEXUS_API_KEY={}
+        hana=$(nexus keys create hana --rights read-write 2>/dev/null); eve=$(nexus keys create eve --rights read-write 2>/dev/null)
+        nexus write -p /hr/pay high; nexus write -p /hr/board/minutes merger
+        nexus restrict /hr; nexus restrict /hr/board; nexus share /hr --with hana --as owner
+        for name in beside inside; do
+            nexus --key $hana run --on nx:/hr --name $name -- sh -ec "test ! -e board; cp pay $name"
+            same "$(nexus --key $eve ls -R /)" ""
+            nexus --key $hana run keep $name
+            nexus --key $hana run drop $name
+            same "$(nexus cat /hr/$name) $(nexus --key $eve log)" "high "
+            nexus restrict /
+        done"#,
+        node.url(),
+        node.key()
+    ));
+}

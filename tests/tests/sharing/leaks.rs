@@ -21,6 +21,7 @@ use nexus_services::sharing::{Shares, SharingAuthorizer};
 use nexus_testkit::metastore::{Faults, FaultyMetastore};
 use nexus_tests::Random;
 
+mod run_forks;
 mod ways;
 
 struct World {

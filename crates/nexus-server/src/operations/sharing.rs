@@ -32,12 +32,7 @@ pub(super) fn serve(table: &mut Table) {
             shares(&call)?.restrict(&call.context, ask).await?,
         ))
     });
-    table.serve(|call, ask| async move {
-        Ok(with_links(
-            &call,
-            shares(&call)?.who(&call.context, ask).await?,
-        ))
-    });
+    table.serve(|call, ask| async move { shares(&call)?.who(&call.context, ask).await });
     table.serve(|call, ask| async move { shares(&call)?.why(&call.context, ask).await });
     table.serve(|call, ask| async move { shares(&call)?.change_group(&call.context, ask).await });
     table.serve(|call, _: ListGroups| async move { shares(&call)?.groups(&call.context).await });

@@ -110,18 +110,10 @@ impl Shares {
     /// As a read.
     pub async fn who(&self, who: &Context, ask: GetSharing) -> Result<Sharing> {
         let place = self.places.find(who, Action::Read, &ask.path).await?;
-        let mut sharing = self.sharing(&place)?;
-        sharing.hard_links = self.hard_links(who, &place).await?;
-        if let Some((fork, maker, _)) = self.run_fork_of(&place).await? {
-            sharing.restricted_at = Some(fork.clone());
-            sharing.grants = vec![Grant {
-                path: fork,
-                subject: maker,
-                role: Role::Editor,
-                until: None,
-            }];
-        }
-        Ok(sharing)
+        Ok(Sharing {
+            hard_links: self.hard_links(who, &place).await?,
+            ..self.users_of(&place.path, &place.inodes).await?
+        })
     }
 
     /// Why somebody has a role, or why not.
@@ -133,14 +125,15 @@ impl Shares {
         let place = self.places.find(who, Action::Stat, &ask.path).await?;
         let known = self.known().await?;
         let asked = known.one(&ask.subject);
-        let fork = self.run_fork_of(&place).await?;
+        let fork = self.run_fork_of(&place.path, &place.inodes).await?;
         if fork.is_none() && !asked.as_ref().is_ok_and(|asked| *asked == caller(who)) {
             self.owned(who, &ask.path).await?;
         }
         let asked = asked?.object;
         let mut verdict = match fork {
             None => self.verdict(&place, &asked, ask.role)?,
-            Some((fork, maker, original)) => {
+            Some((fork, maker, inodes)) => {
+                let original = Place { inodes, ..place };
                 let is_for_them = shown(&asked) == maker && ask.role != Role::Owner;
                 Verdict {
                     allowed: is_for_them && self.verdict(&original, &asked, ask.role)?.allowed,

@@ -22,7 +22,7 @@ impl Shares {
         names.retain(|(path, _)| *path != place.path);
         let mut links = Vec::new();
         for (path, inodes) in names.into_iter().take(LISTED_MAX) {
-            let sharing = self.sharing_with_links(&path, &inodes)?;
+            let sharing = self.users_of(&path, &inodes).await?;
             let mut link = HardLinkAccess {
                 path: None,
                 restricted: sharing.restricted_at.is_some(),

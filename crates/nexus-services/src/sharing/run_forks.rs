@@ -4,6 +4,7 @@
 //! in it has today's roles of its original. Both follow from the fork's own record, so they hold from its first
 //! commit, in history, and for the forks of earlier releases.
 
+use nexus_api::{Grant, Role, Sharing};
 use nexus_kernel::{Error, Result};
 use nexus_relations::Access;
 use nexus_service_api::{Action, Context, Place, Rights, RunForkPath, Target};
@@ -78,26 +79,33 @@ impl Shares {
         Ok(Some(fork))
     }
 
-    /// The path of the run fork that a place is in, its maker, and the place with the inodes of the originals.
+    /// The path of the run fork that a path is in, its maker, and the inodes of the originals.
     pub(super) async fn run_fork_of(
         &self,
-        place: &Place,
-    ) -> Result<Option<(String, String, Place)>> {
-        let Some(RunForkPath {
-            originals,
-            mut forks,
-        }) = self.run_forks_on(&place.inodes).await?
-        else {
-            return Ok(None);
-        };
-        Ok(forks.pop().map(|(top, maker)| {
-            let names: Vec<_> = place.path.split('/').take(top + 1).collect();
-            let original = Place {
-                inodes: originals,
-                ..place.clone()
-            };
-            (names.join("/"), self.behind(&maker), original)
+        path: &str,
+        inodes: &[u64],
+    ) -> Result<Option<(String, String, Vec<u64>)>> {
+        let found = self.run_forks_on(inodes).await?;
+        Ok(found.and_then(|mut found| {
+            let (top, maker) = found.forks.pop()?;
+            let names: Vec<_> = path.split('/').take(top + 1).collect();
+            Some((names.join("/"), self.behind(&maker), found.originals))
         }))
+    }
+
+    /// Who may use a path: by roles and public links or, in a run fork, as its maker.
+    pub(super) async fn users_of(&self, path: &str, inodes: &[u64]) -> Result<Sharing> {
+        let mut sharing = self.sharing_with_links(path, inodes)?;
+        if let Some((fork, maker, _)) = self.run_fork_of(path, inodes).await? {
+            sharing.restricted_at = Some(fork.clone());
+            sharing.grants = vec![Grant {
+                path: fork,
+                subject: maker,
+                role: Role::Editor,
+                until: None,
+            }];
+        }
+        Ok(sharing)
     }
 
     /// Roles that were given in a run fork would have no effect, so giving them is refused.

@@ -1,0 +1,114 @@
+//! What makes restricted files readable by more people says so.
+
+use nexus_tests::{Cli, Home};
+use serde_json::json;
+
+use super::{key, ok};
+
+#[track_caller]
+fn warnings(cli: &Cli, line: &str) -> String {
+    let output = cli.run(line.split(' '));
+    assert!(output.status.success(), "{line}: {output:?}");
+    String::from_utf8_lossy(&output.stderr).into_owned()
+}
+
+#[test]
+fn copies_forks_moves_and_links_warn_of_new_readers() {
+    let home = Home::new();
+    let node = home.start();
+    let (admin, _) = (node.cli(), key(&node, "bob"));
+    for line in [
+        "write -p /firm/hr/pay high",
+        "write /firm/menu soup",
+        "mkdir /vault /team",
+        "restrict /firm/hr",
+        "restrict /vault",
+        "restrict /team",
+        "share /team --with bob",
+    ] {
+        ok(&admin, line);
+    }
+    for (line, path, readers) in [
+        ("cp -r nx:/firm/hr nx:/a", "/a", "everyone with a key"),
+        ("cp -r nx:/firm nx:/b", "/b/hr", "everyone with a key"),
+        ("cp nx:/firm/hr/pay nx:/team/c", "/team/c", "user:bob"),
+        ("fork /firm /d", "/d/hr", "everyone with a key"),
+        ("fork /firm/hr /team/e", "/team/e", "user:bob"),
+        ("ln /firm/hr/pay /f", "/f", "everyone with a key"),
+        ("mv /team/c /g", "/g", "everyone with a key"),
+    ] {
+        let expected =
+            format!("warning: {path} can now be read by {readers}; `nexus undo` takes this back\n");
+        assert_eq!(warnings(&admin, line), expected, "{line}");
+    }
+    for line in [
+        "cp nx:/firm/menu nx:/menu",
+        "cp nx:/firm/hr/pay nx:/firm/hr/old",
+        "cp -r nx:/firm nx:/vault/firm",
+        "fork /firm/hr /vault/hr",
+        "mv /firm/hr /hr",
+        "mv /hr /firm/hr",
+        "links create /menu",
+    ] {
+        assert_eq!(warnings(&admin, line), "", "{line}");
+    }
+
+    let http = node.http();
+    let forked = http.post("/api/v2/forks", &json!({"from": "/firm/hr", "to": "/h"}));
+    let copied = http.rpc(
+        "copy",
+        &json!({"src_path": "/firm/hr/pay", "dst_path": "/i"}),
+    );
+    for answer in [forked.ok().json(), copied] {
+        assert!(answer.to_string().contains(r#""warnings":["/"#), "{answer}");
+    }
+    for (path, shown) in [("/firm", "/firm/hr"), ("/firm/hr/pay", "/firm/hr/pay")] {
+        let said = warnings(&admin, &format!("links create {path}"));
+        assert!(
+            said.starts_with(&format!("warning: {shown} is restricted")),
+            "{said}"
+        );
+    }
+}
+
+#[test]
+fn who_shows_access_through_hard_links_and_names_no_hidden_path() {
+    let home = Home::new();
+    let node = home.start();
+    let [hana, bob, eve] = ["hana", "bob", "eve"].map(|name| node.cli_with(&key(&node, name)));
+    for line in [
+        "write -p /hr/pay high",
+        "restrict /hr",
+        "share /hr --with eve --as editor",
+        "share /hr --with bob",
+    ] {
+        ok(&hana, line);
+    }
+    for line in [
+        "mkdir /den",
+        "restrict /den",
+        "ln /hr/pay /den/kept",
+        "ln /hr/pay /open",
+    ] {
+        ok(&eve, line);
+    }
+    ok(&hana, "unshare /hr --with eve");
+    let hidden = "it has a hard link at a path that is hidden from you, which is restricted";
+    let (owner, viewer) = (ok(&hana, "who /hr/pay"), ok(&bob, "who /hr/pay"));
+    assert!(
+        owner.contains(&format!("{hidden}\n  owner   user:eve")),
+        "{owner}"
+    );
+    assert!(
+        viewer.contains(hidden) && !viewer.contains("user:eve"),
+        "{viewer}"
+    );
+    for said in [owner, viewer] {
+        assert!(
+            said.contains("hard link at /open, which is open to every key"),
+            "{said}"
+        );
+        assert!(!said.contains("/den"), "{said}");
+    }
+    assert!(ok(&node.cli(), "who /hr/pay").contains("hard link at /den/kept"));
+}
