@@ -22,7 +22,7 @@ fn a_snapshot_or_workspace_is_ended_by_its_maker_an_owner_or_an_administrator() 
     ] {
         refused(&eve, line, REFUSAL);
     }
-    let expiry = serde_json::json!({"expires": "2999-01-01T00:00:00Z"});
+    let expiry = serde_json::json!({"expires": "2200-01-01T00:00:00Z"});
     let as_eve = node.http().with_key(&key(&node, "eve"));
     let answer = as_eve
         .request("PATCH", "/api/v2/snapshots/audit")
