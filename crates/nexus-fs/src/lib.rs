@@ -82,6 +82,7 @@ mod manifests;
 mod meta;
 mod mounted;
 mod once;
+mod overriding;
 mod parts;
 mod path_locks;
 mod pattern;
