@@ -35,6 +35,7 @@ mod released;
 mod runs;
 mod sharing;
 mod streaming;
+mod terminal;
 mod tls;
 mod tour;
 mod transfer;

@@ -3,6 +3,7 @@
 use nexus_client::{FileKind, Stat, Timestamp};
 
 use crate::style::Style;
+use crate::terminal::is_unsafe;
 
 /// `12 B`, `3.4 KiB`, `120 MiB`: three digits at most.
 pub(crate) fn size(bytes: u64) -> String {
@@ -73,7 +74,7 @@ pub(crate) fn long(stat: &Stat, style: Style) -> String {
     )
 }
 
-/// Text from a file on a terminal: control characters made visible.
+/// Text from users that has to stay on one line: control characters made visible, line ends too.
 pub(crate) fn printable(text: &str) -> String {
     let harmless = |c: char| !c.is_control() || c == '\t';
     if text.chars().all(harmless) {
@@ -105,12 +106,12 @@ pub(crate) fn shell_word(text: &str) -> String {
     if !text.is_empty() && text.chars().all(is_plain) {
         return text.to_owned();
     }
-    if !text.contains(char::is_control) {
+    if !text.contains(is_unsafe) {
         return format!("'{}'", text.replace('\'', "'\\''"));
     }
     let escaped = text.chars().map(|c| match c {
         '\'' | '\\' => format!("\\{c}"),
-        c if c.is_control() => format!("\\u{:04x}", u32::from(c)),
+        c if is_unsafe(c) => format!("\\u{:04x}", u32::from(c)),
         c => c.to_string(),
     });
     format!("$'{}'", escaped.collect::<String>())

@@ -29,6 +29,7 @@ mod report;
 mod run;
 mod shared_args;
 mod style;
+mod terminal;
 mod times;
 mod transfer;
 mod user_files;

@@ -7,13 +7,15 @@ use serde_json::Value;
 
 use crate::io::io_error;
 use crate::style::Style;
+use crate::terminal::{self, Pieces};
 
-/// Where results go, and in which form.
+/// Where results go, and in which form. A terminal gets everything escaped; a pipe or a file gets it unchanged.
 pub struct Output {
     sink: BufWriter<Box<dyn Write + Send>>,
     json: bool,
     live: bool,
     style: Style,
+    pieces: Pieces,
 }
 
 impl Output {
@@ -29,7 +31,9 @@ impl Output {
             style: Style {
                 color: color && !json,
                 local: live && !json,
+                deferred: true,
             },
+            pieces: Pieces::default(),
         }
     }
 
@@ -77,18 +81,46 @@ impl Output {
 
     /// Writes a line of text.
     pub(crate) fn line(&mut self, text: &str) -> Result<()> {
-        self.bytes(text.as_bytes())?;
-        self.bytes(b"\n")?;
+        let mut text = match (self.live, self.json) {
+            (true, true) => terminal::escaped_json(text),
+            (true, false) => self.pieces.finish() + &terminal::escaped(text),
+            (false, _) => text.to_owned(),
+        };
+        if self.style.color {
+            text = terminal::colored(&text);
+        }
+        self.write(text.as_bytes())?;
+        self.write(b"\n")?;
         if self.live { self.flush() } else { Ok(()) }
     }
 
-    /// Writes bytes as they are.
+    /// Writes a piece of content.
     pub(crate) fn bytes(&mut self, bytes: &[u8]) -> Result<()> {
+        if !self.live {
+            return self.write(bytes);
+        }
+        let shown = self.pieces.push(bytes);
+        self.write(shown.as_bytes())
+    }
+
+    /// Refuses to write an archive to a terminal, where it would be escaped and so be damaged.
+    pub(crate) fn check_takes_archive(&self) -> Result<()> {
+        match self.live {
+            true => Err(nexus_client::Error::invalid(
+                "an archive cannot be written to a terminal; name a file, or redirect the output",
+            )),
+            false => Ok(()),
+        }
+    }
+
+    fn write(&mut self, bytes: &[u8]) -> Result<()> {
         self.sink.write_all(bytes).map_err(|error| failed(&error))
     }
 
     /// Makes everything written so far visible.
     pub(crate) fn flush(&mut self) -> Result<()> {
+        let rest = self.pieces.finish();
+        self.write(rest.as_bytes())?;
         self.sink.flush().map_err(|error| failed(&error))
     }
 }

@@ -1,6 +1,6 @@
 //! Errors, warnings and successes as people and programs read them.
 
-use std::io::{IsTerminal, Write, stderr};
+use std::io::{IsTerminal, stderr};
 use std::sync::OnceLock;
 
 use nexus_client::{Changed, Error, Kind, Outcome, Result};
@@ -8,6 +8,7 @@ use serde_json::{Map, Value};
 
 use crate::app::App;
 use crate::exit::Exit;
+use crate::terminal::{self, say};
 use crate::{format, json, known_nodes};
 
 /// How much is said beside results, warnings and errors.
@@ -31,19 +32,16 @@ pub(crate) fn voice() -> Voice {
 
 /// Writes the error to standard error, and gives the status to end with.
 pub(crate) fn report(error: &Error, as_json: bool) -> Exit {
-    let text = if as_json {
-        error_json(error).to_string()
-    } else {
-        text(error)
-    };
-    // Nobody is left to tell if this fails.
-    let _ = writeln!(stderr(), "{text}");
+    say(&match as_json {
+        true => terminal::escaped_json(&error_json(error).to_string()),
+        false => text(error),
+    });
     error.kind().into()
 }
 
 /// Writes a warning to standard error.
 pub(crate) fn warn(text: &str) {
-    let _ = writeln!(stderr(), "warning: {}", format::printable(text));
+    aside(&format!("warning: {text}"));
 }
 
 /// Writes to standard error what is good to know.
@@ -55,7 +53,7 @@ pub(crate) fn note(text: &str) {
 
 /// Writes a line of a text to standard error.
 pub(crate) fn aside(line: &str) {
-    let _ = writeln!(stderr(), "{}", format::printable(line));
+    say(&format::printable(line));
 }
 
 /// Whether people watch standard error.

@@ -6,7 +6,7 @@ use jiff::tz::TimeZone;
 use nexus_client::Timestamp;
 
 use crate::format::{printable, rfc3339};
-use crate::times;
+use crate::{terminal, times};
 
 /// Whether text is to be coloured there: on a terminal, unless `NO_COLOR` is set to something (see
 /// <https://no-color.org>).
@@ -23,6 +23,8 @@ pub(crate) struct Style {
     pub(crate) color: bool,
     /// Whether times are those of this machine's zone.
     pub(crate) local: bool,
+    /// Whether colours become escape sequences only in [`terminal::colored`], after the text has been escaped.
+    pub(crate) deferred: bool,
 }
 
 /// What the eye should find.
@@ -61,7 +63,11 @@ impl Style {
             Paint::Removed => "31",
             Paint::Strong => "1",
         };
-        format!("\x1b[{code}m{text}\x1b[0m")
+        let escape = match self.deferred {
+            true => terminal::OWN_ESCAPE.as_str(),
+            false => "\x1b",
+        };
+        format!("{escape}[{code}m{text}{escape}[0m")
     }
 
     /// A time to the second, with its offset: what `--at` takes.

@@ -28,7 +28,7 @@ pub(crate) fn read(
     let mut read = |words: &[OsString]| {
         command
             .try_get_matches_from_mut(words)
-            .unwrap_or_else(|error| error.exit())
+            .unwrap_or_else(|error| crate::terminal::exit_with_usage(&error, words))
     };
     let mut matches = read(&words);
     let mut zone = matches

@@ -50,6 +50,7 @@ impl Export {
             watch: is_watched() && !app.out.is_json(),
         };
         if is_standard(&self.file) {
+            app.out.check_takes_archive()?;
             transfer::export(client, options, BufWriter::new(stdout())).await?;
             return Ok(());
         }

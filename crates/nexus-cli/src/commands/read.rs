@@ -27,6 +27,7 @@ Examples:
   nexus cat /report.pdf --as text       What a document says
   nexus cat /data.bin --range 0..512    The first 512 bytes
 
+On a terminal, control characters are shown escaped; a pipe or a file gets the exact bytes.
 With --json a file comes as lines of {\"path\", \"data\"}, data in pieces: text, or base64.")]
 pub struct Cat {
     /// Files, one after the other; - is standard input

@@ -83,8 +83,10 @@ impl Served {
                 view.run.shown(&subtree),
             );
             let question = format!(
-                "{} wants to {verb} {what}. Allow reading and changing {all}?",
-                who.escape_debug()
+                "{} wants to {verb} {}. Allow reading and changing {}?",
+                who.escape_debug(),
+                what.escape_debug(),
+                all.escape_debug()
             );
             // The answer to the question before may have settled this one.
             Ok(Some(question).filter(|_| view.verdict(&path).access == Access::Ask))

@@ -1,6 +1,6 @@
 //! Runs and their changes as people read them.
 
-use std::io::{Write, stderr};
+use std::io::stderr;
 use std::time::Duration;
 
 use nexus_client::{Result, Timestamp};
@@ -10,7 +10,7 @@ use crate::app::App;
 use crate::exit::Exit;
 use crate::format::{count, printable, size};
 use crate::style::{Paint, Style, has_colors};
-use crate::{json, report};
+use crate::{json, report, terminal};
 
 /// The column of paths is no wider than this.
 const PATH_WIDTH_MAX: usize = 40;
@@ -45,8 +45,7 @@ pub(super) fn ended(
         color: has_colors(&stderr()),
         ..app.out.style()
     };
-    // Nobody is left to tell if this fails.
-    let _ = writeln!(stderr(), "{}", whole(summary, took, advice, style));
+    terminal::say(&whole(summary, took, advice, style));
     warn_if_torn(summary.may_be_torn);
     Ok(())
 }

@@ -76,6 +76,7 @@ impl Export {
                 "an export to standard output cannot be resumed; name a file, or leave out --resume",
             ));
         }
+        app.out.check_takes_archive()?;
         let mut archive = app.client().await?.export_zone(self.options()).await?;
         while let Some(piece) = archive.try_next().await? {
             app.out.bytes(&piece)?;
