@@ -10,6 +10,7 @@ use crate::sharing::{key, ok, refused};
 
 mod memories;
 mod models;
+mod personal;
 mod skills;
 
 /// What a command prints with `--json`, whether it found something or not.

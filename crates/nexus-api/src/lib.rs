@@ -27,6 +27,7 @@ mod memories;
 mod metadata;
 mod operation;
 mod people;
+pub mod personal;
 mod records;
 mod relations;
 mod retention;

@@ -84,6 +84,7 @@ mod once;
 mod parts;
 mod path_locks;
 mod pattern;
+mod privacy;
 mod projection;
 mod purge;
 mod read;

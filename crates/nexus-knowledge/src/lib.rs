@@ -21,6 +21,7 @@ mod meanings;
 mod memories;
 mod note;
 mod parser;
+mod personal;
 pub mod playbooks;
 mod reflection;
 mod room;

@@ -4,7 +4,7 @@
 
 use nexus_api::{
     Memory, MemoryDirectories, MemoryDirectory, MemoryScope, MemorySource, RegisterMemories,
-    UpdateMemory,
+    UpdateMemory, personal,
 };
 use nexus_fs::{At, MkdirOptions, Session, Stat};
 use nexus_kernel::{Error, Result, Timestamp};
@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 
 use crate::files::{self, at_home, below, if_there};
 use crate::note::{self, Facts, Note};
+use crate::personal::agent_name;
 use crate::search::rounded;
 use crate::{Asker, Knowledge, check_share};
 
@@ -82,6 +83,8 @@ fn scope_at(within: &str) -> (MemoryScope, &str) {
 struct Own {
     /// A user who asks for the scope of an agent has one too.
     agent: String,
+    /// Earlier versions gave each delegation a directory of its own.
+    of_delegation: Option<String>,
     user: Option<String>,
     is_agent: bool,
 }
@@ -89,19 +92,11 @@ struct Own {
 impl Own {
     fn of(asker: &Asker) -> Self {
         let who = &asker.files.context().principal;
-        let name = |id: &str| {
-            id.replace('%', "%25")
-                .replace('/', "%2F")
-                .replace("..", "%2E%2E")
-        };
         let is_agent = who.kind == PrincipalKind::Agent;
         Self {
-            agent: name(&if is_agent {
-                who.id.clone()
-            } else {
-                who.actor()
-            }),
-            user: asker.user.as_deref().map(name),
+            agent: agent_name(&asker.files),
+            of_delegation: is_agent.then(|| personal::name(&who.id)),
+            user: asker.user.as_deref().map(personal::name),
             is_agent,
         }
     }
@@ -110,7 +105,7 @@ impl Own {
     fn covers(&self, asked: MemoryScope, within: &str) -> bool {
         let (scope, id) = scope_at(within);
         let is_own = match scope {
-            MemoryScope::Agent => id == self.agent,
+            MemoryScope::Agent => id == self.agent || Some(id) == self.of_delegation.as_deref(),
             MemoryScope::User => Some(id) == self.user.as_deref(),
             _ => true,
         };

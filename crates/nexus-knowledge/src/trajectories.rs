@@ -1,14 +1,18 @@
-//! Trajectories: `trajectories/ID.jsonl`, an event on each line.
+//! Trajectories: `ID.jsonl` in a personal directory below `trajectories`, with an event on each line.
+//!
+//! Earlier versions wrote them directly into `trajectories`, where they are still found.
 
+use nexus_api::personal::{AGENTS, USERS};
 use nexus_api::{
     AddToTrajectory, ListTrajectories, StartTrajectory, Trajectories, Trajectory, TrajectoryEvent,
     TrajectoryEventKind as Happened,
 };
-use nexus_fs::Session;
 use nexus_fs::time::format_rfc3339;
+use nexus_fs::{At, FileKind, Session};
 use nexus_kernel::{Error, Kind, Result, Timestamp};
 
 use crate::files::{self, at_home, check_name, if_there};
+use crate::personal::{check_no_link, own_directory};
 use crate::search::LIMIT_MAX;
 use crate::{Knowledge, bounded, check_share};
 
@@ -19,9 +23,41 @@ const EVENT_BYTES_MAX: usize = 256 << 10;
 /// A listing looks at so many of the newest.
 const LOOKED_AT_MAX: usize = 10_000;
 
-fn path_of(files: &Session, id: &str) -> Result<String> {
+fn own(files: &Session) -> String {
+    at_home(files, &format!("{DIRECTORY}/{}", own_directory(files)))
+}
+
+/// Every directory of trajectories that the caller sees.
+async fn directories(files: &Session) -> Result<Vec<String>> {
+    let root = at_home(files, DIRECTORY);
+    let mut all = Vec::new();
+    for group in [USERS, AGENTS] {
+        let entries = files::entries(files, &files::join(&root, group)).await?;
+        let entries = entries.into_iter();
+        all.extend(entries.filter_map(|it| (it.kind == FileKind::Directory).then_some(it.path)));
+    }
+    all.push(root);
+    Ok(all)
+}
+
+/// The caller's own comes first, so that nobody can put another trajectory in its place.
+async fn path_of(files: &Session, id: &str) -> Result<String> {
     check_name("id", id)?;
-    Ok(at_home(files, &format!("{DIRECTORY}/{id}{EXTENSION}")))
+    let path_in = |directory: &str| format!("{directory}/{id}{EXTENSION}");
+    let own = path_in(&own(files));
+    if if_there(files.stat(&own, At::Latest).await)?.is_none() {
+        for directory in directories(files).await? {
+            let path = path_in(&directory);
+            if if_there(files.stat(&path, At::Latest).await)?.is_some() {
+                return Ok(path);
+            }
+        }
+    }
+    Ok(own)
+}
+
+async fn read(files: &Session, id: &str, path: &str) -> Result<Trajectory> {
+    parse(id, path, &files::read(files, path).await?.0)
 }
 
 fn line(files: &Session, event: TrajectoryEvent) -> Result<String> {
@@ -103,7 +139,9 @@ impl Knowledge {
             text: Some(ask.task),
             ..TrajectoryEvent::default()
         };
-        let (path, text) = (path_of(files, &id)?, line(files, start)?);
+        let directory = own(files);
+        check_no_link(files, &directory).await?;
+        let (path, text) = (format!("{directory}/{id}{EXTENSION}"), line(files, start)?);
         files
             .write(&path, text.clone().into(), files::over(None))
             .await?;
@@ -120,7 +158,7 @@ impl Knowledge {
         files: &Session,
         ask: AddToTrajectory,
     ) -> Result<Trajectory> {
-        let (path, kind) = (path_of(files, &ask.id)?, ask.event.kind);
+        let (path, kind) = (path_of(files, &ask.id).await?, ask.event.kind);
         let line = line(files, ask.event)?;
         let add = |text: Option<&str>| {
             let text = text.ok_or_else(|| Error::not_found("there is no such trajectory"))?;
@@ -147,8 +185,7 @@ impl Knowledge {
     ///
     /// As a read; `InvalidArgument` for a line that is no event.
     pub async fn trajectory(&self, files: &Session, id: &str) -> Result<Trajectory> {
-        let path = path_of(files, id)?;
-        parse(id, &path, &files::read(files, &path).await?.0)
+        read(files, id, &path_of(files, id).await?).await
     }
 
     /// See [`ListTrajectories`].
@@ -162,14 +199,19 @@ impl Knowledge {
         ask: ListTrajectories,
     ) -> Result<Trajectories> {
         let (limit, mut trajectories) = (bounded("limit", ask.limit, 50, LIMIT_MAX)?, Vec::new());
-        let entries = files::entries(files, &at_home(files, DIRECTORY)).await?;
-        for id in entries
-            .iter()
-            .rev()
-            .filter_map(|entry| entry.name().strip_suffix(EXTENSION))
-            .take(LOOKED_AT_MAX)
-        {
-            let found = match self.trajectory(files, id).await {
+        // An id begins with its time.
+        let mut newest = Vec::new();
+        for directory in directories(files).await? {
+            for entry in files::entries(files, &directory).await? {
+                let id = entry.name().strip_suffix(EXTENSION).map(str::to_owned);
+                let id = id.filter(|id| check_name("id", id).is_ok());
+                newest.extend(id.map(|id| (id, entry.path)));
+            }
+            newest.sort_by(|one, other| other.cmp(one));
+            newest.truncate(LOOKED_AT_MAX);
+        }
+        for (id, path) in &newest {
+            let found = match read(files, id, path).await {
                 // Asking for that one says why.
                 Err(error)
                     if matches!(error.kind(), Kind::InvalidArgument | Kind::LimitExceeded) =>

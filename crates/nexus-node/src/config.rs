@@ -67,6 +67,8 @@ pub struct Config {
     pub record_reader: Option<StoreUri>,
     /// What automation may reach.
     pub(crate) automation: automation::AutomationConfig,
+    /// Whether new personal directories are private.
+    pub(crate) private_directories: bool,
     /// How search works.
     pub(crate) search: SearchConfig,
     /// What may be forgotten.
@@ -277,6 +279,7 @@ impl Config {
             record_store: raw.read(&set::RECORD_STORE, values::record_store)?,
             record_reader: raw.read(&set::RECORD_READER, values::maybe_store)?,
             automation: automation::AutomationConfig::read(raw)?,
+            private_directories: raw.read(&set::PERSONAL_DIRECTORIES, values::is_private)?,
             search: SearchConfig::read(raw)?,
             cache_store: raw.read(&set::CACHE_STORE, values::cache_store)?,
             mountable: raw.read(&set::MOUNTABLE, values::words)?,

@@ -106,7 +106,8 @@ impl OpenZone {
         folder: Option<&Path>,
         environment: &Environment,
     ) -> Result<Self> {
-        let authorizer = Arc::new(SharingAuthorizer::new(name));
+        let authorizer = SharingAuthorizer::new(name);
+        let authorizer = Arc::new(authorizer.with_private_directories(config.private_directories));
         let zone_config = zone_config(config, environment);
         let (stores, policy) = (drivers.stores.clone(), authorizer.clone());
         let zone = match drivers.are_followed {

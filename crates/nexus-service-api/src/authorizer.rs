@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use nexus_kernel::Result;
 
-use crate::Context;
+use crate::{Context, PendingChange, Principal};
 
 /// The fact of a refusal that says that the caller is not to know of the target. Who asked for it by its
 /// path or inode is told that it is not there.
@@ -35,6 +35,39 @@ pub trait Authorizer: Send + Sync + 'static {
     fn sees_entries(&self, who: &Context, directory: Target<'_>, entries: &[u64]) -> bool {
         let _ = (who, directory, entries);
         false
+    }
+
+    /// Whether [`admit`](Self::admit) has to see a change. Asked of every change, so it must be cheap.
+    fn guards(&self, change: &PendingChange<'_>) -> bool {
+        let _ = change;
+        false
+    }
+
+    /// Asked just before a commit is sent, with the changes that this [`guards`](Self::guards), except those in
+    /// mounted stores. It may give new inodes their roles before they exist. The commit can still fail.
+    ///
+    /// # Errors
+    ///
+    /// `PermissionDenied` refuses the whole commit.
+    async fn admit(&self, who: &Context, changes: &[PendingChange<'_>]) -> Result<()> {
+        let _ = (who, changes);
+        Ok(())
+    }
+
+    /// Who delegated their rights to `who`, at the start of the chain.
+    fn delegator(&self, who: &Context) -> Option<Principal> {
+        let _ = who;
+        None
+    }
+
+    /// Whether one of these directories is restricted, or denies somebody.
+    ///
+    /// # Errors
+    ///
+    /// `Unavailable` if that is not known.
+    fn restricts(&self, inodes: &[u64]) -> Result<bool> {
+        let _ = inodes;
+        Ok(false)
     }
 
     /// Asked besides [`authorize`](Self::authorize) before something is done to a directory with all below

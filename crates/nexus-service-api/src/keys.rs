@@ -115,6 +115,12 @@ pub trait KeyService: Send + Sync + 'static {
         false
     }
 
+    /// The user who owns a registered agent.
+    fn user_of_agent(&self, id: &str) -> Option<String> {
+        let _ = id;
+        None
+    }
+
     /// The most that their account, or that of an agent's owner, lets them do; none if they are kept out.
     fn rights_max(&self, kind: PrincipalKind, id: &str) -> Option<Rights> {
         let _ = (kind, id);

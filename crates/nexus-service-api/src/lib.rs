@@ -15,6 +15,7 @@
 #![deny(missing_docs)]
 
 mod actor;
+mod admission;
 mod authorizer;
 mod context;
 mod env;
@@ -31,6 +32,7 @@ mod settings;
 pub mod wrong_json;
 
 pub use actor::{ACTOR_BYTES_MAX, check_actor, parse_actor};
+pub use admission::{Effect, PendingChange};
 pub use authorizer::{Action, Authorizer, HIDDEN, Target};
 pub use context::{Context, Principal, PrincipalKind, Revocation, Rights};
 pub use env::{Clock, Entropy, SystemClock, SystemEntropy};

@@ -266,6 +266,10 @@ impl KeyService for Keys {
         }
     }
 
+    fn user_of_agent(&self, id: &str) -> Option<String> {
+        Some(self.store.roster.as_ref()?.agents.get(id)?.owner.clone())
+    }
+
     fn is_registered(&self, kind: PrincipalKind, id: &str) -> bool {
         self.store.roster.as_ref().is_some_and(|roster| match kind {
             PrincipalKind::Agent => roster.agents.get(id).is_some(),

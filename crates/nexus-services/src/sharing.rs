@@ -12,6 +12,7 @@ mod groups;
 mod ledger;
 mod names;
 mod namespaces;
+mod personal;
 mod relations;
 mod shares;
 mod standing;

@@ -29,6 +29,7 @@ use crate::resolve::Names;
 use crate::tree::Tree;
 use crate::view::{Child, Overlay, View};
 
+mod admission;
 mod assemble;
 mod besides;
 mod commit;

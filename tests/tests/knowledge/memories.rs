@@ -41,6 +41,8 @@ fn each_recalls_their_own_memories_and_those_for_all() {
         ]
     );
     assert_eq!(recalled(&ann, "drinks --scope user"), ["Ann drinks tea"]);
+    assert_eq!(recalled(&ann, "coffee --scope all"), [""; 0]);
+    ok(&bob, "restrict /memories/users/bob --lift");
     assert_eq!(recalled(&ann, "coffee --scope all"), ["Bob drinks coffee"]);
     ok(&bob, "restrict /memories/users/bob");
     assert_eq!(recalled(&ann, "coffee --scope all"), [""; 0]);

@@ -210,7 +210,7 @@ fn lessons_of_a_model_wait_for_approval() {
         (each(lessons, "text"), &lessons[0]["sources"][0]["source"]),
         (
             vec!["Pin the clock in tests."],
-            &json!(format!("/trajectories/{id}.jsonl"))
+            &json!(format!("/trajectories/users/admin/{id}.jsonl"))
         )
     );
 }

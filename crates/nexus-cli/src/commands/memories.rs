@@ -21,6 +21,7 @@ use crate::{json, points, report};
 #[derive(Args, Debug)]
 #[command(after_help = "\
 A memory is a file below /memories: edit it, grep it, undo it. What is known already is not stored twice.
+It is private to you and your agents unless the scope is zone or global.
 
 Examples:
   nexus remember 'Billing listens on port 8443' --scope zone

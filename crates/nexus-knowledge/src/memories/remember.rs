@@ -15,6 +15,7 @@ use super::{Roots, memory, read, scope_at};
 use crate::files::{if_there, lost_race, over};
 use crate::index::Patience;
 use crate::note::{self, Facts, Note};
+use crate::personal::check_no_link;
 use crate::wording::{gist, one_line};
 use crate::{Asker, Knowledge, check_share};
 
@@ -75,7 +76,18 @@ impl Knowledge {
             .clone()
             .unwrap_or_else(|| format!("{:012x}", self.index.means.entropy.id() >> 80));
         let path = Self::place_of_memory(asker, ask.scope, ask.directory.as_deref(), &name)?;
-        roots.check(&path)?;
+        let within = roots.check(&path)?;
+        if !matches!(ask.scope, MemoryScope::Zone | MemoryScope::Global) {
+            let directory = ask.directory.as_deref();
+            if let Some(inner) = directory.filter(|it| roots.within(it) != Some("")) {
+                return Err(Error::invalid(
+                    "a personal memory would not be private there; name /memories or a registered directory, or use the scope zone",
+                )
+                .with("directory", inner.escape_debug()));
+            }
+            let inside = within.splitn(3, '/').last().unwrap_or_default();
+            check_no_link(files, &path[..path.len() - inside.len() - 1]).await?;
+        }
         let _alone = self.remembering.lock().await;
         for _ in 0..ATTEMPTS_MAX {
             let (draft, outcome) = match &ask.name {

@@ -87,6 +87,9 @@ settings! {
     /// With PostgreSQL: the address of the same database for a role without rights, which asks the
     /// questions. The node lets it read the tables.
     RECORD_READER: "record_reader" = "";
+    /// Whether new personal directories of memories and trajectories are private, and only administrators
+    /// change /skills/system (private), or all of them are ordinary directories (open).
+    PERSONAL_DIRECTORIES: "personal_directories" = "private";
     /// Most memory for the indexes of search, of all zones together. With 0 there are no search,
     /// memories and skills.
     SEARCH_MEMORY: "search.memory" = "1GiB";

@@ -117,6 +117,14 @@ pub(super) fn least_rights(text: &str) -> Parsed<Option<Rights>> {
     }
 }
 
+pub(super) fn is_private(text: &str) -> Parsed<bool> {
+    match text {
+        "private" => Ok(true),
+        "open" => Ok(false),
+        _ => Err("write private or open"),
+    }
+}
+
 /// Whether locks hold beyond the mount that they are taken on.
 pub(super) fn locks(text: &str) -> Parsed<bool> {
     match text {

@@ -10,9 +10,11 @@ use nexus_relations::{Access, Filter, Paging};
 use nexus_service_api::{
     Action, Authorizer, Clock, Context, HIDDEN, KeyService, Places, Rights, Settings, Target,
 };
+use nexus_service_api::{PendingChange, Principal};
 
 use super::files::STOP;
 use super::ledger::Ledger;
+use super::personal::{self, Personal};
 use super::shares::Shares;
 use super::standing::Standing;
 use super::ways::Ways;
@@ -31,6 +33,7 @@ pub struct SharingAuthorizer {
     by_key: KeyAuthorizer,
     /// Not kept alive: they hold the zone, and that holds this.
     shares: OnceLock<Weak<Shares>>,
+    guards_personal: bool,
 }
 
 impl SharingAuthorizer {
@@ -40,7 +43,15 @@ impl SharingAuthorizer {
         Self {
             by_key: KeyAuthorizer::new(zone),
             shares: OnceLock::new(),
+            guards_personal: true,
         }
+    }
+
+    /// Whether new personal directories are private and `/skills/system` is for administrators, as they are by default.
+    #[must_use]
+    pub fn with_private_directories(mut self, are_private: bool) -> Self {
+        self.guards_personal = are_private;
+        self
     }
 
     /// Reads the relationships of its zone.
@@ -58,6 +69,7 @@ impl SharingAuthorizer {
         let ledger = Arc::new(Ledger::open(settings).await?);
         let shares = Arc::new(Shares {
             ledger,
+            personal: self.guards_personal.then(|| Personal::new(settings)),
             places,
             keys,
             clock,
@@ -94,6 +106,7 @@ impl Authorizer for SharingAuthorizer {
             return self.by_key.judge(who, action, target.path);
         }
         let shares = self.shares()?;
+        shares.check_system_skills(action, target.path)?;
         let by_role = shares.standing_if_any(who, |standing| allows(standing, action, target))?;
         let Some(is_allowed) = by_role else {
             return self.by_key.judge(who, action, target.path);
@@ -105,7 +118,7 @@ impl Authorizer for SharingAuthorizer {
             action
         };
         self.by_key.judge(who, as_told, target.path)?;
-        if is_allowed {
+        if is_allowed || Box::pin(shares.opens_personal(who, action, target)).await? {
             return Ok(());
         }
         let below_root = target.inodes.get(1..).unwrap_or_default();
@@ -130,7 +143,8 @@ impl Authorizer for SharingAuthorizer {
                 seen[i] = targets[i]
                     .inodes
                     .last()
-                    .is_some_and(|inode| ways.contains(inode));
+                    .is_some_and(|inode| ways.contains(inode))
+                    || shares.is_for_agent(who, Action::Stat, targets[i])?;
             }
         }
         Ok(seen)
@@ -203,6 +217,22 @@ impl Authorizer for SharingAuthorizer {
             }
         }
         Ok(())
+    }
+
+    fn guards(&self, change: &PendingChange<'_>) -> bool {
+        self.guards_personal && personal::guards(change)
+    }
+
+    async fn admit(&self, who: &Context, changes: &[PendingChange<'_>]) -> Result<()> {
+        self.shares()?.admit(who, changes).await
+    }
+
+    fn delegator(&self, who: &Context) -> Option<Principal> {
+        Some(self.shares().ok()?.keys.delegation(&who.principal)?.from)
+    }
+
+    fn restricts(&self, inodes: &[u64]) -> Result<bool> {
+        self.shares()?.restricts(inodes)
     }
 
     fn follows_inodes(&self, who: &Context) -> bool {

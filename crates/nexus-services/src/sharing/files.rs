@@ -196,6 +196,7 @@ impl Shares {
     fn is_makers(&self, place: &Place, actor: &str) -> Result<bool> {
         let is_person = actor.starts_with(PrincipalKind::User.as_str());
         Ok(is_person
+            && !self.is_common(&place.path)
             && self.maker_of(place) == actor
             && self.sharing(place)?.restricted_at.is_none())
     }

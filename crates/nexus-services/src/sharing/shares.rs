@@ -8,6 +8,7 @@ use nexus_service_api::{Clock, Context, KeyService, Places, PrincipalKind, Right
 
 use super::ledger::Ledger;
 use super::names::{Known, unescaped};
+use super::personal::Personal;
 use super::standing::Standing;
 use super::ways::Ways;
 use crate::authorizer::{KeyAuthorizer, administer};
@@ -20,6 +21,8 @@ use crate::authorizer::{KeyAuthorizer, administer};
 /// A change that has begun goes on to its end when its future is dropped.
 pub struct Shares {
     pub(super) ledger: Arc<Ledger>,
+    /// None where personal directories are open.
+    pub(super) personal: Option<Personal>,
     pub(super) places: Arc<dyn Places>,
     pub(super) keys: Arc<dyn KeyService>,
     pub(super) clock: Arc<dyn Clock>,

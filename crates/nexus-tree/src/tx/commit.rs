@@ -34,6 +34,7 @@ impl Tx<'_> {
             None => Vec::new(),
         };
         let room = self.reserve()?;
+        self.admit().await?;
         let Some(held) = self.carry_out().await? else {
             return Ok(None);
         };

@@ -1,0 +1,50 @@
+//! The names of personal directories: `users/ID` and `agents/ID`, below a directory of memories or trajectories.
+
+use crate::PrincipalKind;
+
+/// Holds the personal directories of users.
+pub const USERS: &str = "users";
+/// Holds the personal directories of agents.
+pub const AGENTS: &str = "agents";
+
+/// The percent sign comes first.
+const ESCAPES: [(&str, &str); 3] = [("%", "%25"), ("/", "%2F"), ("..", "%2E%2E")];
+
+/// An id as the name of a directory.
+#[must_use]
+pub fn name(id: &str) -> String {
+    let escape = |id: String, (text, code): &(&str, &str)| id.replace(text, code);
+    ESCAPES.iter().fold(id.to_owned(), escape)
+}
+
+/// The directory name of an agent that works with rights delegated by `delegator`, which is `user:ID` or `agent:ID`.
+/// It is the same for every delegation. Anybody can delegate to any name, so the name of the agent is not enough.
+#[must_use]
+pub fn delegated_name(agent: &str, delegator: &str) -> String {
+    format!("{}~{}", name(agent), name(delegator).replace('~', "%7E"))
+}
+
+/// Who owns the directory `name` in `parent`; none unless `parent` is [`USERS`] or [`AGENTS`]. The directory of a
+/// delegated agent belongs to its delegator.
+///
+/// ```
+/// use nexus_api::{PrincipalKind, personal};
+///
+/// let name = personal::delegated_name("fix~user:eve", "user:a/b~c");
+/// assert_eq!(personal::owner("agents", &name), Some((PrincipalKind::User, "a/b~c".into())));
+/// assert_eq!(personal::owner("agents", "fixer"), Some((PrincipalKind::Agent, "fixer".into())));
+/// ```
+#[must_use]
+pub fn owner(parent: &str, name: &str) -> Option<(PrincipalKind, String)> {
+    let last = name.rsplit_once('~').map(|(_, last)| last);
+    let user = last.unwrap_or(name).strip_prefix("user:");
+    let agent = last.and_then(|last| last.strip_prefix("agent:"));
+    let (kind, id) = match (parent, user, agent) {
+        (USERS, ..) => (PrincipalKind::User, name),
+        (AGENTS, Some(user), _) => (PrincipalKind::User, user),
+        (AGENTS, None, agent) => (PrincipalKind::Agent, agent.unwrap_or(name)),
+        _ => return None,
+    };
+    let unescape = |id: String, (text, code): &(&str, &str)| id.replace(code, text);
+    Some((kind, ESCAPES.iter().rfold(id.replace("%7E", "~"), unescape)))
+}

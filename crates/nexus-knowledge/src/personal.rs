@@ -1,0 +1,44 @@
+//! Where a caller's personal directory is. The zone's authorizer makes it private when it is created.
+
+use nexus_api::personal::{self, AGENTS, USERS};
+use nexus_fs::{At, FileKind, Session};
+use nexus_kernel::{Error, Result};
+use nexus_service_api::PrincipalKind;
+
+use crate::files::if_there;
+
+/// The name of the caller's directory among those of agents. A user who asks for that scope has one too.
+pub(crate) fn agent_name(files: &Session) -> String {
+    let who = &files.context().principal;
+    // The id of a delegated agent ends with that of its key, which changes with each delegation.
+    match files.delegator().zip(who.id.rsplit_once('~')) {
+        Some((from, (agent, _))) => personal::delegated_name(agent, &from.actor()),
+        None if who.kind == PrincipalKind::Agent => personal::name(&who.id),
+        None => personal::name(&who.actor()),
+    }
+}
+
+/// The caller's own directory, relative to a root.
+pub(crate) fn own_directory(files: &Session) -> String {
+    let who = &files.context().principal;
+    match who.kind {
+        PrincipalKind::User => format!("{USERS}/{}", personal::name(&who.id)),
+        _ => format!("{AGENTS}/{}", agent_name(files)),
+    }
+}
+
+/// Refuses to write to a personal directory through a symbolic link, which anybody could have aimed at an open place.
+pub(crate) async fn check_no_link(files: &Session, directory: &str) -> Result<()> {
+    let paths = std::iter::successors(Some(directory), |path| Some(path.rsplit_once('/')?.0));
+    // The directory, `users` or `agents`, and the root.
+    for path in paths.take(3).filter(|path| !path.is_empty()) {
+        let found = if_there(files.lstat(path, At::Latest).await)?;
+        if found.is_some_and(|stat| stat.kind == FileKind::Symlink) {
+            return Err(Error::wrong_type(
+                "a personal directory would not be private behind a symbolic link; remove the link",
+            )
+            .with("path", path.escape_debug()));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,32 @@
+//! The changes of a commit, as an [`Authorizer`](crate::Authorizer) sees them just before it is sent.
+
+/// One change of a commit that has not been sent yet.
+#[derive(Clone, Copy, Debug)]
+pub struct PendingChange<'a> {
+    /// The absolute path, without symbolic links.
+    pub path: &'a str,
+    /// The inode that it changes. The number of a new inode is never used again, even if the commit fails.
+    pub inode: u64,
+    /// What happens at the path.
+    pub effect: Effect<'a>,
+}
+
+/// What a change does at its path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Effect<'a> {
+    /// An empty directory is created.
+    CreatesDirectory,
+    /// A removed directory comes back with its contents and its old inode.
+    RestoresDirectory,
+    /// A directory is moved here from that path.
+    MovesDirectory(&'a str),
+    /// A directory is copied or forked here from that path.
+    CopiesDirectory(&'a str),
+    /// A file or a symbolic link is created, copied, linked or moved here.
+    PutsFile,
+    /// It is removed.
+    Removes,
+    /// Its content, attributes or metadata change.
+    Modifies,
+}

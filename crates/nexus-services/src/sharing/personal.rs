@@ -1,0 +1,415 @@
+//! Personal directories of memories and trajectories, and the tier of skills that belongs to administrators.
+//!
+//! A personal directory is `users/ID` or `agents/ID` below a *root*: a directory called `memories` or `trajectories`,
+//! or a registered directory of memories. Only its owner or an administrator can create it. Its restriction and its
+//! owner's role are committed before the directory is, so it is never open, and from then on ordinary roles decide.
+//! Directories that exist already are not touched.
+
+use std::sync::Arc;
+
+use nexus_api::Role;
+use nexus_api::personal::{self, AGENTS, USERS};
+use nexus_kernel::{Error, Kind, Result};
+use nexus_relations::{self as relations, Access, Change, Object, Tuple};
+use nexus_service_api::{
+    Action, Context, Effect, PendingChange, Principal, PrincipalKind, Rights, Service, ServiceRows,
+    Settings, Target,
+};
+
+use super::files::STOP;
+use super::names::{escaped, subject};
+use super::shares::Shares;
+
+const ROOT_NAMES: [&str; 2] = ["memories", "trajectories"];
+const SKILLS: &str = "/skills";
+const SYSTEM_SKILLS: &str = "/skills/system";
+/// Everybody uses these, so whoever happens to create one does not own it.
+const COMMON: [&str; 8] = [
+    "/memories/zone",
+    "/memories/global",
+    "/playbooks",
+    "/skills/shared",
+    "/skills/proposed",
+    SYSTEM_SKILLS,
+    "/.agents",
+    "/.agents/skills",
+];
+/// Its rows are the registered directories of memories, by path.
+const REGISTERED: Service = Service {
+    name: "memories",
+    secret: false,
+};
+
+/// What a zone needs to keep personal directories private.
+pub(super) struct Personal {
+    registered: Option<Arc<dyn ServiceRows>>,
+}
+
+impl Personal {
+    pub(super) fn new(settings: &dyn Settings) -> Self {
+        Self {
+            registered: settings.rows(REGISTERED),
+        }
+    }
+
+    async fn is_root(&self, path: &str) -> Result<bool> {
+        Ok(match &self.registered {
+            _ if has_root_name(path) => true,
+            Some(rows) if is_row_name(path) => rows.get(path).await?.is_some(),
+            _ => false,
+        })
+    }
+}
+
+fn is_row_name(path: &str) -> bool {
+    (1..=nexus_service_api::ROW_NAME_BYTES_MAX).contains(&path.len())
+}
+
+fn split(path: &str) -> (&str, &str) {
+    path.rsplit_once('/').unwrap_or_default()
+}
+
+fn has_root_name(path: &str) -> bool {
+    ROOT_NAMES.contains(&split(path).1)
+}
+
+/// `/memories` or `/trajectories`.
+fn is_top_root(path: &str) -> bool {
+    has_root_name(path) && split(path).0.is_empty()
+}
+
+/// What is above a directory called `users` or `agents`.
+fn above_group(path: &str) -> Option<&str> {
+    let (root, name) = split(path);
+    [USERS, AGENTS].contains(&name).then_some(root)
+}
+
+/// `/memories`, `/trajectories`, or their `users` and `agents`.
+fn is_top_parent(path: &str) -> bool {
+    is_top_root(above_group(path).unwrap_or(path))
+}
+
+/// Whether only a new, empty directory may take this path, and only an administrator may move it away.
+fn is_fixed(path: &str) -> bool {
+    is_top_parent(path) || path == SKILLS
+}
+
+fn is_system_skill(path: &str) -> bool {
+    let rest = path.strip_prefix(SYSTEM_SKILLS);
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+/// A path that is a personal directory if `root` is a root.
+struct Directory<'p> {
+    root: &'p str,
+    kind: PrincipalKind,
+    id: String,
+}
+
+impl<'p> Directory<'p> {
+    fn at(path: &'p str) -> Option<Self> {
+        let (group, name) = split(path);
+        let (root, group) = split(group);
+        let (kind, id) = personal::owner(group, name)?;
+        Some(Self { root, kind, id })
+    }
+
+    /// The personal directory that a path is in, with its index among the inodes of the path.
+    fn around(path: &'p str) -> Option<(Self, usize)> {
+        let ends = path.match_indices('/').map(|(end, _)| end);
+        let mut each = ends.chain([path.len()]).enumerate();
+        each.find_map(|(depth, end)| {
+            let directory = Self::at(&path[..end]).filter(|it| has_root_name(it.root))?;
+            Some((directory, depth))
+        })
+    }
+
+    fn is_of(&self, kind: PrincipalKind, id: &str) -> bool {
+        self.kind == kind && self.id == id
+    }
+}
+
+/// Whether [`Shares::admit`] has to see a change. Every change is asked, so this only looks at names.
+pub(super) fn guards(change: &PendingChange<'_>) -> bool {
+    let path = change.path;
+    match change.effect {
+        Effect::MovesDirectory(_) | Effect::CopiesDirectory(_) => true,
+        Effect::Modifies => is_system_skill(path),
+        _ => {
+            is_fixed(path)
+                || is_system_skill(path)
+                || above_group(path).is_some()
+                || above_group(split(path).0).is_some()
+        }
+    }
+}
+
+fn only_administrators(path: &str) -> Error {
+    Error::denied(
+        "only administrators change /skills/system; publish the skill instead, and have it approved",
+    )
+    .with("path", path.escape_debug())
+}
+
+fn not_replaceable(path: &str) -> Error {
+    Error::denied(
+        "this path is reserved for directories that others rely on, so only an administrator can move it or put something in its place; use mkdir, or choose another name",
+    )
+    .with("path", path.escape_debug())
+}
+
+impl Shares {
+    /// Refuses a change of the system's skills. The caller is no administrator.
+    pub(super) fn check_system_skills(&self, action: Action, path: &str) -> Result<()> {
+        let changes = !matches!(action, Action::Stat | Action::Read);
+        match changes && self.personal.is_some() && is_system_skill(path) {
+            true => Err(only_administrators(path)),
+            false => Ok(()),
+        }
+    }
+
+    /// Whether a directory has no owner unless an administrator names one.
+    pub(super) fn is_common(&self, path: &str) -> bool {
+        self.personal.is_some()
+            && (is_fixed(path)
+                || COMMON.contains(&path)
+                || above_group(path).is_some_and(has_root_name))
+    }
+
+    /// Whether the caller may do this without a role: create their own directory in `/memories` or `/trajectories`,
+    /// or, as a registered agent, use the directory of their user.
+    pub(super) async fn opens_personal(
+        &self,
+        who: &Context,
+        action: Action,
+        target: Target<'_>,
+    ) -> Result<bool> {
+        if self.personal.is_none() {
+            return Ok(false);
+        }
+        if matches!(action, Action::Create | Action::Write)
+            && self.creates_own(who, action, target).await?
+        {
+            return Ok(!self.is_denied(who, target.inodes)?);
+        }
+        self.is_for_agent(who, action, target)
+    }
+
+    async fn creates_own(&self, who: &Context, action: Action, target: Target<'_>) -> Result<bool> {
+        if is_top_parent(target.path) {
+            let is_missing = target.inodes.len() <= target.path.matches('/').count();
+            return Ok(action == Action::Create && is_missing);
+        }
+        let own = Directory::around(target.path)
+            .filter(|(directory, _)| is_top_root(directory.root) && self.is_own(who, directory));
+        match own.map(|(_, depth)| target.inodes.get(depth)) {
+            None => Ok(false),
+            Some(None) => Ok(true),
+            // An earlier step of the same commit may have created it.
+            Some(Some(inode)) => Ok(self.places.way_to(*inode).await?.is_none()),
+        }
+    }
+
+    /// Whether the caller is a registered agent whose user may do this in their own personal directory.
+    pub(super) fn is_for_agent(
+        &self,
+        who: &Context,
+        action: Action,
+        target: Target<'_>,
+    ) -> Result<bool> {
+        let is_listed = action == Action::Stat && is_top_parent(target.path);
+        let around = Directory::around(target.path);
+        if self.personal.is_none() || !is_listed && around.is_none() {
+            return Ok(false);
+        }
+        let Some(user) = self.user_of(&self.holder(who)) else {
+            return Ok(false);
+        };
+        let is_users = around.is_some_and(|(it, _)| it.is_of(PrincipalKind::User, &user));
+        let needed = match action {
+            Action::Stat | Action::Read => Access::View,
+            _ => Access::Edit,
+        };
+        let access = (self.ledger.index()?)
+            .rights(
+                relations::Principal::User(&escaped(&user)),
+                self.clock.now(),
+            )
+            .access(target.inodes);
+        Ok((is_listed || is_users && access >= needed) && !self.is_denied(who, target.inodes)?)
+    }
+
+    /// Whose roles the caller has.
+    fn holder(&self, who: &Context) -> Principal {
+        let delegation = self.keys.delegation(&who.principal);
+        delegation.map_or_else(|| (*who.principal).clone(), |chain| chain.from)
+    }
+
+    fn user_of(&self, holder: &Principal) -> Option<String> {
+        (holder.kind == PrincipalKind::Agent).then(|| self.keys.user_of_agent(&holder.id))?
+    }
+
+    fn is_own(&self, who: &Context, directory: &Directory<'_>) -> bool {
+        let holder = self.holder(who);
+        directory.is_of(holder.kind, &holder.id)
+            || (self.user_of(&holder)).is_some_and(|id| directory.is_of(PrincipalKind::User, &id))
+    }
+
+    fn is_denied(&self, who: &Context, inodes: &[u64]) -> Result<bool> {
+        let (holder, delegation) = (self.holder(who), self.keys.delegation(&who.principal));
+        let agents = delegation.into_iter().flat_map(|chain| chain.agents);
+        let mut all =
+            (agents.map(|id| (PrincipalKind::Agent, id))).chain([(holder.kind, holder.id)]);
+        let (index, now) = (self.ledger.index()?, self.clock.now());
+        Ok(all.any(|(kind, id)| {
+            let id = escaped(&id);
+            let principal = match kind {
+                PrincipalKind::Agent => relations::Principal::Agent(&id),
+                _ => relations::Principal::User(&id),
+            };
+            let rights = index.rights(principal, now);
+            rights.denials().any(|inode| inodes.contains(&inode))
+        }))
+    }
+
+    /// Refuses a commit that would take somebody else's place, and restricts the personal directories that it creates.
+    pub(super) async fn admit(&self, who: &Context, changes: &[PendingChange<'_>]) -> Result<()> {
+        let Some(personal) = &self.personal else {
+            return Ok(());
+        };
+        let (is_admin, mut tuples) = (who.principal.rights == Rights::Admin, Vec::new());
+        let changes_groups = changes.iter().any(|it| above_group(it.path).is_some());
+        for change in changes {
+            if !is_admin {
+                self.check_top(change).await?;
+                self.check_nested(personal, change, changes_groups).await?;
+            }
+            let Some(directory) = self.arriving(personal, who, change).await? else {
+                continue;
+            };
+            let is_directory = change.effect != Effect::PutsFile;
+            if !(is_admin || is_directory && self.is_own(who, &directory)) {
+                return Err(Error::denied(
+                    "this path is reserved for a personal directory, which only its owner or an administrator can create; choose another path",
+                )
+                .with("path", change.path.escape_debug())
+                .with("owner", format!("{}:{}", directory.kind.as_str(), directory.id.escape_debug())));
+            }
+            // A restored directory has the roles that it had.
+            if is_directory && change.effect != Effect::RestoresDirectory {
+                tuples.extend(self.roles_for(&directory, change.inode).map(Change::Write));
+            }
+        }
+        if !tuples.is_empty() {
+            let turn = self.ledger.turn(&Context::system()).await;
+            turn.change(tuples).await?;
+        }
+        Ok(())
+    }
+
+    /// The personal directory whose path a change takes.
+    async fn arriving<'p>(
+        &self,
+        personal: &Personal,
+        who: &Context,
+        change: &PendingChange<'p>,
+    ) -> Result<Option<Directory<'p>>> {
+        let arrives = !matches!(change.effect, Effect::Removes | Effect::Modifies);
+        let Some(directory) = Directory::at(change.path).filter(|_| arrives) else {
+            return Ok(None);
+        };
+        if !personal.is_root(directory.root).await? {
+            return Ok(None);
+        }
+        // Elsewhere than at the top, a source tree may have such names. There only real principals count.
+        let name = format!("{}:{}", directory.kind.as_str(), directory.id);
+        let counts = is_top_root(directory.root)
+            || self.is_own(who, &directory)
+            || self.known().await?.one(&name).is_ok();
+        Ok(counts.then_some(directory))
+    }
+
+    /// A user owns the directory. An agent edits it, and the user who registered the agent owns it.
+    fn roles_for(&self, directory: &Directory<'_>, inode: u64) -> impl Iterator<Item = Tuple> {
+        let (user, agent) = match directory.kind {
+            PrincipalKind::Agent => (self.keys.user_of_agent(&directory.id), Some(&directory.id)),
+            _ => (Some(directory.id.clone()), None),
+        };
+        let grant = |role: Role, kind: PrincipalKind, id: &str| {
+            Tuple::new(
+                Object::file(inode),
+                role.as_str(),
+                subject(kind.as_str(), id),
+            )
+        };
+        let tuples = [
+            Some(Tuple::new(Object::file(inode), STOP, Object::file(inode))),
+            user.map(|id| grant(Role::Owner, PrincipalKind::User, &id)),
+            agent.map(|id| grant(Role::Editor, PrincipalKind::Agent, id)),
+        ];
+        tuples.into_iter().flatten()
+    }
+
+    /// Guards `/memories`, `/trajectories` and `/skills`.
+    async fn check_top(&self, change: &PendingChange<'_>) -> Result<()> {
+        let path = change.path;
+        match change.effect {
+            _ if is_system_skill(path) => Err(only_administrators(path)),
+            Effect::MovesDirectory(from) if is_fixed(from) => Err(not_replaceable(from)),
+            Effect::Removes if path == SKILLS && self.exists(SYSTEM_SKILLS).await? => {
+                Err(only_administrators(path))
+            }
+            Effect::CreatesDirectory | Effect::Removes | Effect::Modifies => Ok(()),
+            // Only a directory that was admitted here can come back here. Removed system skills would come with it.
+            Effect::RestoresDirectory if path != SKILLS => Ok(()),
+            _ if is_fixed(path) => Err(not_replaceable(path)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Refuses to bring personal directories into any other root inside their parent, where nobody has checked them.
+    async fn check_nested(
+        &self,
+        personal: &Personal,
+        change: &PendingChange<'_>,
+        changes_groups: bool,
+    ) -> Result<()> {
+        let from = match change.effect {
+            Effect::MovesDirectory(from) if has_root_name(from) => None,
+            Effect::MovesDirectory(from) | Effect::CopiesDirectory(from) => Some(from),
+            Effect::RestoresDirectory if !is_top_parent(change.path) => None,
+            _ => return Ok(()),
+        };
+        let brings_any = match (above_group(change.path), from) {
+            (Some(root), _) => personal.is_root(root).await?,
+            (None, Some(from)) if personal.is_root(change.path).await? => {
+                changes_groups
+                    || self.exists(&format!("{from}/{USERS}")).await?
+                    || self.exists(&format!("{from}/{AGENTS}")).await?
+            }
+            _ => false,
+        };
+        match brings_any {
+            true => Err(not_replaceable(change.path)),
+            false => Ok(()),
+        }
+    }
+
+    async fn exists(&self, path: &str) -> Result<bool> {
+        match self
+            .places
+            .find(&Context::system(), Action::Stat, path)
+            .await
+        {
+            Err(error) if matches!(error.kind(), Kind::NotFound | Kind::WrongType) => Ok(false),
+            found => found.map(|_| true),
+        }
+    }
+
+    /// Whether one of these directories is restricted, or denies somebody.
+    pub(super) fn restricts(&self, inodes: &[u64]) -> Result<bool> {
+        let tuples = self.ledger.index()?.grants(inodes, self.clock.now());
+        let keeps_out = |tuple: &Tuple| [STOP, Role::Denied.as_str()].contains(&&*tuple.relation);
+        Ok(tuples.iter().any(keeps_out))
+    }
+}

@@ -1,0 +1,55 @@
+//! Shows the authorizer a commit's changes before it is sent, whichever operation made them.
+
+use nexus_kernel::Result;
+use nexus_service_api::{Effect, PendingChange};
+
+use super::Tx;
+use crate::log::ChangeKind;
+use crate::records::ChangeRecord;
+
+impl Tx<'_> {
+    /// See [`nexus_service_api::Authorizer::admit`].
+    pub(super) async fn admit(&self) -> Result<()> {
+        let authorizer = &self.tree().authorizer;
+        let guarded: Vec<_> = self
+            .changes
+            .iter()
+            .filter_map(|change| {
+                let pending = pending(change)?;
+                (authorizer.guards(&pending) && !self.is_in_store(change)).then_some(pending)
+            })
+            .collect();
+        if guarded.is_empty() {
+            return Ok(());
+        }
+        authorizer.admit(&self.caller.context, &guarded).await
+    }
+
+    /// Other programs change a mounted store directly, so no rule about its names could hold.
+    fn is_in_store(&self, change: &ChangeRecord) -> bool {
+        let record = self.loaded_inode(change.ino);
+        record.is_some_and(|record| record.external.is_some())
+            || self.tree().external_of(change.parent).is_some()
+    }
+}
+
+fn pending(change: &ChangeRecord) -> Option<PendingChange<'_>> {
+    use ChangeKind::*;
+    let from = change.old_path.as_deref().unwrap_or_default();
+    let effect = match ChangeKind::of_code(change.kind)? {
+        kind if kind.leaves_files() => return None,
+        DirCreate => Effect::CreatesDirectory,
+        DirRestore => Effect::RestoresDirectory,
+        DirRename => Effect::MovesDirectory(from),
+        DirCopy => Effect::CopiesDirectory(from),
+        FileWrite if change.version <= 1 => Effect::PutsFile,
+        FileRename | FileCopy | LinkCreate | SymlinkCreate => Effect::PutsFile,
+        FileDelete | DirDelete => Effect::Removes,
+        _ => Effect::Modifies,
+    };
+    Some(PendingChange {
+        path: &change.path,
+        inode: change.ino,
+        effect,
+    })
+}
