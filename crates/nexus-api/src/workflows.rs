@@ -110,6 +110,9 @@ pub struct Workflow {
     pub next: Option<Timestamp>,
     /// Where a POST starts it. A secret, told only when it is made.
     pub address: Option<String>,
+    /// Names in its expressions that a run may lack. Returned only by enabling it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// One run of a workflow. Who only started it is told its state and outputs.

@@ -23,12 +23,15 @@ mod definition;
 mod dialect;
 mod engine;
 mod mcp;
+mod names;
 mod queue;
+mod references;
 mod run;
 mod runner;
 mod runs;
 mod schedule;
 mod step;
+mod strict;
 mod template;
 mod triggers;
 mod trying;
@@ -96,6 +99,7 @@ impl Workflows {
             .with("current_etag", etag));
         }
         let definition = Definition::read(&path, &text)?;
+        let warnings = names::check(&definition).map_err(|why| why.with("path", &path))?;
         self.check_allowed(files, &definition).await?;
         let _alone = self.changing.lock().await;
         self.catalog.check_no_circle(&definition)?;
@@ -137,6 +141,7 @@ impl Workflows {
             secret.map(|secret| format!("{}/triggers/{secret}", zone.unwrap_or_default()));
         Ok(Workflow {
             address,
+            warnings,
             ..self.told(files, &path).await?
         })
     }
@@ -289,7 +294,10 @@ impl Workflows {
         let Some(enabled) = enabled else {
             let read = file.and_then(|(text, _)| Definition::read(path, &text));
             return Ok(Workflow {
-                problem: read.as_ref().err().map(Error::to_string),
+                problem: match &read {
+                    Ok(read) => names::check(read).err().map(|why| why.to_string()),
+                    Err(why) => Some(why.to_string()),
+                },
                 ..described(path, read.as_ref().ok())
             });
         };
@@ -335,5 +343,6 @@ fn described(path: &str, definition: Option<&Definition>) -> Workflow {
         enabled_by: None,
         next: None,
         address: None,
+        warnings: Vec::new(),
     }
 }

@@ -7,6 +7,7 @@ use nexus_kernel::{Error, Result};
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::references::References;
 use super::template::Scope;
 
 const CONDITION_BYTES_MAX: usize = 500;
@@ -85,6 +86,10 @@ fn parse(text: &str) -> Result<IdedExpr, String> {
 }
 
 impl Condition {
+    pub(super) fn references(&self) -> References {
+        References::of_condition(&self.parsed.expr)
+    }
+
     pub(super) fn holds(&self, scope: &Scope) -> Result<bool> {
         let failed = |why: &dyn std::fmt::Display| {
             Error::invalid(format!("the condition `{}` fails: {why}", self.text))

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
 use jiff::tz::TimeZone;
-use nexus_fs::{Change, ChangeKind, FEED_PATTERNS_MAX, PathPattern, Record};
-use nexus_kernel::{Error, Result};
+use nexus_fs::{Change, ChangeKind, FEED_PATTERNS_MAX, PathPattern, Record, Session};
+use nexus_kernel::{Error, Kind, Result};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
@@ -312,6 +312,24 @@ impl Definition {
                 .is_none_or(|actor| *actor == record.actor)
             && matches(&self.watched)
             && !matches(&self.ignored)
+    }
+
+    /// What its expressions see of a change. `restricted` tells whether fewer people may use the file's directory
+    /// than the workflow's, and is true where that cannot be told any more.
+    pub(super) async fn event_of(
+        &self,
+        files: &Session,
+        record: &Record,
+        change: &Change,
+    ) -> Result<Value> {
+        let mut event = crate::event::of_change(record, change);
+        let directory = event["directory"].as_str().unwrap_or("/");
+        let restricted = match files.is_restricted_within(directory, &self.directory).await {
+            Err(why) if why.kind() == Kind::Unavailable => return Err(why),
+            found => found.unwrap_or(true),
+        };
+        event["restricted"] = restricted.into();
+        Ok(event)
     }
 
     /// All inputs, of those that are given.

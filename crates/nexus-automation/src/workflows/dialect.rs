@@ -16,7 +16,7 @@ const TOKENS_OF_A_TAG_MAX: usize = 64;
 const STATEMENTS_MAX: usize = 50;
 const STATEMENTS: [&str; 6] = ["if", "elif", "else", "endif", "for", "endfor"];
 /// After these a bracket begins a value; after any other name it takes a part of one, or calls it.
-const OPERATORS: [&str; 7] = ["and", "elif", "else", "if", "in", "not", "or"];
+pub(super) const OPERATORS: [&str; 7] = ["and", "elif", "else", "if", "in", "not", "or"];
 /// They put values into new lists, or print them without being charged.
 const WRAPPING: [&str; 9] = [
     "batch",

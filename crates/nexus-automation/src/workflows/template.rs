@@ -11,7 +11,8 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::dialect;
+use super::references::References;
+use super::{dialect, strict};
 
 const RENDERED_BYTES_MAX: usize = 4 << 20;
 /// What has no meaning in an address: RFC 3986, 2.3.
@@ -21,7 +22,8 @@ const MEANINGFUL: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'_')
     .remove(b'~');
 
-static TEXTS: LazyLock<Environment<'static>> = LazyLock::new(dialect::environment);
+static TEXTS: LazyLock<Environment<'static>> =
+    LazyLock::new(|| strict::with_checks(dialect::environment()));
 static ADDRESSES: LazyLock<Environment<'static>> = LazyLock::new(|| {
     let mut jinja = TEXTS.clone();
     jinja.set_formatter(|out, _, value| {
@@ -36,6 +38,15 @@ static ADDRESSES: LazyLock<Environment<'static>> = LazyLock::new(|| {
 
 pub(super) fn percent_encoded(text: &str) -> String {
     utf8_percent_encode(text, MEANINGFUL).to_string()
+}
+
+/// The first filter or test among these that templates do not have.
+pub(super) fn first_unknown(used: &References) -> Option<(&'static str, &String)> {
+    use minijinja::tests::{is_filter, is_test};
+    let state = TEXTS.empty_state();
+    let filter = used.filters.iter().find(|name| !is_filter(&state, name));
+    let test = used.tests.iter().find(|name| !is_test(&state, name));
+    (filter.map(|name| ("filter", name))).or(test.map(|name| ("test", name)))
 }
 
 /// What expressions see: an object with `event`, `inputs`, `steps` and so on.
@@ -120,8 +131,8 @@ impl Template {
         if scope.fuel_spent.load(Relaxed) > dialect::FUEL {
             return Err(self.failed(&ErrorKind::OutOfFuel.into()));
         }
-        let mut text = Bounded(Vec::new());
-        let rendered = jinja.template_from_str(&self.0).and_then(|template| {
+        let (mut text, checked) = (Bounded(Vec::new()), strict::checked(&self.0));
+        let rendered = jinja.template_from_str(&checked).and_then(|template| {
             let rendered = template.render_captured_to(scope.for_jinja(), &mut text)?;
             Ok(rendered.state().fuel_levels().map_or(0, |(spent, _)| spent))
         });

@@ -14,7 +14,6 @@ use super::catalog::{AHEAD_MAX, Enabled};
 use super::definition::stem;
 use super::run::{Run, causes_of, tick_entry};
 use crate::drafts::fork_of;
-use crate::event;
 use crate::ground::{Ground, encode, rfc3339};
 use crate::subscription::{Position, open_feed};
 
@@ -301,9 +300,10 @@ impl Triggers {
         if causes.last() == Some(&workflow.path) && !workflow.source.on.files.own_changes {
             return Ok(None);
         }
+        let event = workflow.event_of(&files, record, change).await?;
         Ok(Some(Run {
             causes,
-            ..enabled.run(event::of_change(record, change), None, self.ground.now())?
+            ..enabled.run(event, None, self.ground.now())?
         }))
     }
 }

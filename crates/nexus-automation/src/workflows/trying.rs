@@ -11,7 +11,7 @@ use super::definition::Definition;
 use super::run::{Finished, Run};
 use super::step::{Action, Parse};
 use super::template::{Scope, Template, map_texts};
-use crate::{event, yaml};
+use crate::yaml;
 
 /// So many of the newest commits are looked at for one that would start it.
 const LOOKED_AT: usize = 1_000;
@@ -22,6 +22,7 @@ impl Workflows {
     pub async fn test(&self, files: &Session, ask: TestWorkflow) -> Result<WorkflowRun> {
         let path = self.find(files, &ask.workflow).await?;
         let workflow = Definition::read(&path, &yaml::text_of(files, &path).await?.0)?;
+        super::names::check(&workflow).map_err(|why| why.with("path", &path))?;
         let (owner, now) = (self.ground.owner(files)?, self.ground.now());
         let mut run = Run::new(
             &path,
@@ -117,13 +118,14 @@ async fn event(
     let meant = records
         .iter()
         .filter(|record| revision.is_none_or(|revision| revision == record.revision));
-    let mut changes =
-        meant.flat_map(|record| record.changes.iter().map(move |change| (record, change)));
-    let found = changes.find(|(record, change)| workflow.is_started_by(record, change));
-    found.map(|(record, change)| event::of_change(record, change)).ok_or_else(|| {
+    let found = meant
+        .flat_map(|record| record.changes.iter().map(move |change| (record, change)))
+        .find(|(record, change)| workflow.is_started_by(record, change));
+    let (record, change) = found.ok_or_else(|| {
         Error::not_found(match revision {
             Some(_) => "no change of this commit would start the workflow; `nexus log` tells what it did",
             None => "none of the last 1000 commits would start the workflow; make such a change, or name a revision",
         })
-    })
+    })?;
+    workflow.event_of(files, record, change).await
 }

@@ -4,6 +4,7 @@
 mod definitions;
 mod hooks;
 mod kills;
+mod names;
 mod rights;
 mod runs;
 mod schedules;

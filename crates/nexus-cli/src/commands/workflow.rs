@@ -160,7 +160,12 @@ impl Workflow {
         let workflows = match self.action {
             Action::List { path } => client.call(ask!(ListWorkflows { path })).await?,
             Action::Enable { path, if_match } => {
-                vec![client.call(ask!(EnableWorkflow { path, if_match })).await?]
+                let enabled = client.call(ask!(EnableWorkflow { path, if_match })).await?;
+                enabled
+                    .warnings
+                    .iter()
+                    .for_each(|it| crate::report::warn(it));
+                vec![enabled]
             }
             Action::Disable { workflow } => {
                 vec![client.call(ask!(DisableWorkflow { workflow })).await?]

@@ -1,0 +1,195 @@
+//! Finds unknown names in a workflow's templates and conditions before it runs.
+//!
+//! A workflow that was enabled earlier is not checked again, so that it keeps running.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
+use nexus_kernel::{Error, Result};
+use serde_json::{Value, json};
+
+use super::condition::Condition;
+use super::definition::Definition;
+use super::references::{Reference, References};
+use super::step::{Action, Step};
+use super::template::{self, map_texts};
+use crate::yaml::unknown;
+
+const OF_A_CHANGE: [&str; 16] = [
+    "path",
+    "old_path",
+    "relative_path",
+    "directory",
+    "restricted",
+    "name",
+    "stem",
+    "extension",
+    "size",
+    "version",
+    "etag",
+    "revision",
+    "time",
+    "actor",
+    "on_behalf_of",
+    "session",
+];
+const OF_A_BURST: [&str; 3] = ["count", "first_revision", "paths"];
+
+/// Refuses a name that can never be there, and returns warnings about those that may be missing. The fields of
+/// `event` depend on what starts a run, so they only cause warnings.
+pub(super) fn check(workflow: &Definition) -> Result<Vec<String>> {
+    let (source, warnings) = (&workflow.source, RefCell::default());
+    let mut place = Place {
+        workflow,
+        label: "`if` or `concurrency`".into(),
+        earlier: None,
+        is_conditional: false,
+        warnings: &warnings,
+    };
+    place.check_condition(source.condition.as_ref())?;
+    place.check_templates(&json!(source.concurrency.as_ref().map(|it| &it.group)))?;
+    for (at, step) in source.steps.iter().enumerate() {
+        place.label = format!("the step `{}`", step.name);
+        place.earlier = Some(&source.steps[..at]);
+        place.is_conditional = source.condition.is_some() || step.condition.is_some();
+        place.check_condition(step.condition.as_ref())?;
+        place.check_templates(&match &step.action {
+            Action::Run(run) => json!(run.env),
+            action => json!(action),
+        })?;
+    }
+    (place.label, place.earlier) = ("`outputs`".into(), Some(&source.steps[..]));
+    place.is_conditional = source.condition.is_some();
+    place.check_templates(&json!(source.outputs))?;
+    Ok(warnings.take().into_iter().collect())
+}
+
+/// A part of a workflow that has expressions.
+struct Place<'w> {
+    workflow: &'w Definition,
+    label: String,
+    /// The steps that have ended by then; none before the run has begun.
+    earlier: Option<&'w [Step]>,
+    /// Whether a condition may keep some triggers from getting there.
+    is_conditional: bool,
+    warnings: &'w RefCell<BTreeSet<String>>,
+}
+
+impl Place<'_> {
+    fn check_condition(&self, condition: Option<&Condition>) -> Result<()> {
+        condition.map_or(Ok(()), |it| self.check(&it.references(), true))
+    }
+
+    fn check_templates(&self, texts: &Value) -> Result<()> {
+        let check = |text: &str| {
+            self.check(&References::of_template(text), self.is_conditional)?;
+            Ok(Value::Null)
+        };
+        map_texts(texts, &check).map(drop)
+    }
+
+    fn check(&self, used: &References, is_conditional: bool) -> Result<()> {
+        let label = &self.label;
+        if let Some((kind, name)) = template::first_unknown(used) {
+            return Err(Error::invalid(format!(
+                "{label} uses the {kind} `{name}`, which templates do not have; check its spelling"
+            )));
+        }
+        for Reference { path, .. } in &used.names {
+            let is_optional = |length: usize| {
+                let mut all = used.names.iter();
+                all.any(|other| other.is_optional && other.path == path[..length])
+            };
+            if let Some((at, known)) = self.first_unknown(path) {
+                let within = match at {
+                    0 => String::new(),
+                    _ => format!("`{}` has ", path[..at].join(".")),
+                };
+                let problem = format!("{label}: {within}no name {}", unknown(&path[at], known));
+                if !is_optional(at + 1) && path[0] != "event" {
+                    return Err(Error::invalid(problem));
+                }
+                self.warnings.borrow_mut().insert(problem);
+            } else if let [root, field, ..] = &path[..]
+                && root == "event"
+                && !is_conditional
+                && !is_optional(2)
+            {
+                self.check_every_trigger_has(field);
+            }
+        }
+        Ok(())
+    }
+
+    fn check_every_trigger_has(&self, field: &str) {
+        let mut triggers = self.workflow.triggers().into_iter();
+        if let Some(trigger) = triggers.find(|it| !self.fields_of_event(it).contains(&field)) {
+            self.warnings.borrow_mut().insert(format!(
+                "{} fails in a run started by `{trigger}`, which has no `event.{field}`; give it a `default`",
+                self.label
+            ));
+        }
+    }
+
+    /// Which part of a path is unknown, and the names that could stand there.
+    fn first_unknown(&self, path: &[String]) -> Option<(usize, Vec<&str>)> {
+        let path: Vec<_> = path.iter().map(String::as_str).collect();
+        (0..path.len()).find_map(|at| {
+            let known = self.names_in(&path[..at])?;
+            (!known.contains(&path[at])).then_some((at, known))
+        })
+    }
+
+    /// None where only a run can tell.
+    fn names_in(&self, path: &[&str]) -> Option<Vec<&str>> {
+        let (source, steps) = (&self.workflow.source, self.earlier.unwrap_or_default());
+        Some(match path {
+            [] => ["event", "inputs", "steps", "run", "workflow"]
+                .into_iter()
+                .chain(self.earlier.map(|_| "secrets"))
+                .collect(),
+            ["event"] => {
+                let triggers = self.workflow.triggers().into_iter();
+                let all = triggers.flat_map(|trigger| self.fields_of_event(trigger));
+                all.collect::<BTreeSet<_>>().into_iter().collect()
+            }
+            ["inputs"] => source.inputs.keys().map(String::as_str).collect(),
+            ["secrets"] => source.secrets.iter().map(String::as_str).collect(),
+            ["run"] => vec!["id", "causes"],
+            ["workflow"] => vec!["name", "path", "directory"],
+            ["steps"] => steps.iter().map(|step| step.name.as_str()).collect(),
+            ["steps", name] => {
+                let step = steps.iter().find(|step| step.name == *name)?;
+                [fields_of_output(&step.action)?, &["error"]].concat()
+            }
+            _ => return None,
+        })
+    }
+
+    fn fields_of_event(&self, trigger: &str) -> Vec<&'static str> {
+        let files = &self.workflow.source.on.files;
+        let fields: &[&str] = match trigger {
+            "files" => &OF_A_CHANGE,
+            "cron" | "every" => &["time"],
+            "webhook" => &["body"],
+            "after" => &["workflow", "run", "state", "outputs", "reason"],
+            _ => &["actor"],
+        };
+        let is_burst = trigger == "files" && files.debounce.or(files.settle).is_some();
+        let of_burst: &[&str] = if is_burst { &OF_A_BURST } else { &[] };
+        [fields, of_burst, &["kind"]].concat()
+    }
+}
+
+/// None for a search, whose output is the whole answer of that operation.
+fn fields_of_output(action: &Action) -> Option<&'static [&'static str]> {
+    Some(match action {
+        Action::Write(_) | Action::Move(_) | Action::Tag(_) | Action::Remember(_) => &["path"],
+        Action::Parse(_) => &["text", "format", "truncated", "path"],
+        Action::Http(_) => &["status", "body", "json", "truncated"],
+        Action::Mcp(_) => &["text", "json", "truncated"],
+        Action::Model(_) => &["text", "truncated"],
+        Action::Run(_) => &["stdout", "stderr", "truncated"],
+        Action::Search(_) => return None,
+    })
+}
