@@ -224,7 +224,11 @@ impl Authorizer for SharingAuthorizer {
     }
 
     async fn admit(&self, who: &Context, changes: &[PendingChange<'_>]) -> Result<()> {
-        self.shares()?.admit(who, changes).await
+        match self.shares() {
+            // While it opens, the zone finishes moves that a crash interrupted.
+            Err(_) if who.principal.rights == Rights::Admin => Ok(()),
+            shares => shares?.admit(who, changes).await,
+        }
     }
 
     fn delegator(&self, who: &Context) -> Option<Principal> {
