@@ -3,7 +3,7 @@
 use nexus_tests::{Cli, Home, Node};
 use serde_json::json;
 
-use super::write;
+use super::{answer, write};
 use crate::automation::{enable, until};
 use crate::sharing::{key, ok, refused};
 
@@ -70,10 +70,10 @@ fn a_colleague_cannot_read_plant_or_erase_personal_memories() {
     ok(&hana, "share /memories/users/hana --with eve");
     assert!(recalls(&eve, "walrus"));
     ok(&hana, "unshare /memories/users/hana --with eve");
-    ok(&hana, "rm -r /memories/users/hana");
+    let removal = answer(&hana, "rm -r /memories/users/hana");
     refused(&eve, &format!("cat {memory} --at {then}"), "no such file");
     refused(&eve, "mkdir /memories/users/hana", RESERVED);
-    ok(&hana, &format!("undo {}", node.http().revision()));
+    ok(&hana, &format!("undo {}", removal["revision"]));
     assert!(recalls(&hana, "walrus") && !recalls(&eve, "walrus"));
     ok(&hana, &format!("forget {memory}"));
 }
