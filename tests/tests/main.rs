@@ -38,6 +38,7 @@ mod runs;
 mod settings_paths;
 mod sharing;
 mod streaming;
+mod terminal;
 mod tls;
 mod tour;
 mod transfer;

@@ -25,12 +25,15 @@ mod deleting;
 mod dialect;
 mod engine;
 mod mcp;
+mod names;
 mod queue;
+mod references;
 mod run;
 mod runner;
 mod runs;
 mod schedule;
 mod step;
+mod strict;
 mod template;
 mod triggers;
 mod trying;
@@ -109,6 +112,7 @@ impl Workflows {
             .with("current_etag", etag));
         }
         let definition = Definition::read(&path, &text)?;
+        let warnings = names::check(&definition).map_err(|why| why.with("path", &path))?;
         self.check_allowed(files, &definition).await?;
         let _alone = self.changing.lock().await;
         self.catalog.check_no_circle(&definition)?;
@@ -150,6 +154,7 @@ impl Workflows {
             secret.map(|secret| format!("{}/triggers/{secret}", zone.unwrap_or_default()));
         Ok(Workflow {
             address,
+            warnings,
             ..self.told(files, &path).await?
         })
     }
@@ -302,7 +307,10 @@ impl Workflows {
         let Some(enabled) = enabled else {
             let read = file.and_then(|(text, _)| Definition::read(path, &text));
             return Ok(Workflow {
-                problem: read.as_ref().err().map(Error::to_string),
+                problem: match &read {
+                    Ok(read) => names::check(read).err().map(|why| why.to_string()),
+                    Err(why) => Some(why.to_string()),
+                },
                 ..described(path, read.as_ref().ok())
             });
         };
@@ -348,5 +356,6 @@ fn described(path: &str, definition: Option<&Definition>) -> Workflow {
         enabled_by: None,
         next: None,
         address: None,
+        warnings: Vec::new(),
     }
 }

@@ -86,6 +86,7 @@ mod overriding;
 mod parts;
 mod path_locks;
 mod pattern;
+mod privacy;
 mod projection;
 mod purge;
 mod read;

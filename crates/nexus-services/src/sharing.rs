@@ -15,6 +15,7 @@ mod ledger;
 mod names;
 mod namespaces;
 mod new_readers;
+mod personal;
 mod relations;
 mod run_forks;
 mod shares;

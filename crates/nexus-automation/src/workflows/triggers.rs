@@ -13,10 +13,10 @@ use tokio_util::task::AbortOnDropHandle;
 use super::catalog::{AHEAD_MAX, Enabled};
 use super::definition::stem;
 use super::run::{Run, causes_of, tick_entry};
+use crate::causes;
 use crate::drafts::fork_of;
 use crate::ground::{Ground, encode, rfc3339};
 use crate::subscription::{Position, open_feed};
-use crate::{causes, event};
 
 pub(super) struct Triggers {
     ground: Arc<Ground>,
@@ -301,9 +301,10 @@ impl Triggers {
         if causes.last() == Some(&workflow.path) && !workflow.source.on.files.own_changes {
             return Ok(None);
         }
+        let event = workflow.event_of(&files, record, change).await?;
         Ok(Some(Run {
             causes: causes::seen_by(&files, causes).await,
-            ..enabled.run(event::of_change(record, change), None, self.ground.now())?
+            ..enabled.run(event, None, self.ground.now())?
         }))
     }
 }

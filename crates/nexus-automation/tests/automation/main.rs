@@ -5,6 +5,7 @@ mod definitions;
 mod deleting;
 mod hooks;
 mod kills;
+mod names;
 mod rights;
 mod runs;
 mod schedules;

@@ -82,6 +82,7 @@ impl Export {
                 "an export to standard output cannot be resumed; name a file, or leave out --resume",
             ));
         }
+        app.out.check_takes_archive()?;
         let mut archive = app.client().await?.export_zone(self.options()).await?;
         let (mut copy, copied) = tokio::io::duplex(BUFFER_BYTES);
         let out = &mut app.out;
