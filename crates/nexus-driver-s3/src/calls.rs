@@ -152,7 +152,8 @@ impl Trouble {
                 .or_else(|| expected_region(message))
                 .map(str::to_owned),
             detail: format!("{status} {}: {message}", code.as_deref().unwrap_or("-")),
-            maybe_done: status >= 500 && status != 501 && !refused,
+            // 200 comes with a body that the SDK cannot read, as moto sends one, or with an error in the body.
+            maybe_done: status == 200 || status >= 500 && status != 501 && !refused,
             passes: named || refused || matches!(status, 500 | 502 | 504),
             retry_after: header("retry-after")
                 .and_then(|seconds| seconds.parse().ok())

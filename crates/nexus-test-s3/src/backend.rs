@@ -527,8 +527,10 @@ impl S3 for Shared {
         let conditions = (ask.if_match, ask.if_none_match);
         let etag = self.store(&ask.key, bytes, properties, conditions).await?;
         self.uploads.lock().remove(&ask.upload_id);
+        let misreports = *self.quirk.lock() == Some(Quirk::MisreportsCompletion);
         Ok(S3Response::new(CompleteMultipartUploadOutput {
             e_tag: Some(etag),
+            future: misreports.then(|| Box::pin(async { Err(s3_error!(MalformedXML)) }) as _),
             ..CompleteMultipartUploadOutput::default()
         }))
     }

@@ -16,6 +16,8 @@ pub enum Quirk {
     LacksConditions,
     /// A bucket with Object Lock: an upload needs a checksum.
     ObjectLock,
+    /// moto: a multipart upload is completed, and answered with 200 and a body that is not the expected one.
+    MisreportsCompletion,
 }
 
 impl Quirk {

@@ -48,6 +48,13 @@ async fn a_server_that_refuses_quoted_etags_gets_bare_ones() {
     assert!(server.backend.keys().await.is_empty());
 }
 
+/// The object shows that the upload was completed.
+#[tokio::test]
+async fn an_unreadable_answer_to_a_completed_upload_is_no_failure() {
+    let server = server(Quirk::MisreportsCompletion).await;
+    edit(&mount(config(server.address)).await.unwrap()).await;
+}
+
 /// A server whose conditions don't work is refused with the setting that helps, and works with it.
 #[tokio::test]
 async fn a_server_without_working_conditions_names_the_setting() {
