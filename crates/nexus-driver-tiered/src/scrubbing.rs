@@ -34,9 +34,10 @@ impl Core {
     /// Waits for the uploads under way, which may have read a blob before it was deleted.
     async fn finish_uploads(&self) -> Result<()> {
         let all = u32::try_from(self.config.uploads_max.max(1)).unwrap_or(u32::MAX);
-        let idle = tokio::time::timeout(self.config.patience, self.uploads.acquire_many(all));
+        let idle = self.uploads.acquire_many(all);
+        let idle = self.backlog.progress.timeout(self.config.patience, idle);
         match idle.await {
-            Ok(Ok(_slots)) => Ok(()),
+            Some(Ok(_slots)) => Ok(()),
             _ => Err(not_uploaded(self.config.patience)),
         }
     }
