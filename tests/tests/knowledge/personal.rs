@@ -164,6 +164,13 @@ fn remembering_works_where_the_root_is_restricted() {
     assert!(recalls(&helper, "walrus") && !recalls(&helper, "heron"));
     assert!(recalls(&hana, "otter") && recalls(&hana, "badger"));
     assert_hidden(&eve, "otter");
+    ok(&admin, "write -p /board/minutes merger");
+    ok(&admin, "fork /board /memories/users/hana/.run-x");
+    refused(
+        &helper,
+        "cat /memories/users/hana/.run-x/minutes",
+        "no such file",
+    );
     ok(
         &hana,
         "share /memories/users/hana --with agent:helper --as denied",

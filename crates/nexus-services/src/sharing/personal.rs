@@ -19,6 +19,7 @@ use nexus_service_api::{
 use super::files::STOP;
 use super::names::{escaped, subject};
 use super::shares::Shares;
+use super::standing::CLOSED;
 
 const ROOT_NAMES: [&str; 2] = ["memories", "trajectories"];
 const SKILLS: &str = "/skills";
@@ -256,6 +257,9 @@ impl Shares {
     }
 
     fn is_denied(&self, who: &Context, inodes: &[u64]) -> Result<bool> {
+        if inodes.last() == Some(&CLOSED) {
+            return Ok(true);
+        }
         let (holder, delegation) = (self.holder(who), self.keys.delegation(&who.principal));
         let agents = delegation.into_iter().flat_map(|chain| chain.agents);
         let mut all =
