@@ -13,6 +13,16 @@ impl Session {
         self.zone.authorizer.delegator(self.context())
     }
 
+    /// Whether a directory on `path` is restricted or denies somebody.
+    ///
+    /// # Errors
+    ///
+    /// As [`stat`](Self::stat).
+    pub async fn is_restricted(&self, path: &str) -> Result<bool> {
+        let (_, inodes) = self.locate(path, At::Latest).await?;
+        self.zone.authorizer.restricts(&inodes)
+    }
+
     /// Whether `directory` keeps out somebody who may use `top`: it is restricted or denies somebody, or a directory
     /// between the two does.
     ///

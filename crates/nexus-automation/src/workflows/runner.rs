@@ -279,10 +279,12 @@ impl Workshop {
         }
         let workflow = &enabled.definition;
         let files = self.ground.files_of(&enabled.how.owner)?;
-        let files = files.acting_for(
-            Some(format!("{SESSION}{id}").into()),
-            Some(workflow.name().into()),
-        );
+        // The log shows the program to all who see a change, and some of them may not see the workflow's file.
+        let program = match files.is_restricted(&workflow.path).await {
+            Ok(false) => workflow.name(),
+            _ => "workflow",
+        };
+        let files = files.acting_for(Some(format!("{SESSION}{id}").into()), Some(program.into()));
         let attempt = Attempt {
             recorded: Some((self, entry)),
             ..Attempt::unrecorded(&self.ground, workflow, &files, scope)
