@@ -445,11 +445,7 @@ fn a_stored_archive_with_a_missing_blob_opens() {
     assert!(cli.fails(["cat", "/damaged.txt"]).contains("missing"));
 }
 
-#[test]
-fn a_zone_of_format_6_opens() {
-    let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/samples/zone-format-6.archive");
-    let home = Home::new();
-    imported(&import(&home, Path::new(archive), &["--json"]));
+fn make_admin_key(home: &Home) {
     let mut command = std::process::Command::new(nexus_tests::binary("nexus-node"));
     let made = command
         .args(["admin-key", "--data"])
@@ -462,6 +458,31 @@ fn a_zone_of_format_6_opens() {
             .find(|word| word.starts_with("sk-"))
             .unwrap(),
     );
+}
+
+#[test]
+fn a_sealed_webhook_secret_opens_with_its_master_key_only() {
+    let archive =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("samples/sealed-webhook-secret.archive");
+    let home = Home::new();
+    imported(&import(&home, &archive, &["--json"]));
+    make_admin_key(&home);
+    for (master_key, opens) in [("08", false), ("07", true)] {
+        let master_key = master_key.repeat(32);
+        let node = home.start_with(&[("NEXUS_MASTER_KEY", "env:M"), ("M", &master_key)]);
+        let listed = node.cli().ok(["webhooks", "list"]);
+        assert!(listed.contains("sealed"), "{listed}");
+        assert_eq!(!listed.contains("lacks the key"), opens, "{listed}");
+        assert!(node.stop().success());
+    }
+}
+
+#[test]
+fn a_zone_of_format_6_opens() {
+    let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/samples/zone-format-6.archive");
+    let home = Home::new();
+    imported(&import(&home, Path::new(archive), &["--json"]));
+    make_admin_key(&home);
     let node = home.start();
     let keys = node.http().get("/api/v2/keys").ok().json();
     let ann = keys["keys"]
