@@ -9,6 +9,7 @@ mod clocks;
 mod cluster;
 mod compare;
 mod crash;
+mod doctor;
 mod doors;
 mod edits;
 mod erase;

@@ -57,7 +57,7 @@ impl App {
             request_id,
             ..
         } = self.connection.clone();
-        let client = self.connect(session, request_id).await?;
+        let client = self.connect(self.url(), session, request_id).await?;
         Ok(self.client.insert(client).clone())
     }
 
@@ -66,10 +66,21 @@ impl App {
     pub(crate) async fn client_named(&self, request_id: &str, run: Option<&str>) -> Result<Client> {
         let session = self.connection.session.clone();
         let session = session.or_else(|| run.map(str::to_owned));
-        self.connect(session, Some(request_id.to_owned())).await
+        self.connect(self.url(), session, Some(request_id.to_owned()))
+            .await
     }
 
-    async fn connect(&self, session: Option<String>, request_id: Option<String>) -> Result<Client> {
+    /// A connection to one of the nodes that the URL names.
+    pub(crate) async fn client_at(&self, url: &str) -> Result<Client> {
+        self.connect(url, None, None).await
+    }
+
+    async fn connect(
+        &self,
+        url: &str,
+        session: Option<String>,
+        request_id: Option<String>,
+    ) -> Result<Client> {
         let options = Options {
             api_key: self.api_key()?,
             session,
@@ -78,7 +89,6 @@ impl App {
             on_behalf_of: self.connection.on_behalf_of.clone(),
             fences: self.connection.fences.clone(),
         };
-        let url = self.url();
         if report::voice() == Voice::Verbose {
             report::note(&format!("node {url}, key from {}", self.key_source()));
         }

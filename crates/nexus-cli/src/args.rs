@@ -256,6 +256,8 @@ commands! {
     Erase(crate::commands::erase::Erase),
     /// Read everything back and compare it with its hashes
     Verify(care::Verify),
+    /// Report risky states, each with the command that mends it
+    Doctor(crate::commands::doctor::Doctor),
     /// Long work of the node: start, list, show, pause, resume, cancel
     #[command(alias = "job")]
     Jobs(crate::commands::jobs::Jobs),

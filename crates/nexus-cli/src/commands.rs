@@ -12,6 +12,7 @@ pub(crate) mod credentials;
 pub(crate) mod cursors;
 pub(crate) mod delegate;
 pub(crate) mod diff;
+pub(crate) mod doctor;
 pub(crate) mod edit;
 pub(crate) mod erase;
 pub(crate) mod grep;

@@ -63,6 +63,7 @@ impl Environment {
         let mut watching = Watching::default();
         watching.slow = config.observing.slow;
         watching.tracer = drivers::traces::tracer(config)?;
+        let system_files = system_files::of(config, drivers::FEATURES, &clock, entropy.id());
         Ok(Self {
             means: (config.search.memory_bytes > 0).then_some(means),
             automation,
@@ -74,7 +75,7 @@ impl Environment {
             public_url: config.public_url.clone(),
             origins: config.origins.clone(),
             watching,
-            system_files: Arc::new(system_files::of(config, drivers::FEATURES, &clock)),
+            system_files: Arc::new(system_files),
             clock,
         })
     }

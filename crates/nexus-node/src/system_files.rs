@@ -8,20 +8,31 @@ use nexus_server::SystemFiles;
 use nexus_service_api::Clock;
 
 use crate::config::Config;
+use crate::data_folder::DataFolder;
 
 pub(crate) fn of(
     config: &Config,
     features: &[(&str, bool)],
     clock: &Arc<dyn Clock>,
+    instance: u128,
 ) -> SystemFiles {
     let settings = config.observing.settings.iter();
     let settings = settings.map(|(name, value)| (format!("settings/{name}"), value.clone()));
     let features = features.iter();
     let features = features.map(|(name, built)| (format!("features/{name}"), built.to_string()));
     let version = ("version".to_owned(), env!("CARGO_PKG_VERSION").to_owned());
+    let is_member = DataFolder::is_of_member(&config.data);
+    let member = ("cluster-member".to_owned(), is_member.to_string());
+    let instance = ("instance".to_owned(), format!("{instance:032x}"));
     let stores = Stores {
         metastore: Arc::new(MemoryMetastore::new()),
         objects: Arc::new(MemoryObjectStore::new(Arc::clone(clock))),
     };
-    SystemFiles::new(stores, settings.chain(features).chain([version]).collect())
+    SystemFiles::new(
+        stores,
+        settings
+            .chain(features)
+            .chain([instance, member, version])
+            .collect(),
+    )
 }

@@ -18,7 +18,7 @@ fn an_administrator_reads_what_the_node_goes_by() {
     let revision = http.revision();
     assert_eq!(
         cli.ok(["ls", "/__sys__"]),
-        "features/\nsettings/\nversion\n"
+        "cluster-member\nfeatures/\ninstance\nsettings/\nversion\n"
     );
     for (path, line) in [
         ("settings/log.level", "warn"),
