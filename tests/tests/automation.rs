@@ -19,14 +19,14 @@ use crate::tour::path_with_binaries;
 const LOOPBACK: (&str, &str) = ("NEXUS_OUTBOUND_HOSTS", "127.0.0.1");
 
 /// A server that answers 200 to everything.
-struct Receiver {
-    url: String,
+pub(crate) struct Receiver {
+    pub url: String,
     heard: mpsc::Receiver<(HeaderMap, String)>,
     _runtime: tokio::runtime::Runtime,
 }
 
 impl Receiver {
-    fn start() -> Self {
+    pub(crate) fn start() -> Self {
         let (runtime, (hear, heard)) = (tokio::runtime::Runtime::new().unwrap(), mpsc::channel());
         let listener = runtime
             .block_on(tokio::net::TcpListener::bind("127.0.0.1:0"))
@@ -43,7 +43,7 @@ impl Receiver {
         }
     }
 
-    fn next(&self) -> (HeaderMap, String) {
+    pub(crate) fn next(&self) -> (HeaderMap, String) {
         self.heard.recv_timeout(WAIT_MAX).unwrap()
     }
 }

@@ -23,6 +23,7 @@ mod harness;
 mod keeping;
 mod knowledge;
 mod locks;
+mod marker;
 mod mcp;
 mod mount;
 mod names;

@@ -112,7 +112,7 @@ struct NeedyTests {
     filter: &'static str,
     /// How plain `cargo test` leaves them out. It knows names only, so a few others go with them.
     exclude: &'static [&'static str],
-    skip: &'static str,
+    skip: &'static [&'static str],
 }
 
 const NEEDY: [NeedyTests; 3] = [
@@ -122,15 +122,15 @@ const NEEDY: [NeedyTests; 3] = [
         why: "this machine does not let us mount: it takes root and /dev/fuse",
         filter: "binary(mount)|package(nexus-node)&test(mount)|package(nexus-tests)&test(/^mount::/)",
         exclude: &["--exclude", "nexus-fuse"],
-        skip: "mount",
+        skip: &["mount"],
     },
     NeedyTests {
         name: "runs",
         can_run: can_make_sandboxes,
         why: "this machine does not let us make sandboxes: their tests take root, /dev/fuse and user namespaces",
-        filter: "package(nexus-tests)&test(/^runs::/)",
+        filter: "package(nexus-tests)&test(/^(runs|marker)::/)",
         exclude: &[],
-        skip: "runs::",
+        skip: &["runs::", "marker::"],
     },
     NeedyTests {
         name: "writeback",
@@ -138,7 +138,7 @@ const NEEDY: [NeedyTests; 3] = [
         why: "this machine does not let us make disks that fail: it takes root, loop devices and mkfs.ext4",
         filter: "package(nexus-tests)&test(/^writeback::/)",
         exclude: &[],
-        skip: "writeback::",
+        skip: &["writeback::"],
     },
 ];
 
@@ -155,7 +155,8 @@ fn plain_tests(cargo: Cargo, left_out: &[&NeedyTests]) -> Result<()> {
     let locked = if cargo.locked { &["--locked"][..] } else { &[] };
     let arguments = ["test", "--workspace", "--quiet"];
     let excluded = left_out.iter().flat_map(|tests| tests.exclude);
-    let skipped = left_out.iter().flat_map(|tests| ["--skip", tests.skip]);
+    let skipped = left_out.iter().flat_map(|tests| tests.skip);
+    let skipped = skipped.flat_map(|name| ["--skip", name]);
     let arguments = arguments.iter().chain(locked).chain(excluded).copied();
     let arguments = arguments.chain(BY_CLIPPY.split(' '));
     crate::shell::run("cargo", arguments.chain(["--"]).chain(skipped))

@@ -1,0 +1,115 @@
+//! A marker in a restricted directory reaches nobody without a role, whichever features are used on it.
+//!
+//! `scene` plants the markers and uses every feature that copies, forks, indexes, runs or acts for somebody. Eve, who may
+//! write but has no role there, then calls every operation in [`marker/operations.txt`](marker/operations.txt).
+#![expect(clippy::unwrap_used, reason = "what fails here fails the test")]
+
+use std::collections::BTreeSet;
+
+use nexus_tests::Home;
+
+use caller::{Caller, Outcome};
+use scene::Scene;
+use table::{Kind, Row};
+
+mod caller;
+mod inodes;
+mod scene;
+mod table;
+
+/// Stands in hidden contents, descriptions and metadata, and in the names of some hidden files. Eve never sends it.
+const MARKER: &str = "zebracrossing";
+
+/// What went wrong, so that one run shows all of it.
+#[derive(Default)]
+struct Faults(BTreeSet<String>);
+
+impl Faults {
+    fn look(&mut self, source: &str, answer: &str) {
+        if let Some(at) = find_marker(answer) {
+            let around = &answer[answer.floor_char_boundary(at.saturating_sub(200))..];
+            self.0.insert(format!("LEAK in {source}: {around:.300}"));
+        }
+    }
+}
+
+/// JSON-RPC and some answers of REST carry bytes as base64, in which the marker has one of three spellings.
+fn find_marker(answer: &str) -> Option<usize> {
+    let spellings = [
+        MARKER,
+        "emVicmFjcm9zc2lu",
+        "plYnJhY3Jvc3Npbm",
+        "6ZWJyYWNyb3NzaW5n",
+    ];
+    spellings.iter().find_map(|spelling| answer.find(spelling))
+}
+
+#[test]
+fn every_operation_has_a_row() {
+    let home = Home::new();
+    let node = home.start();
+    let offered = Caller::new(&node, node.key()).operations();
+    let listed: BTreeSet<_> = table::rows().map(|row| row.operation).collect();
+    let missing: Vec<_> = offered.difference(&listed).collect();
+    assert!(missing.is_empty(), "add to operations.txt: {missing:?}");
+    let gone: Vec<_> = listed.difference(&offered).collect();
+    assert!(gone.is_empty(), "remove from operations.txt: {gone:?}");
+}
+
+#[test]
+fn no_feature_shows_a_marker_to_somebody_without_a_role() {
+    let (home, mut faults) = (Home::new(), Faults::default());
+    let node = home.start_with(&scene::SETTINGS);
+    let mut scene = Scene::play(&node);
+    let (mut admin, mut eve) = (
+        Caller::new(&node, node.key()),
+        Caller::new(&node, &scene.eve),
+    );
+
+    for row in table::rows().filter(|row| row.kind == Kind::Reads) {
+        let mut requests = row.requests(&scene.values);
+        if !requests.any(|request| find_marker(&admin.call(&row.operation, &request).1).is_some()) {
+            let fault = format!("{row} shows no marker to the administrator either");
+            faults.0.insert(fault);
+        }
+    }
+    let hidden = scene.hidden_state();
+    try_rows(&mut eve, &scene, &[Kind::Reads, Kind::Looks], &mut faults);
+    try_rows(&mut eve, &scene, &[Kind::Admin, Kind::Changes], &mut faults);
+    scene.try_scripts(&mut faults);
+    inodes::try_grpc(&node, &scene, &mut faults);
+    let changes = hidden
+        .symmetric_difference(&scene.hidden_state())
+        .map(|line| format!("CHANGED by Eve: {line}"))
+        .collect::<Vec<_>>();
+    faults.0.extend(changes);
+
+    scene.end(&mut faults);
+    try_rows(&mut eve, &scene, &[Kind::Reads], &mut faults);
+    scene.search_every_revision(&mut faults);
+    let faults = Vec::from_iter(faults.0).join("\n");
+    assert!(faults.is_empty(), "{faults}");
+}
+
+fn try_rows(eve: &mut Caller, scene: &Scene<'_>, kinds: &[Kind], faults: &mut Faults) {
+    for row in table::rows().filter(|row| kinds.contains(&row.kind)) {
+        let mut answers = Vec::new();
+        for request in row.requests(&scene.values) {
+            let (outcome, answer) = eve.call(&row.operation, &request);
+            faults.look(&format!("{} {request}", row.operation), &answer);
+            answers.push((outcome, answer));
+        }
+        faults.0.extend(judge(&row, &answers));
+    }
+}
+
+/// A row whose requests are all malformed would prove nothing.
+fn judge(row: &Row, answers: &[(Outcome, String)]) -> Option<String> {
+    let all_are = |wanted| answers.iter().all(|(outcome, _)| *outcome == wanted);
+    let problem = match row.kind {
+        Kind::Admin if !all_are(Outcome::Denied) => "is not denied to Eve",
+        _ if all_are(Outcome::Malformed) => "is malformed",
+        _ => return None,
+    };
+    Some(format!("{row} {problem}: {:.300}", answers[0].1))
+}
