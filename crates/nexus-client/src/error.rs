@@ -12,7 +12,7 @@ const DETAIL: &str = "nexus-error-bin";
 pub(crate) fn from_status(status: Status) -> Error {
     match detail(&status) {
         Some(detail) => from_detail(&detail),
-        None => from_code(status),
+        None => from_code(with_unknown_service_named(status)),
     }
 }
 
@@ -22,6 +22,7 @@ pub(crate) fn from_status_of_change(status: Status) -> Error {
     if let Some(detail) = detail(&status) {
         return from_detail(&detail);
     }
+    let status = with_unknown_service_named(status);
     let lost = matches!(
         status.code(),
         Code::Unavailable
@@ -33,6 +34,14 @@ pub(crate) fn from_status_of_change(status: Status) -> Error {
     let lost = lost && !is_unsent(&status);
     let error = from_code(status);
     if lost { error.outcome_unknown() } else { error }
+}
+
+/// A node without the whole service answers 404 with JSON, which tonic reports as a broken message.
+fn with_unknown_service_named(status: Status) -> Status {
+    match status.code() == Code::Internal && status.message().contains("status: 404") {
+        true => Status::unimplemented("there is no such service"),
+        false => status,
+    }
 }
 
 fn detail(status: &Status) -> Option<ErrorDetail> {
