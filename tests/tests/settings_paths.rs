@@ -47,6 +47,19 @@ fn a_node_keeps_its_data_where_the_expanded_paths_say() {
 }
 
 #[test]
+fn a_folder_that_an_earlier_version_named_with_a_tilde_is_not_left_behind() {
+    let folder = TempDir::new().unwrap();
+    fs::create_dir_all(folder.path().join("work/~/x")).unwrap();
+    let refused = node(folder.path(), "data = '~/x'").output().unwrap();
+    let said = String::from_utf8_lossy(&refused.stderr);
+    assert!(
+        !refused.status.success() && said.contains("work/~/x"),
+        "{said}"
+    );
+    assert!(!folder.path().join("x").exists());
+}
+
+#[test]
 fn an_unset_variable_stops_the_node_and_is_named() {
     let folder = TempDir::new().unwrap();
     let mut node = node(folder.path(), r#"data = "$MISSING/x""#);

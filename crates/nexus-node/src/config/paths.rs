@@ -68,10 +68,27 @@ pub(super) fn expand(
             Ok(text) => Some(text.into()),
             Err(bytes) => Some(bytes),
         };
-        let expanded = expand_path(path.text, variable).map_err(|why| why.to_string())?;
+        let expanded = expand_path(path.text, variable);
+        if !expanded.as_ref().is_ok_and(|it| it == path.text) {
+            check_not_in_use(path.text)?;
+        }
+        let expanded = expanded.map_err(|why| why.to_string())?;
         let not_text = |_| "a variable in the path is not UTF-8; write the path out".to_owned();
         expanded.into_string().map_err(not_text)
     })
+}
+
+/// Earlier versions took `~` and `$` literally. A node that has its data in such a folder must not start empty elsewhere.
+fn check_not_in_use(literal: &str) -> Result<(), String> {
+    let Ok(found) = std::fs::canonicalize(literal) else {
+        return Ok(());
+    };
+    let found = found.to_string_lossy();
+    Err(format!(
+        "{literal} is now expanded, but {found} exists, where earlier versions kept it; move that to the expanded path, \
+         or write \"{}\" in the configuration file",
+        escape_path(&found)
+    ))
 }
 
 /// Writes an expanded value so that a configuration file means the same by it.
