@@ -447,17 +447,9 @@ fn a_stored_archive_with_a_missing_blob_opens() {
 
 fn make_admin_key(home: &Home) {
     let mut command = std::process::Command::new(nexus_tests::binary("nexus-node"));
-    let made = command
-        .args(["admin-key", "--data"])
-        .arg(home.data())
-        .output()
-        .unwrap();
-    let said = String::from_utf8(made.stdout).unwrap();
-    home.knows_admin_key(
-        said.split_whitespace()
-            .find(|word| word.starts_with("sk-"))
-            .unwrap(),
-    );
+    let said = nexus_tests::run(command.args(["admin-key", "--data"]).arg(home.data()));
+    let key = said.split_whitespace().find(|word| word.starts_with("sk-"));
+    home.knows_admin_key(key.expect("it prints a key"));
 }
 
 #[test]
