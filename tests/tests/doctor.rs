@@ -28,7 +28,24 @@ fn the_commands_that_doctor_prints_mend_what_it_finds() {
     let node = home.start_with(&[("NEXUS_PERSONAL_DIRECTORIES", "open")]);
     let [hana, eve] = ["o'hana", "eve"].map(|name| key(&node, name));
     ok(&node.cli_with(&hana), "remember my salary is high");
-    ok(&node.cli(), "write -p /trajectories/old.jsonl {}");
+    // As earlier versions stored a trajectory, and the memories of a delegated agent.
+    ok(
+        &node.cli_with(&hana),
+        "write -p /trajectories/old.jsonl salary",
+    );
+    let agent = ok(
+        &node.cli_with(&hana),
+        "delegate agent:helper write / --for 1h",
+    );
+    let agent = node.http().with_key(&agent);
+    agent.write("/probe", "").ok();
+    let actor = agent.get("/api/v2/stat?path=/probe").json()["owner"].clone();
+    let name = actor
+        .as_str()
+        .and_then(|actor| actor.strip_prefix("agent:"));
+    let memory = format!("/memories/agents/{}/a.md", name.expect("it is an agent"));
+    agent.write(&memory, "salary").ok();
+    ok(&node.cli(), "zone create acme");
     let settings = risks(&node.cli(), "personal,retention,backup");
     assert!(
         settings[0]["fix"]
@@ -43,7 +60,17 @@ fn the_commands_that_doctor_prints_mend_what_it_finds() {
     refused(&eve, "doctor", "administrator");
     let found = risks(&node.cli(), "settings");
     let checks: Vec<_> = found.iter().map(|risk| &risk["check"]).collect();
-    assert_eq!(checks, ["personal", "personal", "retention", "backup"]);
+    assert_eq!(
+        checks,
+        [
+            "personal",
+            "personal",
+            "personal",
+            "retention",
+            "retention",
+            "backup"
+        ]
+    );
     for risk in &found {
         let mut shell = Command::new("bash");
         shell
@@ -56,8 +83,8 @@ fn the_commands_that_doctor_prints_mend_what_it_finds() {
         run(shell.current_dir(home.folder()).args(["-ec", fix]));
     }
     assert_eq!(ok(&node.cli(), "doctor"), "0 risks found");
-    eve.fails(["grep", "salary", "/memories"]);
-    ok(&hana, "grep salary /memories");
+    eve.fails(["grep", "salary", "/"]);
+    assert_eq!(ok(&hana, "grep -l salary /").lines().count(), 3);
 }
 
 #[test]

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use clap::Args;
-use nexus_api::{GetBackupStatus, Rights};
+use nexus_api::{BackupInfo, GetBackupStatus, ListZones, ROOT_ZONE, Rights};
 use nexus_client::{Client, Error, Result, Timestamp};
 use serde::Serialize;
 
 use crate::app::App;
 use crate::exit::Exit;
-use crate::format::{self, printable_lines};
-use crate::json;
+use crate::format::{self, printable_lines, shell_word};
+use crate::{json, zones};
 
 mod personal;
 mod settings;
@@ -22,9 +22,9 @@ const BACKUP_AGE_MAX: Duration = Duration::from_secs(7 * 86_400);
 #[command(after_help = "\
 For administrators. It changes nothing, and ends with status 1 if it finds a risk.
 
-In every zone it looks for personal memories and trajectories that others can read, and for history
-that is never deleted. In the root zone it also looks at the node: backups, TLS, the master key, and
-`cluster.required` on each node that NEXUS_URL names.
+It looks for personal memories and trajectories that others can read, and for history that is never
+deleted. With a key of the root zone it does so in every zone, and also looks at the node: backups,
+TLS, the master key, and `cluster.required` on each node that NEXUS_URL names.
 
 Examples:
   nexus doctor
@@ -53,6 +53,14 @@ struct Risk {
     fix: String,
 }
 
+/// A zone that is being checked.
+struct Zone {
+    name: String,
+    /// How a command for this zone begins.
+    nexus: String,
+    client: Client,
+}
+
 impl Check {
     fn risk(self, problem: impl Into<String>, fix: impl Into<String>) -> Risk {
         Risk {
@@ -72,19 +80,31 @@ impl Doctor {
                 "`nexus doctor` looks at the whole zone; use an administrator's key without a prefix",
             ));
         }
-        let mut checks = vec![Check::Personal, Check::Retention];
-        if me.zone == "root" {
-            checks.extend([Check::Backup, Check::Settings]);
+        let wants = |check| !self.skip.contains(&check);
+        let mut zones = vec![me.zone.clone()];
+        if me.zone == ROOT_ZONE {
+            let others = client.call(ListZones::default()).await?.into_iter();
+            zones.extend(
+                others
+                    .map(|zone| zone.name)
+                    .filter(|name| name != ROOT_ZONE),
+            );
         }
-        checks.retain(|check| !self.skip.contains(check));
         let mut risks = Vec::new();
-        for check in checks {
-            risks.extend(match check {
-                Check::Personal => personal::risks(&client).await?,
-                Check::Retention => Vec::from_iter(retention(&client).await?),
-                Check::Backup => Vec::from_iter(backup(&client, me.now.unwrap_or(app.now)).await?),
-                Check::Settings => settings::risks(app).await?,
-            });
+        for name in zones {
+            let zone = Zone::enter(app, name).await?;
+            if wants(Check::Personal) {
+                risks.extend(personal::risks(&zone).await?);
+            }
+            if wants(Check::Retention) {
+                risks.extend(retention(&zone).await?);
+            }
+        }
+        if me.zone == ROOT_ZONE && wants(Check::Backup) {
+            risks.extend(backup(&client, me.now.unwrap_or(app.now)).await?);
+        }
+        if me.zone == ROOT_ZONE && wants(Check::Settings) {
+            risks.extend(settings::risks(app).await?);
         }
         for risk in &risks {
             app.out.show(
@@ -103,32 +123,58 @@ impl Doctor {
     }
 }
 
-async fn retention(client: &Client) -> Result<Option<Risk>> {
-    let policies = client.retention().await?;
+impl Zone {
+    async fn enter(app: &App, name: String) -> Result<Self> {
+        let node = zones::of_node(app.url());
+        let (url, nexus) = match name.as_str() {
+            ROOT_ZONE => (node.to_owned(), "nexus".to_owned()),
+            name => (
+                format!("{node}/zone:{name}"),
+                format!("nexus --zone {}", shell_word(name)),
+            ),
+        };
+        let client = app.client_at(&url).await?;
+        Ok(Self {
+            name,
+            nexus,
+            client,
+        })
+    }
+}
+
+async fn retention(zone: &Zone) -> Result<Option<Risk>> {
+    let policies = zone.client.retention().await?;
     let covers_all = policies.iter().any(|policy| policy.pattern == "/**");
     Ok((!covers_all).then(|| {
         Check::Retention.risk(
-            "No retention policy covers the whole zone, so its history grows until the disk is full.",
-            "nexus retention set '/**' --max-age 90d",
+            format!("No retention policy covers all of the zone {}, so its history grows until the disk is full.", zone.name),
+            format!("{} retention set '/**' --max-age 90d    # deletes older history; without --max-age it keeps all", zone.nexus),
         )
     }))
 }
 
 async fn backup(client: &Client, now: Timestamp) -> Result<Option<Risk>> {
     let status = client.call(GetBackupStatus::default()).await?;
-    let age = status.last.map(|last| {
+    let age = |last: &BackupInfo| {
         Duration::from_nanos(u64::try_from(now.0.saturating_sub(last.created.0)).unwrap_or(0))
-    });
-    let problem = match (status.error, age) {
+    };
+    let problem = match (status.error, status.last) {
         (Some(error), _) => format!("The last scheduled backup failed: {error}"),
         (None, None) => "This node has never been backed up.".to_owned(),
-        (None, Some(age)) if age > BACKUP_AGE_MAX => {
-            format!("The last backup is {} days old.", age.as_secs() / 86_400)
+        (None, Some(last)) if age(&last) > BACKUP_AGE_MAX => {
+            format!(
+                "The last backup is {} days old.",
+                age(&last).as_secs() / 86_400
+            )
+        }
+        (None, Some(last)) if !last.problems.is_empty() => {
+            format!("The last backup is incomplete: {}", last.problems[0])
         }
         (None, Some(_)) => return Ok(None),
     };
-    Ok(Some(Check::Backup.risk(
-        problem,
-        "nexus backup ~/nexus-backups    # better: a folder on another disk, or a bucket",
-    )))
+    let fix = match status.every_seconds {
+        Some(_) => "nexus backup",
+        None => "nexus backup ~/nexus-backups    # better: a folder on another disk, or a bucket",
+    };
+    Ok(Some(Check::Backup.risk(problem, fix)))
 }

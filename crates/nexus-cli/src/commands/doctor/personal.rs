@@ -1,30 +1,30 @@
 //! Finds personal memories and trajectories that other people can read, as earlier versions created them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::TryStreamExt;
 use nexus_api::{
-    DirEntry, FileKind, GetSharing, ListMemoryDirectories, PrincipalKind, Role, Sharing, ask,
-    personal,
+    DirEntry, FileKind, GetSharing, ListMemoryDirectories, ReadLog, Role, Sharing, ask, personal,
 };
 use nexus_client::{Client, Kind, ListOptions, Result};
 
-use super::{Check, Risk};
+use super::{Check, Risk, Zone};
 use crate::format::shell_word;
 
-pub(super) async fn risks(client: &Client) -> Result<Vec<Risk>> {
-    let mut risks = Vec::new();
+pub(super) async fn risks(zone: &Zone) -> Result<Vec<Risk>> {
+    let (mut risks, client) = (Vec::new(), &zone.client);
     for root in roots(client).await? {
         for parent in [personal::USERS, personal::AGENTS] {
             for entry in entries(client, &format!("{root}/{parent}")).await? {
                 let owner = personal::owner(parent, entry.name());
-                if let Some(owner) = owner.filter(|_| entry.kind == FileKind::Directory) {
-                    risks.extend(open_directory(&sharing(client, entry.path).await?, owner));
+                if let Some((kind, id)) = owner.filter(|_| entry.kind == FileKind::Directory) {
+                    let owner = format!("{}:{id}", kind.as_str());
+                    risks.extend(open_directory(zone, entry.path, owner).await?);
                 }
             }
         }
     }
-    risks.extend(shared_trajectories(client).await?);
+    risks.extend(shared_trajectories(zone).await?);
     Ok(risks)
 }
 
@@ -48,7 +48,11 @@ async fn roots(client: &Client) -> Result<BTreeSet<String>> {
 
 /// Empty if there is no such directory.
 async fn entries(client: &Client, path: &str) -> Result<Vec<DirEntry>> {
-    let listed = client.list_all(path, ListOptions::default()).try_collect();
+    let options = ListOptions {
+        details: true,
+        ..ListOptions::default()
+    };
+    let listed = client.list_all(path, options).try_collect();
     match listed.await {
         Err(error) if matches!(error.kind(), Kind::NotFound | Kind::WrongType) => Ok(Vec::new()),
         listed => listed,
@@ -59,45 +63,89 @@ async fn sharing(client: &Client, path: String) -> Result<Sharing> {
     client.call(ask!(GetSharing { path })).await
 }
 
+/// Earlier versions named an agent after one delegation, as `NAME~KEY_ID`. The log knows for whom it acted.
+async fn person_behind(client: &Client, principal: String) -> Result<Option<String>> {
+    if !(principal.starts_with("agent:") && principal.contains('~')) {
+        return Ok(Some(principal));
+    }
+    let (actor, limit) = (Some(principal), Some(1));
+    let mut first = client.call(ask!(ReadLog { actor, limit })).await?.records;
+    Ok(first.pop().and_then(|record| record.on_behalf_of))
+}
+
 /// A directory that is restricted itself has only the roles that its owner chose. Any other inherits its readers.
-fn open_directory(sharing: &Sharing, (kind, id): (PrincipalKind, String)) -> Option<Risk> {
-    let owner = format!("{}:{id}", kind.as_str());
+async fn open_directory(zone: &Zone, path: String, owner: String) -> Result<Option<Risk>> {
+    let sharing = sharing(&zone.client, path).await?;
     let has_other_readers = sharing.restricted_at.is_none()
         || (sharing.grants.iter())
             .any(|grant| grant.role != Role::Denied && grant.subject != owner);
     if !has_other_readers || sharing.restricted_at.as_ref() == Some(&sharing.path) {
-        return None;
-    }
-    let path = shell_word(&sharing.path);
-    let role = match kind {
-        PrincipalKind::User => Role::Owner,
-        _ => Role::Editor,
-    };
-    let mut fix = format!("nexus restrict {path}");
-    // Earlier versions named a directory after one delegation, whose key can be given no role.
-    if kind == PrincipalKind::User || !id.contains('~') {
-        let (owner, role) = (shell_word(&owner), role.as_str());
-        fix += &format!(" && nexus share {path} --with {owner} --as {role}");
-    }
-    let problem = format!(
-        "Others can read {}, the personal directory of {owner}.",
-        sharing.path
-    );
-    Some(Check::Personal.risk(problem, fix))
-}
-
-/// Earlier versions kept everybody's trajectories side by side.
-async fn shared_trajectories(client: &Client) -> Result<Option<Risk>> {
-    const PATH: &str = "/trajectories";
-    let entries = entries(client, PATH).await?;
-    if !entries.iter().any(|entry| entry.path.ends_with(".jsonl")) {
         return Ok(None);
     }
-    let is_open = sharing(client, PATH.into()).await?.restricted_at.is_none();
-    Ok(is_open.then(|| {
-        Check::Personal.risk(
-            format!("Everybody can read the trajectories that lie directly in {PATH}."),
-            format!("nexus restrict {PATH}"),
-        )
-    }))
+    let problem = format!(
+        "Others can read {} in the zone {}, the personal directory of {owner}.",
+        sharing.path, zone.name
+    );
+    let (nexus, path) = (&zone.nexus, shell_word(&sharing.path));
+    let fix = match person_behind(&zone.client, owner).await? {
+        Some(owner) => {
+            let role = if owner.starts_with("user:") {
+                Role::Owner
+            } else {
+                Role::Editor
+            };
+            let (owner, role) = (shell_word(&owner), role.as_str());
+            format!("{nexus} restrict {path} && {nexus} share {path} --with {owner} --as {role}")
+        }
+        None => format!(
+            "{nexus} restrict {path}    # its delegator is unknown, so only administrators keep access"
+        ),
+    };
+    Ok(Some(Check::Personal.risk(problem, fix)))
+}
+
+/// Earlier versions kept everybody's trajectories side by side. Each moves to its maker's personal directory, and the
+/// restriction hides where it was from the history.
+async fn shared_trajectories(zone: &Zone) -> Result<Option<Risk>> {
+    const PATH: &str = "/trajectories";
+    let mut files = entries(&zone.client, PATH).await?;
+    files.retain(|entry| entry.path.ends_with(".jsonl"));
+    if files.is_empty()
+        || sharing(&zone.client, PATH.into())
+            .await?
+            .restricted_at
+            .is_some()
+    {
+        return Ok(None);
+    }
+    let mut by_maker = BTreeMap::<_, Vec<_>>::new();
+    for file in files {
+        let maker = file.stat.map(|stat| stat.owner).unwrap_or_default();
+        by_maker
+            .entry(maker)
+            .or_default()
+            .push(shell_word(&file.path));
+    }
+    let nexus = &zone.nexus;
+    let mut fix = format!("{nexus} restrict {PATH}");
+    for (maker, files) in by_maker {
+        let person = person_behind(&zone.client, maker)
+            .await?
+            .unwrap_or_default();
+        let (parent, id) = match person.split_once(':') {
+            Some(("user", id)) => (personal::USERS, id),
+            Some(("agent", id)) => (personal::AGENTS, id),
+            _ => continue,
+        };
+        let directory = shell_word(&format!("{PATH}/{parent}/{}/", personal::name(id)));
+        fix += &format!(
+            " && {nexus} mkdir -p {directory} && {nexus} mv {} {directory}",
+            files.join(" ")
+        );
+    }
+    let problem = format!(
+        "Everybody in the zone {} can read the trajectories that lie directly in {PATH}.",
+        zone.name
+    );
+    Ok(Some(Check::Personal.risk(problem, fix)))
 }
