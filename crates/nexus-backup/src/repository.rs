@@ -147,6 +147,12 @@ impl Repository {
 
     async fn prune_locked(&self, keep: usize) -> Result<PrunedBackups> {
         let keys = self.manifest_keys().await?;
+        if keys.is_empty() && keep > 0 {
+            return Err(Error::conflict(
+                "this destination has data but no finished backup, as after an unfinished copy; to delete the data anyway, use --keep 0",
+            )
+            .with("destination", &self.name));
+        }
         let (old, kept) = keys.split_at(keys.len().saturating_sub(keep));
         let mut manifests = Vec::new();
         for (_, key) in kept {

@@ -16,6 +16,8 @@ use crate::{Contents, Manifest, Repository, Source, SourceZone, input};
 
 #[derive(Default)]
 struct Zone {
+    /// How many revisions a restore has left out.
+    skipped: u64,
     rows: BTreeMap<Bytes, Bytes>,
     blobs: BTreeMap<BlobName, Bytes>,
     /// So many requests for blobs fail, as if one had been collected.
@@ -56,7 +58,7 @@ impl Source for Zone {
 
     async fn export(&self, _: &SourceZone) -> Result<ByteStream> {
         let (mut writer, first) = Writer::begin(&Header {
-            revision_number: 1,
+            revision_number: 1 + self.skipped,
             hash: HashAlgorithm::Blake3.into(),
             ..Header::default()
         })?;
@@ -179,5 +181,34 @@ async fn a_changed_manifest_is_never_restored_and_stops_no_later_backup() {
     assert_eq!(repository.prune(1).await.unwrap_err().kind(), Kind::Corrupt);
     assert_eq!(back_up(&repository, &zone).await.id, 2);
     assert_eq!(repository.prune(1).await.unwrap().removed, 1);
+    assert_restores(&repository, &zone).await;
+}
+
+#[tokio::test]
+async fn a_node_learns_that_a_restored_copy_backs_up_to_its_destination() {
+    let ((_folder, repository), original) = (repository(), Zone::default());
+    back_up(&repository, &original).await;
+    let restored = Zone {
+        skipped: 1_000_000_000,
+        ..Zone::default()
+    };
+    back_up(&repository, &restored).await;
+    let refused = repository.back_up(&original, Timestamp(3), None).await;
+    assert_eq!(refused.unwrap_err().kind(), Kind::Conflict);
+    assert_eq!(repository.list().await.unwrap().len(), 2);
+}
+
+#[tokio::test]
+async fn a_prune_keeps_data_whose_manifests_have_not_been_copied_yet() {
+    let ((folder, repository), mut zone) = (repository(), Zone::default());
+    zone.add_blob("content");
+    back_up(&repository, &zone).await;
+    let [manifests, aside] = ["backups/manifests", "aside"].map(|name| folder.path().join(name));
+    std::fs::rename(&manifests, &aside).unwrap();
+    assert_eq!(
+        repository.prune(7).await.unwrap_err().kind(),
+        Kind::Conflict
+    );
+    std::fs::rename(aside, manifests).unwrap();
     assert_restores(&repository, &zone).await;
 }

@@ -80,6 +80,7 @@ impl Repository {
             };
             drop(keys);
             let zones = run.all(zones, previous.as_ref(), last).await?;
+            self.check_follows(previous.as_ref(), &zones)?;
             source.confirm().await?;
             self.storage.sync().await?;
             let newest = self.manifest_keys().await?.pop();
@@ -100,6 +101,22 @@ impl Repository {
             Ok(manifest)
         };
         self.exclusively(work).await
+    }
+
+    /// A restore skips revisions ahead. So a node that is behind the newest backup has a restored copy that backs up here too,
+    /// and the two would prune each other. A node's own bucket has an owner record instead.
+    fn check_follows(&self, previous: Option<&Manifest>, zones: &[ZoneBackup]) -> Result<()> {
+        let (Some(previous), Some(root)) = (previous, zones.first()) else {
+            return Ok(());
+        };
+        if root.zone.id_in_bucket.is_some() || root.revision >= previous.zones[0].revision {
+            return Ok(());
+        }
+        Err(Error::conflict(
+            "the newest backup in this destination is ahead of this node, so a restored or newer copy of it backs up here; give each its own destination",
+        )
+        .with("destination", &self.name)
+        .with("backup", previous.id))
     }
 }
 

@@ -123,7 +123,8 @@ fn check_stranger(path: &Path) -> Result<()> {
     }
     for entry in fs::read_dir(path).map_err(|error| unusable(path, error))? {
         let name = entry.map_err(|error| unusable(path, error))?.file_name();
-        if name != LOCK_FILE && name != FORMAT_DRAFT {
+        // A new ext4 volume has `lost+found`.
+        if name != LOCK_FILE && name != FORMAT_DRAFT && name != "lost+found" {
             return Err(Error::invalid(
                 "this folder holds other files and is no data folder; name an empty or a new one",
             )

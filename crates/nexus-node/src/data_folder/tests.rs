@@ -105,6 +105,13 @@ fn a_folder_with_other_files_is_left_alone() {
 }
 
 #[test]
+fn a_new_volume_counts_as_empty() {
+    let root = tempfile::tempdir().unwrap();
+    fs::create_dir(root.path().join("lost+found")).unwrap();
+    DataFolder::open(root.path()).unwrap();
+}
+
+#[test]
 fn a_file_in_place_of_the_folder_is_refused() {
     let root = tempfile::tempdir().unwrap();
     let path = root.path().join("file");
