@@ -77,12 +77,18 @@ async fn slow_writes_keep_the_session_while_bytes_move() {
         let server = PostgresServer::start();
         let relay = Relay::start(&server, Duration::from_micros(4)).await;
         let database = ZoneDatabase::take(&relay.uri).await.unwrap().unwrap();
-        (database.zone("z").await.unwrap(), server)
+        (database.zone("z").await.unwrap(), (database, server))
     };
     let blob = async {
-        let ((_, blobs), _server) = slow_zone().await;
+        let ((_, blobs), (database, _server)) = slow_zone().await;
         let (name, sent) = (key("b"), body(content.clone()));
-        blobs.put(&name, sent, IF_ABSENT).await.unwrap();
+        let mut put = blobs.put(&name, sent, IF_ABSENT);
+        tokio::select! {
+            biased;
+            _ = &mut put => panic!("reads have waited for the whole write"),
+            confirmed = database.confirm_since(tokio::time::Instant::now()) => confirmed.unwrap(),
+        }
+        put.await.unwrap();
         let read = blobs.get(&name, Some(100..2_999_000)).await.unwrap().body;
         let pieces: Vec<_> = read.try_collect().await.unwrap();
         assert!(pieces.concat() == content[100..2_999_000]);

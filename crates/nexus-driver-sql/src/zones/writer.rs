@@ -5,10 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_kernel::{Error, Result};
-use parking_lot::Mutex;
 use sqlx::postgres::PgRow;
 use sqlx::{Executor, PgConnection};
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -26,6 +25,9 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(120);
 type Answer = Result<Option<PgRow>>;
 type Tell = Box<dyn FnOnce(Answer) + Send>;
 
+/// When the last round trip began that has come through. The session had the lock then.
+type Confirmed = watch::Sender<Option<Instant>>;
+
 struct Job {
     statement: Statement,
     tell: Tell,
@@ -35,8 +37,7 @@ struct Job {
 #[derive(Clone)]
 pub(super) struct Writer {
     jobs: mpsc::Sender<Job>,
-    /// When the last transaction began that has come through.
-    confirmed: Arc<Mutex<Option<Instant>>>,
+    confirmed: Arc<Confirmed>,
     /// One asks at a time, and its answer serves all who have waited before.
     asking: Arc<Semaphore>,
     pub(super) lost: CancellationToken,
@@ -92,11 +93,18 @@ impl Writer {
             .unwrap_or_else(|_| Err(lost().outcome_unknown()))
     }
 
+    /// The pieces of a large write confirm it too, so that reads do not wait for all of that write.
     pub(super) async fn confirm_since(&self, then: Instant) -> Result<()> {
-        let is_confirmed = || *self.confirmed.lock() > Some(then);
-        if is_confirmed() {
-            return Ok(());
+        let mut confirmed = self.confirmed.subscribe();
+        tokio::select! {
+            biased;
+            _ = confirmed.wait_for(|began| *began > Some(then)) => Ok(()),
+            asked = self.ask_since(then) => asked,
         }
+    }
+
+    async fn ask_since(&self, then: Instant) -> Result<()> {
+        let is_confirmed = || *self.confirmed.borrow() > Some(then);
         let _turn = self.asking.acquire().await;
         // What it shares a transaction with may fail, and the session goes on.
         while !is_confirmed() {
@@ -112,7 +120,7 @@ impl Writer {
 async fn write(
     mut session: PgConnection,
     mut waiting: mpsc::Receiver<Job>,
-    confirmed: &Mutex<Option<Instant>>,
+    confirmed: &Confirmed,
 ) -> Result<()> {
     loop {
         let (mut jobs, mut statements, mut tells) = (Vec::new(), Vec::new(), Vec::<Tell>::new());
@@ -136,9 +144,9 @@ async fn write(
             continue;
         }
         let began = Instant::now();
-        match together(&mut session, statements).await {
+        match together(&mut session, statements, confirmed).await {
             Ok(rows) => {
-                *confirmed.lock() = Some(began);
+                confirmed.send_replace(Some(began));
                 tells
                     .into_iter()
                     .zip(rows)
@@ -149,7 +157,7 @@ async fn write(
                 in_time(session.execute("ROLLBACK"))
                     .await
                     .map_err(|_| lost().with("cause", &error))?;
-                *confirmed.lock() = Some(began);
+                confirmed.send_replace(Some(began));
                 let same = || {
                     Error::new(error.kind(), error.message().to_owned())
                         .with("cause", error.fact("cause").unwrap_or_default())
@@ -178,6 +186,7 @@ async fn in_time<T>(call: impl Future<Output = sqlx::Result<T>>) -> Result<T, Fa
 async fn together(
     session: &mut PgConnection,
     statements: Vec<Statement>,
+    confirmed: &Confirmed,
 ) -> Result<Vec<Option<PgRow>>, Failure> {
     let are_several = statements.len() > 1 || statements.iter().any(Statement::has_pieces);
     let mut rows = Vec::with_capacity(statements.len());
@@ -188,7 +197,9 @@ async fn together(
         let queries = statement.into_queries();
         let (pieces, last) = queries.map_err(|error| Failure::Refused(failed(error)))?;
         for piece in pieces {
+            let began = Instant::now();
             in_time(piece.execute(&mut *session)).await?;
+            confirmed.send_replace(Some(began));
         }
         // Not `fetch_optional`, which may answer with the first row, before the commit.
         let found = in_time(last.fetch_all(&mut *session)).await?;
