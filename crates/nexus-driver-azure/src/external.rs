@@ -169,13 +169,23 @@ impl ExternalStore for AzureContainer {
     }
 
     async fn has_folder(&self, key: &str) -> Result<bool> {
-        let first = Page {
-            prefix: format!("{key}/"),
-            limit: 1,
-            ..Page::default()
-        };
-        if !self.container.page(first).await?.objects.is_empty() {
-            return Ok(true);
+        let mut marker = None;
+        // A page may be empty although more follows.
+        loop {
+            let page = Page {
+                prefix: format!("{key}/"),
+                limit: 1,
+                marker,
+                ..Page::default()
+            };
+            let listed = self.container.page(page).await?;
+            if !listed.objects.is_empty() {
+                return Ok(true);
+            }
+            marker = listed.next;
+            if marker.is_none() {
+                break;
+            }
         }
         let Ok(name) = self.name(key) else {
             return Ok(false);

@@ -103,13 +103,7 @@ pub trait ExternalStore: Send + Sync + 'static {
 
     /// Whether there is a folder with this key, which has no slash at its end.
     async fn has_folder(&self, key: &str) -> Result<bool> {
-        let ask = ListRequest {
-            prefix: format!("{key}/"),
-            recursive: true,
-            limit: 1,
-            ..ListRequest::default()
-        };
-        Ok(!self.list(&ask).await?.objects.is_empty())
+        Ok(first_in_folder(self, key).await?.is_some())
     }
 
     /// Whether a folder can be there with nothing in it, as on a disk.
@@ -132,11 +126,18 @@ pub trait ExternalStore: Send + Sync + 'static {
         self.put(&marker, empty, &Condition::Absent).await.map(drop)
     }
 
-    /// Removes a folder with nothing in it. In a bucket that removes its markers: the object `key/`, and the
-    /// object `key` if it is empty.
+    /// Removes a folder with nothing in it. In a bucket that removes its markers: the objects `key/` and `key`,
+    /// if they are empty.
     async fn remove_folder(&self, key: &str) -> Result<()> {
         // `InvalidArgument`: the store holds no object of such a name.
-        match self.delete(&format!("{key}/"), &Condition::None).await {
+        let removed = async {
+            let (marker, first) = (format!("{key}/"), first_in_folder(self, key).await?);
+            match first.is_some_and(|first| first.key == marker && first.size > 0) {
+                true => Ok(()),
+                false => self.delete(&marker, &Condition::None).await.map(drop),
+            }
+        };
+        match removed.await {
             Err(error) if error.kind() != Kind::InvalidArgument => return Err(error),
             _ => {}
         }
@@ -148,6 +149,26 @@ pub trait ExternalStore: Send + Sync + 'static {
             Err(error) if error.kind() != Kind::InvalidArgument => Err(error),
             _ => Ok(()),
         }
+    }
+}
+
+/// A page may be empty although more follows.
+async fn first_in_folder<S: ExternalStore + ?Sized>(
+    store: &S,
+    key: &str,
+) -> Result<Option<ExternalObject>> {
+    let mut ask = ListRequest {
+        prefix: format!("{key}/"),
+        recursive: true,
+        limit: 1,
+        ..ListRequest::default()
+    };
+    loop {
+        let page = store.list(&ask).await?;
+        if !page.objects.is_empty() || page.next.is_none() {
+            return Ok(page.objects.into_iter().next());
+        }
+        ask.page = page.next;
     }
 }
 

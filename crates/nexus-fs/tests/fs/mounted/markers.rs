@@ -44,6 +44,15 @@ async fn a_marker_does_not_hide_its_folder() {
     assert_eq!(keys(mounted).await, ["empty", "new/b", "new/e/"]);
 }
 
+#[tokio::test]
+async fn an_object_that_is_named_like_a_marker_and_has_content_is_never_deleted() {
+    let mounted = &mounted(&["d/a"]).await;
+    store(&mounted.bucket, "d/", "payload").await;
+    let to = MoveOptions::default();
+    mounted.files.rename("/m/d", "/m/new", to).await.unwrap();
+    assert_eq!(keys(mounted).await, ["d/", "new/a"]);
+}
+
 /// A folder with the name of a file shows beside it, and each can be changed without the other.
 #[tokio::test]
 async fn a_folder_shows_beside_a_file_of_its_name() {
