@@ -11,7 +11,7 @@ use nexus_kernel::{
     Durability, Error, ObjectKey, ObjectMeta, ObjectStore, PutMode, PutOptions, Result,
 };
 
-use crate::names::LOCKS;
+use crate::names::{FOLDER_LOCK, LOCKS};
 use crate::storage::{Storage, in_use};
 
 const PAGE: usize = 1_000;
@@ -41,7 +41,8 @@ impl Bucket {
     /// Each contender writes its lock and then lists all, so at least one of two sees the other.
     async fn lock(&self, own: &str) -> Result<()> {
         self.put(own, Bytes::from_static(b"in use\n")).await?;
-        let locks = self.objects(LOCKS).await?;
+        let mut locks = self.objects(LOCKS).await?;
+        locks.retain(|lock| lock.key.as_str() != format!("{LOCKS}/{FOLDER_LOCK}"));
         let now = locks.iter().map(|lock| lock.modified.as_millis()).max();
         let expiry = now.unwrap_or(0) - LOCK_EXPIRES_AFTER_MS;
         let is_held =

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use nexus_kernel::{Error, Kind, Result};
 
-use crate::names::{LOCKS, PARTIAL, ROOT};
+use crate::names::{FOLDER_LOCK, LOCKS, PARTIAL, ROOT};
 use crate::storage::{Storage, in_use};
 
 pub(crate) struct Folder(pub(crate) PathBuf);
@@ -78,8 +78,16 @@ impl Storage for Folder {
     async fn sync(&self) -> Result<()> {
         self.at(ROOT, |path| {
             let (_, folders) = walk(path)?;
-            let mut all = folders.iter().map(PathBuf::as_path).chain(path.parent());
-            all.try_for_each(|folder| File::open(folder)?.sync_all())
+            for folder in &folders {
+                File::open(folder)?.sync_all()?;
+            }
+            // The first backup may have created these. One that this user cannot open or flush was there before.
+            let (destination, mut above) = (path.parent(), path.ancestors().skip(2));
+            destination
+                .map(|folder| File::open(folder)?.sync_all())
+                .transpose()?;
+            _ = above.try_for_each(|folder| File::open(folder)?.sync_all());
+            Ok(())
         })
         .await
     }
@@ -87,7 +95,7 @@ impl Storage for Folder {
     /// The system releases the lock of a process that dies.
     async fn exclusively(&self, work: BoxFuture<'_, ()>) -> Result<()> {
         let lock = self.at(LOCKS, |path| {
-            let file = create(&path.join("folder"))?;
+            let file = create(&path.join(FOLDER_LOCK))?;
             match file.try_lock() {
                 Ok(()) => Ok(Some(file)),
                 Err(TryLockError::WouldBlock) => Ok(None),

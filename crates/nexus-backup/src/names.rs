@@ -6,6 +6,8 @@ pub(crate) const ROOT: &str = "backups";
 pub(crate) const MANIFESTS: &str = "backups/manifests";
 pub(crate) const DATA: &str = "backups/data";
 pub(crate) const LOCKS: &str = "backups/locks";
+/// The lock of a folder. It stays there, and means nothing once the folder is copied into a bucket.
+pub(crate) const FOLDER_LOCK: &str = "folder";
 /// The extension of a file that is still being written.
 pub(crate) const PARTIAL: &str = "part";
 

@@ -75,6 +75,7 @@ impl Repository {
                 source,
                 stored: keys.iter().filter_map(|key| blob_of(key)).collect(),
                 pending: Vec::new(),
+                at_once: AT_ONCE,
                 added_bytes: 0,
                 problems: Vec::new(),
             };
@@ -125,6 +126,8 @@ struct Run<'a> {
     source: &'a dyn Source,
     stored: HashSet<BlobName>,
     pending: Vec<(BlobName, Bytes)>,
+    /// Uploads at a time.
+    at_once: usize,
     added_bytes: u64,
     problems: Vec<String>,
 }
@@ -283,16 +286,28 @@ impl Run<'_> {
 
     /// After a failure the objects are still pending, so no manifest is written without them.
     async fn flush(&mut self) -> Result<()> {
-        let (storage, mut puts, mut size) = (&*self.repository.storage, Vec::new(), 0);
+        match self.put_pending().await {
+            // On a slow line, parallel uploads wait in send buffers for so long that they look stalled.
+            Err(error) if error.kind() == Kind::Unavailable && self.at_once > 1 => {
+                self.at_once = 1;
+                self.put_pending().await?;
+            }
+            stored => stored?,
+        }
+        let sizes = self.pending.drain(..).map(|(_, bytes)| bytes.len() as u64);
+        self.added_bytes += sizes.sum::<u64>();
+        Ok(())
+    }
+
+    async fn put_pending(&self) -> Result<()> {
+        let (storage, mut puts) = (&*self.repository.storage, Vec::new());
         for (name, bytes) in &self.pending {
             let (key, bytes) = (blob_key(DATA, *name), bytes.clone());
-            size += bytes.len() as u64;
             puts.push(async move { storage.put(&key, bytes).await });
         }
-        let puts = stream::iter(puts).buffer_unordered(AT_ONCE);
-        puts.try_collect::<()>().await?;
-        self.added_bytes += size;
-        self.pending.clear();
-        Ok(())
+        stream::iter(puts)
+            .buffer_unordered(self.at_once)
+            .try_collect()
+            .await
     }
 }
