@@ -36,7 +36,20 @@ impl AzureStore {
     /// `PermissionDenied` where they are refused, `NotFound` for a missing container, `Unavailable` for a
     /// server that does not answer.
     pub async fn open(config: AzureConfig) -> Result<Self> {
-        let container = Container::open(&config, true).await?;
+        Self::connect(config, true).await
+    }
+
+    /// Connects, and tries only whether blobs can be listed: for credentials that may only read.
+    ///
+    /// # Errors
+    ///
+    /// As [`open`](Self::open).
+    pub async fn open_to_read(config: AzureConfig) -> Result<Self> {
+        Self::connect(config, false).await
+    }
+
+    async fn connect(config: AzureConfig, writable: bool) -> Result<Self> {
+        let container = Container::open(&config, writable).await?;
         check_blob_prefix(&container.prefix)
             .map_err(|error| error.with("store", &container.address))?;
         Ok(Self { container })

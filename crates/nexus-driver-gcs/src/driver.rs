@@ -38,9 +38,22 @@ impl GcsStore {
     /// `PermissionDenied` where they are refused, `NotFound` for a missing bucket, `Unavailable` for a
     /// server that does not answer.
     pub async fn open(config: GcsConfig) -> Result<Self> {
+        Self::connect(config, true).await
+    }
+
+    /// Connects, and tries only whether blobs can be listed: for credentials that may only read.
+    ///
+    /// # Errors
+    ///
+    /// As [`open`](Self::open).
+    pub async fn open_to_read(config: GcsConfig) -> Result<Self> {
+        Self::connect(config, false).await
+    }
+
+    async fn connect(config: GcsConfig, writable: bool) -> Result<Self> {
         let bucket = Bucket::connect(&config).await?;
         check_blob_prefix(&bucket.prefix).map_err(|error| error.with("store", &bucket.address))?;
-        let bucket = bucket.opened(&config, true).await?;
+        let bucket = bucket.opened(&config, writable).await?;
         Ok(Self { bucket })
     }
 

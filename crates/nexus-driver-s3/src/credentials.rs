@@ -91,7 +91,9 @@ struct Loaded {
 impl Loaded {
     fn new(source: &Source, credentials: Credentials) -> Self {
         *source.just_read.lock() = Some(credentials.clone());
-        let cache = StaticStabilityCache::builder().build();
+        let cache = StaticStabilityCache::builder()
+            .load_timeout(LOAD_WITHIN)
+            .build();
         Self { credentials, cache }
     }
 }

@@ -46,6 +46,22 @@ impl S3Store {
         })
     }
 
+    /// Connects, and tries only whether blobs can be listed: for credentials that may only read.
+    ///
+    /// # Errors
+    ///
+    /// As [`open`](Self::open).
+    pub async fn open_to_read(config: S3Config, entropy: Arc<dyn Entropy>) -> Result<Self> {
+        let bucket = Bucket::connect(config, entropy).await?;
+        check_blob_prefix(&bucket.prefix).map_err(|error| bucket.named(error))?;
+        bucket.page(Page::default()).await?;
+        let mut bucket = bucket.opened();
+        bucket.holds_blobs = true;
+        Ok(Self {
+            bucket: Arc::new(bucket),
+        })
+    }
+
     fn missing(&self, key: &ObjectKey) -> Error {
         let error = Error::not_found("no such blob; check the key").with("key", key);
         self.bucket.named(error)

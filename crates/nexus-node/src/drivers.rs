@@ -528,13 +528,21 @@ pub(crate) fn provider(
 
 /// The bucket at `uri` without what of it is on this machine; none if it is no bucket.
 pub(crate) async fn bare_bucket(uri: &StoreUri) -> Result<Option<Arc<dyn ObjectStore>>> {
-    match uri.scheme() {
+    bare_bucket_for(uri, true).await
+}
+
+/// The same. Unless it has to be `writable`, nothing is written to try it.
+pub(crate) async fn bare_bucket_for(
+    uri: &StoreUri,
+    writable: bool,
+) -> Result<Option<Arc<dyn ObjectStore>>> {
+    match (uri.scheme(), writable) {
         #[cfg(feature = "driver-s3")]
-        "s3" => Ok(Some(s3::open(uri).await?)),
+        ("s3", _) => Ok(Some(s3::open(uri, writable).await?)),
         #[cfg(feature = "driver-azure")]
-        "az" => Ok(Some(Arc::new(azure::open(uri).await?))),
+        ("az", _) => Ok(Some(Arc::new(azure::open(uri, writable).await?))),
         #[cfg(feature = "driver-gcs")]
-        "gs" => Ok(Some(Arc::new(gcs::open(uri).await?))),
+        ("gs", _) => Ok(Some(Arc::new(gcs::open(uri, writable).await?))),
         _ => Ok(None),
     }
 }

@@ -186,7 +186,7 @@ impl Restore {
 async fn source(config: &Config, which: &RestoreConfig) -> Result<Destination> {
     match (&which.source, zone_places::bucket_of(config)) {
         (Some(name), _) => Destination::named(name).await,
-        (None, Some(bucket)) => Destination::in_bucket(bucket, None).await,
+        (None, Some(bucket)) => Destination::to_read(bucket).await,
         (None, None) => Err(Error::invalid(
             "name the folder or bucket with the backups, or set `object_store` to the bucket that the lost node had",
         )),

@@ -48,6 +48,14 @@ async fn a_server_that_refuses_quoted_etags_gets_bare_ones() {
     assert!(server.backend.keys().await.is_empty());
 }
 
+/// A restore reads a bucket without a probe, which read-only credentials could not write.
+#[tokio::test]
+async fn a_store_that_is_opened_to_read_is_not_probed() {
+    let server = server(Quirk::LacksConditions).await;
+    let opened = crate::S3Store::open_to_read(config(server.address), Arc::new(SystemEntropy));
+    opened.await.unwrap();
+}
+
 /// The object shows that the upload was completed.
 #[tokio::test]
 async fn an_unreadable_answer_to_a_completed_upload_is_no_failure() {

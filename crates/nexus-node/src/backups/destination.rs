@@ -23,7 +23,7 @@ impl Destination {
     /// A folder or a bucket, for whoever runs `nexus-node`.
     pub(crate) async fn named(name: &str) -> Result<Self> {
         if is_url(name) {
-            return Self::in_bucket(&name.parse().map_err(Error::invalid)?, None).await;
+            return Self::to_read(&name.parse().map_err(Error::invalid)?).await;
         }
         Ok(Self {
             repository: Repository::in_folder(name.into()),
@@ -50,7 +50,16 @@ impl Destination {
     }
 
     pub(crate) async fn in_bucket(uri: &StoreUri, holder: Option<&str>) -> Result<Self> {
-        let store = drivers::bare_bucket(uri).boxed().await?.ok_or_else(|| {
+        Self::open(uri, holder, true).await
+    }
+
+    /// For a restore, whose credentials may be read-only.
+    pub(crate) async fn to_read(uri: &StoreUri) -> Result<Self> {
+        Self::open(uri, None, false).await
+    }
+
+    async fn open(uri: &StoreUri, holder: Option<&str>, writable: bool) -> Result<Self> {
+        let store = drivers::bare_bucket_for(uri, writable).boxed().await?.ok_or_else(|| {
             Error::unsupported(
                 "this build of the node has no driver for that bucket; use s3://, gs:// or az://, and build it with --features driver-s3, driver-gcs or driver-azure",
             )

@@ -10,8 +10,11 @@ use super::address::Address;
 use super::lent::value;
 use crate::config::StoreUri;
 
-pub(super) async fn open(uri: &StoreUri) -> Result<AzureStore> {
-    let store = AzureStore::open(config(uri)?).await;
+pub(super) async fn open(uri: &StoreUri, writable: bool) -> Result<AzureStore> {
+    let store = match writable {
+        true => AzureStore::open(config(uri)?).await,
+        false => AzureStore::open_to_read(config(uri)?).await,
+    };
     store.map_err(|error| error.with("store", uri))
 }
 

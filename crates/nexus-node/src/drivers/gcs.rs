@@ -9,8 +9,11 @@ use nexus_store_api::ExternalStore;
 use super::address::Address;
 use crate::config::StoreUri;
 
-pub(super) async fn open(uri: &StoreUri) -> Result<GcsStore> {
-    let store = GcsStore::open(config(uri)?).await;
+pub(super) async fn open(uri: &StoreUri, writable: bool) -> Result<GcsStore> {
+    let store = match writable {
+        true => GcsStore::open(config(uri)?).await,
+        false => GcsStore::open_to_read(config(uri)?).await,
+    };
     store.map_err(|error| error.with("store", uri))
 }
 

@@ -37,8 +37,12 @@ pub(super) async fn open_bucket(
     }
 }
 
-pub(super) async fn open(uri: &StoreUri) -> Result<Arc<S3Store>> {
-    let store = S3Store::open(config(uri)?, Arc::new(SystemEntropy)).await;
+pub(super) async fn open(uri: &StoreUri, writable: bool) -> Result<Arc<S3Store>> {
+    let (config, entropy) = (config(uri)?, Arc::new(SystemEntropy));
+    let store = match writable {
+        true => S3Store::open(config, entropy).await,
+        false => S3Store::open_to_read(config, entropy).await,
+    };
     store
         .map(Arc::new)
         .map_err(|error| error.with("store", uri))
