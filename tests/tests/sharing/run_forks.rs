@@ -187,3 +187,65 @@ fn nothing_that_is_done_to_the_directory_around_a_run_fork_opens_it_or_is_blocke
     admin.ok(["mount-store", &store, "/store"]);
     refused(&eve, "mv /q /store/q", "fork of a run");
 }
+
+#[test]
+fn no_fork_copy_or_move_of_a_part_of_a_run_fork_opens_a_restricted_directory() {
+    let home = Home::new();
+    let node = home.start();
+    let (admin, bob) = (node.cli(), node.cli_with(&key(&node, "bob")));
+    ok(&admin, &format!("write -p /co/a/b/hr/pay {SECRET}"));
+    ok(&admin, "write -p /co/a/b/open/note plain");
+    ok(&admin, "restrict /co/a/b/hr");
+    ok(&bob, "mkdir /p");
+    ok(&bob, "fork /co /p/.run-1");
+    // Each fork, with the path of `b` in it.
+    let forks = [
+        ("/p/.run-1/a", "/.run-2", "/.run-2/b"),
+        ("/.run-2/b", "/.run-3", "/.run-3"),
+        ("/p/.run-1/a", "/p/.run-1/.run-4", "/p/.run-1/.run-4/b"),
+        ("/p/.run-1", "/.run-5", "/.run-5/.run-4/b"),
+        ("/.run-5/.run-4/b", "/.run-6", "/.run-6"),
+        ("/p", "/plain", "/plain/.run-1/.run-4/b"),
+        ("/plain/.run-1/a", "/plain/.run-7", "/plain/.run-7/b"),
+    ];
+    for (from, to, b) in forks {
+        ok(&bob, &format!("fork {from} {to}"));
+        assert_eq!(ok(&bob, &format!("cat {b}/open/note")), "plain");
+        refused(&bob, &format!("cat {b}/hr/pay"), "no such file");
+        refused(&bob, &format!("ln {b}/hr/pay /out"), "no such file");
+        refused(&bob, &format!("fork {b}/hr /.run-x"), "no such file");
+        for line in [format!("fork {b} /out"), format!("cp -r nx:{b} nx:/out")] {
+            refused(&bob, &line, "some of it is restricted");
+        }
+    }
+    refused(&bob, "mv /.run-2/b /out", "some of it is restricted");
+
+    // A directory that has left a run fork has roles of its own, and so has a run fork of it.
+    ok(&bob, "write -p /.run-2/b/open/inner/file later");
+    ok(&bob, "mv /.run-2/b/open /left");
+    ok(&admin, "restrict /left/inner");
+    ok(&bob, "fork /left /.run-8");
+    assert_eq!(ok(&bob, "ls /.run-8"), "note");
+
+    // Neither the removal of the forks between nor history changes that.
+    ok(&admin, "snapshot create / during");
+    ok(&bob, "rm -r /p/.run-1");
+    ok(&bob, "rm -r /.run-2");
+    for at in ["", " --at during"] {
+        assert_eq!(said(&bob, &format!("grep -l {SECRET} /{at}")), "");
+        assert_eq!(ok(&bob, &format!("cat /.run-3/open/note{at}")), "plain");
+    }
+    ok(&admin, "share /co/a/b/hr --with bob");
+    assert_eq!(ok(&bob, "cat /.run-3/hr/pay"), SECRET);
+}
+
+#[test]
+fn a_viewer_who_can_write_nowhere_near_is_told_what_a_run_needs() {
+    let home = Home::new();
+    let node = home.start();
+    let [_, _, eve] = office(&node).map(|key| node.cli_with(&key));
+    ok(&node.cli(), "share /hr --with eve");
+    ok(&node.cli(), "restrict /");
+    let advice = "write to the directory or to its parent";
+    refused(&eve, "fork /hr /hr/.run-try", advice);
+}

@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 use async_trait::async_trait;
 use bytes::Bytes;
 use nexus_api::run_forks;
-use nexus_kernel::{Error, Guard, Op, Result, Revision};
+use nexus_kernel::{Error, Guard, Kind, Op, Result, Revision};
 use nexus_service_api::Action;
 
 use crate::forks::in_part;
@@ -83,7 +83,8 @@ async fn fork(tx: &mut Tx<'_>, from: &str, to: &str, options: &ForkOptions) -> R
     let source = tx.resolve(from, true).await?;
     tx.permit(Action::Read, &source).await?;
     let target = tx.resolve(to, false).await?;
-    tx.permit(Action::Create, &target).await?;
+    let permitted = tx.permit(Action::Create, &target).await;
+    permitted.map_err(|refusal| with_advice(refusal, &target.path))?;
     let origin = source.found()?.ino;
     check_readers(tx, &source, &target).await?;
     if source.kind() != Some(FileKind::Directory) {
@@ -151,6 +152,23 @@ async fn fork(tx: &mut Tx<'_>, from: &str, to: &str, options: &ForkOptions) -> R
     Ok(())
 }
 
+fn names_run_fork(path: &str) -> bool {
+    path::split(path).is_some_and(|(_, name)| run_forks::is_name(name))
+}
+
+/// Whoever starts a run did not choose the place of its fork, so the refusal says what a run needs.
+fn with_advice(refusal: Error, target: &str) -> Error {
+    if refusal.kind() != Kind::PermissionDenied || !names_run_fork(target) {
+        return refusal;
+    }
+    let advised = Error::denied(format!(
+        "a run keeps its fork beside its directory or inside it, so you must be allowed to write to the directory or to its parent: {}",
+        refusal.message()
+    ));
+    let facts = refusal.context().iter();
+    facts.fold(advised, |advised, (fact, value)| advised.with(fact, value))
+}
+
 /// A run fork hides what its origin hides. Any other fork has the roles of its new place, so its maker must be
 /// able to read all of the origin.
 async fn check_readers(
@@ -158,8 +176,7 @@ async fn check_readers(
     source: &ResolvedPath<'_>,
     target: &ResolvedPath<'_>,
 ) -> Result<()> {
-    let is_run_fork = path::split(&target.path).is_some_and(|(_, name)| run_forks::is_name(name));
-    if is_run_fork && tx.tree().authorizer.guards_run_forks() {
+    if names_run_fork(&target.path) && tx.tree().authorizer.guards_run_forks() {
         tx.warnings.push(format!(
             "{} is named like the fork of a run, so only you and administrators can see it",
             target.path

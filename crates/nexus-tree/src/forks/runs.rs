@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use nexus_kernel::Result;
+use nexus_kernel::{Kind, Result};
 use nexus_service_api::RunForkPath;
 
 use super::numbers::{is_forked, part_of};
@@ -18,6 +18,10 @@ use crate::view::next_key;
 
 /// Rows read at a time.
 const PAGE: usize = 500;
+/// How many origins are looked up for one path. Beyond that its originals count as unknown.
+const ORIGINS_MAX: usize = 64;
+/// Stands for the maker of a run fork whose originals are unknown, so that only administrators see it.
+const NOBODY: &str = "(unknown)";
 
 impl PartRecord {
     pub fn is_run_fork(&self) -> bool {
@@ -68,15 +72,65 @@ impl Tree {
     }
 
     /// The run forks on a path, given by its inodes.
+    ///
+    /// The origin of a run fork may itself be a directory in a run fork, which need not be on the path. The search then
+    /// goes on from the root along the path that the origin had when it was forked.
     pub async fn run_forks_on(&self, inodes: &[u64]) -> Result<Option<RunForkPath>> {
-        let (mut originals, mut forks) = (inodes.to_vec(), Vec::new());
-        for depth in 0..originals.len() {
-            while let Some(run) = self.run_fork_at(originals[depth]).await? {
-                forks.push((depth, run.record.owner.clone()));
-                self.unfork(&mut originals[depth..]).await?;
+        let (mut originals, mut forks) = (Vec::with_capacity(inodes.len()), Vec::new());
+        // It always ends with the inodes that `originals` still lacks.
+        let mut way = inodes.to_vec();
+        let (mut next, mut origins) = (0, 0);
+        while let Some(&ino) = way.get(next) {
+            let depth = originals.len();
+            let Some(run) = self.run_fork_at(ino).await? else {
+                if way.len() - next == inodes.len() - depth {
+                    originals.push(ino);
+                }
+                next += 1;
+                continue;
+            };
+            forks.push((depth, run.record.owner.clone()));
+            self.unfork(&mut way[next..]).await?;
+            if ino != run.root() || !self.may_be_below_run_fork(way[next]).await? {
+                continue;
             }
+            origins += 1;
+            let above = Box::pin(self.way_to_origin(&run)).await?;
+            let Some(above) = above.filter(|_| origins <= ORIGINS_MAX) else {
+                forks.push((depth, NOBODY.to_owned()));
+                originals.extend(&inodes[depth..]);
+                break;
+            };
+            way.splice(..=next, above);
+            next = 0;
         }
         Ok((!forks.is_empty()).then_some(RunForkPath { originals, forks }))
+    }
+
+    /// Whether an inode comes from a run fork, directly or through other forks, and is not its top.
+    async fn may_be_below_run_fork(&self, mut ino: u64) -> Result<bool> {
+        if self.run_fork_at(ino).await?.is_some() {
+            return Ok(false);
+        }
+        while is_forked(ino)
+            && let Some(part) = self.part(part_of(ino)).await?
+        {
+            if part.record.is_run_fork() {
+                return Ok(true);
+            }
+            ino = part.source_of(ino);
+        }
+        Ok(false)
+    }
+
+    /// The inodes from the root's to that of a fork's origin, when it was forked; none if that is no longer known.
+    async fn way_to_origin(&self, fork: &Part) -> Result<Option<Vec<u64>>> {
+        let view = self.view(At::Latest).await?;
+        match view.as_of(fork.base()).path_of(fork.record.origin).await {
+            Ok(found) => Ok(found.map(|(_, way)| way)),
+            Err(error) if matches!(error.kind(), Kind::Unavailable | Kind::Corrupt) => Err(error),
+            Err(_) => Ok(None),
+        }
     }
 
     /// Replaces the inodes that are in the same fork as the first one by those of that fork's origin.
