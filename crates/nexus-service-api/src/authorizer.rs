@@ -70,6 +70,22 @@ pub trait Authorizer: Send + Sync + 'static {
         Ok(false)
     }
 
+    /// Whether somebody who may use the place of a symbolic link could be kept out of its target, or out of a part of it.
+    /// Both are given by their inodes.
+    ///
+    /// # Errors
+    ///
+    /// Whatever the zone answers.
+    async fn link_crosses_roles(
+        &self,
+        link: &[u64],
+        target: &[u64],
+        is_directory: bool,
+    ) -> Result<bool> {
+        let _ = (link, target, is_directory);
+        Ok(false)
+    }
+
     /// Asked besides [`authorize`](Self::authorize) before something is done to a directory with all below
     /// it at once: a copy, fork, merge, move, removal or restore.
     ///

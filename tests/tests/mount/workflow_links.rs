@@ -37,3 +37,37 @@ steps:
     assert_eq!(ok(&cli, "cat /p/stolen"), "");
     assert_eq!(ok(&cli, "cat /p/hr/pay"), "90000");
 }
+
+#[test]
+fn a_command_follows_no_link_to_what_its_maker_created_and_may_no_longer_read() {
+    const WORKFLOW: &str = "
+on: {manual: true}
+steps:
+  - run: |
+      cat harmless > allowed
+      cat into/pay above/hr/pay drop/out > stolen || true
+      echo changed > into/pay || true";
+    let home = Home::new();
+    let node = home.start_with(&[("NEXUS_SANDBOXES_FOR", "admins")]);
+    let (cli, eve) = (node.cli(), node.cli_with(&key(&node, "eve")));
+    for line in [
+        "write -p /p/d/hr/pay 90000",
+        "write -p /p/open/note plain",
+        "mkdir /p/drop",
+        "ln -s open/note /p/harmless",
+        "ln -s d/hr /p/into",
+        "ln -s d /p/above",
+        "ln -s ../open/note /p/drop/out",
+    ] {
+        ok(&eve, line);
+    }
+    ok(&cli, "restrict /p/d/hr");
+    ok(&cli, "restrict /p");
+    ok(&cli, "share /p/drop --with eve --as editor");
+    ok(&cli, "workflow commands /p");
+    enable(&cli, "/p/.nexus/workflows/w.yaml", WORKFLOW);
+    ok(&cli, "workflow run w");
+    assert_eq!(ok(&cli, "cat /p/allowed"), "plain");
+    assert_eq!(ok(&cli, "cat /p/stolen"), "");
+    assert_eq!(ok(&cli, "cat /p/d/hr/pay"), "90000");
+}

@@ -297,6 +297,16 @@ impl Authorizer for SharingAuthorizer {
         self.shares()?.restricts(inodes)
     }
 
+    async fn link_crosses_roles(
+        &self,
+        link: &[u64],
+        target: &[u64],
+        is_directory: bool,
+    ) -> Result<bool> {
+        let shares = self.shares()?;
+        shares.link_crosses_roles(link, target, is_directory).await
+    }
+
     fn follows_inodes(&self, who: &Context) -> bool {
         !matches!(self.binding(who), Ok(None))
     }

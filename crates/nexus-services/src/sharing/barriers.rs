@@ -1,4 +1,4 @@
-//! Finds the restricted and denied directories below a directory.
+//! Finds the restricted and denied directories below a directory, and those that a symbolic link leads into.
 
 use nexus_api::Role;
 use nexus_kernel::Result;
@@ -27,6 +27,35 @@ impl Shares {
         Ok(barriers)
     }
 
+    /// See [`Authorizer::link_crosses_roles`](nexus_service_api::Authorizer::link_crosses_roles). Below the directory that
+    /// both have in common, no role may be given on the way to the link, and none taken on the way to the target.
+    pub(super) async fn link_crosses_roles(
+        &self,
+        link: &[u64],
+        target: &[u64],
+        is_directory: bool,
+    ) -> Result<bool> {
+        let (from, to) = (self.originals(link).await?, self.originals(target).await?);
+        let pairs = from.iter().zip(&to);
+        let common = pairs.take_while(|(one, other)| one == other).count();
+        let now = self.clock.now();
+        let is_shared = !self.ledger.index()?.grants(&from[common..], now).is_empty();
+        if is_shared || self.restricts(&to[common..])? {
+            return Ok(true);
+        }
+        if !is_directory {
+            return Ok(false);
+        }
+        let below = self.barriers_below(target, self.all_barriers()?).await?;
+        Ok(below.iter().any(|(_, way)| !from.starts_with(way)))
+    }
+
+    /// The inodes that the roles on a path go by.
+    async fn originals(&self, inodes: &[u64]) -> Result<Vec<u64>> {
+        let fork = self.run_forks_on(inodes).await?;
+        Ok(fork.map_or_else(|| inodes.to_vec(), |fork| fork.originals))
+    }
+
     /// Those of the `barriers` that are the last of these inodes or below it, by path. In a run fork their copies
     /// count. Each comes with its path and the inodes that its roles go by.
     pub(super) async fn barriers_below(
@@ -46,8 +75,7 @@ impl Shares {
             if !directory.last().is_some_and(|top| way.contains(top)) {
                 continue;
             }
-            let fork = self.run_forks_on(&way).await?;
-            let way = fork.map_or(way, |fork| fork.originals);
+            let way = self.originals(&way).await?;
             if way
                 .last()
                 .is_some_and(|last| barriers.binary_search(last).is_ok())

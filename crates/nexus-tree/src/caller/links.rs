@@ -10,7 +10,7 @@ use crate::types::{At, FileKind, Stat};
 
 impl Caller {
     /// Refuses a path that went through a link, unless that is its last name and leads to a file in the same directory with
-    /// the same owner. It judges the resolution that the operation then uses, so no link can be swapped in afterwards.
+    /// the same owner and roles. It judges the resolution that the operation then uses, so no link can be swapped in afterwards.
     pub(super) async fn check_links(&self, place: &ResolvedPath<'_>) -> Result<()> {
         let Some(link) = place.links.first() else {
             return Ok(());
@@ -23,11 +23,12 @@ impl Caller {
             && above == beside
             && place.kind() == Some(FileKind::File)
             && self.have_one_owner(*from, *to).await?
+            && !self.crosses_roles(&link.chain, place).await?
         {
             return Ok(());
         }
         Err(Error::denied(
-            "automation follows a symbolic link only to a file in the same directory with the same owner; use the real path",
+            "automation follows a symbolic link only to a file in the same directory with the same owner and roles; use the real path",
         )
         .with("link", &link.path))
     }
@@ -43,7 +44,8 @@ impl Caller {
         Ok(stat)
     }
 
-    /// It may if it made the link itself, or if the link is relative and has the owner of what it leads to.
+    /// It may if it made the link itself, or if the link is relative, has the owner of what it leads to, and crosses no
+    /// restriction. The owner alone proves nothing: whoever created a file may have no role on it today.
     async fn may_read_link(&self, path: &str, ino: u64, target: &str) -> Result<bool> {
         let view = self.tree.view(At::Latest).await?;
         let link = view.inode(ino).await?;
@@ -55,10 +57,21 @@ impl Caller {
         if target.starts_with('/') || names.any(|name| name == "..") {
             return Ok(false);
         }
-        match resolve(&view, path, true).await?.end {
-            End::Found(found) => self.have_one_owner(ino, found.ino).await,
-            _ => Ok(false),
-        }
+        let place = resolve(&view, path, true).await?;
+        let End::Found(found) = place.end else {
+            return Ok(false);
+        };
+        let link = resolve(&view, path, false).await?;
+        Ok(self.have_one_owner(ino, found.ino).await?
+            && !self.crosses_roles(&link.chain, &place).await?)
+    }
+
+    async fn crosses_roles(&self, link: &[u64], target: &ResolvedPath<'_>) -> Result<bool> {
+        let is_directory = target.kind() == Some(FileKind::Directory);
+        let authorizer = &self.tree.authorizer;
+        authorizer
+            .link_crosses_roles(link, &target.chain, is_directory)
+            .await
     }
 
     async fn have_one_owner(&self, one: u64, other: u64) -> Result<bool> {
