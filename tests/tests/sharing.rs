@@ -7,6 +7,7 @@ mod links;
 mod new_readers;
 mod overriding;
 mod reports;
+mod revoked;
 mod run_forks;
 
 pub(crate) fn key(node: &Node<'_>, name: &str) -> String {

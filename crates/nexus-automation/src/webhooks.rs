@@ -245,6 +245,7 @@ impl Webhooks {
     pub async fn deliveries(&self, files: &Session, ask: ListDeliveries) -> Result<DeliveryPage> {
         let webhook = self.find(files, &ask.name).await?;
         ledger::page(
+            files,
             &self.ground.zone.journal(),
             &webhook.of,
             ask.state,

@@ -32,6 +32,7 @@ mod run;
 mod runner;
 mod runs;
 mod schedule;
+mod sources;
 mod step;
 mod strict;
 mod template;

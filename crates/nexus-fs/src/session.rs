@@ -67,7 +67,7 @@ impl Session {
     }
 
     /// The same caller, for work on paths that others control. It follows a symbolic link only to a file in the same directory
-    /// with the same owner; any other link on a path is `PermissionDenied`.
+    /// with the same owner and roles; any other link on a path is `PermissionDenied`.
     #[must_use]
     pub fn distrusting_links(&self) -> Self {
         let mut session = self.clone();
@@ -111,6 +111,65 @@ impl Session {
         let view = self.view(At::Latest).await?;
         let place = crate::resolve::resolve(&view, path, true).await?;
         self.caller.permit_at(action, &place).await
+    }
+
+    /// Whether the caller may read what was at a path at that time, or just before it. As in history, today's roles on the
+    /// directories of then decide. Once that history is collected, the path must be there and readable now.
+    ///
+    /// # Errors
+    ///
+    /// `Unauthenticated`; whatever the stores answer.
+    pub async fn may_read_past(&self, path: &str, at: At) -> Result<bool> {
+        match Box::pin(self.check_may_read_past(path, at)).await {
+            Err(error) if matches!(error.kind(), Kind::PermissionDenied | Kind::NotFound) => {
+                Ok(false)
+            }
+            permitted => permitted.map(|()| true),
+        }
+    }
+
+    async fn check_may_read_past(&self, path: &str, at: At) -> Result<()> {
+        if !self.caller.follows_inodes() {
+            return self.caller.permit(Action::Read, path, &[Ino::ROOT.0]).await;
+        }
+        let then = async {
+            let view = self.view(at).await?;
+            let place = crate::resolve::resolve(&view, path, false).await?;
+            Ok::<_, nexus_kernel::Error>((view.at, place.found().map_or(0, |found| found.ino)))
+        };
+        match then.await {
+            Ok((Some(when), ino)) => {
+                let record = (path, ino);
+                self.caller
+                    .permit_on_record(Action::Read, record, when)
+                    .await
+            }
+            Err(error) if matches!(error.kind(), Kind::Unavailable | Kind::Corrupt) => Err(error),
+            _ => {
+                self.lstat(path, At::Latest).await?;
+                self.check_may(Action::Read, path).await
+            }
+        }
+    }
+
+    /// For a caller who has copied files from one directory to another by reading and writing them: the warnings that
+    /// [`copy`](Self::copy) gives if more people can read them now. Subdirectories are not looked at.
+    ///
+    /// # Errors
+    ///
+    /// As a stat of either.
+    pub async fn warnings_of_copy(&self, from: &str, to: &str) -> Result<Vec<String>> {
+        let view = self.view(At::Latest).await?;
+        let from = crate::resolve::resolve(&view, from, true).await?;
+        self.caller.permit_at(Action::Stat, &from).await?;
+        let to = crate::resolve::resolve(&view, to, true).await?;
+        self.caller.permit_at(Action::Stat, &to).await?;
+        let [from, to] = [&from, &to].map(|place| nexus_service_api::Target {
+            path: &place.path,
+            inodes: &place.chain,
+        });
+        let authorizer = &self.caller.tree.authorizer;
+        Ok(authorizer.warn_of_new_readers(from, to, false).await)
     }
 
     /// Makes everything written so far durable, `Relaxed` writes too; answers the newest

@@ -6,12 +6,12 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, UNIX_EPOCH};
 
 use nexus_api::DeliveryState;
-use nexus_kernel::Result;
+use nexus_kernel::{Error, Result};
 use nexus_service_api::HttpAnswer;
 use parking_lot::Mutex;
 
 use super::Webhook;
-use super::ledger::{Attempt, Delivery, Ledger, Which, message_id};
+use super::ledger::{Attempt, Delivery, Ledger, Which, is_readable, message_id};
 use crate::drafts::fork_of;
 use crate::ground::{Ground, Share, encode, later};
 use crate::signing::Letter;
@@ -92,8 +92,15 @@ async fn send_all(
             continue;
         };
         // What was read with a key is not sent after its end.
-        ground.files_of(&webhook.of.owner)?;
-        let answer = send(ground, webhook, &delivery).await;
+        let files = ground.files_of(&webhook.of.owner)?;
+        let is_again = matches!(which, Which::Again(_));
+        let answer = if is_again && !is_readable(&files, &delivery.event).await? {
+            Err(Error::denied(
+                "it was not sent, because the webhook's owner may no longer read this path",
+            ))
+        } else {
+            send(ground, webhook, &delivery).await
+        };
         judge(ground, answer, &mut delivery, ledger);
         ledger.note(which, &delivery).await?;
     }

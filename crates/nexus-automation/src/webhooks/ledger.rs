@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use nexus_api::{DeliveryAttempt, DeliveryPage, DeliveryState};
-use nexus_fs::{Journal, JournalEdits};
+use nexus_fs::{At, Journal, JournalEdits, Session};
 use nexus_kernel::{Durability, Error, Result, Revision, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -261,7 +261,22 @@ pub(super) fn message_id(of: &Subscribed, event: &Value) -> String {
     format!("msg_{}_{}", of.id, event["id"].as_str().unwrap_or_default())
 }
 
+/// Whether the caller may still know of the change that an event tells.
+pub(super) async fn is_readable(files: &Session, event: &Value) -> Result<bool> {
+    let data = &event["data"];
+    let at = At::Revision(Revision(data["revision"].as_u64().unwrap_or_default()));
+    let paths = [&data["path"], &data["old_path"]];
+    for path in paths.into_iter().filter_map(Value::as_str) {
+        if path.starts_with('/') && !files.may_read_past(path, at.clone()).await? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Leaves out the deliveries of changes that are now hidden from the caller.
 pub(super) async fn page(
+    files: &Session,
     journal: &Journal,
     of: &Subscribed,
     state: Option<DeliveryState>,
@@ -286,7 +301,9 @@ pub(super) async fn page(
                 });
             }
             let delivery: Delivery = decode(&entry)?;
-            if state.is_none_or(|state| state == delivery.state) {
+            if state.is_none_or(|state| state == delivery.state)
+                && is_readable(files, &delivery.event).await?
+            {
                 deliveries.push(told(of, delivery));
             }
             cursor = Some(number);

@@ -31,8 +31,9 @@ impl Workflows {
                 "a run is deleted by whoever enabled its workflow, or by an administrator",
             ));
         }
+        let shown = self.shown(files, id, (run, sees_all), Vec::new()).await?;
         self.engine.order(Order::Delete(vec![id])).await?;
-        Ok(run.told(id, Vec::new()))
+        Ok(shown)
     }
 
     /// Cancels and deletes the runs that may hold something of erased files, unless it is a dry run. Adds them to the report,

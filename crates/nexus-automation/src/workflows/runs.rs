@@ -1,7 +1,7 @@
 //! What callers ask of runs.
 //!
 //! A run has its owner's rights, and its steps may hold whatever those reach. So the owner's key and administrators see all of
-//! it, and whoever has only started it sees how it ended.
+//! it, and whoever has only started it sees how it ended. [`sources`] hides what they may no longer read.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -17,7 +17,8 @@ use super::Workflows;
 use super::catalog::Enabled;
 use super::definition::{PRIORITIES, is_named};
 use super::engine::Order;
-use super::run::{RUNS, Run, finished_steps, key_entry};
+use super::run::{Finished, RUNS, Run, finished_steps, key_entry};
+use super::sources;
 use crate::causes;
 use crate::ground::{administers, check_depth, check_may_change, decode, from_ordinal, page_size};
 
@@ -122,10 +123,44 @@ impl Workflows {
             {
                 continue;
             }
-            return Ok(match sees_all {
-                true => run.told(id, finished_steps(&journal, id).await?),
-                false => outside_of(run).told(id, Vec::new()),
-            });
+            let steps = match sees_all {
+                true => finished_steps(&journal, id).await?,
+                false => Vec::new(),
+            };
+            return self.shown(files, id, (run, sees_all), steps).await;
+        }
+    }
+
+    /// A run that was [`seen`](Self::seen), as the caller gets it.
+    pub(super) async fn shown(
+        &self,
+        files: &Session,
+        id: u64,
+        (run, sees_all): (Run, bool),
+        steps: Vec<(String, Finished)>,
+    ) -> Result<WorkflowRun> {
+        let is_readable = self.is_readable(files, id, &run, sees_all).await?;
+        let mut told = if sees_all { run } else { outside_of(run) }.told(id, steps);
+        if !is_readable {
+            sources::hide(&mut told);
+        }
+        Ok(told)
+    }
+
+    /// Whoever only started a run gets its outputs by the right to read the workflow.
+    async fn is_readable(
+        &self,
+        files: &Session,
+        id: u64,
+        run: &Run,
+        sees_all: bool,
+    ) -> Result<bool> {
+        if administers(files).await {
+            return Ok(true);
+        }
+        match sees_all {
+            true => sources::may_read_all(files, &self.ground.zone.journal(), id, run).await,
+            false => sources::may_read_workflow(files, run).await,
         }
     }
 
@@ -178,9 +213,10 @@ impl Workflows {
                     .filter(|_| is_meant(&run))
                 {
                     run.causes = causes::seen_by(files, run.causes).await;
+                    let number = from_ordinal(&id)?;
                     runs.push(
-                        if sees_all { run } else { outside_of(run) }
-                            .told(from_ordinal(&id)?, Vec::new()),
+                        self.shown(files, number, (run, sees_all), Vec::new())
+                            .await?,
                     );
                 }
                 cursor = Some(id);
@@ -205,6 +241,12 @@ impl Workflows {
         if !sees_all {
             return Err(Error::denied(
                 "a run goes on for whoever enabled its workflow; start a new one",
+            ));
+        }
+        // The remaining steps could pass on what the finished ones read.
+        if !self.is_readable(files, id, &run, sees_all).await? {
+            return Err(Error::denied(
+                "you may no longer read a file that this run used, so it cannot go on; start a new one",
             ));
         }
         if let Some(enabled) = self.catalog.get(&run.workflow) {

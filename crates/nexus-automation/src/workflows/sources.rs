@@ -1,0 +1,90 @@
+//! The record of a run holds what its steps read, so it is shown only while its sources may be read.
+
+use nexus_api::WorkflowRun;
+use nexus_fs::{At, Journal, Session};
+use nexus_kernel::{Result, Revision, Timestamp};
+use serde_json::{Value, json};
+
+use super::definition::parts_of;
+use super::run::{Finished, Run, finished_steps};
+
+const HIDDEN: &str = "the details of this run are hidden, because you may no longer read a file that it used; an administrator sees them";
+
+/// Whether the caller may still read the workflow of a run.
+pub(super) async fn may_read_workflow(files: &Session, run: &Run) -> Result<bool> {
+    let created = At::Time(Timestamp(run.created));
+    files.may_read_past(&run.workflow, created).await
+}
+
+/// Whether the caller may still read all that a run is known to have read, also through the runs that it came after.
+pub(super) async fn may_read_all(
+    files: &Session,
+    journal: &Journal,
+    mut id: u64,
+    run: &Run,
+) -> Result<bool> {
+    let mut run = run.clone();
+    loop {
+        if !may_read_workflow(files, &run).await? {
+            return Ok(false);
+        }
+        for (path, at) in sources(&run, &finished_steps(journal, id).await?) {
+            if !files.may_read_past(&path, at).await? {
+                return Ok(false);
+            }
+        }
+        let has_inherited = !run.event["outputs"].is_null() || !run.event["reason"].is_null();
+        let Some(leader) = run.event["run"].as_u64().filter(|_| has_inherited) else {
+            return Ok(true);
+        };
+        // Without the record of that run, nothing says where its outputs came from.
+        let Some(before) = Run::get(journal, leader).await? else {
+            return Ok(false);
+        };
+        (id, run) = (leader, before);
+    }
+}
+
+/// The paths that a run read, each with when it did.
+fn sources(run: &Run, steps: &[(String, Finished)]) -> Vec<(String, At)> {
+    let mut sources = Vec::new();
+    let mut add = |path: Option<&str>, at: &At| {
+        sources.extend(path.map(|path| (path.to_owned(), at.clone())));
+    };
+    if let Some(revision) = run.event["revision"].as_u64() {
+        let gathered = run.event["paths"].as_array().into_iter().flatten();
+        for path in gathered.chain([&run.event["path"], &run.event["old_path"]]) {
+            add(path.as_str(), &At::Revision(Revision(revision)));
+        }
+    }
+    // A command can print any file in the directory of its workflow.
+    let directory = parts_of(&run.workflow).map(|(directory, _)| directory);
+    let has_printed = |error: &str| error.contains("\nstdout:\n") || error.contains("\nstderr:\n");
+    for (_, Finished { output, ended, .. }) in steps {
+        let at = At::Time(Timestamp(*ended));
+        add(output["source"].as_str(), &at);
+        for hit in output["hits"].as_array().into_iter().flatten() {
+            add(hit["path"].as_str(), &at);
+        }
+        if output["stdout"].is_string() || output["error"].as_str().is_some_and(has_printed) {
+            add(directory, &at);
+        }
+    }
+    for failure in &run.failures {
+        if has_printed(&failure.error) {
+            add(directory, &At::Time(Timestamp(failure.time)));
+        }
+    }
+    sources
+}
+
+/// Leaves how the run and its steps ended, and its inputs.
+pub(super) fn hide(run: &mut WorkflowRun) {
+    run.event = json!({ "kind": run.event["kind"] });
+    run.reason = Some(HIDDEN.to_owned());
+    run.outputs = Value::Null;
+    run.failures.clear();
+    for step in &mut run.steps {
+        step.output = Value::Null;
+    }
+}
