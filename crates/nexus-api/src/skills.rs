@@ -62,7 +62,8 @@ pub struct Skill {
     pub files: Vec<SkillFile>,
     /// Why it cannot be used.
     pub problems: Vec<String>,
-    /// Where else it departs from the format, as with fields that only some programs know.
+    /// Where else it departs from the format, as with fields that only some programs know. After an install,
+    /// also who can read the copy and could not read the original.
     pub warnings: Vec<String>,
 }
 
@@ -220,6 +221,9 @@ pub struct SkillProposal {
     pub decided_by: Option<String>,
     /// What they said.
     pub reason: Option<String>,
+    /// After publishing or approving: who can read the copy and could not read the original.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// Approve or reject a proposed skill. For administrators, and for others who may write `/skills/shared`.

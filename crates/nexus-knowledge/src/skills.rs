@@ -143,15 +143,15 @@ impl<'f> Tiers<'f> {
         mut packages: Vec<Package>,
         tier: SkillTier,
         replace: bool,
-    ) -> Result<(Vec<BatchStep>, SkillList)> {
+    ) -> Result<(Vec<BatchStep>, Vec<Package>)> {
         let reachable = Self::ALL
             .into_iter()
             .skip_while(|other| *other != tier)
             .map(|tier| self.directory(tier));
         self.complete(&mut packages, &reachable.collect::<Vec<_>>())
             .await?;
-        let (mut steps, mut skills) = (Vec::new(), Vec::new());
-        for mut package in packages {
+        let mut steps = Vec::new();
+        for package in &mut packages {
             package.check()?;
             package.path = join(self.directory(tier), package.name());
             if self.files.exists(&package.path, At::Latest).await? {
@@ -165,9 +165,8 @@ impl<'f> Tiers<'f> {
                 });
             }
             steps.extend(package.writes());
-            skills.push(package.described(Some(tier)));
         }
-        Ok((steps, SkillList { skills }))
+        Ok((steps, packages))
     }
 
     async fn install(
@@ -184,9 +183,15 @@ impl<'f> Tiers<'f> {
             };
             self.files.check_administers().await.map_err(others)?;
         }
-        let (steps, skills) = self.placing(packages, tier, replace).await?;
+        let (steps, packages) = self.placing(packages, tier, replace).await?;
         self.files.batch(steps, Durability::Sync).await?;
-        Ok(skills)
+        let mut skills = Vec::new();
+        for package in packages {
+            let mut skill = package.described(Some(tier));
+            skill.warnings.extend(package.new_readers(self.files).await);
+            skills.push(skill);
+        }
+        Ok(SkillList { skills })
     }
 }
 

@@ -112,3 +112,33 @@ fn who_shows_access_through_hard_links_and_names_no_hidden_path() {
     }
     assert!(ok(&node.cli(), "who /hr/pay").contains("hard link at /den/kept"));
 }
+
+#[test]
+fn installing_or_publishing_a_restricted_skill_warns_and_names_no_hidden_directory() {
+    let home = Home::new();
+    let node = home.start();
+    let (admin, ann) = (node.cli(), node.cli_with(&key(&node, "ann")));
+    for directory in ["/hr/pay", "/open/plain"] {
+        let name = directory.rsplit('/').next().unwrap_or_default();
+        let text = format!("---\nname: {name}\ndescription: d\n---\nbody");
+        let path = format!("{directory}/SKILL.md");
+        admin.ok_with_input(["write", "-p", &path], text.as_bytes());
+    }
+    ok(&admin, "write -p /hr/pay/board/minutes merger");
+    ok(&admin, "restrict /hr/pay/board");
+    ok(&admin, "restrict /hr");
+    ok(&admin, "share /hr --with ann");
+    for (line, warns) in [
+        ("skills install /hr/pay", true),
+        ("skills install /hr/pay --name other", true),
+        ("skills publish /hr/pay", true),
+        ("skills install /open/plain", false),
+        ("skills publish /open/plain", false),
+    ] {
+        let output = ann.run(line.split(' '));
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success() && !said.contains("board"), "{said}");
+        let has_warned = said.contains("can now be read by everyone with a key");
+        assert_eq!(has_warned, warns, "{line}: {said}");
+    }
+}

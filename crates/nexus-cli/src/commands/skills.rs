@@ -162,14 +162,17 @@ impl Skills {
                     workspace,
                     comment
                 });
-                return app
-                    .out
-                    .show_each(&[client.call(publish).await?], |new, _| new.id.clone());
+                let new = client.call(publish).await?;
+                report::warn_all(&new.warnings);
+                return app.out.show_each(&[new], |new, _| new.id.clone());
             }
             Action::Proposals => client.call(ListSkillProposals::default()).await?.proposals,
             Action::Approve(decision) => vec![decided(decision, true).await?],
             Action::Reject(decision) => vec![decided(decision, false).await?],
         };
+        for decided in &proposals {
+            report::warn_all(&decided.warnings);
+        }
         app.out.show_each(&proposals, proposal)
     }
 }

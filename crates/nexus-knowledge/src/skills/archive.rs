@@ -54,6 +54,7 @@ pub(super) fn unpack(bytes: &[u8]) -> Result<Vec<Package>> {
             .extract_if(.., |path, _| path.starts_with(&top))
             .map(|(path, file)| (path[top.len()..].to_owned(), file));
         let mut package = Package {
+            source: None,
             path: top
                 .trim_end_matches('/')
                 .rsplit('/')

@@ -1,6 +1,6 @@
 //! The files of one skill, in memory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use nexus_api::{Skill, SkillFile, SkillTier};
@@ -23,6 +23,8 @@ const HEAD_BYTES: u64 = 80 << 10;
 pub(super) struct Package {
     /// Its directory.
     pub path: String,
+    /// The directory that it was read from, if it is from the zone.
+    pub source: Option<String>,
     /// By their paths in it, each with whether it can be run.
     pub files: BTreeMap<String, (Bytes, bool)>,
 }
@@ -35,6 +37,7 @@ impl Package {
     pub(super) fn of_main(path: String, main: Bytes) -> Self {
         Self {
             path,
+            source: None,
             files: [(MAIN.to_owned(), (main, false))].into(),
         }
     }
@@ -77,6 +80,7 @@ impl Package {
         }
         let mut package = Self {
             path,
+            source: Some(real.clone()),
             files: BTreeMap::new(),
         };
         for (entry, stat) in found {
@@ -90,6 +94,35 @@ impl Package {
             );
         }
         Ok(package)
+    }
+
+    /// Once it is written: who can read its files, and could not read them where they came from. It goes by the directories
+    /// of the files that were copied, so it names none that is hidden from the caller.
+    pub(super) async fn new_readers(&self, files: &Session) -> Vec<String> {
+        let Some(source) = &self.source else {
+            return Vec::new();
+        };
+        let directories = self.files.keys().map(|file| file.rsplit_once('/'));
+        let directories: BTreeSet<&str> = directories
+            .map(|split| split.map_or("", |(directory, _)| directory))
+            .collect();
+        let (mut warnings, mut warned) = (Vec::new(), Vec::<String>::new());
+        for directory in directories {
+            let [from, to] = [source, &self.path].map(|top| match directory {
+                "" => top.clone(),
+                _ => join(top, directory),
+            });
+            if warned.iter().any(|above| nexus_fs::is_within(&to, above)) {
+                continue;
+            }
+            let new = files.warnings_of_copy(&from, &to).await;
+            let new = new.unwrap_or_else(|error| {
+                vec![format!("could not check who can now read {to}: {error}")]
+            });
+            warned.extend((!new.is_empty()).then_some(to));
+            warnings.extend(new);
+        }
+        warnings
     }
 
     pub(super) fn name(&self) -> &str {

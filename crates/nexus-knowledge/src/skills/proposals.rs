@@ -67,6 +67,7 @@ impl Standing {
             comment,
             decided_by,
             reason,
+            warnings: Vec::new(),
         }
     }
 }
@@ -128,7 +129,10 @@ pub async fn publish(asker: &Asker, ask: PublishSkill) -> Result<SkillProposal> 
             Durability::Sync,
         )
         .await?;
-    Ok(standing.told(&id, files.context().principal.actor()))
+    Ok(SkillProposal {
+        warnings: package.new_readers(files).await,
+        ..standing.told(&id, files.context().principal.actor())
+    })
 }
 
 /// See [`nexus_api::ListSkillProposals`].
@@ -175,7 +179,7 @@ pub async fn decide(asker: &Asker, ask: DecideSkill) -> Result<SkillProposal> {
     (standing.decided_by, standing.reason) = (Some(me), ask.reason);
     standing.status = if ask.approve { "approved" } else { "rejected" }.into();
     let mut steps = vec![standing.write(&ask.id, Some(&stat))];
-    let proposal = standing.told(&ask.id, stat.owner);
+    let (mut proposal, mut placed) = (standing.told(&ask.id, stat.owner), Vec::new());
     if ask.approve {
         let (tiers, package) = (
             Tiers::of(files, None),
@@ -188,13 +192,15 @@ pub async fn decide(asker: &Asker, ask: DecideSkill) -> Result<SkillProposal> {
             .with("path", proposal.path));
         }
         check_needs(&tiers, &package).await?;
-        steps.extend(
-            tiers
-                .placing(vec![package], SkillTier::Shared, true)
-                .await?
-                .0,
-        );
+        let (writes, packages) = tiers
+            .placing(vec![package], SkillTier::Shared, true)
+            .await?;
+        steps.extend(writes);
+        placed = packages;
     }
     files.batch(steps, Durability::Sync).await?;
+    for package in placed {
+        proposal.warnings.extend(package.new_readers(files).await);
+    }
     Ok(proposal)
 }

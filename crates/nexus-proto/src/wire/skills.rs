@@ -12,7 +12,7 @@ messages! {
     SkillList = SkillList { skills, }
     SkillArchive = SkillArchive { zip, }
     SkillProposals = SkillProposals { proposals, }
-    SkillProposal = SkillProposal { id, name, path, by, status, comment, decided_by, reason, }
+    SkillProposal = SkillProposal { id, name, path, by, status, comment, decided_by, reason, warnings, }
 }
 
 requests! {

@@ -14,6 +14,7 @@ use serde_json::{Map, Value, json};
 
 use super::Reply;
 use super::call::{Call, Outcome};
+use super::tree::with_warnings;
 
 #[derive(Clone, Copy, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -50,7 +51,8 @@ fn described(skill: &Skill) -> Value {
 }
 
 fn first(installed: &SkillList) -> Outcome {
-    Reply::of(&installed.skills.first().map(described))
+    let warned = |skill: &Skill| with_warnings(described(skill), skill.warnings.clone());
+    Reply::of(&installed.skills.first().map(warned))
 }
 
 #[derive(Deserialize)]
@@ -225,10 +227,11 @@ pub(super) async fn export(call: &Call, ask: Export) -> Outcome {
 }
 
 fn approval(proposal: &SkillProposal) -> Value {
-    json!({
+    let answer = json!({
         "approval_id": proposal.id, "skill_name": proposal.name, "status": proposal.status, "submitted_by": proposal.by,
         "reviewed_by": proposal.decided_by, "comments": proposal.reason.as_ref().or(proposal.comment.as_ref()),
-    })
+    });
+    with_warnings(answer, proposal.warnings.clone())
 }
 
 /// The comment, followed by the name that the caller gave if it is not the caller's own. Clients
