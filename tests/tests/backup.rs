@@ -13,6 +13,7 @@ use tempfile::TempDir;
 mod bucket;
 mod cluster;
 mod one_zone;
+mod paths;
 
 /// Too large to be stored beside its name.
 fn large(seed: u64) -> Vec<u8> {
@@ -129,7 +130,7 @@ fn a_backup_in_a_folder_restores_all_zones_with_keys_quotas_and_history() {
     let node = home.start();
     let (cli, tenant) = (node.cli(), fill(&node.cli()));
     assert_eq!(json(&cli, &["backup", "status"])["last"], Value::Null);
-    assert!(cli.fails(["backup", "restore"]).contains("./NAME"));
+    assert!(cli.fails(["backup", "lst"]).contains("./NAME"));
     let checked = cli.ok(["backup", folder.name(), "--check"]);
     assert!(checked.contains("checked zone acme at"), "{checked}");
     cli.ok(["write", "/later", "not in the backup"]);
@@ -160,6 +161,7 @@ fn a_backup_in_a_folder_restores_all_zones_with_keys_quotas_and_history() {
     assert!(node.http().revision() > lost_revision);
     let zone = json(&node.cli(), &["zone", "show", "acme"]);
     assert_eq!(zone["quota"]["files"], 500);
+    assert_eq!(json(&node.cli(), &["backup", "status"])["last"]["id"], 1);
     // It is the same node, so its backups continue in the same folder.
     assert_eq!(json(&node.cli(), &["backup", folder.name()])["id"], 2);
 }

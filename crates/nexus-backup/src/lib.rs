@@ -31,5 +31,5 @@ mod writing;
 pub use input::{input, of_stream};
 pub use manifest::{Manifest, SourceZone, ZoneBackup};
 pub use reading::{Contents, Lost};
-pub use repository::{Repository, is_url};
+pub use repository::{Repository, check_is_local, is_url};
 pub use writing::Source;

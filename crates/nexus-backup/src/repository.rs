@@ -35,6 +35,21 @@ pub fn is_url(destination: &str) -> bool {
     scheme.is_some_and(|(scheme, _)| !scheme.contains('/'))
 }
 
+/// Refuses a path on the node, which would otherwise name a local folder called `nx:`.
+///
+/// # Errors
+///
+/// `InvalidArgument` for such a path.
+pub fn check_is_local(path: &str) -> Result<()> {
+    match path.starts_with("nx:") {
+        true => Err(Error::invalid(
+            "backups and archives are kept outside the node's tree; name a path on this machine without nx:, or the URL of a bucket",
+        )
+        .with("path", path.escape_debug())),
+        false => Ok(()),
+    }
+}
+
 impl Repository {
     /// In a folder, which the first backup creates.
     #[must_use]
@@ -97,10 +112,20 @@ impl Repository {
         keys.retain(|(number, _)| id.is_none_or(|id| id == *number));
         let message = match (keys.last(), id) {
             (Some((_, key)), _) => return self.manifest(key).await,
+            (None, _) if self.is_one_level_too_deep().await => {
+                "this is the folder `backups` inside a destination; name its parent folder"
+            }
             (None, None) => "there is no finished backup in this destination; check its name",
             (None, Some(_)) => "there is no backup of this number; `nexus backup list` shows them",
         };
         Err(Error::not_found(message).with("destination", &self.name))
+    }
+
+    /// Only for a hint, so a failure counts as no.
+    async fn is_one_level_too_deep(&self) -> bool {
+        let manifests = MANIFESTS.rsplit('/').next().unwrap_or(MANIFESTS);
+        let keys = self.storage.list(manifests).await;
+        keys.is_ok_and(|keys| !keys.is_empty())
     }
 
     /// All backups that can be restored, oldest first.

@@ -179,6 +179,19 @@ impl TieredStore {
         self.core.check_owner().await
     }
 
+    /// The same, but it asks the far store only if the last check found another owner.
+    ///
+    /// # Errors
+    ///
+    /// As [`check_owner`](Self::check_owner).
+    pub async fn check_not_superseded(&self) -> Result<()> {
+        let is_superseded = *self.core.tenure.is_superseded.borrow();
+        match is_superseded {
+            true => self.core.check_owner().await,
+            false => Ok(()),
+        }
+    }
+
     /// Waits until the far store has every blob that was put before, whoever [acknowledges](Acknowledge).
     ///
     /// # Errors
@@ -215,9 +228,13 @@ impl TieredStore {
     pub async fn close(&self) -> Result<()> {
         let uploads = &self.core.uploads;
         let all = u32::try_from(self.core.config.uploads_max.max(1)).unwrap_or(u32::MAX);
-        // Those under way may end.
+        // Those under way may end, which they never do after a takeover.
         let idle = tokio::time::timeout(self.core.config.patience, uploads.acquire_many(all));
-        drop(idle.await);
+        let mut is_superseded = self.core.tenure.is_superseded.subscribe();
+        tokio::select! {
+            _ = idle => {}
+            _ = is_superseded.wait_for(|is| *is) => {}
+        }
         uploads.close();
         self.tasks.iter().for_each(JoinHandle::abort);
         self.core.near.sync().await?;

@@ -28,6 +28,11 @@ impl Core {
                 "{left} of the packs in the bucket may hold deleted contents, and could not be removed yet"
             ));
         }
+        if self.tenure.protected_bytes > 0 {
+            remains.push(
+                "contents from before this node restored or took over its bucket prefix are protected, and stay there; start the node once with --set object_keep_adopted=false, and erase again".into(),
+            );
+        }
         Ok(remains)
     }
 

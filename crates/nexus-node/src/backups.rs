@@ -11,7 +11,7 @@ use nexus_api::{
 };
 use nexus_backup::Manifest;
 use nexus_fs::At;
-use nexus_kernel::{ByteStream, Error, Result, Timestamp};
+use nexus_kernel::{ByteStream, Error, Kind, Result, Timestamp};
 use nexus_server::{Backups, ServedZones};
 use nexus_service_api::Context;
 use tokio::sync::{Mutex, RwLock};
@@ -32,6 +32,7 @@ pub(crate) use destination::{Destination, is_same_place};
 pub(crate) use own_bucket::OwnBucket;
 pub(crate) use scratch::{Scratch, check_zone, import};
 use source::NodeSource;
+pub(crate) use status::Record;
 use status::Status;
 
 /// In the data folder.
@@ -45,7 +46,7 @@ pub(crate) struct NodeBackups {
     /// When the root zone was created.
     origin: Timestamp,
     pub(crate) status: Arc<Status>,
-    record: status::Record,
+    record: Record,
     /// None on a node in memory.
     scratch: Option<PathBuf>,
     /// Held by a backup or prune. It has the last backup that this process made in its own bucket.
@@ -66,7 +67,7 @@ impl NodeBackups {
             root_owner: root.owner(),
             origin: files.stat("/", At::Latest).await?.created,
             status: Arc::default(),
-            record: status::Record::open(&*root.parts.settings)?,
+            record: Record::open(&*root.parts.settings)?,
             scratch,
             writing: Mutex::default(),
             reading: RwLock::default(),
@@ -118,7 +119,15 @@ impl NodeBackups {
             ));
         }
         let mut last = self.writing.lock().await;
-        self.root_owner.check().await?;
+        if let Err(error) = self.root_owner.check().await {
+            // The other zones notice a takeover too, and then refuse changes.
+            if error.kind() == Kind::Conflict {
+                for owner in self.host.owners().await {
+                    drop(owner.check().await);
+                }
+            }
+            return Err(error);
+        }
         let _changing = own.begin_change();
         let repository = &own.destination().await?.repository;
         let source = NodeSource::new(self, zones, Some(own));
@@ -235,6 +244,10 @@ impl Backups for NodeBackups {
         self.record.write(who, &backup).await?;
         self.status.note(backup);
         Ok(())
+    }
+
+    async fn check_not_superseded(&self) -> Result<()> {
+        self.root_owner.check_not_superseded().await
     }
 
     async fn run_schedule(&self, zones: &ServedZones) {

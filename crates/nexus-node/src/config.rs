@@ -23,7 +23,7 @@ mod backup;
 mod key_source;
 mod member;
 mod observing;
-mod paths;
+pub(crate) mod paths;
 mod raw;
 mod search;
 mod settings;

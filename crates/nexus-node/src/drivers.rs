@@ -28,6 +28,7 @@ mod bucket;
 mod contents;
 #[cfg(feature = "driver-postgres")]
 mod database;
+mod fenced;
 #[cfg(feature = "driver-folder")]
 mod folder;
 #[cfg(feature = "driver-gcs")]
@@ -377,6 +378,7 @@ pub(crate) async fn open(
     let mut parts = Vec::from_iter(part.into_iter().chain(others));
     let (cache, part) = from.cache().await?;
     parts.extend(part);
+    let metastore = fenced::of(metastore, &parts);
     let stores = Stores { metastore, objects };
     Ok(Drivers {
         stores: match config.read_only {

@@ -101,6 +101,15 @@ impl Offline {
         &self,
         change: impl AsyncFnOnce(&ZoneList) -> Result<T>,
     ) -> Result<T> {
+        let change = async |parts: KeyParts| change(&ZoneList::open(parts).await?).await;
+        self.change_root(change).await
+    }
+
+    /// Changes the rows of the root zone's services.
+    pub(crate) async fn change_root<T>(
+        &self,
+        change: impl AsyncFnOnce(KeyParts) -> Result<T>,
+    ) -> Result<T> {
         let (drivers, authorizer) = (self.root().await?, Arc::new(KeyAuthorizer::new(ROOT_ZONE)));
         let changed = async {
             let stores = drivers.stores.clone();
@@ -113,7 +122,7 @@ impl Offline {
                 clock: Arc::clone(&self.clock),
                 entropy: Arc::new(SystemEntropy),
             };
-            let changed = change(&ZoneList::open(parts).await?).await;
+            let changed = change(parts).await;
             zone.close().await.and(changed)
         };
         let changed = changed.await;

@@ -5,9 +5,11 @@ use std::sync::Arc;
 use nexus_api::{BackupInfo, RestoreReport};
 use nexus_backup::{Contents, Manifest, ZoneBackup};
 use nexus_kernel::{Error, Result, Revision};
+use nexus_service_api::Context;
+use nexus_services::identity::KeyParts;
 use nexus_services::zones::{ListedZone, ZoneList};
 
-use crate::backups::{self, Destination, Scratch, is_same_place};
+use crate::backups::{self, Destination, Record, Scratch, is_same_place};
 use crate::config::Config;
 use crate::drivers::Drivers;
 use crate::node::Node;
@@ -33,6 +35,8 @@ pub struct Restored {
     pub backup: BackupInfo,
     /// Its zones, the root zone first.
     pub zones: Vec<RestoreReport>,
+    /// Whether the restore took a bucket prefix over, and protected its contents from `gc` and erasure.
+    pub is_protected: bool,
 }
 
 impl Node {
@@ -57,13 +61,14 @@ impl Node {
         Ok(Restored {
             backup: from.repository.info(&manifest),
             zones: Box::pin(scratch.check(&from, &manifest)).await?,
+            is_protected: false,
         })
     }
 
     /// Restores all zones of a backup into a data folder that no node has used, or resumes that.
     ///
     /// If the backup is in the bucket that `object_store` names, the contents stay where they are, and this data folder
-    /// takes the bucket prefix over from the node that had it.
+    /// takes the bucket prefix over from the node that had it. As after any takeover, they are protected from `gc`.
     ///
     /// # Errors
     ///
@@ -85,9 +90,8 @@ impl Node {
         let is_in_place =
             backup.metadata_only && buckets.is_some_and(|((one, _), own)| is_same_place(one, own));
         let mut config = config.clone();
-        if is_in_place {
-            (config.object_cache.adopts, config.keeps_adopted) = (true, false);
-        }
+        config.object_cache.adopts |= is_in_place;
+        let is_protected = is_in_place && config.keeps_adopted;
         let restore = Restore {
             scratch: Scratch::new(&config, None).await?,
             offline: Offline::open(config).await?,
@@ -96,7 +100,11 @@ impl Node {
             from,
         };
         let zones = Box::pin(restore.all(&manifest, &mark)).await?;
-        Ok(Restored { backup, zones })
+        Ok(Restored {
+            backup,
+            zones,
+            is_protected,
+        })
     }
 }
 
@@ -121,14 +129,31 @@ impl Restore {
         set_unfinished(folder, Some(mark))?;
         let drivers = self.offline.root().await?;
         let mut reports = vec![Box::pin(self.zone(drivers, root)).await?];
-        let relist = async |list: &ZoneList| self.relist(list, others).await;
-        let listed = Box::pin(self.offline.change_list(relist)).await?;
+        let relist = async |parts: KeyParts| {
+            self.record(&parts, manifest).await?;
+            self.relist(&ZoneList::open(parts).await?, others).await
+        };
+        let listed = Box::pin(self.offline.change_root(relist)).await?;
         for (listed, backup) in listed.iter().zip(others) {
             let drivers = self.offline.zone(listed).await?;
             reports.push(Box::pin(self.zone(drivers, backup)).await?);
         }
         set_unfinished(folder, None)?;
         Ok(reports)
+    }
+
+    /// A backup is recorded after it is made, so its own rows name the backup before it.
+    async fn record(&self, root: &KeyParts, manifest: &Manifest) -> Result<()> {
+        // The node reads those in its own bucket from there.
+        if self.is_in_place {
+            return Ok(());
+        }
+        let backup = self.from.repository.info(manifest);
+        let record = Record::open(&*root.settings)?;
+        if let Err(error) = record.write(&Context::system(), &backup).await {
+            tracing::warn!(%error, "`nexus backup status` will not show the restored backup");
+        }
+        Ok(())
     }
 
     /// Zones are backed up one after the other, so the root zone's list may differ from the manifest, which decides.

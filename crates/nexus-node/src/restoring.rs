@@ -52,6 +52,9 @@ fn text(done: &Restored, is_check: bool) -> String {
         text += &format!("{verb} zone {} at revision {}\n", zone.zone, zone.revision);
         text += &indented(&zone.problems);
     }
+    if done.is_protected {
+        text += "the contents in the bucket are protected from gc and erase; when the old data folder is no longer needed, start once with --set object_keep_adopted=false\n";
+    }
     text
 }
 

@@ -67,6 +67,8 @@ pub(crate) async fn make_folder(folder: Option<PathBuf>) -> Result<()> {
             .recursive(true)
             .mode(0o700)
             .create(folder)?;
+        // The last ancestor of a relative path is empty, and cannot be opened.
+        let folder = std::path::absolute(folder)?;
         let mut above = folder.ancestors().skip(1).take(2);
         above.try_for_each(|above| File::open(above)?.sync_all())
     })

@@ -7,9 +7,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use nexus_api::RestoreReport;
-use nexus_kernel::{ByteStream, Error, Result};
+use nexus_fs::{Stores, Zone, ZoneConfig};
+use nexus_kernel::{ByteStream, Error, Kind, Result};
 use nexus_server::{App, Gate, Services, ZoneHost, Zones};
 use nexus_service_api::Clock;
+use nexus_services::authorizer::KeyAuthorizer;
+use nexus_services::identity::InForce;
 use nexus_services::zones::{ListedZone, ZoneList};
 use tokio::sync::{Mutex, RwLock};
 use tokio::task::JoinSet;
@@ -212,6 +215,7 @@ impl ZoneHost for ZoneStores {
         staged: &ListedZone,
         name: &str,
         archive: ByteStream,
+        replaced: Option<&Zone>,
     ) -> Result<RestoreReport> {
         let stores = [&self.root.stores.metastore, &self.root.stores.objects];
         let is_durable = stores.iter().all(|store| store.scheme() != "memory");
@@ -232,7 +236,14 @@ impl ZoneHost for ZoneStores {
                 drivers::open(from.config, from.folder, from.clock).await?
             }
         };
-        let report = backups::import(&drivers.stores, name, archive).await;
+        let report = async {
+            let report = backups::import(&drivers.stores, name, archive).await?;
+            if let Some(replaced) = replaced {
+                keep_revocations(replaced, &drivers.stores, name, self.clock()).await?;
+            }
+            Ok::<_, Error>(report)
+        };
+        let report = Box::pin(report).await;
         let closed = drivers.close().await;
         report.and_then(|report| closed.map(|()| report))
     }
@@ -272,4 +283,27 @@ impl ZoneHost for ZoneStores {
         }
         remove_folder(folder).await
     }
+}
+
+/// Runs before the restored stores are served, so that no crash brings a revoked key back.
+async fn keep_revocations(
+    replaced: &Zone,
+    restored: &Stores,
+    name: &str,
+    clock: &dyn Clock,
+) -> Result<()> {
+    let in_force = match InForce::read(&replaced.settings()).await {
+        Ok(in_force) => in_force,
+        // Such damage is a reason to restore.
+        Err(error) if error.kind() == Kind::Corrupt => {
+            tracing::warn!(%error, zone = name, "the zone is damaged, so its revocations are not kept");
+            return Ok(());
+        }
+        Err(error) => return Err(error),
+    };
+    let authorizer = Arc::new(KeyAuthorizer::new(name));
+    let zone = Zone::open(restored.clone(), authorizer, ZoneConfig::default());
+    let zone = Box::pin(zone).await?;
+    let revoked = in_force.revoke_others(&zone.settings(), clock.now()).await;
+    zone.close().await.and(revoked)
 }

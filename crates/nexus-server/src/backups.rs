@@ -50,6 +50,9 @@ pub trait Backups: Send + Sync + 'static {
     /// Remembers a backup for the status.
     async fn record(&self, who: &Context, backup: BackupInfo) -> Result<()>;
 
+    /// Fails once this node has found that another took its bucket prefix over. Anybody may ask this.
+    async fn check_not_superseded(&self) -> Result<()>;
+
     /// Makes the scheduled backups. It is dropped when serving ends.
     async fn run_schedule(&self, zones: &ServedZones);
 }
@@ -126,7 +129,9 @@ impl ServedZones {
         let closing = self.root.app.closing.clone().cancelled_owned();
         let archive = archive.take_until(closing).boxed();
         let zones = Arc::clone(&self.zones);
-        let report = zones.restore(who.clone(), ask, archive).await?;
+        let report = zones
+            .restore(self.root.clone(), who.clone(), ask, archive)
+            .await?;
         // Its workflows and other background work resume without a first request.
         self.enter(&report.zone).await?;
         Ok(report)

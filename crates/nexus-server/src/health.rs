@@ -38,7 +38,13 @@ async fn health() -> Json<serde_json::Value> {
 /// The stores answer.
 async fn ready(State(shared): State<Shared>) -> Response {
     let files = shared.files(Context::system());
-    let answer = tokio::time::timeout(READY_WITHIN, files.revision()).await;
+    let revision = async {
+        if let Some(backups) = &shared.services.backups {
+            backups.check_not_superseded().await?;
+        }
+        files.revision().await
+    };
+    let answer = tokio::time::timeout(READY_WITHIN, revision).await;
     let late = |_| {
         Err(Error::unavailable(
             "the stores did not answer in time; look at the node's log",

@@ -50,12 +50,14 @@ pub trait ZoneHost: Send + Sync + 'static {
     /// It is opened again at its next request.
     async fn close_unused(&self, _zone: &ListedZone) {}
 
-    /// Makes the stores of a staged zone, and fills them from the archive of the zone `name`.
+    /// Makes the stores of a staged zone, and fills them from the archive of the zone `name`. Keys and links that are
+    /// not in force in the zone that it replaces are revoked in it.
     async fn import(
         &self,
         _staged: &ListedZone,
         _name: &str,
         _archive: ByteStream,
+        _replaced: Option<&nexus_fs::Zone>,
     ) -> Result<RestoreReport> {
         Err(Error::unsupported(
             "this server restores no zones while it runs; use `nexus-node import-zone`",

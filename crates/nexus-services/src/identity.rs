@@ -26,6 +26,7 @@ use store::KeyStore;
 
 mod agents;
 mod delegation;
+mod in_force;
 mod passwords;
 mod people;
 mod record;
@@ -37,6 +38,7 @@ mod shelf;
 mod store;
 mod users;
 
+pub use in_force::InForce;
 pub use people::{People, Voucher};
 pub(crate) use secret::random_text;
 pub use secret::zone_of_key;

@@ -28,7 +28,7 @@ pub struct Links {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Link {
+pub(crate) struct Link {
     path: String,
     maker: String,
     /// Who had made what it shows. What a third puts at the path later is not shown.

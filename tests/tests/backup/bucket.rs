@@ -7,7 +7,9 @@ use nexus_tests::{Cli, Home, WAIT_MAX, run};
 use serde_json::Value;
 use tokio::runtime::Runtime;
 
-use super::{assert_filled, fill, json, json_lines, large, node_command, node_fails, restored};
+use super::{
+    assert_filled, fill, json, json_lines, large, node_command, node_fails, restored, said,
+};
 use crate::buckets::{CREDENTIALS, uri};
 
 struct S3 {
@@ -129,6 +131,12 @@ fn a_check_disturbs_no_node_and_a_restore_fences_the_one_that_still_runs() {
         json(&old.cli(), &["backup", "status"])["error"],
         Value::Null
     );
+    for zone in [old.cli(), old.cli_with(&tenant)] {
+        let refusal = zone.fails(["write", "/small", "lost"]);
+        assert!(refusal.contains("taken over"), "{refusal}");
+        assert_eq!(zone.ok(["cat", "/small"]), "second");
+    }
+    assert_eq!(old.http().get("/ready").status, 503);
     assert_eq!(s3.count("node/backups/manifests/"), 2);
     assert_filled(&new.start_with(&settings).cli_with(&tenant), 2);
 }
@@ -257,4 +265,55 @@ fn the_archive_of_a_zone_that_was_in_a_bucket_is_imported_into_the_new_nodes_sto
     assert_filled(&new.start_with(&settings).cli_with(&tenant), 2);
     old.cli_with(&tenant)
         .ok_with_input(["write", "/more"], &large(3));
+}
+
+#[test]
+fn a_restore_protects_the_contents_that_were_written_after_its_backup() {
+    let (s3, home, new) = (S3::start(), Home::new(), Home::new());
+    let settings = s3.settings(&[]);
+    let old = home.start_with(&settings);
+    let (tenant, key) = (fill(&old.cli()), old.key().to_owned());
+    old.cli().ok(["backup"]);
+    for zone in [old.cli(), old.cli_with(&tenant)] {
+        zone.ok_with_input(["write", "/later"], &large(3));
+    }
+    old.kill();
+
+    for arguments in [&["restore", "--check"][..], &["restore"]] {
+        let output = node_command(&new, &settings, arguments).output().unwrap();
+        assert!(output.status.success(), "{}", said(&output));
+        assert!(!said(&output).contains("still in use"), "{}", said(&output));
+        let says_how_to_release = said(&output).contains("when the old data folder");
+        assert_eq!(says_how_to_release, arguments == ["restore"]);
+    }
+    new.knows_admin_key(&key);
+    let node = new.start_with(&settings);
+    for zone in [node.cli(), node.cli_with(&tenant)] {
+        assert_eq!(json(&zone, &["gc"])["blobs"], 0);
+    }
+    let erased = said(&node.cli().run(["erase", "--yes", "/small"]));
+    assert!(erased.contains("object_keep_adopted=false"), "{erased}");
+    node.kill();
+
+    let node = new.start_with(&s3.settings(&[("NEXUS_OBJECT_KEEP_ADOPTED", "false")]));
+    for zone in [node.cli(), node.cli_with(&tenant)] {
+        assert_eq!(json(&zone, &["gc"])["blobs"], 1);
+    }
+}
+
+#[test]
+fn an_erasure_says_that_a_kept_backup_holds_the_file_and_how_to_remove_it() {
+    let (s3, home) = (S3::start(), Home::new());
+    let node = home.start_with(&s3.settings(&[("NEXUS_BACKUP_EVERY", "1h")]));
+    let cli = node.cli();
+    assert!(cli.ok(["backup", "status"]).contains("`nexus backup` "));
+    fill(&cli);
+    cli.ok(["backup"]);
+    let small = cli.ok(["erase", "--yes", "/small"]);
+    assert!(small.contains("nexus backup --keep 1"), "{small}");
+    let held = cli.run(["erase", "--yes", "/large"]);
+    assert!(!held.status.success());
+    assert!(said(&held).contains("a kept backup"), "{}", said(&held));
+    cli.ok(["backup", "--keep", "1"]);
+    cli.ok(["erase", "--yes", "/large"]);
 }

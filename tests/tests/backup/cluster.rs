@@ -23,7 +23,9 @@ fn a_cluster_gets_one_zone_back_while_it_runs_and_all_zones_after_it_is_lost() {
     cluster.join(0);
     let (cli, acme) = (cluster.cli_at_any(), Cli::new(&cluster.url(), &tenant));
     let follower = cluster.cli((cluster.leader(0) + 1) % 3);
+    let leaver = acme.ok("keys create leaver --rights read-write".split(' '));
     with_retries(&follower, &["backup", folder.name(), "--check"]);
+    acme.ok(["keys", "revoke", "leaver"]);
 
     acme.ok(["rm", "/large"]);
     cli.ok(["write", "/later", "stays"]);
@@ -40,6 +42,7 @@ fn a_cluster_gets_one_zone_back_while_it_runs_and_all_zones_after_it_is_lost() {
     cluster.take(cluster.leader(0)).kill();
     with_retries(&acme, &["verify"]);
     assert_filled(&acme, 2);
+    Cli::new(&cluster.url(), leaver.trim()).fails(["cat", "/small"]);
     assert_eq!(cli.ok(["cat", "/later"]), "stays");
     acme.ok(["write", "/after", "written"]);
     let last = &json(&cli, &["backup", "status"])["last"];

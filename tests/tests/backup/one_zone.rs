@@ -5,7 +5,7 @@ use std::fs;
 use nexus_testkit::postgres_server::PostgresServer;
 use nexus_tests::Home;
 
-use super::{Folder, assert_filled, fill, json, json_lines, restored};
+use super::{Folder, assert_filled, fill, json, json_lines, restored, said};
 
 #[test]
 fn a_zone_is_replaced_from_its_archive_while_the_others_stay_as_they_are() {
@@ -67,4 +67,33 @@ fn a_backup_moves_into_postgresql_and_a_zone_is_restored_there_while_the_node_ru
     cli.ok(["zone", "restore", "acme", "--from", folder.name()]);
     assert_filled(&node.cli_with(&tenant), 2);
     assert_eq!(json(&cli, &["zone", "show", "acme"])["quota"]["files"], 500);
+}
+
+#[test]
+fn keys_and_links_that_were_revoked_stay_revoked_when_a_zone_is_replaced() {
+    let (home, folder) = (Home::new(), Folder::new());
+    let node = home.start();
+    let (cli, acme) = (node.cli(), node.cli_with(&fill(&node.cli())));
+    let [leaver, stayer] = ["leaver", "stayer"].map(|name| {
+        let key = acme.ok(["keys", "create", name, "--rights", "read-write"]);
+        node.cli_with(key.trim())
+    });
+    let [ended, kept] = ["/small", "/large"].map(|path| json(&acme, &["links", "create", path]));
+    cli.ok(["backup", folder.name()]);
+    acme.ok(["keys", "revoke", "leaver"]);
+    acme.ok(["links", "revoke", ended["id"].as_str().unwrap()]);
+
+    let restore = ["zone", "restore", "acme", "--from", folder.name()];
+    let replaced = said(&cli.run(restore.iter().chain(&["--replace"])));
+    assert!(replaced.contains("keys are as of the backup"), "{replaced}");
+    leaver.fails(["cat", "/small"]);
+    assert_eq!(stayer.ok(["cat", "/small"]), "second");
+    let links = acme.ok(["--json", "links", "list"]);
+    assert!(links.contains(kept["id"].as_str().unwrap()), "{links}");
+    assert!(!links.contains(ended["id"].as_str().unwrap()), "{links}");
+
+    cli.ok("zone destroy acme --confirm acme".split(' '));
+    let anew = said(&cli.run(restore));
+    assert!(anew.contains("including those that were revoked"), "{anew}");
+    leaver.ok(["cat", "/small"]);
 }

@@ -1,12 +1,11 @@
 //! `backup`. This program reads and writes folders itself. It asks the node for buckets.
 
-use std::path::Path;
-
 use clap::{Args, Subcommand};
 use nexus_api::{
     BackupInfo, CheckBackup, CreateBackup, GetBackupStatus, ListBackups, PruneBackups,
     PrunedBackups, RestoreReport, ask,
 };
+use nexus_backup::Repository;
 use nexus_client::{Error, Result};
 
 use crate::app::App;
@@ -72,6 +71,13 @@ enum Action {
     },
     /// Show when the node was last backed up
     Status,
+    /// Only says which commands restore
+    #[command(hide = true)]
+    Restore {
+        /// Not used
+        #[arg(allow_hyphen_values = true, trailing_var_arg = true)]
+        arguments: Vec<String>,
+    },
 }
 
 impl Backup {
@@ -79,6 +85,11 @@ impl Backup {
         let is_for_new = self.place.destination.is_some() || self.keep.is_some() || self.check;
         match self.action {
             None => self.place.check_is_no_typo()?,
+            Some(Action::Restore { .. }) => {
+                return Err(Error::invalid(
+                    "restore all zones with `nexus-node restore SOURCE --data NEW_FOLDER`, or one zone into the running node with `nexus zone restore ZONE --from SOURCE`",
+                ));
+            }
             Some(_) if is_for_new => {
                 return Err(Error::invalid(
                     "write the destination and the options after the subcommand, like `nexus backup prune DEST --keep 7`",
@@ -109,14 +120,16 @@ impl Backup {
 }
 
 impl Place {
-    fn folder(&self) -> Option<nexus_backup::Repository> {
-        folder::named(self.destination.as_deref())
+    fn folder(&self) -> Result<Option<Repository>> {
+        let path = folder::local_path(self.destination.as_deref())?;
+        Ok(path.map(Repository::in_folder))
     }
 
-    /// `nexus backup restore` must not write all secrets into a new folder of that name.
+    /// `nexus backup lst` must not write all secrets into a new folder of that name.
     fn check_is_no_typo(&self) -> Result<()> {
-        match self.destination.as_deref() {
-            Some(word) if !word.contains('/') && !Path::new(word).is_dir() => Err(Error::invalid(
+        let word = self.destination.as_deref().unwrap_or_default();
+        match folder::local_path(self.destination.as_deref())? {
+            Some(path) if !path.to_string_lossy().contains('/') && !path.is_dir() => Err(Error::invalid(
                 "this is neither a subcommand nor a folder; see `nexus backup --help`, or write ./NAME for a new folder",
             )
             .with("destination", word.escape_debug())),
@@ -128,7 +141,7 @@ impl Place {
         let (client, destination) = (app.client().await?, self.destination.clone());
         let bar = Progress::spinner(!app.out.is_json());
         bar.say("backing up");
-        let made = match self.folder() {
+        let made = match self.folder()? {
             Some(folder) => folder::back_up(&client, &folder, &bar).await,
             None => client.call(ask!(CreateBackup { destination })).await,
         };
@@ -138,7 +151,7 @@ impl Place {
 
     async fn list(&self, app: &mut App) -> Result<()> {
         let destination = self.destination.clone();
-        let all = match self.folder() {
+        let all = match self.folder()? {
             Some(folder) => folder.list().await?,
             None => {
                 let client = app.client().await?;
@@ -155,7 +168,7 @@ impl Place {
         let (client, destination) = (app.client().await?, self.destination.clone());
         let bar = Progress::spinner(!app.out.is_json());
         bar.say("restoring and verifying");
-        let reports = match self.folder() {
+        let reports = match self.folder()? {
             Some(folder) => Box::pin(folder::check(&client, &folder, id)).await,
             None => client.call(ask!(CheckBackup { destination, id })).await,
         };
@@ -164,7 +177,7 @@ impl Place {
     }
 
     async fn prune(&self, app: &mut App, keep: u32) -> Result<()> {
-        let pruned = match self.folder() {
+        let pruned = match self.folder()? {
             Some(folder) => Box::pin(folder.prune(keep as usize)).await?,
             None => {
                 let (destination, keep) = (self.destination.clone(), Some(keep));
@@ -191,7 +204,12 @@ async fn status(app: &mut App) -> Result<()> {
                 lines.insert(1, format!("in {}", last.destination));
                 lines
             }
-            None => vec!["no backup has been made; run `nexus backup FOLDER`".into()],
+            None if status.every_seconds.is_some() => {
+                vec!["no backup has been made yet; `nexus backup` makes one in the node's bucket now".into()]
+            }
+            None => vec![
+                "no backup has been made; run `nexus backup FOLDER`, or plain `nexus backup` if the node's contents are in a bucket".into(),
+            ],
         };
         let every = status.every_seconds;
         lines.extend(every.map(|every| format!("the metadata is backed up every {every} s")));

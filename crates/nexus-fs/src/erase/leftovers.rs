@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::TryStreamExt;
+use nexus_archive::BlobName;
 use nexus_kernel::{Durability, Entry, Error, Guard, KeyRange, Op, Result, Revision, Txn};
 use nexus_service_api::Service;
 use nexus_tree::Compiled;
@@ -21,6 +22,8 @@ use crate::types::At;
 /// How often, and after which pause, contents are tried again that a writer or an export holds.
 const RELEASE_ATTEMPTS: u32 = 50;
 const RELEASE_PAUSE: Duration = Duration::from_millis(100);
+
+const IN_BACKUPS: &str = "the scheduled backups in the node's bucket hold small files until those backups expire; `nexus backup --keep 1` removes them now";
 
 impl Session {
     /// Removes the sizes and hashes of these files from the log: a hash would confirm a guess of the content. Returns the
@@ -82,8 +85,10 @@ impl Session {
     pub fn scrub_stores(&self) -> Compiled<'_, [Result<Vec<String>>; 3]> {
         Box::pin(async move {
             self.caller.administer().await?;
+            let in_backups = self.zone.retained.get().map(|_| IN_BACKUPS.to_owned());
+            let released = self.release_contents().await;
             Ok([
-                self.release_contents().await.map(|()| Vec::new()),
+                released.map(|()| Vec::from_iter(in_backups)),
                 self.zone.content.objects.scrub().await,
                 self.zone.metastore.scrub().await,
             ])
@@ -103,6 +108,16 @@ impl Session {
             self.release_manifests().await?;
             for blob in blobs {
                 self.collect(blob, false).await?;
+            }
+        }
+        if let Some(retained) = self.zone.retained.get() {
+            for blob in self.unused(keys::all_references()).await? {
+                let name = BlobName::new(&blob.to_bytes())?;
+                if retained.is_needed(name, true).await? {
+                    return Err(Error::conflict(
+                        "a kept backup in the node's bucket still names the content; run `nexus backup --keep 1` with an admin key of the root zone, then erase again",
+                    ));
+                }
             }
         }
         Err(Error::conflict(

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use futures::FutureExt;
-use nexus_backup::{Repository, is_url};
+use nexus_backup::{Repository, check_is_local, is_url};
 use nexus_kernel::{Error, ObjectStore, Result};
+use nexus_text::{expand_path, is_unexpanded};
 
-use crate::config::{Config, StoreUri};
+use crate::config::{Config, StoreUri, paths};
 use crate::{certificate, drivers};
 
 /// What the objects begin with that say which node keeps its contents in a bucket prefix.
@@ -25,8 +26,14 @@ impl Destination {
         if is_url(name) {
             return Self::in_bucket(&name.parse().map_err(Error::invalid)?, None).await;
         }
+        check_is_local(name)?;
+        let folder = match is_unexpanded(name) {
+            true => expand_path(name, paths::variable)
+                .map_err(|why| Error::invalid(why.to_string()).with("folder", name))?,
+            false => name.into(),
+        };
         Ok(Self {
-            repository: Repository::in_folder(name.into()),
+            repository: Repository::in_folder(folder.into()),
             bucket: None,
         })
     }

@@ -102,10 +102,10 @@ impl Gauges for Metrics {
 
 /// The last backup to another destination, as a row of the root zone. Backups in the node's own bucket are read
 /// from there, so that an idle node commits nothing.
-pub(super) struct Record(Arc<dyn ServiceRows>);
+pub(crate) struct Record(Arc<dyn ServiceRows>);
 
 impl Record {
-    pub(super) fn open(settings: &dyn Settings) -> Result<Self> {
+    pub(crate) fn open(settings: &dyn Settings) -> Result<Self> {
         let rows = settings.rows(SERVICE).map(Self);
         rows.ok_or_else(|| Error::unsupported("backups need the settings of a zone"))
     }
@@ -119,7 +119,7 @@ impl Record {
         Ok(read.inspect_err(warn).ok())
     }
 
-    pub(super) async fn write(&self, who: &Context, backup: &BackupInfo) -> Result<()> {
+    pub(crate) async fn write(&self, who: &Context, backup: &BackupInfo) -> Result<()> {
         let value = serde_json::to_vec(backup).expect("it is plain data");
         if value.len() > RECORD_BYTES_MAX {
             return Err(

@@ -43,7 +43,7 @@ struct Found<'a> {
 type Rewrite<'a> = &'a dyn Fn(Found<'_>) -> Result<String, String>;
 
 /// The value of a variable of this process.
-pub(super) fn variable(name: &str) -> Option<OsString> {
+pub(crate) fn variable(name: &str) -> Option<OsString> {
     match name {
         // A service often starts without `HOME`; the user database still has its home.
         "HOME" => std::env::home_dir().map(Into::into),

@@ -172,6 +172,14 @@ impl Part for Bucket {
         self.store.check_owner().await
     }
 
+    async fn check_not_superseded(&self) -> Result<()> {
+        self.store.check_not_superseded().await
+    }
+
+    fn is_bucket(&self) -> bool {
+        true
+    }
+
     async fn upload_all(&self) -> Result<()> {
         self.store.upload_all().await
     }
@@ -180,7 +188,8 @@ impl Part for Bucket {
         let closed = self.store.close().await;
         let (near, rows) = (Arc::clone(&self.near), Arc::clone(&self.rows));
         drop(self);
-        let closed = closed.and(Part::close(near).await);
-        closed.and(Part::close(rows).await)
+        // The index goes first, because its flush barrier holds the cache.
+        let closed = closed.and(Part::close(rows).await);
+        closed.and(Part::close(near).await)
     }
 }

@@ -1,4 +1,4 @@
-//! What a backup asks of the bucket that holds a zone's contents.
+//! Whether this node still owns the bucket prefix that holds a zone's contents.
 
 use std::sync::{Arc, Weak};
 
@@ -7,7 +7,7 @@ use nexus_kernel::{Error, Result};
 use super::Drivers;
 use super::part::Part;
 
-/// Does not keep the stores open. Without a bucket, both methods succeed at once.
+/// Does not keep the stores open. Without a bucket, all methods succeed at once.
 pub(crate) struct Owner(Vec<Weak<dyn Part>>);
 
 impl Drivers {
@@ -17,6 +17,22 @@ impl Drivers {
 }
 
 impl Owner {
+    /// None without a bucket.
+    pub(super) fn of_buckets(parts: &[Arc<dyn Part>]) -> Option<Self> {
+        let buckets = parts.iter().filter(|part| part.is_bucket());
+        Some(Self(buckets.map(Arc::downgrade).collect())).filter(|owner| !owner.0.is_empty())
+    }
+
+    /// As [`check`](Self::check), but it sends no request until an upload or a backup has noticed a takeover.
+    pub(crate) async fn check_not_superseded(&self) -> Result<()> {
+        for part in &self.0 {
+            if let Some(part) = part.upgrade() {
+                part.check_not_superseded().await?;
+            }
+        }
+        Ok(())
+    }
+
     /// `Conflict` if another node has taken the bucket prefix over.
     pub(crate) async fn check(&self) -> Result<()> {
         for part in &self.0 {

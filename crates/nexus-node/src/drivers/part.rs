@@ -22,6 +22,16 @@ pub(crate) trait Part: Send + Sync + 'static {
         Ok(())
     }
 
+    /// The same, but it asks the bucket only if the last check failed.
+    async fn check_not_superseded(&self) -> Result<()> {
+        Ok(())
+    }
+
+    /// Whether it is a bucket prefix, which another node could take over.
+    fn is_bucket(&self) -> bool {
+        false
+    }
+
     /// If it is a bucket, waits until that has every content.
     async fn upload_all(&self) -> Result<()> {
         Ok(())

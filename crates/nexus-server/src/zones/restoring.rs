@@ -9,6 +9,7 @@ use nexus_services::task::to_the_end;
 use nexus_services::zones::{ListedZone, ZoneList};
 
 use super::Zones;
+use crate::app::Shared;
 
 impl Zones {
     pub(crate) fn entries(&self) -> &ZoneList {
@@ -17,6 +18,7 @@ impl Zones {
 
     pub(crate) async fn restore(
         self: Arc<Self>,
+        root: Shared,
         who: Context,
         ask: ImportZone,
         archive: ByteStream,
@@ -24,7 +26,7 @@ impl Zones {
         to_the_end(async move {
             let staged = self.list.stage(&who, &ask, self.host.bucket()).await?;
             let _turn = self.turn(&staged.name).await;
-            let filled = self.fill(&who, &staged, &ask.name, archive).await;
+            let filled = self.fill(&root, &who, &staged, &ask.name, archive).await;
             let swapped = match &filled {
                 Ok(_) => self.swap(&who, &staged, &ask).await,
                 Err(_) => Ok(()),
@@ -39,13 +41,19 @@ impl Zones {
     }
 
     async fn fill(
-        &self,
+        self: &Arc<Self>,
+        root: &Shared,
         who: &Context,
         staged: &ListedZone,
         name: &str,
         archive: ByteStream,
     ) -> Result<RestoreReport> {
-        let report = self.host.import(staged, name, archive).await?;
+        let present = self.enter(root, name, None).await.unwrap_or_else(|error| {
+            tracing::warn!(%error, zone = name, "the zone does not open, so its revocations are not kept");
+            None
+        });
+        let replaced = present.as_ref().map(|doors| &doors.shared.app.zone);
+        let report = self.host.import(staged, name, archive, replaced).await?;
         if let (Some(problem), Ok(_)) = (report.problems.first(), self.list.find(name)) {
             return Err(Error::corrupt(
                 "the zone was not replaced, because its backup is incomplete; use another backup, or destroy the zone first",

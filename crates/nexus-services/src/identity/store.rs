@@ -404,7 +404,7 @@ impl Stored {
     }
 }
 
-async fn read_all(shelf: &Shelf) -> Result<Table> {
+pub(super) async fn read_all(shelf: &Shelf) -> Result<Table> {
     let mut table = Table::new();
     let mut after: Option<String> = None;
     loop {

@@ -1,19 +1,24 @@
 //! Backups in a folder of this machine.
 
+use std::path::{Path, PathBuf};
+
 use async_trait::async_trait;
 use futures::{StreamExt, stream};
 use nexus_api::{BackupInfo, ImportZone, ListZones, RecordBackup, RestoreReport, ZoneInfo, ask};
 use nexus_archive::{BlobName, Progress as Archived};
-use nexus_backup::{Contents, Repository, Source, SourceZone, ZoneBackup, is_url};
+use nexus_backup::{Contents, Repository, Source, SourceZone, ZoneBackup, check_is_local, is_url};
 use nexus_client::{At, ByteStream, Client, Error, ExportOptions, Kind, Result, Timestamp};
 
-use crate::report;
 use crate::transfer::Progress;
+use crate::{report, user_files};
 
-/// None for a bucket, which the node reaches.
-pub(crate) fn named(destination: Option<&str>) -> Option<Repository> {
-    let folder = destination.filter(|name| !is_url(name))?;
-    Some(Repository::in_folder(folder.into()))
+/// The path on this machine that an argument names. None for a bucket, which the node reaches.
+pub(crate) fn local_path(argument: Option<&str>) -> Result<Option<PathBuf>> {
+    let Some(path) = argument.filter(|name| !is_url(name)) else {
+        return Ok(None);
+    };
+    check_is_local(path)?;
+    user_files::expand(Path::new(path)).map(Some)
 }
 
 pub(super) async fn back_up(

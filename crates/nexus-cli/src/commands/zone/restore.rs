@@ -1,10 +1,9 @@
 //! `zone restore`.
 
-use std::path::Path;
-
 use clap::Args;
 use futures::TryStreamExt;
 use nexus_api::{ImportZone, RestoreReport, RestoreZone, ask};
+use nexus_backup::Repository;
 use nexus_client::{Client, Error, Result};
 use tokio_util::io::ReaderStream;
 
@@ -44,10 +43,20 @@ impl Restore {
         let client = app.client().await?;
         let bar = Progress::spinner(!app.out.is_json());
         bar.say("restoring");
+        let replaces = self.replace;
         let restored = Box::pin(self.restore(&client)).await;
         bar.end();
         let restored = restored?;
-        if !restored.secrets {
+        if restored.secrets {
+            report::warn(match replaces {
+                true => {
+                    "roles, users and keys are as of the backup, so check them; keys and links that were revoked since stay revoked, unless the replaced zone was missing or could not be opened"
+                }
+                false => {
+                    "roles, users, keys and links are as of the backup, including those that were revoked since; check them"
+                }
+            });
+        } else {
             report::warn(&format!(
                 "the archive has no keys or users; make a key with `nexus --zone {} keys create NAME --rights admin`",
                 restored.zone
@@ -63,7 +72,7 @@ impl Restore {
             backup: id,
             replace,
         } = self;
-        let Some(backups) = folder::named(source.as_deref()) else {
+        let Some(path) = folder::local_path(source.as_deref())? else {
             let destination = source;
             return client
                 .call(ask!(RestoreZone {
@@ -74,12 +83,12 @@ impl Restore {
                 }))
                 .await;
         };
-        let path = Path::new(source.as_deref().unwrap_or_default());
-        if path.is_dir() && !is_standard(path) {
+        if path.is_dir() && !is_standard(&path) {
+            let backups = Repository::in_folder(path);
             let (manifest, how) = (backups.find(id).await?, ask!(ImportZone { replace }));
             return folder::send(client, &backups, manifest.zone(&name)?, how).await;
         }
-        let archive = ReaderStream::with_capacity(open(path).await?, BUFFER_BYTES);
+        let archive = ReaderStream::with_capacity(open(&path).await?, BUFFER_BYTES);
         if id.is_some() {
             return Err(Error::invalid(
                 "an archive holds one state of a zone; leave out --backup, or name a folder with backups",

@@ -1,0 +1,59 @@
+//! Carries the revocations of a zone over to the restored zone that replaces it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use nexus_kernel::{Result, Timestamp};
+use nexus_service_api::{Context, Expect, Settings};
+
+use super::shelf::Shelf;
+use super::store::read_all;
+use crate::links::Link;
+use crate::register::Register;
+
+/// The ids of a zone's keys and public links that are not revoked. Sessions and delegations are keys too.
+pub struct InForce {
+    keys: BTreeSet<String>,
+    links: BTreeSet<String>,
+}
+
+impl InForce {
+    /// Reads them from the settings of a zone.
+    ///
+    /// # Errors
+    ///
+    /// Whatever the zone answers.
+    pub async fn read(settings: &Arc<dyn Settings>) -> Result<Self> {
+        let mut keys = read_all(&Shelf::open(settings).await?).await?;
+        keys.retain(|_, key| key.record.info.revoked.is_none());
+        let links = Register::<Link>::open(&**settings).await?.all();
+        Ok(Self {
+            keys: keys.into_keys().collect(),
+            links: links.keys().cloned().collect(),
+        })
+    }
+
+    /// Revokes all other keys and links in a zone that is not served yet, even its last admin key.
+    ///
+    /// # Errors
+    ///
+    /// Whatever the zone answers.
+    pub async fn revoke_others(&self, settings: &Arc<dyn Settings>, now: Timestamp) -> Result<()> {
+        let (system, shelf) = (Context::system(), Shelf::open(settings).await?);
+        for (id, key) in read_all(&shelf).await? {
+            if key.record.info.revoked.is_none() && !self.keys.contains(&id) {
+                let mut record = key.record.clone();
+                record.info.revoked = Some(now);
+                let value = Some(record.encode());
+                shelf.put(&system, &id, value, Expect::Any).await?;
+            }
+        }
+        let links = Register::<Link>::open(&**settings).await?;
+        for id in links.all().keys() {
+            if !self.links.contains(id) {
+                links.remove(&system, id).await?;
+            }
+        }
+        Ok(())
+    }
+}
