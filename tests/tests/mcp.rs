@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 mod client;
 mod names;
+mod operations;
 mod reference;
 mod unseen;
 

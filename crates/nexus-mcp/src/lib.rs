@@ -21,6 +21,7 @@ mod conversations;
 mod door;
 mod endpoint;
 mod filesystem;
+mod guard;
 mod line_ends;
 mod lookalike;
 mod memory;

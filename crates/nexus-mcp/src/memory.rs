@@ -18,9 +18,10 @@ use serde::Deserialize;
 
 use crate::answer::{Answer, Lines};
 use crate::rewrite::{rewrite, whole};
+use crate::text_file::BYTE_ORDER_MARK;
 use crate::tools::read::image;
 use crate::tools::{Call, Run, run};
-use crate::{lookalike, place};
+use crate::{line_ends, lookalike, place};
 
 const ROOT: &str = "/memories";
 /// Levels that a listing shows.
@@ -275,7 +276,13 @@ async fn create(call: &Call<'_>, place: &Place, text: String) -> Result<String> 
 
 async fn replace(call: &Call<'_>, place: &Place, old: &str, new: &str) -> Result<String> {
     let path = &place.told;
-    let change = |text: &str| {
+    let change = |stored: &str| {
+        // A passage that is quoted with carriage returns is looked for with them.
+        let is_verbatim = old.contains('\r');
+        let text = match is_verbatim {
+            true => stored.to_owned(),
+            false => stored.replace("\r\n", "\n"),
+        };
         let found: Vec<usize> = text.match_indices(old).map(|(at, _)| at).collect();
         let line = |at: &usize| text[..*at].matches('\n').count() + 1;
         let [at] = found[..] else {
@@ -292,9 +299,12 @@ async fn replace(call: &Call<'_>, place: &Place, old: &str, new: &str) -> Result
             let problem = format!("No replacement was performed{joint}{problem}");
             return Err(Error::conflict(problem));
         };
-        let changed = text.replacen(old, new, 1);
+        let changed = match is_verbatim {
+            true => text.replacen(old, new, 1).replace("\r\n", "\n"),
+            false => text.replacen(old, &new.replace("\r\n", "\n"), 1),
+        };
         let snippet = around(&changed, line(&at));
-        Ok((changed, snippet))
+        Ok((line_ends::restore(stored, &changed), snippet))
     };
     let snippet = rewrite(call, &place.path, change).await;
     let snippet = snippet
@@ -315,7 +325,12 @@ fn around(text: &str, line: usize) -> String {
 }
 
 async fn insert(call: &Call<'_>, place: &Place, line: usize, text: &str) -> Result<String> {
-    let change = |old: &str| {
+    let text = text.replace("\r\n", "\n");
+    let change = |stored: &str| {
+        // A byte order mark stays at the beginning.
+        let body = stored.trim_start_matches(BYTE_ORDER_MARK);
+        let mark = &stored[..stored.len() - body.len()];
+        let old = body.replace("\r\n", "\n");
         let mut lines: Vec<&str> = old.split_terminator('\n').collect();
         if line > lines.len() {
             return Err(Error::invalid(format!(
@@ -325,7 +340,8 @@ async fn insert(call: &Call<'_>, place: &Place, line: usize, text: &str) -> Resu
             )));
         }
         lines.insert(line, text.trim_end_matches('\n'));
-        Ok((lines.join("\n") + "\n", ()))
+        let new = line_ends::restore(body, &(lines.join("\n") + "\n"));
+        Ok((format!("{mark}{new}"), ()))
     };
     let inserted = rewrite(call, &place.path, change).await;
     inserted.map_err(|error| place.missing(error, no_such_path))?;

@@ -12,6 +12,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::answer::{Answer, Lines, TEXT_BYTES_MAX};
+use crate::guard::Guard;
 use crate::tools::Call;
 
 /// Most operations that are told whole.
@@ -125,16 +126,14 @@ pub(crate) async fn call(call: &Call<'_>, mut ask: Named) -> Result<Answer> {
         Some(one) if one.needs("from") && one.needs("to") => &["from", "to"],
         _ => &["path_prefix"],
     };
-    for name in paths {
-        if let Some(Value::String(path)) = ask.arguments.get_mut(*name)
-            && !path.is_empty()
-            && !path.starts_with('/')
-        {
-            *path = call.path(path)?;
-        }
-    }
+    call.resolve_paths(&mut ask.arguments, paths)?;
+    let guard = Guard::apply(call, &ask.name, &mut ask.arguments).await?;
     let answer = offered(call)?.call(call.files.context(), &ask.name, ask.arguments);
-    let mut answer = String::from_utf8_lossy(&answer.await?).into_owned();
+    let answer = answer.await.map_err(|error| guard.explain(error))?;
+    let mut answer = String::from_utf8_lossy(&answer).into_owned();
+    // Many operations answer with etags, and not with the contents.
+    call.seen.distrust_etags();
+    guard.record_writes(call, &answer);
     // `edit` reports its refusal as an answer, and no refusal may carry the current etag.
     if ask.name == "edit"
         && let Ok(mut edited) = answer.parse::<Value>()

@@ -53,7 +53,8 @@ pub(crate) async fn rewrite<T>(
         match call.files.write(path, file.encode(changed), options).await {
             Ok(written) => {
                 if call.seen.of(path) == file.etag {
-                    call.seen.is(path, written.stat.and_then(|stat| stat.etag));
+                    call.seen
+                        .rebase(path, written.stat.and_then(|stat| stat.etag));
                 }
                 return Ok(said);
             }

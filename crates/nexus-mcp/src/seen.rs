@@ -6,6 +6,7 @@
 //! content, or an edit of it, does not renew that copy.
 
 use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use nexus_fs::Etag;
 use quick_cache::sync::Cache;
@@ -14,22 +15,38 @@ use quick_cache::sync::Cache;
 const PATHS_MAX: usize = 10_000;
 
 /// The content that a session knows of each path.
-pub(crate) struct Seen(Cache<String, Known>);
+pub(crate) struct Seen {
+    paths: Cache<String, Known>,
+    /// The session may have been given an etag without its content.
+    distrusts_etags: AtomicBool,
+}
 
 #[derive(Clone, Copy, Default)]
 struct Known {
     /// None until the session has been shown all of one content.
     base: Option<Etag>,
+    /// Whether `base` was really shown, which in the filesystem profile it need not be.
+    view: View,
     /// The session has been told to read it again.
     is_outdated: bool,
     /// A newer content, and how many lines of it were shown from its beginning on.
     newer: Option<(Etag, usize)>,
 }
 
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum View {
+    #[default]
+    Nothing,
+    /// Only the first or last lines, which a model may take for the whole file.
+    Excerpt,
+    Whole,
+}
+
 impl Known {
     fn new(base: Etag) -> Self {
         Self {
             base: Some(base),
+            view: View::Whole,
             ..Self::default()
         }
     }
@@ -37,29 +54,48 @@ impl Known {
 
 impl Default for Seen {
     fn default() -> Self {
-        Self(Cache::new(PATHS_MAX))
+        Self {
+            paths: Cache::new(PATHS_MAX),
+            distrusts_etags: AtomicBool::new(false),
+        }
     }
 }
 
 impl Seen {
     /// What a write stands on; none if the file has to be read first.
     pub(crate) fn of(&self, path: &str) -> Option<Etag> {
-        self.0
+        self.paths
             .get(path)
             .filter(|known| !known.is_outdated)
             .and_then(|known| known.base)
     }
 
+    /// Whether a write may stand on an etag that it names. A session that has handed out no etag without its content
+    /// takes any: it comes from a read in an earlier session, as after a restart, or with a client that starts a new
+    /// session for each call.
+    pub(crate) fn accepts(&self, path: &str, etag: Etag) -> bool {
+        !self.distrusts_etags.load(Ordering::Relaxed)
+            || self
+                .paths
+                .get(path)
+                .is_some_and(|known| known.base == Some(etag))
+    }
+
+    /// From now on a write may name only the etag of what this session has read.
+    pub(crate) fn distrust_etags(&self) {
+        self.distrusts_etags.store(true, Ordering::Relaxed);
+    }
+
     /// The session knows all of this content. None if the file is no longer what it knows.
     pub(crate) fn is(&self, path: &str, etag: Option<Etag>) {
         let outdated = || {
-            self.0.get(path).map(|known| Known {
+            self.paths.get(path).map(|known| Known {
                 is_outdated: true,
                 ..known
             })
         };
         if let Some(known) = etag.map(Known::new).or_else(outdated) {
-            self.0.insert(path.to_owned(), known);
+            self.paths.insert(path.to_owned(), known);
         }
     }
 
@@ -68,7 +104,7 @@ impl Seen {
         let Some(etag) = etag else {
             return self.is(path, None);
         };
-        let before = self.0.get(path).unwrap_or_default();
+        let before = self.paths.get(path).unwrap_or_default();
         let so_far = before
             .newer
             .filter(|(newer, _)| *newer == etag)
@@ -78,17 +114,57 @@ impl Seen {
         } else {
             so_far
         };
-        let base = if so_far >= all {
-            Some(etag)
+        let known = if so_far >= all {
+            Known::new(etag)
         } else {
-            before.base
+            before
         };
-        self.0.insert(
+        self.paths.insert(
             path.to_owned(),
             Known {
-                base,
                 is_outdated: false,
                 newer: Some((etag, so_far)),
+                ..known
+            },
+        );
+    }
+
+    /// As [`shown`](Self::shown), for the `head` or `tail` of the filesystem profile.
+    pub(crate) fn shown_excerpt(
+        &self,
+        path: &str,
+        etag: Option<Etag>,
+        lines: Range<usize>,
+        all: usize,
+    ) {
+        self.shown(path, etag, lines, all);
+        if let Some(known) = self
+            .paths
+            .get(path)
+            .filter(|known| known.view == View::Nothing)
+        {
+            let view = View::Excerpt;
+            self.paths.insert(path.to_owned(), Known { view, ..known });
+        }
+    }
+
+    pub(crate) fn has_only_an_excerpt(&self, path: &str) -> bool {
+        self.paths
+            .get(path)
+            .is_some_and(|known| known.view == View::Excerpt && !known.is_outdated)
+    }
+
+    /// Makes this content the base, without the session having been shown any more of the file.
+    pub(crate) fn rebase(&self, path: &str, etag: Option<Etag>) {
+        if etag.is_none() {
+            return self.is(path, None);
+        }
+        let known = self.paths.get(path).unwrap_or_default();
+        self.paths.insert(
+            path.to_owned(),
+            Known {
+                base: etag,
+                ..known
             },
         );
     }
@@ -96,15 +172,15 @@ impl Seen {
     /// The session was shown some of it. This is for the profile whose `write_file` replaces unread files: even a
     /// partly read content is a base that protects later changes of others.
     pub(crate) fn glimpsed(&self, path: &str, etag: Option<Etag>) {
-        match self.0.get(path) {
+        match self.paths.get(path) {
             Some(_) => self.shown(path, etag, 0..0, usize::MAX),
-            None => self.is(path, etag),
+            None => self.rebase(path, etag),
         }
     }
 
     pub(crate) fn moved(&self, from: &str, to: &str) {
-        match self.0.remove(from) {
-            Some((_, known)) => self.0.insert(to.to_owned(), known),
+        match self.paths.remove(from) {
+            Some((_, known)) => self.paths.insert(to.to_owned(), known),
             None => self.is(to, None),
         }
     }

@@ -6,7 +6,7 @@ use nexus_kernel::{Error, Kind, Result};
 
 use crate::line_ends;
 
-const BYTE_ORDER_MARK: char = '\u{feff}';
+pub(crate) const BYTE_ORDER_MARK: char = '\u{feff}';
 
 /// How UTF-16 writes a code unit.
 type ByteOrder = fn(u16) -> [u8; 2];

@@ -16,7 +16,7 @@ use crate::operations::{self, Operations};
 use crate::place;
 use crate::seen::Seen;
 
-mod change;
+pub(crate) mod change;
 mod find;
 pub(crate) mod history;
 mod knowledge;
@@ -46,6 +46,19 @@ impl Call<'_> {
         nexus_fs::normalize(&path)?;
         self.paths.lock().push(path.clone());
         Ok(path)
+    }
+
+    /// Makes these arguments of an operation absolute, where they are relative paths.
+    pub(crate) fn resolve_paths(&self, request: &mut JsonObject, names: &[&str]) -> Result<()> {
+        for name in names {
+            if let Some(Value::String(path)) = request.get_mut(*name)
+                && !path.is_empty()
+                && !path.starts_with('/')
+            {
+                *path = self.path(path)?;
+            }
+        }
+        Ok(())
     }
 
     pub(crate) fn optional_path(&self, asked: Option<&str>) -> Result<Option<String>> {
@@ -129,7 +142,7 @@ tools! {
         "Find what else can be done here: locks, snapshots, forks and merges, tags, lineage, keys and more. \
          Tells what each takes.";
     call_operation, Replaces, operations::call, operations::Named:
-        "Call an operation that find_operation told.";
+        "Call an operation that find_operation told. `copy` and `rename` never replace their destination.";
 }
 
 pub(crate) fn find(name: &str) -> Option<Run> {

@@ -204,3 +204,82 @@ fn line_ends_and_encodings_never_change_unseen() {
     let written = filesystem.ok("write_file", text("/b", "a\r\n"));
     assert!(written.contains("from LF to CRLF"), "{written}");
 }
+
+#[test]
+fn write_file_is_refused_after_a_read_of_only_the_head_or_tail() {
+    let home = Home::new();
+    let node = home.start();
+    let cli = node.cli();
+    let mut client = Client::process(&cli, "filesystem");
+    for end in ["head", "tail"] {
+        let path = &format!("/{end}");
+        cli.ok(["write", path, "a\nb\nc\n"]);
+        client.ok("read_text_file", json!({ "path": path, end: 2 }));
+        client.refused("write_file", text(path, "a\n"), "read all of it");
+        let edits = json!({ "path": path, "edits": [{ "oldText": "b", "newText": "B" }] });
+        client.ok("edit_file", edits);
+        client.refused("write_file", text(path, "a\n"), "read all of it");
+        assert_eq!(cli.ok(["cat", path]), "a\nB\nc\n");
+        client.ok("read_text_file", json!({ "path": path, end: 4 }));
+        client.ok("read_text_file", json!({ "path": path, end: 1 }));
+        client.ok("write_file", text(path, "a\n"));
+    }
+}
+
+#[test]
+fn the_memory_tool_keeps_line_ends_and_a_byte_order_mark() {
+    let home = Home::new();
+    let node = home.start();
+    let cli = node.cli();
+    let mut client = Client::process(&cli, "memory");
+    for mut command in [
+        json!({ "command": "create", "file_text": "\u{feff}a\r\nb\r\n" }),
+        json!({ "command": "insert", "insert_line": 0, "insert_text": "x\ny\n" }),
+        json!({ "command": "str_replace", "old_str": "a\nb", "new_str": "a\nb\nc" }),
+        json!({ "command": "str_replace", "old_str": "c\r\n", "new_str": "c\nd\n" }),
+    ] {
+        command["path"] = "/memories/a".into();
+        client.ok("memory", command);
+    }
+    let stored = "\u{feff}x\r\ny\r\na\r\nb\r\nc\r\nd\r\n";
+    assert_eq!(node.http().read("/memories/a").body, stored.as_bytes());
+}
+
+#[test]
+fn edit_file_keeps_the_indentation_of_the_file() {
+    let home = Home::new();
+    let node = home.start();
+    let cli = node.cli();
+    let mut client = Client::process(&cli, "filesystem");
+    for (before, old, new, after) in [
+        (
+            "all:\n\tcc a\n",
+            "all:\n    cc a",
+            "all:\n    cc b\n    ld b",
+            "all:\n\tcc b\n\tld b\n",
+        ),
+        (
+            "all:\n\tcc a\n",
+            "all:\ncc a",
+            "all:\ncc b",
+            "all:\n\tcc b\n",
+        ),
+        (
+            "\tif a:\n\t\tb\n",
+            "  if a:\n    b",
+            "  if a:\n    if c:\n      b\n  d",
+            "\tif a:\n\t\tif c:\n\t\t\tb\n\td\n",
+        ),
+        (
+            "    if a:\n        b\n",
+            "if a:\n    b",
+            "if a:\n    if c:\n        b",
+            "    if a:\n        if c:\n            b\n",
+        ),
+    ] {
+        cli.ok(["write", "/a", before]);
+        let edits = json!({ "path": "/a", "edits": [{ "oldText": old, "newText": new }] });
+        client.ok("edit_file", edits);
+        assert_eq!(cli.ok(["cat", "/a"]), after);
+    }
+}

@@ -38,6 +38,13 @@ pub(super) async fn write(call: &Call<'_>, ask: Write) -> Result<CallToolResult>
 /// Returns what the answer has to add, or none if the file changed between the check and the write.
 async fn try_write(call: &Call<'_>, path: &str, content: &str) -> Result<Option<String>> {
     let current = TextFile::read_if_exists(&call.files, path).await?;
+    if current.is_some() && call.seen.has_only_an_excerpt(path) {
+        let error = Error::conflict(
+            "only the first or last lines of the file were read, and writing it would drop the others: read all of \
+             it first, or change a part of it with `edit_file`",
+        );
+        return Err(error.with("path", path));
+    }
     // Unlike `read`, this profile shows line ends as they are, so it also stores them as they are given.
     let ((bytes, mut notes), precondition) = match &current {
         Some(current) => (current.replacement(content, false), current.unchanged()),

@@ -78,30 +78,49 @@ fn loosely(text: &str, old: &str, new: &str) -> Option<String> {
         pairs.all(|(line, old)| line.trim() == old.trim())
     };
     let at = lines.windows(old.len()).position(same)?;
-    let indent = indent(&lines[at]).to_owned();
+    // Of each old line that is not blank: its indentation in the edit, and in the file.
+    let pairs = old.iter().zip(&lines[at..]);
+    let indents: Vec<_> = pairs
+        .map(|(old, line)| (!old.trim().is_empty()).then(|| (indent(old), indent(line))))
+        .collect();
     let new: Vec<String> = new
         .split('\n')
         .enumerate()
-        .map(|(number, line)| match number {
-            0 => format!("{indent}{}", line.trim_start()),
-            _ => indented(line, old.get(number).copied().unwrap_or_default(), &indent),
+        .map(|(number, line)| {
+            let (given, rest) = (indent(line), line.trim_start());
+            match indents.get(number).copied().flatten() {
+                _ if number == 0 => format!("{}{rest}", indent(&lines[at])),
+                _ if rest.is_empty() => line.to_owned(),
+                Some((quoted, found)) if quoted == given => format!("{found}{rest}"),
+                _ => translated(given, &indents) + rest,
+            }
         })
         .collect();
     lines.splice(at..at + old.len(), new);
     Some(lines.join("\n"))
 }
 
-/// A new line, as much deeper than the first as it is deeper than the old line in its place.
-fn indented(line: &str, old: &str, first: &str) -> String {
-    let (was, is) = (indent(old).len(), indent(line).len());
-    if was == 0 || is == 0 {
-        return line.to_owned();
+/// The file's way to write an indentation, judged by how it writes those that the edit quoted.
+fn translated(given: &str, indents: &[Option<(&str, &str)>]) -> String {
+    let known = || {
+        indents
+            .iter()
+            .flatten()
+            .filter(|(quoted, _)| !quoted.is_empty())
+    };
+    let is_all = |text: &str, blank| !text.is_empty() && text.bytes().all(|byte| byte == blank);
+    let tab_width = known()
+        .find(|(quoted, found)| is_all(quoted, b' ') && is_all(found, b'\t'))
+        .map(|(quoted, found)| quoted.len().div_ceil(found.len()));
+    let nearest =
+        known().filter_map(|(quoted, found)| Some((*found, given.strip_prefix(*quoted)?)));
+    let (found, deeper) = nearest
+        .min_by_key(|(_, deeper)| deeper.len())
+        .unwrap_or(("", given));
+    match tab_width {
+        Some(width) => format!("{found}{}", deeper.replace(&" ".repeat(width), "\t")),
+        None => format!("{found}{deeper}"),
     }
-    format!(
-        "{first}{}{}",
-        " ".repeat(is.saturating_sub(was)),
-        line.trim_start()
-    )
 }
 
 fn indent(line: &str) -> &str {

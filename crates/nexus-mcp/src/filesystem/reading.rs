@@ -52,9 +52,17 @@ pub(super) async fn text(call: &Call<'_>, ask: Text) -> Result<CallToolResult> {
         ));
     }
     let Fetched { note, text, etag } = fetch(call, &path).await?;
+    let all = text.lines().count();
     let text = match (head, tail) {
-        (Some(count), _) => first(&text, count),
-        (None, Some(count)) => last(&text, count),
+        (Some(count), _) => {
+            call.seen.shown_excerpt(&path, etag, 0..count.min(all), all);
+            first(&text, count)
+        }
+        (None, Some(count)) => {
+            let skipped = text.split('\n').count().saturating_sub(count);
+            call.seen.shown_excerpt(&path, etag, skipped..all, all);
+            last(&text, count)
+        }
         (None, None) => {
             call.seen.is(&path, etag);
             text

@@ -28,9 +28,8 @@ pub(crate) struct Write {
 
 pub(crate) async fn write(call: &Call<'_>, ask: Write) -> Result<Answer> {
     let path = call.path(&ask.path)?;
-    let named: Option<Etag> = ask.based_on.as_deref().map(str::parse).transpose()?;
     let current = TextFile::read_if_exists(&call.files, &path).await?;
-    let (current, base) = match (current, named.or_else(|| call.seen.of(&path))) {
+    let (current, base) = match (current, base_of(call, &path, ask.based_on.as_deref())?) {
         (Some(current), Some(base)) => (current, base),
         (Some(_), None) => return Err(unread(call, &path)),
         (None, Some(_)) => return Err(deleted(call, &path)),
@@ -64,6 +63,22 @@ pub(crate) async fn write(call: &Call<'_>, ask: Write) -> Result<Answer> {
     )))
 }
 
+/// The content that a write stands on: the one whose etag it names, or else the one that the session has read.
+pub(crate) fn base_of(call: &Call<'_>, path: &str, named: Option<&str>) -> Result<Option<Etag>> {
+    let Some(named) = named else {
+        return Ok(call.seen.of(path));
+    };
+    let named = named.parse()?;
+    if call.seen.accepts(path, named) {
+        return Ok(Some(named));
+    }
+    let error = Error::conflict(
+        "this session has not been shown all of the content with that etag: read the file first, to its end, and \
+         use the etag that `read` shows; for a new file, name no etag",
+    );
+    Err(error.with("path", path))
+}
+
 /// Writes a file that is not there yet.
 async fn create(call: &Call<'_>, path: &str, text: String) -> Result<Answer> {
     lookalike::check_new(&call.files, path).await?;
@@ -92,7 +107,7 @@ fn record_own_write(call: &Call<'_>, path: &str, etag: Option<Etag>) -> String {
         .unwrap_or_default()
 }
 
-fn unread(call: &Call<'_>, path: &str) -> Error {
+pub(crate) fn unread(call: &Call<'_>, path: &str) -> Error {
     let message = match call.has_session {
         true => {
             "the file exists, and this session has not been shown all of it: read the file first, to its end, or \
@@ -100,7 +115,7 @@ fn unread(call: &Call<'_>, path: &str) -> Error {
         }
         false => {
             "the file exists, and without a session the server cannot know what you have read: pass the etag from \
-             the last line of your `read` as `based_on`, or read the file now to get one"
+             the last line of your `read` as `based_on` (in a batch, `if_match`), or read the file now to get one"
         }
     };
     Error::conflict(message).with("path", path)

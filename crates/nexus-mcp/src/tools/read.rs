@@ -64,6 +64,9 @@ pub(crate) async fn read(call: &Call<'_>, ask: Read) -> Result<Answer> {
     }
     // The etag may come back as `based_on`. Earlier pages may have been read outside of this session.
     let shows_the_end = page.whole.contains(&page.all.saturating_sub(1)) || page.all == 0;
+    if etag.is_none() && shows_the_end && page.whole.start > 0 {
+        call.seen.distrust_etags();
+    }
     let etag = etag.or(plain.etag.filter(|_| shows_the_end));
     Ok(page.ending_with(etag.map(|etag| match call.has_session {
         true => format!("etag {etag}"),
