@@ -208,6 +208,15 @@ impl<'a> Scene<'a> {
     pub(super) fn hidden_state(&self) -> BTreeSet<String> {
         let get = |target: &str| self.node.http().get(&format!("/api/v2/{target}")).ok();
         let mut state = get(&format!("grep?pattern=is%20{MARKER}&ignore=false")).lines();
+        // The administrator also sees the hidden parts of the forks that Eve's sandboxes make.
+        let hanas_sandbox = self.values["$sandbox"][0].as_str().unwrap();
+        state.retain(|line| {
+            let path = line["path"].as_str().unwrap_or_default();
+            let sandbox = path
+                .split_once(".run-sb-")
+                .map(|(_, rest)| format!("sb-{rest}"));
+            sandbox.is_none_or(|sandbox| sandbox.starts_with(hanas_sandbox))
+        });
         let listed = get("list?path=/hr&recursive=true&details=true").json();
         state.extend_from_slice(listed["entries"].as_array().unwrap());
         state.push(get("snapshots/hanas").json());
