@@ -7,7 +7,7 @@ use std::process::Command;
 use nexus_tests::{Home, binary, run};
 use serde_json::Value;
 
-/// The folders, by the commits that were released.
+/// The releases whose folders have stored data and shell scripts, by their commits.
 const RELEASES: [&str; 1] = ["f97f19b"];
 
 /// What was asked of each release when its answers were noted. `{start}` is a revision of it.
@@ -71,6 +71,12 @@ fn an_archive_of_a_release_comes_back_whole() {
 #[test]
 fn a_program_that_embeds_the_crates_works_unchanged() {
     run(&mut Command::new(binary("released-embedder")));
+}
+
+/// A program that builds its own server from the crates of `faa5470` still works.
+#[test]
+fn a_program_that_hosts_zones_works_unchanged() {
+    run(&mut Command::new(binary("released-host")));
 }
 
 /// A program that calls a node works on.
