@@ -6,6 +6,7 @@ use std::time::Duration;
 use nexus_api::{CreateExporter, ExporterList, Subscription};
 use nexus_fs::{JournalEdits, Session};
 use nexus_kernel::{Durability, Error, Result};
+use nexus_macros::compile_once;
 use nexus_service_api::{Message, Service, Topic};
 use nexus_services::register::{Register, Registered, check_label};
 use parking_lot::Mutex;
@@ -43,6 +44,7 @@ pub struct Exporters {
     tasks: Tasks,
 }
 
+#[compile_once]
 impl Exporters {
     pub(crate) async fn open(ground: &Arc<Ground>) -> Result<Self> {
         Ok(Self {

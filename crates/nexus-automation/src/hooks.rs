@@ -6,6 +6,7 @@ use std::time::Duration;
 use nexus_api::{AddHook, HookFailure, HookTime};
 use nexus_fs::{Session, Zone};
 use nexus_kernel::{Error, Result};
+use nexus_macros::compile_once;
 use nexus_service_api::Service;
 use nexus_services::register::{Register, Registered, check_label};
 use parking_lot::Mutex;
@@ -65,6 +66,7 @@ pub struct Hooks {
     changing: tokio::sync::Mutex<()>,
 }
 
+#[compile_once]
 impl Hooks {
     pub(crate) async fn open(ground: &Arc<Ground>) -> Result<Self> {
         let (settings, (table, telling)) = (ground.zone.settings(), Table::new(&ground.means));

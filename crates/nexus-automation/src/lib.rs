@@ -8,6 +8,7 @@
 use std::sync::Arc;
 
 use nexus_kernel::Result;
+use nexus_macros::compile_once;
 
 mod causes;
 mod drafts;
@@ -40,6 +41,7 @@ pub struct Automation {
     pub hooks: Hooks,
 }
 
+#[compile_once]
 impl Automation {
     /// Hooks hold from here on; the rest waits for [`start`](Self::start).
     ///

@@ -8,6 +8,7 @@ use nexus_api::{
 };
 use nexus_fs::{FeedQuery, JournalEdits, Session};
 use nexus_kernel::{Durability, Error, Result};
+use nexus_macros::compile_once;
 use nexus_service_api::Service;
 use nexus_services::register::{Register, Registered, check_label};
 use serde::{Deserialize, Serialize};
@@ -70,6 +71,7 @@ pub struct Webhooks {
     changing: tokio::sync::Mutex<()>,
 }
 
+#[compile_once]
 impl Webhooks {
     pub(crate) async fn open(ground: &Arc<Ground>) -> Result<Self> {
         Ok(Self {

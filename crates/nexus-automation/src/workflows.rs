@@ -10,6 +10,7 @@ use nexus_api::{
 };
 use nexus_fs::{GlobQuery, Session, is_within, normalize};
 use nexus_kernel::{Error, Result, Timestamp};
+use nexus_macros::compile_once;
 use nexus_service_api::Action;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -60,6 +61,7 @@ pub struct Workflows {
     changing: tokio::sync::Mutex<()>,
 }
 
+#[compile_once]
 impl Workflows {
     pub(crate) async fn open(ground: &Arc<Ground>) -> Result<Self> {
         Ok(Self {

@@ -9,6 +9,7 @@ use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use nexus_api::{BackupInfo, PrunedBackups};
 use nexus_archive::{BlobName, blob_named_by};
 use nexus_kernel::{Entry, Error, Kind, ObjectStore, Result, Timestamp};
+use nexus_macros::compile_once;
 
 use crate::bucket::Bucket;
 use crate::chunks;
@@ -50,6 +51,7 @@ pub fn check_is_local(path: &str) -> Result<()> {
     }
 }
 
+#[compile_once]
 impl Repository {
     /// In a folder, which the first backup creates.
     #[must_use]

@@ -9,6 +9,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use nexus_api::ROOT_ZONE;
 use nexus_archive::{BlobName, Block, Header, Progress, Reader, Writer, blob_named_by};
 use nexus_kernel::{ByteStream, Entry, Error, Kind, Result, Timestamp};
+use nexus_macros::compile_once;
 
 use crate::chunks::{self, Chunker};
 use crate::input::{input, of_stream};
@@ -50,6 +51,7 @@ pub trait Source: Send + Sync {
     }
 }
 
+#[compile_once]
 impl Repository {
     /// Backs up all zones. A zone that has not changed since `last`, which this process made, is not read again.
     ///

@@ -6,11 +6,13 @@ use nexus_api::{
     RevokeKey, UpdateKey, Verify, VerifyProgress, Whoami, ask,
 };
 use nexus_kernel::Result;
+use nexus_macros::compile_once;
 
 use crate::connection::Client;
 use crate::options::{KeyUpdate, NewKeyOptions};
 use crate::reads::{Page, pages};
 
+#[compile_once]
 impl Client {
     /// Who the key says the caller is.
     ///

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use futures::stream::{self, BoxStream, Stream, StreamExt, TryStreamExt};
 use nexus_archive::{BlobName, Progress};
 use nexus_kernel::{ByteStream, Result};
+use nexus_macros::compile_once;
 use nexus_proto::v1::export_request::Part;
 use nexus_proto::v1::{BlobNames, ExportBegin, ExportRequest, ExportResume};
 
@@ -24,6 +25,7 @@ pub struct ExportOptions {
     pub secrets: bool,
 }
 
+#[compile_once]
 impl Client {
     /// The bytes of an archive of the whole zone as it is now, while others go on. They end with an
     /// error if the connection is lost; what came until then is the beginning of an archive.

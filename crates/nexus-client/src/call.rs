@@ -7,6 +7,7 @@ use futures::stream::BoxStream;
 use http::uri::PathAndQuery;
 use nexus_api::{Operation, Right, Row, Streamed};
 use nexus_kernel::Result;
+use nexus_macros::compile_once;
 use nexus_proto::{Encoded, Wire};
 use tonic::{Request, Response, Status, Streaming};
 
@@ -14,6 +15,7 @@ use crate::connection::Client;
 use crate::error::{from_status, from_status_of_change, understood};
 use crate::retrying::Again;
 
+#[compile_once]
 impl Client {
     /// Does what a request says. Most methods of the client are a call of it with a request that
     /// they make; a request can also be made by hand.

@@ -9,6 +9,7 @@ use nexus_api::{
     Rename, SetMetadata, SetTags, Sync, WriteBasedOn, WriteOptions, ask,
 };
 use nexus_kernel::{ByteStream, Durability, Error, Result, Revision};
+use nexus_macros::compile_once;
 use nexus_proto::Wire;
 use nexus_proto::v1::{self, write_request::Part};
 
@@ -22,6 +23,7 @@ use crate::retrying::Again;
 /// Most bytes in one message of a streamed write.
 const PIECE_BYTES_MAX: usize = 256 << 10;
 
+#[compile_once]
 impl Client {
     /// Creates a file or replaces its content.
     ///

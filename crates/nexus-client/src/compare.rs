@@ -6,11 +6,13 @@ use nexus_api::{
     VersionAt, ask,
 };
 use nexus_kernel::Result;
+use nexus_macros::compile_once;
 
 use crate::connection::Client;
 use crate::options::{LineageQuery, TreeDiffQuery};
 use crate::reads::{Page, page_size, pages};
 
+#[compile_once]
 impl Client {
     /// What changed between two contents of a file, as a unified diff; empty if nothing did. Of
     /// what is not text, a line that says so.

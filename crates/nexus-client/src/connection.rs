@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use nexus_api::Fence;
 use nexus_kernel::{Error, Result};
+use nexus_macros::compile_once;
 use nexus_proto::v1::archive_client::ArchiveClient;
 use nexus_proto::v1::files_client::FilesClient;
 use nexus_proto::v1::inodes_client::InodesClient;
@@ -76,6 +77,7 @@ impl fmt::Debug for Options {
     }
 }
 
+#[compile_once]
 impl Client {
     /// Connects to the node at `url`, such as `http://127.0.0.1:2026`. A key leads to its own zone; that of
     /// an administrator of the root zone enters another by `http://127.0.0.1:2026/zone:NAME`.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use http::Uri;
 use hyper_util::rt::TokioIo;
 use nexus_kernel::{Error, Kind, Result};
+use nexus_macros::compile_once;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -22,6 +23,7 @@ pub(crate) const TLS: &str = "https://";
 /// One of several nodes is left when it has been silent for so long. While it waits for a leader, it is for five seconds.
 const MISSED_AFTER: Duration = Duration::from_secs(6);
 
+#[compile_once]
 impl Trust {
     /// What the node at an `https://` URL could be known by from now on: the authorities of this
     /// system if one has signed its certificate, else its fingerprint. That proves nothing about

@@ -6,6 +6,7 @@ use nexus_api::{
     ListCursors, Record, RewindCursor, ask,
 };
 use nexus_kernel::{Durability, Result};
+use nexus_macros::compile_once;
 use nexus_proto::{Field, v1};
 
 use crate::connection::Client;
@@ -18,6 +19,7 @@ use crate::retrying::Again;
 /// Cursors asked for at once.
 const CURSORS_PAGE: usize = 500;
 
+#[compile_once]
 impl Client {
     /// The zone's commits as they happen, without a gap. Ends only with an error; go on after the
     /// last that came.

@@ -3,11 +3,13 @@
 use futures::stream::BoxStream;
 use nexus_api::{Changed, ListVersions, LogPage, ReadLog, Record, Rollback, Version, ask};
 use nexus_kernel::{Durability, Result};
+use nexus_macros::compile_once;
 
 use crate::connection::Client;
 use crate::options::LogQuery;
 use crate::reads::{Page, page_size, pages};
 
+#[compile_once]
 impl Client {
     /// The contents a file has had, newest first: at most `limit`, or the node's default if 0,
     /// of the versions before `before`.

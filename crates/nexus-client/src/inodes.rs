@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use nexus_api::{At, FileKind, Replace, Stat, Version};
 use nexus_kernel::{Durability, Result, Revision};
+use nexus_macros::compile_once;
 use nexus_proto::Field;
 use nexus_proto::v1::inodes_client::InodesClient;
 use nexus_proto::v1::{self, write_piece::What};
@@ -73,6 +74,7 @@ impl Client {
     }
 }
 
+#[compile_once]
 impl Inodes {
     fn wire(&self) -> InodesClient<Authenticated> {
         self.client.wire_inodes()

@@ -8,11 +8,13 @@ use nexus_api::{
     LockState, ReleaseLock, ask,
 };
 use nexus_kernel::{Durability, Result, Revision};
+use nexus_macros::compile_once;
 
 use crate::connection::Client;
 use crate::options::{LockQuery, millis};
 use crate::reads::{Page, pages};
 
+#[compile_once]
 impl Client {
     /// Asks for a lease on a file or directory, `/a/path` or `ino:42`, or on a free name,
     /// `name:deploy`. Who waits is served in the order of asking; dropping the future leaves

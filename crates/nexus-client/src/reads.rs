@@ -9,6 +9,7 @@ use nexus_api::{
     MeasureUsage, Stat, StatPath, Usage, ask,
 };
 use nexus_kernel::{ByteStream, Error, Result, Revision};
+use nexus_macros::compile_once;
 use nexus_proto::v1::{self, read_response::Part};
 use tonic::Streaming;
 
@@ -60,6 +61,7 @@ pub(crate) fn page_size(limit: u32) -> Option<usize> {
     Some(limit as usize).filter(|limit| *limit > 0)
 }
 
+#[compile_once]
 impl Client {
     /// The attributes of what `path` names; symbolic links are followed.
     ///

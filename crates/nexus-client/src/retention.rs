@@ -5,10 +5,12 @@ use nexus_api::{
     SetRetention, ask,
 };
 use nexus_kernel::Result;
+use nexus_macros::compile_once;
 
 use crate::connection::Client;
 use crate::options::millis;
 
+#[compile_once]
 impl Client {
     /// Sets how much history the paths that match a glob keep.
     ///

@@ -4,11 +4,13 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use nexus_api::{DirEntry, FindByMetadata, FindByTag, Glob, Grep, GrepMatch, ask};
 use nexus_kernel::Result;
+use nexus_macros::compile_once;
 
 use crate::connection::Client;
 use crate::options::{GlobQuery, GrepQuery};
 use crate::reads::{Page, pages};
 
+#[compile_once]
 impl Client {
     /// Paths that match a pattern, as they are found.
     ///

@@ -6,11 +6,13 @@ use nexus_api::{
     UpdateSnapshot, ask,
 };
 use nexus_kernel::Result;
+use nexus_macros::compile_once;
 
 use crate::connection::Client;
 use crate::options::{SnapshotQuery, SnapshotUpdate};
 use crate::reads::{Page, pages};
 
+#[compile_once]
 impl Client {
     /// Makes a snapshot of a directory, durably. Its cost does not depend on what the directory
     /// holds.

@@ -2,10 +2,12 @@
 
 use nexus_api::{At, Restore, Undo, UndoReport, ask};
 use nexus_kernel::Result;
+use nexus_macros::compile_once;
 
 use crate::connection::Client;
 use crate::options::{RestoreOptions, UndoOptions, UndoWhat};
 
+#[compile_once]
 impl Client {
     /// Takes operations back by a new one, which can be undone itself.
     ///

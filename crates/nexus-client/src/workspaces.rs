@@ -7,11 +7,13 @@ use nexus_api::{
     ask,
 };
 use nexus_kernel::Result;
+use nexus_macros::compile_once;
 
 use crate::connection::Client;
 use crate::options::millis;
 use crate::reads::{Page, pages};
 
+#[compile_once]
 impl Client {
     /// Registers a directory as a workspace. The registration follows it where it moves.
     ///

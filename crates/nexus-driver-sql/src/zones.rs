@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_kernel::{Error, Metastore, ObjectStore, Result};
+use nexus_macros::compile_once;
 use parking_lot::Mutex;
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{Connection, PgConnection, Row, query_scalar, raw_sql};
@@ -51,6 +52,7 @@ pub struct ZoneDatabase {
     open: Arc<Mutex<HashMap<String, DropGuard>>>,
 }
 
+#[compile_once]
 impl ZoneDatabase {
     /// Takes the database for this node, and makes its tables if there are none. None while another node has it.
     ///

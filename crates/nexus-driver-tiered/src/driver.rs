@@ -10,6 +10,7 @@ use nexus_kernel::{
     Blob, ByteStream, Capabilities, Metastore, ObjectKey, ObjectMeta, ObjectPage, ObjectStore,
     PutOptions, PutOutcome, Result,
 };
+use nexus_macros::compile_once;
 use nexus_service_api::{Clock, Entropy};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -94,6 +95,7 @@ impl Counters {
     }
 }
 
+#[compile_once]
 impl TieredStore {
     /// Opens the store. `near` and `rows` belong to it alone; in `far` it touches only `packs/`,
     /// `owners/` and `nexus-store`.

@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use nexus_kernel::{Error, Kind, Result, Revision};
+use nexus_macros::compile_once;
 
 use crate::etag::Etag;
 use crate::fork::{MERGE_TEXT_BYTES_MAX, Merged, as_text, merge_texts};
@@ -24,6 +25,7 @@ pub struct MergedWrite {
     pub merged: bool,
 }
 
+#[compile_once]
 impl Session {
     /// Replaces a file's content by one that was made from the content `base`. If others have
     /// changed the file since, their lines and these are merged; `options.precondition` is not asked.

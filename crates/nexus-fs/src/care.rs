@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use nexus_kernel::{Commit, Durability, Error, Guard, Kind, Op, Result, Txn, Value};
+use nexus_macros::compile_once;
 
 use crate::checkpoint::Checkpoint;
 use crate::content::{BLOB_PREFIX, blob_key, parse_blob_key};
@@ -38,6 +39,7 @@ pub struct GcProgress {
     pub checked_blobs: u64,
 }
 
+#[compile_once]
 impl Session {
     /// Removes what the policies of retention let go of history, and stored content that no file,
     /// past or present, refers to: what uploads left behind that never got to their commit, and

@@ -12,6 +12,7 @@
 //! small trees with a long log between, and for trees that have no log in common.
 
 use nexus_kernel::{Error, Result, Revision};
+use nexus_macros::compile_once;
 use nexus_tree::Compiled;
 
 use crate::records::DentryRecord;
@@ -97,6 +98,7 @@ impl TreeChange {
     }
 }
 
+#[compile_once]
 impl Session {
     /// How what a path names differs between two points: a directory with all below it, or a
     /// file by itself. Where the path names nothing at one of the points, everything at the

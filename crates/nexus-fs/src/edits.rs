@@ -1,6 +1,7 @@
 //! Editing text files in place.
 
 use nexus_kernel::{Durability, Error, Kind, Result, Revision};
+use nexus_macros::compile_once;
 
 use crate::compute::compute;
 use crate::edit::{self, Edit, EditMatch};
@@ -54,6 +55,7 @@ pub struct Edited {
     pub revision: Option<Revision>,
 }
 
+#[compile_once]
 impl Session {
     /// Searches and replaces in a text file: every edit in order, all or none. If others
     /// write the file meanwhile, the edits are applied again to what they wrote, unless

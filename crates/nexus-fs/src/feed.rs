@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryFutureExt};
 use nexus_kernel::{Error, Result, Revision};
+use nexus_macros::compile_once;
 use nexus_service_api::Action;
 use tokio::time::Instant;
 
@@ -108,6 +109,7 @@ pub struct FeedBatch {
     part: Option<Vec<Record>>,
 }
 
+#[compile_once]
 impl Session {
     /// Opens the change feed.
     ///
@@ -161,6 +163,7 @@ impl Session {
     }
 }
 
+#[compile_once]
 impl Feed {
     /// Where it is: everything up to here was told, or is not asked for.
     #[must_use]

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use nexus_kernel::{Error, Kind, Result};
+use nexus_macros::compile_once;
 
 use crate::compute::compute;
 use crate::edit::LineDiff;
@@ -39,6 +40,7 @@ pub struct FileDiff {
     pub binary: Option<BinaryDiff>,
 }
 
+#[compile_once]
 impl Session {
     /// The unified diff between two states of a file; of what is not text, a line that says so.
     ///

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_kernel::{Error, Result, Revision};
+use nexus_macros::compile_once;
 use nexus_service_api::Action;
 
 use crate::handles::Handle;
@@ -67,6 +68,7 @@ impl Session {
     }
 }
 
+#[compile_once]
 impl Handle {
     /// Takes a lock at once, in place of what its owner has on the same bytes. An `fcntl` lock that
     /// is refused leaves the owner's as they were; a `flock` of the other sort is given up before,

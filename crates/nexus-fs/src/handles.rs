@@ -21,6 +21,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use nexus_kernel::{Durability, Error, Op, Result};
+use nexus_macros::compile_once;
 use nexus_service_api::Action;
 
 use crate::caller::Caller;
@@ -72,6 +73,7 @@ pub struct Handle {
     closed: bool,
 }
 
+#[compile_once]
 impl Session {
     /// Opens a file by its inode.
     ///
@@ -271,6 +273,7 @@ impl Session {
     }
 }
 
+#[compile_once]
 impl Handle {
     /// The inode.
     #[must_use]

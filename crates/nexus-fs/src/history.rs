@@ -1,6 +1,7 @@
 //! Versions of a file.
 
 use nexus_kernel::{Durability, Error, Kind, Result};
+use nexus_macros::compile_once;
 use nexus_service_api::Action;
 
 use crate::cache::CachedInode;
@@ -32,6 +33,7 @@ pub enum VersionAt {
     At(At),
 }
 
+#[compile_once]
 impl Session {
     /// The versions of a file, newest first; at most `limit` of those before the version
     /// number `before`.

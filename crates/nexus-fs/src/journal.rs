@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use nexus_kernel::{Durability, Freshness, KeyRange, Op, Result, Scan, Txn};
+use nexus_macros::compile_once;
 use nexus_tree::journal::{Note, key};
 
 use crate::session::Session;
@@ -42,6 +43,7 @@ impl JournalEdits {
 }
 
 /// The errors of each method are the metastore's.
+#[compile_once]
 impl Journal {
     /// An entry.
     pub async fn get(&self, name: &str) -> Result<Option<Bytes>> {

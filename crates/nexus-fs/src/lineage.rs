@@ -10,6 +10,7 @@
 //! which it was when the fork was made (`forked`). Going down, only the fork itself is found.
 
 use nexus_kernel::{Error, Result, Revision, Timestamp};
+use nexus_macros::compile_once;
 use nexus_service_api::Action;
 
 use crate::path;
@@ -145,6 +146,7 @@ pub enum LineageSource {
     External(String),
 }
 
+#[compile_once]
 impl Session {
     /// Where a file comes from and what was made of it, through all its names: copies, edits,
     /// rollbacks, restores, merges and imports. Links in the path are followed. Tells of files

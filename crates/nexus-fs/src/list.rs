@@ -1,5 +1,6 @@
 //! Listing directories and walking trees.
 
+use nexus_macros::compile_once;
 use nexus_tree::Compiled;
 use std::collections::HashSet;
 
@@ -19,6 +20,7 @@ use crate::view::View;
 pub(crate) const PAGE: usize = 1_000;
 const CURSOR: &str = "n:";
 
+#[compile_once]
 impl Session {
     /// One page of a directory's entries, or of everything below it.
     ///

@@ -3,6 +3,7 @@
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use nexus_kernel::{Error, Freshness, KeyRange, Result, Revision, Scan};
+use nexus_macros::compile_once;
 use nexus_service_api::check_actor;
 
 pub use nexus_tree::log::*;
@@ -71,6 +72,7 @@ pub struct LogPage {
     pub previous: Option<String>,
 }
 
+#[compile_once]
 impl Session {
     /// Reads the operation log.
     ///

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use nexus_kernel::{Durability, Error, Result};
+use nexus_macros::compile_once;
 use nexus_service_api::{Action, Target};
 use nexus_tree::metadata::TAG;
 
@@ -25,6 +26,7 @@ const PAGE: usize = 500;
 const LOOK_MAX: usize = 10_000;
 const CURSOR: &str = "i:";
 
+#[compile_once]
 impl Session {
     /// The custom metadata of a file or directory, by key.
     ///

@@ -18,6 +18,7 @@ use std::sync::Arc;
 
 use nexus_api::{StoreMount, StoreSync};
 use nexus_kernel::{Durability, Error, Kind, Result};
+use nexus_macros::compile_once;
 use nexus_service_api::{Action, Target};
 use nexus_store_api::OpenExternal;
 
@@ -49,6 +50,7 @@ pub(crate) fn is_of_a_store(refused: &Error) -> bool {
     refused.kind() == Kind::Unsupported && refused.fact("store").is_some()
 }
 
+#[compile_once]
 impl Zone {
     /// Lets stores be mounted, and takes up those that are. `stores` opens them.
     ///
@@ -77,6 +79,7 @@ impl Zone {
     }
 }
 
+#[compile_once]
 impl Session {
     /// Shows a bucket or folder as a directory, which is made if there is none.
     ///

@@ -1,11 +1,13 @@
 //! What services ask the authorizer in order to keep private things private.
 
 use nexus_kernel::Result;
+use nexus_macros::compile_once;
 use nexus_service_api::Principal;
 
 use crate::session::Session;
 use crate::types::At;
 
+#[compile_once]
 impl Session {
     /// Who delegated their rights to the caller; none for a caller with rights of its own.
     #[must_use]

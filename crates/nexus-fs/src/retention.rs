@@ -22,6 +22,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use nexus_kernel::{Durability, Error, Guard, Kind, Op, Result, Timestamp};
+use nexus_macros::compile_once;
 use prost::Message;
 
 use crate::keys;
@@ -78,6 +79,7 @@ pub(crate) struct PolicyRecord {
     time: i64,
 }
 
+#[compile_once]
 impl Session {
     /// Sets how much history the paths that match a glob keep, in place of what was set for the
     /// same glob. Takes effect with the next collection. The path of a directory stands for all below

@@ -8,6 +8,7 @@ use nexus_kernel::{
     Durability, Entry, Error, Freshness, Guard, KeyRange, Metastore, Op, Result, Revision, Scan,
     Value,
 };
+use nexus_macros::compile_once;
 use nexus_service_api::{
     Context, Expect, ROW_CHANGES_MAX, ROW_NAME_BYTES_MAX, RowChange, Service, ServiceRows, Setting,
 };
@@ -177,6 +178,7 @@ impl ZoneRows {
 /// # Errors
 ///
 /// Whatever the metastore answers.
+#[compile_once]
 pub async fn stored_service_rows(store: &dyn Metastore, service: Service) -> Result<Vec<Setting>> {
     let prefix = keys::service_row(service, "");
     let (mut rows, mut rest) = (Vec::new(), KeyRange::prefix(prefix.clone()));

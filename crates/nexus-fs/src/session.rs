@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_kernel::{Kind, Result, Revision, Timestamp};
+use nexus_macros::compile_once;
 use nexus_service_api::{Action, Context, Fence};
 use nexus_tree::journal::Note;
 use nexus_tree::receipts::Receipt;
@@ -27,6 +28,7 @@ pub struct Session {
     pub(crate) note: Option<Arc<Note>>,
 }
 
+#[compile_once]
 impl Session {
     pub(crate) fn new(zone: &Arc<Shared>, context: Context) -> Self {
         let tree = Arc::clone(&zone.tree);

@@ -7,6 +7,7 @@
 //! removing one costs the same for any number of files.
 
 use nexus_kernel::{Durability, Error, Kind, Result, Revision, Timestamp};
+use nexus_macros::compile_once;
 use nexus_service_api::Action;
 
 use crate::keys;
@@ -110,6 +111,7 @@ pub struct SnapshotPage {
     pub next: Option<String>,
 }
 
+#[compile_once]
 impl Session {
     /// Makes a snapshot of a directory, durably. Its cost does not depend on what the directory
     /// holds.

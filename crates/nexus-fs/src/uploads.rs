@@ -11,6 +11,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use futures::{StreamExt, stream};
 use nexus_kernel::{ByteStream, Durability, Error, Op, Result, Timestamp, Txn};
+use nexus_macros::compile_once;
 use nexus_service_api::{Context, Expect, Setting, Settings};
 use serde::{Deserialize, Serialize};
 
@@ -72,6 +73,7 @@ struct Kept {
     about: String,
 }
 
+#[compile_once]
 impl Session {
     /// Begins to upload a content of `size` bytes to a file. `about` is kept with it, for the caller.
     ///
@@ -181,6 +183,7 @@ impl Kept {
     }
 }
 
+#[compile_once]
 impl Upload {
     /// None if there is none of that name.
     async fn open(session: &Session, name: String) -> Result<Option<Self>> {

@@ -4,6 +4,7 @@
 //! A registration is of the directory, not of its path, and follows it where it moves. It gives
 //! nobody any right, and takes none.
 
+use nexus_macros::compile_once;
 use nexus_tree::Compiled;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -149,6 +150,7 @@ impl WorkspaceRecord {
     }
 }
 
+#[compile_once]
 impl Session {
     /// Registers a directory as a workspace, durably.
     ///

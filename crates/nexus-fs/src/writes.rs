@@ -1,5 +1,6 @@
 //! Changing files: the methods of a session.
 
+use nexus_macros::compile_once;
 use nexus_tree::Compiled;
 use std::sync::Arc;
 
@@ -90,6 +91,7 @@ pub enum BatchStep {
     },
 }
 
+#[compile_once]
 impl Session {
     /// Creates a file or gives it a new version. Up to the inline limit this is one flush;
     /// beyond, the content is stored first.

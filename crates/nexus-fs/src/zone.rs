@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use async_trait::async_trait;
 use nexus_api::Quota;
 use nexus_kernel::{Error, Freshness, Guard, KeyRange, Result, Revision, Scan, Timestamp};
+use nexus_macros::compile_once;
 use nexus_service_api::{Authorizer, Context, Places, Settings};
 use nexus_store_api::{RecordSource, ServiceTable};
 use nexus_tree::intercept::Interceptor;
@@ -73,6 +74,7 @@ impl Drop for Background {
     }
 }
 
+#[compile_once]
 impl Zone {
     /// Opens the zone in `stores`, creating an empty one where there is none.
     ///

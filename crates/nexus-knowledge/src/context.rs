@@ -9,6 +9,7 @@ use nexus_api::{
 };
 use nexus_fs::{At, FileKind, GlobQuery};
 use nexus_kernel::{Error, Kind, Result, Revision};
+use nexus_macros::compile_once;
 
 use crate::files::point;
 use crate::memories::TOKENS_MAX;
@@ -103,6 +104,7 @@ impl Builder {
     }
 }
 
+#[compile_once]
 impl Knowledge {
     /// See [`BuildContext`].
     ///

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use nexus_fs::{Session, Zone};
 use nexus_kernel::{Error, Result};
+use nexus_macros::compile_once;
 use nexus_service_api::{Context, Entropy, LanguageModel, ServiceRows};
 use nexus_store_api::DerivedStore;
 use parking_lot::Mutex;
@@ -93,6 +94,7 @@ pub struct Knowledge {
     tasks: Mutex<Option<JoinSet<()>>>,
 }
 
+#[compile_once]
 impl Knowledge {
     /// Without a store, documents are parsed and vectors made anew after each start.
     #[must_use]

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use nexus_kernel::{Error, Kind, Result};
+use nexus_macros::compile_once;
 use nexus_ranking::{Meaning, Vectors};
 use nexus_service_api::Embedder;
 use parking_lot::Mutex;
@@ -25,6 +26,7 @@ pub struct Meanings {
     failure: Mutex<Option<(Instant, String)>>,
 }
 
+#[compile_once]
 impl Meanings {
     /// Does not call `open` yet.
     pub fn new(

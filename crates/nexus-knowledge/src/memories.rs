@@ -8,6 +8,7 @@ use nexus_api::{
 };
 use nexus_fs::{At, MkdirOptions, Session, Stat};
 use nexus_kernel::{Error, Result, Timestamp};
+use nexus_macros::compile_once;
 use nexus_service_api::{Expect, PrincipalKind, RowChange, Service, ServiceRows};
 use serde_json::{Value, json};
 
@@ -189,6 +190,7 @@ fn living(text: Option<&str>, now: Timestamp) -> Result<Note> {
     }
 }
 
+#[compile_once]
 impl Knowledge {
     async fn roots(&self, files: &Session) -> Result<Roots> {
         Roots::of(files, &*self.directories).await

@@ -5,6 +5,7 @@
 use nexus_api::{DeltaKind, Playbook, PlaybookDelta, PlaybookEntry, Playbooks, UpdatePlaybook};
 use nexus_fs::Session;
 use nexus_kernel::{Error, Result};
+use nexus_macros::compile_once;
 
 use crate::files::{self, at_home, check_name, if_there};
 use crate::search::LIMIT_MAX;
@@ -257,6 +258,7 @@ fn playbook(name: &str, path: String, text: &str, version: u64) -> Playbook {
 /// # Errors
 ///
 /// `NotFound` for an entry that is not there, `InvalidArgument` for a delta that lacks something; as a write.
+#[compile_once]
 pub async fn update(files: &Session, ask: UpdatePlaybook) -> Result<Playbook> {
     crate::bounded("deltas", Some(ask.deltas.len().max(1)), 1, DELTAS_MAX)?;
     let path = path_of(files, &ask.name)?;
@@ -285,6 +287,7 @@ pub async fn update(files: &Session, ask: UpdatePlaybook) -> Result<Playbook> {
 /// # Errors
 ///
 /// As a read.
+#[compile_once]
 pub async fn get(files: &Session, name: &str) -> Result<Playbook> {
     let path = path_of(files, name)?;
     let (text, stat) = files::read(files, &path).await?;
@@ -296,6 +299,7 @@ pub async fn get(files: &Session, name: &str) -> Result<Playbook> {
 /// # Errors
 ///
 /// As a read.
+#[compile_once]
 pub async fn list(files: &Session) -> Result<Playbooks> {
     let (entries, mut playbooks) = (
         files::entries(files, &at_home(files, DIRECTORY)).await?,

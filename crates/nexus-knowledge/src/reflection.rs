@@ -2,6 +2,7 @@
 
 use nexus_api::{AddToTrajectory, Lessons, Remember, TrajectoryEvent, TrajectoryEventKind, ask};
 use nexus_kernel::{Error, Result};
+use nexus_macros::compile_once;
 use nexus_service_api::LanguageModel;
 
 use crate::{Asker, Knowledge};
@@ -13,6 +14,7 @@ const LESSONS_MAX: usize = 5;
 /// Of a longer record the model reads the beginning and the end.
 const RECORD_BYTES_MAX: usize = 48 << 10;
 
+#[compile_once]
 impl Knowledge {
     /// The model that reflects.
     ///

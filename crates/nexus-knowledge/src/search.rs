@@ -11,6 +11,7 @@ use nexus_api::{
 use nexus_documents::{Outline, outline};
 use nexus_fs::{At, Etag, PathPattern, Session};
 use nexus_kernel::{Error, Result, Revision};
+use nexus_macros::compile_once;
 use nexus_ranking::{Query, Ranked, Wanted, rank};
 
 use crate::files::{if_there, point};
@@ -76,6 +77,7 @@ impl Lack {
     }
 }
 
+#[compile_once]
 impl Knowledge {
     /// See [`SearchPassages`].
     ///

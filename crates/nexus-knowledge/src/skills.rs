@@ -8,6 +8,7 @@ use nexus_api::{
 };
 use nexus_fs::{At, BatchStep, FileKind, Session};
 use nexus_kernel::{Durability, Error, Result};
+use nexus_macros::compile_once;
 use nexus_ranking::{Analyzer, Candidate, DigestBuilder, Name, Query, Wanted, rank};
 
 use crate::computed;
@@ -200,6 +201,7 @@ impl<'f> Tiers<'f> {
 /// # Errors
 ///
 /// Whatever the zone answers.
+#[compile_once]
 pub async fn list(files: &Session, ask: ListSkills) -> Result<SkillList> {
     let (tiers, mut skills) = (Tiers::of(files, ask.workspace.as_deref()), BTreeMap::new());
     for directory in tiers.directories(ask.tier) {
@@ -255,6 +257,7 @@ pub async fn list(files: &Session, ask: ListSkills) -> Result<SkillList> {
 /// # Errors
 ///
 /// `NotFound`; `LimitExceeded` for more than 512 files or 16 MiB.
+#[compile_once]
 pub async fn get(files: &Session, ask: GetSkill) -> Result<Skill> {
     let tiers = Tiers::of(files, ask.workspace.as_deref());
     let package = tiers.read(&ask.name, ask.tier).await?;
@@ -266,6 +269,7 @@ pub async fn get(files: &Session, ask: GetSkill) -> Result<Skill> {
 /// # Errors
 ///
 /// `InvalidArgument` for one that is not valid, `NotFound` for one that it needs, `AlreadyExists`; as a write.
+#[compile_once]
 pub async fn install(files: &Session, ask: InstallSkill) -> Result<SkillList> {
     let tiers = Tiers::of(files, ask.workspace.as_deref());
     let mut package = tiers.read(&ask.name, None).await?;
@@ -278,6 +282,7 @@ pub async fn install(files: &Session, ask: InstallSkill) -> Result<SkillList> {
 /// # Errors
 ///
 /// As [`install`].
+#[compile_once]
 pub async fn create(
     files: &Session,
     front: serde_json::Map<String, serde_json::Value>,
@@ -307,6 +312,7 @@ pub async fn create(
 /// # Errors
 ///
 /// As [`install`]; `InvalidArgument` for what is no archive of skills.
+#[compile_once]
 pub async fn import(files: &Session, ask: ImportSkills) -> Result<SkillList> {
     let packages = computed(move || archive::unpack(&ask.zip)).await??;
     match ask.dry_run {
@@ -329,6 +335,7 @@ pub async fn import(files: &Session, ask: ImportSkills) -> Result<SkillList> {
 /// # Errors
 ///
 /// As [`get`].
+#[compile_once]
 pub async fn export(files: &Session, ask: ExportSkill) -> Result<SkillArchive> {
     let tiers = Tiers::of(files, ask.workspace.as_deref());
     let mut packages = vec![tiers.read(&ask.name, None).await?];

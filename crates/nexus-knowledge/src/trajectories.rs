@@ -10,6 +10,7 @@ use nexus_api::{
 use nexus_fs::time::format_rfc3339;
 use nexus_fs::{At, FileKind, Session};
 use nexus_kernel::{Error, Kind, Result, Timestamp};
+use nexus_macros::compile_once;
 
 use crate::files::{self, at_home, check_name, if_there};
 use crate::personal::{check_no_link, own_directory};
@@ -113,6 +114,7 @@ fn parse(id: &str, path: &str, text: &str) -> Result<Trajectory> {
     })
 }
 
+#[compile_once]
 impl Knowledge {
     /// See [`StartTrajectory`].
     ///

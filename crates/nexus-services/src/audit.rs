@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use nexus_api::{ListRefusals, Refusal};
 use nexus_kernel::{Error, Result};
+use nexus_macros::compile_once;
 use nexus_service_api::{Authorizer, Context};
 use parking_lot::Mutex;
 
@@ -33,6 +34,7 @@ pub struct Audit {
     writing: Mutex<()>,
 }
 
+#[compile_once]
 impl Audit {
     /// Keeps them in a folder.
     #[must_use]

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use nexus_api::Delegate;
 use nexus_kernel::{Error, Result};
+use nexus_macros::compile_once;
 use nexus_service_api::{
     Authorizer, Clock, Context, CreatedKey, Delegation, Entropy, KeyInfo, KeyPage, KeyService,
     KeyUpdate, NewKey, Principal, PrincipalKind, Rate, Rights, Settings,
@@ -85,6 +86,7 @@ pub struct Keys {
     rates: Option<Arc<Rates>>,
 }
 
+#[compile_once]
 impl Keys {
     /// Reads the keys of a zone.
     ///

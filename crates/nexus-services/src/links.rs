@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use nexus_api::{CreatePublicLink, Grant, PublicLink, ROOT_ZONE, Role};
 use nexus_kernel::{Error, Kind, Result, Timestamp};
+use nexus_macros::compile_once;
 use nexus_service_api::{Context, Principal, Rights, Service};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -50,6 +51,7 @@ impl Registered for Link {
     const NOUN: &'static str = "link";
 }
 
+#[compile_once]
 impl Links {
     /// Reads the links of the zone of these people.
     ///

@@ -7,6 +7,7 @@ use nexus_api::{
     AskSql, RecordsStatus, SqlAnswer, SqlColumn, SqlSchema, SqlTable, SqlValue, WaitForRecords,
 };
 use nexus_kernel::{Error, Result, Revision};
+use nexus_macros::compile_once;
 use nexus_service_api::{Authorizer, Context};
 use nexus_store_api::{Cell, QueryLimits, RecordSource, RecordStore, tables};
 use tokio::sync::{Mutex, Semaphore};
@@ -45,6 +46,7 @@ pub struct Records {
     task: Mutex<JoinSet<()>>,
 }
 
+#[compile_once]
 impl Records {
     /// Begins to project `source` into `store`.
     #[must_use]

@@ -10,6 +10,7 @@ use chacha20poly1305::XChaCha20Poly1305;
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
 use nexus_api::{Credential, SetCredential};
 use nexus_kernel::{Error, Result, Timestamp};
+use nexus_macros::compile_once;
 use nexus_service_api::{Context, Service};
 use serde::{Deserialize, Serialize};
 
@@ -72,6 +73,7 @@ impl Registered for Sealed {
 }
 
 /// Those of these that take a caller answer `PermissionDenied` to who may not administer the zone.
+#[compile_once]
 impl Vault {
     /// Reads the credentials of a zone, and seals with the first master key what one of the others opens.
     pub async fn open(parts: KeyParts, masters: MasterKeys) -> Result<Self> {

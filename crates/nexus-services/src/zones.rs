@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use nexus_api::{CreateZone, DestroyZone, Quota, ROOT_ZONE, UpdateZone};
 use nexus_kernel::{Error, Result};
+use nexus_macros::compile_once;
 use nexus_service_api::{Context, Service, Setting};
 use serde::{Deserialize, Serialize};
 
@@ -64,6 +65,7 @@ pub struct ZoneList {
 }
 
 /// Those of these that take a caller answer `PermissionDenied` to who may not administer the root zone.
+#[compile_once]
 impl ZoneList {
     /// Reads it from the root zone.
     pub async fn open(root: KeyParts) -> Result<Self> {

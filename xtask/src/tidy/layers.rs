@@ -8,6 +8,7 @@ const SERVICE_API: &str = "nexus-service-api";
 const API: &str = "nexus-api";
 const STORE_API: &str = "nexus-store-api";
 const ARCHIVE: &str = "nexus-archive";
+const MACROS: &str = "nexus-macros";
 const TEXT: &str = "nexus-text";
 const DOCUMENTS: &str = "nexus-documents";
 const RANKING: &str = "nexus-ranking";
@@ -23,7 +24,7 @@ pub(super) const REFERENCE_DRIVER: &str = "nexus-driver-memory";
 fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
     Ok(Some(match package {
         "nexus-node" | "nexus-tests" | TEST_S3 | "nexus-bench" | "xtask" => return Ok(None),
-        KERNEL | TEXT | RANKING | "nexus-nemesis" => &[],
+        KERNEL | MACROS | TEXT | RANKING | "nexus-nemesis" => &[],
         "nexus-run" => &[KERNEL, TEXT],
         API | ARCHIVE | DOCUMENTS | STORE_API | "nexus-relations" => &[KERNEL],
         SERVICE_API => &[KERNEL, API],
@@ -126,7 +127,9 @@ fn is_allowed(package: &str, allowed: Option<&[&str]>, dependency: &Dependency) 
             || KERNEL_LIBRARIES.contains(&name);
     }
     let for_tests = dependency.kind == Kind::Dev && may_test_with(package, name);
-    for_tests || allowed.is_none_or(|allowed| allowed.contains(&name))
+    // An attribute that only changes how code is compiled belongs to no layer.
+    let is_attribute = name == MACROS && package != KERNEL;
+    for_tests || is_attribute || allowed.is_none_or(|allowed| allowed.contains(&name))
 }
 
 fn may_test_with(package: &str, name: &str) -> bool {

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use nexus_api::{CallPlugin, EnablePlugin, HookFailure, HookTime, PluginInfo, PluginOutput};
 use nexus_fs::{At, Session};
 use nexus_kernel::{Error, Kind, Result};
+use nexus_macros::compile_once;
 use nexus_service_api::{Action, HookCall, Plugin, PluginFiles, Service, Verdict};
 use nexus_services::identity::Voucher;
 use nexus_services::register::{Registered, check_label};
@@ -182,6 +183,7 @@ impl PluginFiles for Reach {
     }
 }
 
+#[compile_once]
 impl Hooks {
     pub(super) async fn load_plugins(&self) -> Result<()> {
         for (name, installed) in self.installed.all().iter() {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use nexus_api::WorkflowRun;
 use nexus_fs::{At, Journal, Session, TreeErasure, is_within};
 use nexus_kernel::{Error, Kind, Result, Revision, Timestamp};
+use nexus_macros::compile_once;
 use serde_json::Value;
 
 use super::Workflows;
@@ -21,6 +22,7 @@ const EXPIRE_EVERY: Duration = Duration::from_hours(1);
 /// The fact of an error that says that retention has collected what was asked for.
 const COLLECTED: &str = "oldest_readable";
 
+#[compile_once]
 impl Workflows {
     /// Deletes a run that has ended, and returns it without its steps.
     pub async fn delete(&self, files: &Session, id: u64) -> Result<WorkflowRun> {

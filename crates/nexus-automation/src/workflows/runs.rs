@@ -10,6 +10,7 @@ use std::time::Duration;
 use nexus_api::{ListRuns, RunPage, RunState, RunWorkflow, WorkflowRun};
 use nexus_fs::Session;
 use nexus_kernel::{Error, Result};
+use nexus_macros::compile_once;
 use nexus_service_api::Action;
 use serde_json::{Map, Value, json};
 
@@ -43,6 +44,7 @@ pub(super) fn hash_of_secret(secret: &str) -> String {
     blake3::hash(secret.as_bytes()).to_string()
 }
 
+#[compile_once]
 impl Workflows {
     /// Starts a workflow that the caller may read, and that is meant to be started so.
     pub async fn run(&self, files: &Session, ask: RunWorkflow) -> Result<WorkflowRun> {

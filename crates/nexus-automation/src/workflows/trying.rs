@@ -3,6 +3,7 @@
 use nexus_api::{RunState, StepState, TestWorkflow, WorkflowRun};
 use nexus_fs::{At, LogQuery, Session};
 use nexus_kernel::{Error, Result, Revision};
+use nexus_macros::compile_once;
 use serde_json::{Value, json};
 
 use super::Workflows;
@@ -17,6 +18,7 @@ use crate::yaml;
 const LOOKED_AT: usize = 1_000;
 const TOLD_BYTES_MAX: usize = 4 << 20;
 
+#[compile_once]
 impl Workflows {
     /// Changes and sends nothing.
     pub async fn test(&self, files: &Session, ask: TestWorkflow) -> Result<WorkflowRun> {

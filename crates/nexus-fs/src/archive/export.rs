@@ -9,6 +9,7 @@ use nexus_archive::{
     BLOCK_BYTES, BlobName, HashAlgorithm as ArchiveHash, Header, Progress, Writer, blob_named_by,
 };
 use nexus_kernel::{ByteStream, Entry, Error, KeyRange, Kind, MetastoreSnapshot, Result, Scan};
+use nexus_macros::compile_once;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::timeout;
 
@@ -38,6 +39,7 @@ pub struct ExportOptions {
     pub secrets: bool,
 }
 
+#[compile_once]
 impl Session {
     /// The whole zone as it is now, as the bytes of an archive, while others go on. Nothing of it
     /// is collected before the stream has ended or is dropped. It ends with an error when nobody

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 
 use nexus_kernel::{Error, Result};
+use nexus_macros::compile_once;
 
 use crate::etag::Etag;
 use crate::session::Session;
@@ -25,6 +26,7 @@ pub struct Duplicates {
     pub paths: Vec<String>,
 }
 
+#[compile_once]
 impl Session {
     /// Sets of files below `path` that have the same content, at least `min_bytes` of it;
     /// the sets that waste most come first, at most `limit` of them.

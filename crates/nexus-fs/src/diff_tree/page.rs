@@ -1,6 +1,7 @@
 //! Comparisons a page at a time, for doors without a stream.
 
 use nexus_kernel::{Error, Result, Revision};
+use nexus_macros::compile_once;
 
 use super::{DiffTreeOptions, TreeChange, TreeDiff};
 use crate::path;
@@ -49,6 +50,7 @@ struct Cursor {
     skip: usize,
 }
 
+#[compile_once]
 impl Session {
     /// A page of what [`diff_trees`](Self::diff_trees) answers. Each page compares anew, at the
     /// revisions that the points of the first one named.

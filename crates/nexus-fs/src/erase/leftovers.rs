@@ -7,6 +7,7 @@ use bytes::Bytes;
 use futures::TryStreamExt;
 use nexus_archive::BlobName;
 use nexus_kernel::{Durability, Entry, Error, Guard, KeyRange, Op, Result, Revision, Txn};
+use nexus_macros::compile_once;
 use nexus_service_api::Service;
 use nexus_tree::Compiled;
 use nexus_tree::log::keys_of_more;
@@ -25,6 +26,7 @@ const RELEASE_PAUSE: Duration = Duration::from_millis(100);
 
 const IN_BACKUPS: &str = "the scheduled backups in the node's bucket hold small files until those backups expire; `nexus backup --keep 1` removes them now";
 
+#[compile_once]
 impl Session {
     /// Removes the sizes and hashes of these files from the log: a hash would confirm a guess of the content. Returns the
     /// paths that the files have had.

@@ -9,6 +9,7 @@ use nexus_kernel::{
     Commit, Durability, Error, Freshness, Guard, KeyRange, Op, Result, Revision, Scan, Timestamp,
     Txn, Value,
 };
+use nexus_macros::compile_once;
 use nexus_service_api::Action;
 use prost::Message;
 
@@ -90,6 +91,7 @@ enum Move {
     Rewind,
 }
 
+#[compile_once]
 impl Session {
     /// Makes a cursor at a position, or where the feed is now. One that was made in another zone
     /// gives way to it.

@@ -1,12 +1,14 @@
 //! What a caller may know of a commit.
 
 use nexus_kernel::{Kind, Result, Revision};
+use nexus_macros::compile_once;
 use nexus_service_api::{Action, Target};
 
 use crate::log::{Change, ChangeKind, Record, UNDO};
 use crate::session::Session;
 use crate::types::Ino;
 
+#[compile_once]
 impl Session {
     /// Whether this caller may know of everything that happens.
     pub(super) async fn sees_all(&self) -> Result<bool> {

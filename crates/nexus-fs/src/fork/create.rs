@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use nexus_api::run_forks;
 use nexus_kernel::{Error, Guard, Kind, Op, Result, Revision};
+use nexus_macros::compile_once;
 use nexus_service_api::Action;
 
 use crate::forks::in_part;
@@ -34,6 +35,7 @@ const PAGE: usize = 250;
 /// Directories kept in mind of which it is known where they are.
 const KNOWN_MAX: usize = 100_000;
 
+#[compile_once]
 impl Session {
     /// Makes `to` a fork of the directory `from`: all that is below it now, to be changed without
     /// the other hearing of it. What is in it is copied when it first changes, and content never:

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use nexus_kernel::{Durability, Result};
+use nexus_macros::compile_once;
 use nexus_service_api::Action;
 
 use crate::read::stat_of;
@@ -11,6 +12,7 @@ use crate::session::Session;
 use crate::steps::{ByInode, Child, Step, no_such_key};
 use crate::types::{At, Changed, DirEntry, Ino, KeyPresence, NewInode, Replace, Stat};
 
+#[compile_once]
 impl Session {
     /// Makes a file, a directory or a link under a name that is free.
     ///

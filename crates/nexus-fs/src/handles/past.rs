@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use nexus_kernel::{Error, Result, Revision};
+use nexus_macros::compile_once;
 use nexus_service_api::Action;
 use parking_lot::Mutex;
 
@@ -47,6 +48,7 @@ pub struct PastFile {
     inode: Arc<CachedInode>,
 }
 
+#[compile_once]
 impl Session {
     /// The zone as it was at a point; as it is now, where that names no other.
     ///
@@ -74,6 +76,7 @@ impl Session {
     }
 }
 
+#[compile_once]
 impl PastZone {
     /// Which revision.
     #[must_use]
@@ -308,6 +311,7 @@ impl PastZone {
     }
 }
 
+#[compile_once]
 impl PastFile {
     /// The inode.
     #[must_use]

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use nexus_kernel::{Durability, Error, Guard, Op, Result, Revision, Timestamp};
+use nexus_macros::compile_once;
 use nexus_service_api::Action;
 
 use super::judge::{Claim, Verdict, check_permits, expired, judge, live};
@@ -32,6 +33,7 @@ enum Claimed {
     Taken(Standing, Timestamp),
 }
 
+#[compile_once]
 impl Session {
     /// Asks for a lease on a resource: a file or directory, `/a/path` or `ino:42`, or a free
     /// name, `name:deploy`. One who waits is served before all who come later, also before

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use nexus_kernel::{Durability, Error, Guard, Op, Result, Revision, Timestamp};
+use nexus_macros::compile_once;
 use nexus_service_api::Action;
 
 use super::inspect::seen;
@@ -16,6 +17,7 @@ use crate::session::Session;
 use crate::steps::ATTEMPTS_MAX;
 use crate::time::format_rfc3339;
 
+#[compile_once]
 impl Session {
     /// Lets a lease hold for `ttl` from now on; never for less long than it did. The resource
     /// may be named in any way that leads to it.

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use nexus_kernel::{Error, Freshness, KeyRange, Kind, Result, Revision, Scan, Timestamp};
+use nexus_macros::compile_once;
 use nexus_service_api::Action;
 
 use super::holding::nobody_holds;
@@ -23,6 +24,7 @@ const LOOK_MAX: usize = 10_000;
 /// Most leases and waiters in a page.
 const ROWS_MAX: usize = 10_000;
 
+#[compile_once]
 impl Session {
     /// Who holds a lock and who waits for it.
     ///

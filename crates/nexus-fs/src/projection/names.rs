@@ -5,6 +5,7 @@ use std::sync::Arc;
 use async_stream::try_stream;
 use futures::stream::BoxStream;
 use nexus_kernel::{Result, Revision, Timestamp};
+use nexus_macros::compile_once;
 use nexus_service_api::{Action, Target};
 use nexus_tree::Compiled;
 
@@ -50,6 +51,7 @@ pub struct NamedFile {
     pub modified: Timestamp,
 }
 
+#[compile_once]
 impl Session {
     /// The newest revision, once that is later than `after`.
     ///

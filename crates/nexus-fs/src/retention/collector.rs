@@ -1,5 +1,6 @@
 //! Going over history and removing what may go, a step at a time.
 
+use nexus_macros::compile_once;
 use nexus_tree::Compiled;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -79,6 +80,7 @@ pub(crate) enum Manner {
     DryRun,
 }
 
+#[compile_once]
 impl Session {
     /// Removes what the policies of the zone let go of its history as of `now`, to the end, or
     /// tells what that would be. Safe while others read and write.

@@ -1,5 +1,6 @@
 //! The course of an undo: operations, the rows they touched, what becomes of these, one commit.
 
+use nexus_macros::compile_once;
 use nexus_tree::Compiled;
 use std::collections::BTreeSet;
 
@@ -30,6 +31,7 @@ use crate::steps::ATTEMPTS_MAX;
 use crate::tx::Tx;
 use crate::types::Ino;
 
+#[compile_once]
 impl Session {
     /// Takes operations back by a new one. Each file gets the names, content, attributes and
     /// metadata back that it had before them; what is deleted comes back under its old inode

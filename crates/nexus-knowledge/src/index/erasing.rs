@@ -2,11 +2,13 @@
 
 use nexus_fs::Erased;
 use nexus_kernel::{Error, Result};
+use nexus_macros::compile_once;
 use tokio::time::Instant;
 
 use super::Patience;
 use crate::Knowledge;
 
+#[compile_once]
 impl Knowledge {
     /// Drops the index entries, parsed texts and vectors of erased files, and of all other contents that no file has any more.
     ///

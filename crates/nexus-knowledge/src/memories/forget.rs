@@ -6,6 +6,7 @@ use std::time::Duration;
 use nexus_api::Forgotten;
 use nexus_fs::{At, RemoveOptions, Session};
 use nexus_kernel::{Kind, Result};
+use nexus_macros::compile_once;
 use nexus_service_api::ServiceRows;
 use tokio::time::timeout;
 
@@ -15,6 +16,7 @@ use crate::index::{Index, Patience, Seen};
 
 const LOOK_EVERY: Duration = Duration::from_secs(10 * 60);
 
+#[compile_once]
 impl Knowledge {
     /// See [`nexus_api::Forget`].
     ///

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use nexus_api::{GetMemoryGraph, MemoryEntity, MemoryGraph, Recall, ToldRelation, ask};
 use nexus_kernel::Result;
+use nexus_macros::compile_once;
 
 use crate::index::Patience;
 use crate::search::LIMIT_MAX;
@@ -12,6 +13,7 @@ use crate::{Asker, Knowledge, bounded, computed};
 const MEMORIES_MAX: usize = 20;
 const DEPTH_MAX: usize = 10;
 
+#[compile_once]
 impl Knowledge {
     /// See [`GetMemoryGraph`].
     ///

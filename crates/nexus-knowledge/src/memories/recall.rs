@@ -6,6 +6,7 @@ use nexus_api::{MemoryScope, MemoryState, Recall, Recollection};
 use nexus_documents::outline;
 use nexus_fs::{At, Etag};
 use nexus_kernel::{Result, Revision, Timestamp};
+use nexus_macros::compile_once;
 use nexus_ranking::{Wanted, fetched_ahead, rank};
 
 use super::{Own, Roots, memory};
@@ -151,6 +152,7 @@ impl Choice {
     }
 }
 
+#[compile_once]
 impl Knowledge {
     pub(super) async fn choice(&self, asker: &Asker, ask: Recall) -> Result<Choice> {
         let roots = self.roots(&asker.files).await?;

@@ -8,6 +8,7 @@ use nexus_api::{
 use nexus_fs::time::format_rfc3339;
 use nexus_fs::{At, BatchStep, Session, Stat};
 use nexus_kernel::{Durability, Error, Kind, Result, Timestamp};
+use nexus_macros::compile_once;
 use nexus_ranking::{Query, Wanted};
 use serde_json::{Value, json};
 
@@ -51,6 +52,7 @@ impl Draft {
     }
 }
 
+#[compile_once]
 impl Knowledge {
     /// See [`Remember`].
     ///

@@ -3,6 +3,7 @@
 use nexus_api::{DecideSkill, PublishSkill, SkillProposal, SkillProposals, SkillTier};
 use nexus_fs::{BatchStep, Session, Stat};
 use nexus_kernel::{Durability, Error, Result};
+use nexus_macros::compile_once;
 use serde::{Deserialize, Serialize};
 
 use super::package::Package;
@@ -101,6 +102,7 @@ async fn check_needs(tiers: &Tiers<'_>, package: &Package) -> Result<()> {
 /// # Errors
 ///
 /// `InvalidArgument` for a skill that is not valid, `NotFound` for one that it needs; as a write.
+#[compile_once]
 pub async fn publish(asker: &Asker, ask: PublishSkill) -> Result<SkillProposal> {
     let (files, tiers) = (
         &asker.files,
@@ -140,6 +142,7 @@ pub async fn publish(asker: &Asker, ask: PublishSkill) -> Result<SkillProposal> 
 /// # Errors
 ///
 /// Whatever the zone answers.
+#[compile_once]
 pub async fn proposals(files: &Session) -> Result<SkillProposals> {
     let mut proposals = Vec::new();
     for entry in files::entries(files, DIRECTORY)
@@ -161,6 +164,7 @@ pub async fn proposals(files: &Session) -> Result<SkillProposals> {
 /// # Errors
 ///
 /// `PermissionDenied` for who proposed it; `Conflict` if it is decided, or its files have changed; as a write.
+#[compile_once]
 pub async fn decide(asker: &Asker, ask: DecideSkill) -> Result<SkillProposal> {
     let (files, me) = (&asker.files, asker.files.context().principal.actor());
     let (mut standing, stat) = Standing::read(files, &ask.id).await?;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use nexus_api::{Agent, AgentState, RegisterAgent, SuspendAgent};
 use nexus_kernel::{Error, Result, Timestamp};
+use nexus_macros::compile_once;
 use nexus_service_api::{Context, KeyInfo, Principal, PrincipalKind, Rights};
 
 use super::roster::{Enrolled, is_of_user};
@@ -18,6 +19,7 @@ const AGENTS_OF_A_USER_MAX: usize = 1_000;
 
 /// Those of these that change an agent answer `NotFound` for one of somebody else, unless an administrator
 /// asks, and `PermissionDenied` to agents and to keys that are read-only or bound to a prefix.
+#[compile_once]
 impl People {
     /// Registers an agent; `AlreadyExists` for a name that is taken.
     pub async fn register_agent(&self, who: &Context, ask: RegisterAgent) -> Result<Agent> {

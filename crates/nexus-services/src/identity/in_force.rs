@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use nexus_kernel::{Result, Timestamp};
+use nexus_macros::compile_once;
 use nexus_service_api::{Context, Expect, Settings};
 
 use super::shelf::Shelf;
@@ -17,6 +18,7 @@ pub struct InForce {
     links: BTreeSet<String>,
 }
 
+#[compile_once]
 impl InForce {
     /// Reads them from the settings of a zone.
     ///

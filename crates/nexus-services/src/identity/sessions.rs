@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use nexus_api::SignIn;
 use nexus_kernel::{Error, Result};
+use nexus_macros::compile_once;
 use nexus_service_api::{
     Context, CreatedKey, IdentityProvider, KeyInfo, NewKey, Principal, SignInAttempt, Vouched,
 };
@@ -34,6 +35,7 @@ pub fn csrf_token(secret: &str) -> blake3::Hash {
 
 /// All of these answer `Unauthenticated` to whom they do not let in, and those that ask the provider
 /// `Unsupported` where there is none.
+#[compile_once]
 impl People {
     /// Begins a session for who knows a password; `LimitExceeded` while too many are tried.
     pub async fn sign_in(&self, ask: SignIn) -> Result<CreatedKey> {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use nexus_api::{CreateUser, SetPassword, UpdateUser, User};
 use nexus_kernel::{Error, Result, Timestamp};
+use nexus_macros::compile_once;
 use nexus_service_api::{Context, PrincipalKind, Revocation, Rights};
 
 use super::roster::{Account, is_of_user};
@@ -14,6 +15,7 @@ use crate::task::to_the_end;
 
 /// All of these answer `PermissionDenied` to who may not administer the zone, unless they say otherwise, and
 /// `Conflict` where nobody could manage the zone afterwards.
+#[compile_once]
 impl People {
     /// Makes an account; `AlreadyExists` for a name or an address that one has or had.
     pub async fn create_user(&self, who: &Context, ask: CreateUser) -> Result<User> {

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use async_trait::async_trait;
 use nexus_kernel::{Error, Kind, Result};
+use nexus_macros::compile_once;
 use nexus_relations::Access;
 use nexus_service_api::{
     Action, Authorizer, Clock, Context, HIDDEN, KeyService, Place, Places, Rights, Settings, Target,
@@ -36,6 +37,7 @@ pub struct SharingAuthorizer {
     guards_personal: bool,
 }
 
+#[compile_once]
 impl SharingAuthorizer {
     /// Guards the zone of this name.
     #[must_use]

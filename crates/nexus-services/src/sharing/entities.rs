@@ -4,6 +4,7 @@ use nexus_api::{
     CheckRelations, ExplainAccess, LookUpRelations, Role, Share, Verdict, WriteRelations, ask,
 };
 use nexus_kernel::{Error, Kind, Result, Revision, Timestamp};
+use nexus_macros::compile_once;
 use nexus_relations::{Change, EVERYONE, Filter, Object, Paging, Subject, Tuple};
 use nexus_service_api::{Action, Context, Place, Rights};
 use serde::{Deserialize, Serialize};
@@ -83,6 +84,7 @@ pub struct Relationship {
 
 /// What is about a file takes what [`share`](Self::share), [`who`](Self::who) and [`why`](Self::why) take. All
 /// else takes an administrator.
+#[compile_once]
 impl Shares {
     /// Writes a relationship; answers its id and the commit.
     pub async fn relate(

@@ -4,6 +4,7 @@ use nexus_api::{
     ExplainAccess, GetSharing, Grant, Restrict, Role, Share, Sharing, Unshare, Verdict,
 };
 use nexus_kernel::{Error, Result};
+use nexus_macros::compile_once;
 use nexus_relations::{
     Access, Change, Decision, EVERYONE, Filter, Object, Obstacle, Paging, Principal, Subject, Tuple,
 };
@@ -17,6 +18,7 @@ pub(super) const STOP: &str = "stop";
 
 /// All of these answer `NotFound` for a path or a name that means nothing to the caller, and those that
 /// change something `PermissionDenied` to who is no owner.
+#[compile_once]
 impl Shares {
     /// Gives somebody a role.
     ///

@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 
 use nexus_api::{ChangeGroup, Group};
 use nexus_kernel::{Error, Result};
+use nexus_macros::compile_once;
 use nexus_relations::{Change, Filter, Paging, Tuple};
 use nexus_service_api::Context;
 
 use super::names::{GROUP, MEMBER, shown, subject, unescaped};
 use super::shares::Shares;
 
+#[compile_once]
 impl Shares {
     /// Adds and removes members.
     ///

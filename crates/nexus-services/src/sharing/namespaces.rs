@@ -6,6 +6,7 @@
 use std::fmt::Write;
 
 use nexus_kernel::{Error, Result};
+use nexus_macros::compile_once;
 use nexus_service_api::Context;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -56,6 +57,7 @@ impl Namespace {
 }
 
 /// Both answer `PermissionDenied` to who may not administer the zone.
+#[compile_once]
 impl Shares {
     /// Files and groups, and the namespaces that were set.
     pub async fn namespaces(&self, who: &Context) -> Result<Vec<Namespace>> {

@@ -5,6 +5,7 @@ use nexus_api::{
     RelationPage, RelationSchema, SetRelationSchema, Verdict, WriteRelations,
 };
 use nexus_kernel::{Error, Result, Revision};
+use nexus_macros::compile_once;
 use nexus_relations::{
     Change, Decision, EVERYONE, Expansion, FILES_SCHEMA, Facts, Filter, Paging, Question,
     SubjectsQuestion, Tuple,
@@ -17,6 +18,7 @@ const QUESTIONS_MAX: usize = 100;
 
 /// All of these answer `PermissionDenied` to who may not administer the zone, `InvalidArgument` for what is
 /// malformed or does not fit the schema, and `LimitExceeded` for an answer that takes too many steps.
+#[compile_once]
 impl Shares {
     /// The types of things.
     pub async fn schema(&self, who: &Context) -> Result<RelationSchema> {

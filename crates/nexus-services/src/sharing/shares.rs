@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use nexus_api::Grant;
 use nexus_kernel::Result;
+use nexus_macros::compile_once;
 use nexus_relations::{Files, Object};
 use nexus_service_api::{Clock, Context, KeyService, Places, PrincipalKind, Rights};
 
@@ -35,6 +36,7 @@ pub struct Shares {
 /// Finds the public links that show a path, as roles.
 pub(crate) type LinksTo = Box<dyn Fn(&str) -> Vec<Grant> + Send + Sync>;
 
+#[compile_once]
 impl Shares {
     /// Answers `PermissionDenied` to who may not administer the zone.
     pub async fn administer(&self, who: &Context) -> Result<()> {
