@@ -10,7 +10,7 @@ use crate::operation::operations;
 
 operations! { "audit":
     ListRefusals => Vec<Refusal>:
-        "list_refusals", Get "/api/v2/refusals", "Audit/ListRefusals", for_admins;
+        "list_refusals", Get "/api/v2/refusals", "Audit/ListRefusals", for_admins [Zone];
 }
 
 /// A request that was refused for who sent it.

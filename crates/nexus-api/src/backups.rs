@@ -11,19 +11,19 @@ use crate::zones::Quota;
 
 operations! { "backups":
     CreateBackup => BackupInfo:
-        "create_backup", Post "/api/v2/backups", "Backups/Create", for_admins;
+        "create_backup", Post "/api/v2/backups", "Backups/Create", for_admins [Zone];
     ListBackups => Vec<BackupInfo>:
-        "list_backups", Get "/api/v2/backups", "Backups/List", for_admins;
+        "list_backups", Get "/api/v2/backups", "Backups/List", for_admins [Zone];
     PruneBackups => PrunedBackups:
-        "prune_backups", Post "/api/v2/backups/prune", "Backups/Prune", for_admins;
+        "prune_backups", Post "/api/v2/backups/prune", "Backups/Prune", for_admins [Zone];
     CheckBackup => Vec<RestoreReport>:
-        "check_backup", Post "/api/v2/backups/check", "Backups/Check", for_admins;
+        "check_backup", Post "/api/v2/backups/check", "Backups/Check", for_admins [Zone];
     RestoreZone => RestoreReport:
-        "restore_zone", Post "/api/v2/backups/restore", "Backups/RestoreZone", for_admins;
+        "restore_zone", Post "/api/v2/backups/restore", "Backups/RestoreZone", for_admins [Zone];
     GetBackupStatus => BackupStatus:
-        "backup_status", Get "/api/v2/backups/status", "Backups/Status", for_admins;
+        "backup_status", Get "/api/v2/backups/status", "Backups/Status", for_admins [Zone];
     RecordBackup => BackupStatus:
-        "record_backup", Post "/api/v2/backups/status", "Backups/Record", for_admins;
+        "record_backup", Post "/api/v2/backups/status", "Backups/Record", for_admins [Zone];
 }
 
 /// A finished backup.

@@ -13,9 +13,10 @@ use crate::json::{Number, Rfc3339};
 use crate::operation::operations;
 
 operations! { "history":
-    DiffFiles => FileDiff: "diff", Get "/api/v2/diff", "Files/Diff";
-    DiffTrees => TreeDiffPage: "diff_tree", Get "/api/v2/diff/tree", "Compare/DiffTree";
-    TraceLineage => LineagePage: "lineage", Get "/api/v2/lineage", "Compare/Lineage";
+    DiffFiles => FileDiff: "diff", Get "/api/v2/diff", "Files/Diff" [Paths(path, to_path), replica];
+    DiffTrees => TreeDiffPage:
+        "diff_tree", Get "/api/v2/diff/tree", "Compare/DiffTree" [Paths(path, to_path), replica];
+    TraceLineage => LineagePage: "lineage", Get "/api/v2/lineage", "Compare/Lineage" [Path(path), replica];
 }
 
 /// One side of a diff: `v3`, or what `at` of a read takes.

@@ -11,7 +11,7 @@ use crate::operation::operations;
 
 operations! { "contexts":
     BuildContext => BuiltContext:
-        "build_context", Post "/api/v2/context", "Contexts/Build", reading;
+        "build_context", Post "/api/v2/context", "Contexts/Build", reading [Zone];
 }
 
 /// Where a part of a context comes from: exactly one of `glob`, `search`, `memories` and `text`.

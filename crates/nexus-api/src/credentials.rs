@@ -10,11 +10,11 @@ use crate::operation::operations;
 
 operations! { "credentials":
     SetCredential => Credential:
-        "set_credential", Put "/api/v2/credentials/{name}", "Credentials/Set", for_admins;
+        "set_credential", Put "/api/v2/credentials/{name}", "Credentials/Set", for_admins [Zone];
     ListCredentials => Vec<Credential>:
-        "list_credentials", Get "/api/v2/credentials", "Credentials/List", for_admins;
+        "list_credentials", Get "/api/v2/credentials", "Credentials/List", for_admins [Zone];
     RemoveCredential => Credential:
-        "remove_credential", Delete "/api/v2/credentials/{name}", "Credentials/Remove", for_admins;
+        "remove_credential", Delete "/api/v2/credentials/{name}", "Credentials/Remove", for_admins [Zone];
 }
 
 /// A credential of a bucket; never its secret.

@@ -13,13 +13,13 @@ use crate::json::{Acknowledged, Rfc3339};
 use crate::operation::operations;
 
 operations! { "feed":
-    CreateCursor => Cursor: "create_cursor", Post "/api/v2/cursors", "Feed/CreateCursor";
-    ListCursors => CursorPage: "list_cursors", Get "/api/v2/cursors", "Feed/ListCursors";
-    GetCursor => Cursor: "get_cursor", Get "/api/v2/cursor", "Feed/GetCursor";
-    DeleteCursor => (): "delete_cursor", Delete "/api/v2/cursor", "Feed/DeleteCursor";
+    CreateCursor => Cursor: "create_cursor", Post "/api/v2/cursors", "Feed/CreateCursor" [Zone];
+    ListCursors => CursorPage: "list_cursors", Get "/api/v2/cursors", "Feed/ListCursors" [Zone];
+    GetCursor => Cursor: "get_cursor", Get "/api/v2/cursor", "Feed/GetCursor" [Zone];
+    DeleteCursor => (): "delete_cursor", Delete "/api/v2/cursor", "Feed/DeleteCursor" [Zone];
     AcknowledgeCursor => Cursor:
-        "acknowledge", Post "/api/v2/cursor/acknowledge", "Feed/Acknowledge";
-    RewindCursor => Cursor: "rewind_cursor", Post "/api/v2/cursor/rewind", "Feed/RewindCursor";
+        "acknowledge", Post "/api/v2/cursor/acknowledge", "Feed/Acknowledge" [Zone];
+    RewindCursor => Cursor: "rewind_cursor", Post "/api/v2/cursor/rewind", "Feed/RewindCursor" [Zone];
 }
 
 /// How far a reader of the change feed has come: past a commit, or past some of its changes.

@@ -11,10 +11,10 @@ use crate::json::{Number, Octal, Rfc3339};
 use crate::operation::operations;
 
 operations! { "read":
-    StatPath => Stat: "stat", Get "/api/v2/stat", "Files/Stat";
-    ListDirectory => EntryPage: "list", Get "/api/v2/list", "Files/List";
-    MeasureUsage => Usage: "usage", Get "/api/v2/usage", "Files/Usage";
-    FindDuplicates => Vec<Duplicates>: "duplicates", Get "/api/v2/duplicates", "Files/Duplicates";
+    StatPath => Stat: "stat", Get "/api/v2/stat", "Files/Stat" [Path(path) at(at), replica];
+    ListDirectory => EntryPage: "list", Get "/api/v2/list", "Files/List" [Path(path) at(at), replica];
+    MeasureUsage => Usage: "usage", Get "/api/v2/usage", "Files/Usage" [Below(path) at(at), replica];
+    FindDuplicates => Vec<Duplicates>: "duplicates", Get "/api/v2/duplicates", "Files/Duplicates" [Below(path)];
 }
 
 /// Which state of the zone a read sees. Made from a text as a person would write it:
@@ -42,6 +42,12 @@ impl At {
     #[must_use]
     pub fn at_least(revision: Revision) -> Self {
         Self(format!(">={revision}"))
+    }
+
+    /// Whether this is the latest state.
+    #[must_use]
+    pub fn is_latest(&self) -> bool {
+        matches!(self.as_str(), "" | "latest")
     }
 
     /// As it was written; empty for the latest state.

@@ -11,11 +11,11 @@ use crate::operation::operations;
 
 operations! { "search":
     SearchPassages => SearchAnswer:
-        "search", Post "/api/v2/search", "Search/Find", reading;
+        "search", Post "/api/v2/search", "Search/Find", reading [Below(path)];
     GetSearchStatus => SearchStatus:
-        "search_status", Get "/api/v2/search/status", "Search/Status";
+        "search_status", Get "/api/v2/search/status", "Search/Status" [Below(path)];
     ReadText => FileText:
-        "read_text", Get "/api/v2/text", "Search/Text";
+        "read_text", Get "/api/v2/text", "Search/Text" [Path(path)];
 }
 
 /// What a search goes by.

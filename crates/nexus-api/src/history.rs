@@ -15,15 +15,15 @@ use crate::json::{Acknowledged, Number, Rfc3339};
 use crate::operation::{operations, streams};
 
 operations! { "history":
-    ListVersions => Vec<Version>: "versions", Get "/api/v2/versions", "Files/Versions";
-    Rollback => Changed: "rollback", Post "/api/v2/rollback", "Files/Rollback";
-    ReadLog => LogPage: "log", Get "/api/v2/log", "Files/Log";
-    GetRevision => CurrentRevision: "revision", Get "/api/v2/revision", "Files/Revision";
-    Sync => CurrentRevision: "sync", Post "/api/v2/sync", "Files/Sync", with_query;
+    ListVersions => Vec<Version>: "versions", Get "/api/v2/versions", "Files/Versions" [Path(path), replica];
+    Rollback => Changed: "rollback", Post "/api/v2/rollback", "Files/Rollback" [Path(path)];
+    ReadLog => LogPage: "log", Get "/api/v2/log", "Files/Log" [Below(path_prefix), replica];
+    GetRevision => CurrentRevision: "revision", Get "/api/v2/revision", "Files/Revision" [Zone, replica];
+    Sync => CurrentRevision: "sync", Post "/api/v2/sync", "Files/Sync", with_query [Zone];
 }
 
 streams! { "history":
-    ReadLog => Record: "log", Get "/api/v2/log", "";
+    ReadLog => Record: "log", Get "/api/v2/log", "" [Below(path_prefix), replica];
 }
 
 /// A past or present content of a file.

@@ -8,19 +8,19 @@ use crate::operation::operations;
 
 operations! { "hooks":
     AddHook => Hook:
-        "add_hook", Post "/api/v2/hooks", "Hooks/Add", for_admins;
+        "add_hook", Post "/api/v2/hooks", "Hooks/Add", for_admins [Zone];
     ListHooks => Vec<Hook>:
-        "list_hooks", Get "/api/v2/hooks", "Hooks/List", for_admins;
+        "list_hooks", Get "/api/v2/hooks", "Hooks/List", for_admins [Zone];
     RemoveHook => Hook:
-        "remove_hook", Delete "/api/v2/hooks/{name}", "Hooks/Remove", for_admins;
+        "remove_hook", Delete "/api/v2/hooks/{name}", "Hooks/Remove", for_admins [Zone];
     EnablePlugin => PluginInfo:
-        "enable_plugin", Post "/api/v2/plugins", "Plugins/Enable", for_admins;
+        "enable_plugin", Post "/api/v2/plugins", "Plugins/Enable", for_admins [Zone];
     ListPlugins => Vec<PluginInfo>:
-        "list_plugins", Get "/api/v2/plugins", "Plugins/List";
+        "list_plugins", Get "/api/v2/plugins", "Plugins/List" [Zone];
     DisablePlugin => PluginInfo:
-        "disable_plugin", Delete "/api/v2/plugins/{name}", "Plugins/Disable", for_admins;
+        "disable_plugin", Delete "/api/v2/plugins/{name}", "Plugins/Disable", for_admins [Zone];
     CallPlugin => PluginOutput:
-        "call_plugin", Post "/api/v2/plugins/{name}/call", "Plugins/Call", reading;
+        "call_plugin", Post "/api/v2/plugins/{name}/call", "Plugins/Call", reading [Zone];
 }
 
 /// When a hook is called.

@@ -11,15 +11,15 @@ use crate::json::Rfc3339;
 use crate::operation::operations;
 
 operations! { "jobs":
-    StartJob => Job: "start_job", Post "/api/v2/jobs", "Jobs/Start", for_admins;
-    ListJobs => Vec<Job>: "list_jobs", Get "/api/v2/jobs", "Jobs/List", for_admins;
-    GetJob => Job: "job", Get "/api/v2/jobs/{id}", "Jobs/Get", for_admins;
+    StartJob => Job: "start_job", Post "/api/v2/jobs", "Jobs/Start", for_admins [Zone];
+    ListJobs => Vec<Job>: "list_jobs", Get "/api/v2/jobs", "Jobs/List", for_admins [Zone];
+    GetJob => Job: "job", Get "/api/v2/jobs/{id}", "Jobs/Get", for_admins [Zone];
     PauseJob => Job:
-        "pause_job", Post "/api/v2/jobs/{id}/pause", "Jobs/Pause", for_admins, with_query;
+        "pause_job", Post "/api/v2/jobs/{id}/pause", "Jobs/Pause", for_admins, with_query [Zone];
     ResumeJob => Job:
-        "resume_job", Post "/api/v2/jobs/{id}/resume", "Jobs/Resume", for_admins, with_query;
+        "resume_job", Post "/api/v2/jobs/{id}/resume", "Jobs/Resume", for_admins, with_query [Zone];
     CancelJob => Job:
-        "cancel_job", Post "/api/v2/jobs/{id}/cancel", "Jobs/Cancel", for_admins, with_query;
+        "cancel_job", Post "/api/v2/jobs/{id}/cancel", "Jobs/Cancel", for_admins, with_query [Zone];
 }
 
 /// What a job does.

@@ -12,15 +12,15 @@ use crate::json::{OrNever, Rfc3339};
 use crate::operation::operations;
 
 operations! { "keys":
-    Whoami => Identity: "whoami", Get "/api/v2/whoami", "Admin/Whoami";
-    CreateKey => NewKey: "create_key", Post "/api/v2/keys", "Admin/CreateKey", for_admins;
-    ListKeys => KeyPage: "list_keys", Get "/api/v2/keys", "Admin/ListKeys", for_admins;
-    GetKey => Key: "get_key", Get "/api/v2/keys/{key_id}", "Admin/GetKey", for_admins;
-    UpdateKey => Key: "update_key", Patch "/api/v2/keys/{key_id}", "Admin/UpdateKey", for_admins;
-    LimitKey => Key: "limit_key", Put "/api/v2/keys/{key_id}/rate", "Admin/LimitKey", for_admins;
-    RevokeKey => Key: "revoke_key", Delete "/api/v2/keys/{key_id}", "Admin/RevokeKey";
-    Delegate => NewKey: "delegate", Post "/api/v2/delegations", "Admin/Delegate";
-    ListDelegations => KeyPage: "list_delegations", Get "/api/v2/delegations", "Admin/ListDelegations";
+    Whoami => Identity: "whoami", Get "/api/v2/whoami", "Admin/Whoami" [Zone];
+    CreateKey => NewKey: "create_key", Post "/api/v2/keys", "Admin/CreateKey", for_admins [Zone];
+    ListKeys => KeyPage: "list_keys", Get "/api/v2/keys", "Admin/ListKeys", for_admins [Zone];
+    GetKey => Key: "get_key", Get "/api/v2/keys/{key_id}", "Admin/GetKey", for_admins [Zone];
+    UpdateKey => Key: "update_key", Patch "/api/v2/keys/{key_id}", "Admin/UpdateKey", for_admins [Zone];
+    LimitKey => Key: "limit_key", Put "/api/v2/keys/{key_id}/rate", "Admin/LimitKey", for_admins [Zone];
+    RevokeKey => Key: "revoke_key", Delete "/api/v2/keys/{key_id}", "Admin/RevokeKey" [Zone];
+    Delegate => NewKey: "delegate", Post "/api/v2/delegations", "Admin/Delegate" [Zone];
+    ListDelegations => KeyPage: "list_delegations", Get "/api/v2/delegations", "Admin/ListDelegations" [Zone];
 }
 
 /// Sorts of callers.

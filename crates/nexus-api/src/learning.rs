@@ -12,21 +12,21 @@ use crate::operation::operations;
 
 operations! { "learning":
     StartTrajectory => Trajectory:
-        "start_trajectory", Post "/api/v2/trajectories", "Learning/Start";
+        "start_trajectory", Post "/api/v2/trajectories", "Learning/Start" [Zone];
     AddToTrajectory => Trajectory:
-        "add_to_trajectory", Post "/api/v2/trajectories/{id}", "Learning/Add";
+        "add_to_trajectory", Post "/api/v2/trajectories/{id}", "Learning/Add" [Zone];
     GetTrajectory => Trajectory:
-        "trajectory", Get "/api/v2/trajectories/{id}", "Learning/Show";
+        "trajectory", Get "/api/v2/trajectories/{id}", "Learning/Show" [Zone];
     ListTrajectories => Trajectories:
-        "list_trajectories", Get "/api/v2/trajectories", "Learning/List";
+        "list_trajectories", Get "/api/v2/trajectories", "Learning/List" [Zone];
     Reflect => Lessons:
-        "reflect", Post "/api/v2/trajectories/{id}/reflect", "Learning/DrawLessons", with_query;
+        "reflect", Post "/api/v2/trajectories/{id}/reflect", "Learning/DrawLessons", with_query [Zone];
     UpdatePlaybook => Playbook:
-        "update_playbook", Post "/api/v2/playbooks/{name}", "Learning/ChangePlaybook";
+        "update_playbook", Post "/api/v2/playbooks/{name}", "Learning/ChangePlaybook" [Zone];
     GetPlaybook => Playbook:
-        "playbook", Get "/api/v2/playbooks/{name}", "Learning/ShowPlaybook";
+        "playbook", Get "/api/v2/playbooks/{name}", "Learning/ShowPlaybook" [Zone];
     ListPlaybooks => Playbooks:
-        "list_playbooks", Get "/api/v2/playbooks", "Learning/AllPlaybooks";
+        "list_playbooks", Get "/api/v2/playbooks", "Learning/AllPlaybooks" [Zone];
 }
 
 /// What happened in a trajectory.

@@ -10,11 +10,11 @@ use crate::operation::operations;
 
 operations! { "links":
     CreatePublicLink => PublicLink:
-        "create_public_link", Post "/api/v2/public-links", "Links/Create";
+        "create_public_link", Post "/api/v2/public-links", "Links/Create" [Path(path)];
     ListPublicLinks => Vec<PublicLink>:
-        "list_public_links", Get "/api/v2/public-links", "Links/List";
+        "list_public_links", Get "/api/v2/public-links", "Links/List" [Zone];
     RevokePublicLink => PublicLink:
-        "revoke_public_link", Delete "/api/v2/public-links/{id}", "Links/Revoke";
+        "revoke_public_link", Delete "/api/v2/public-links/{id}", "Links/Revoke" [Zone];
 }
 
 /// An address at which a file or directory is read without a key.

@@ -14,12 +14,12 @@ use crate::json::{Acknowledged, Number, Rfc3339};
 use crate::operation::operations;
 
 operations! { "locks":
-    AcquireLock => Lease: "acquire_lock", Post "/api/v2/locks", "Locks/Acquire";
-    ExtendLock => Lease: "extend_lock", Post "/api/v2/locks/extend", "Locks/Extend";
-    ReleaseLock => CurrentRevision: "release_lock", Post "/api/v2/locks/release", "Locks/Release";
-    InspectLock => LockState: "inspect_lock", Get "/api/v2/locks/state", "Locks/Inspect";
-    ListLocks => LockPage: "list_locks", Get "/api/v2/locks", "Locks/List";
-    ForceUnlock => Forced: "force_unlock", Post "/api/v2/locks/force-unlock", "Locks/ForceUnlock";
+    AcquireLock => Lease: "acquire_lock", Post "/api/v2/locks", "Locks/Acquire" [Zone];
+    ExtendLock => Lease: "extend_lock", Post "/api/v2/locks/extend", "Locks/Extend" [Zone];
+    ReleaseLock => CurrentRevision: "release_lock", Post "/api/v2/locks/release", "Locks/Release" [Zone];
+    InspectLock => LockState: "inspect_lock", Get "/api/v2/locks/state", "Locks/Inspect" [Zone];
+    ListLocks => LockPage: "list_locks", Get "/api/v2/locks", "Locks/List" [Below(path_prefix)];
+    ForceUnlock => Forced: "force_unlock", Post "/api/v2/locks/force-unlock", "Locks/ForceUnlock" [Zone];
 }
 
 /// Who may hold a lock together.

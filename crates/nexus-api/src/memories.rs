@@ -11,21 +11,21 @@ use crate::operation::operations;
 
 operations! { "memories":
     Remember => Remembered:
-        "remember", Post "/api/v2/memories", "Memories/Store";
+        "remember", Post "/api/v2/memories", "Memories/Store" [Path(directory)];
     Recall => Recollection:
-        "recall", Post "/api/v2/memories/recall", "Memories/Find", reading;
+        "recall", Post "/api/v2/memories/recall", "Memories/Find", reading [Zone];
     UpdateMemory => Memory:
-        "update_memory", Patch "/api/v2/memories", "Memories/Update";
+        "update_memory", Patch "/api/v2/memories", "Memories/Update" [Path(path)];
     Forget => Forgotten:
-        "forget", Delete "/api/v2/memories", "Memories/Erase";
+        "forget", Delete "/api/v2/memories", "Memories/Erase" [Path(path)];
     GetMemoryGraph => MemoryGraph:
-        "memory_graph", Get "/api/v2/memories/graph", "Memories/Graph";
+        "memory_graph", Get "/api/v2/memories/graph", "Memories/Graph" [Zone];
     RegisterMemories => MemoryDirectories:
-        "register_memories", Post "/api/v2/memories/directories", "Memories/Register", for_admins;
+        "register_memories", Post "/api/v2/memories/directories", "Memories/Register", for_admins [Path(path)];
     UnregisterMemories => MemoryDirectories:
-        "unregister_memories", Delete "/api/v2/memories/directories", "Memories/Unregister", for_admins;
+        "unregister_memories", Delete "/api/v2/memories/directories", "Memories/Unregister", for_admins [Path(path)];
     ListMemoryDirectories => MemoryDirectories:
-        "list_memory_directories", Get "/api/v2/memories/directories", "Memories/Directories";
+        "list_memory_directories", Get "/api/v2/memories/directories", "Memories/Directories" [Zone];
 }
 
 /// For whom a memory is. It says who recalls it without asking for it; who may read it is up to the permissions.

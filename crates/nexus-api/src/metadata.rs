@@ -14,13 +14,14 @@ use crate::json::{Acknowledged, TextOrBase64};
 use crate::operation::operations;
 
 operations! { "metadata":
-    GetMetadata => Metadata: "metadata", Get "/api/v2/metadata", "Files/GetMetadata";
-    SetMetadata => Changed: "set_metadata", Post "/api/v2/metadata", "Files/SetMetadata";
-    GetTags => Tags: "tags", Get "/api/v2/tags", "Files/Tags";
-    SetTags => Changed: "set_tags", Post "/api/v2/tags", "Files/SetTags";
-    Find => EntryPage: "find", Get "/api/v2/find", "";
-    FindByTag => EntryPage: "find_by_tag", Get "", "Files/FindByTag";
-    FindByMetadata => EntryPage: "find_by_metadata", Get "", "Files/FindByMetadata";
+    GetMetadata => Metadata: "metadata", Get "/api/v2/metadata", "Files/GetMetadata" [Path(path) at(at), replica];
+    SetMetadata => Changed:
+        "set_metadata", Post "/api/v2/metadata", "Files/SetMetadata" [Path(path), retry_with_key];
+    GetTags => Tags: "tags", Get "/api/v2/tags", "Files/Tags" [Path(path) at(at), replica];
+    SetTags => Changed: "set_tags", Post "/api/v2/tags", "Files/SetTags" [Path(path), retry_with_key];
+    Find => EntryPage: "find", Get "/api/v2/find", "" [Zone, replica];
+    FindByTag => EntryPage: "find_by_tag", Get "", "Files/FindByTag" [Zone, replica];
+    FindByMetadata => EntryPage: "find_by_metadata", Get "", "Files/FindByMetadata" [Zone, replica];
 }
 
 /// Custom metadata.

@@ -1,11 +1,25 @@
 //! What can be asked of a node with one request and one answer.
 
+use crate::{Policy, Retry, Routing, changes, compare, files, history, metadata, search};
+
 /// A request. Its documentation is what the doors say of it: a line, and more after an empty one.
 pub trait Operation: Send + Sized + 'static {
     /// What it answers.
     type Answer: Send + 'static;
     /// How the doors offer it.
     const ROW: Row;
+    /// How it is routed, who may answer it, and whether it may be retried.
+    const POLICY: Policy = Policy::new(&Self::ROW, Routing::Zone);
+
+    /// The paths that it is routed by.
+    fn paths(&self) -> Vec<&str> {
+        Vec::new()
+    }
+
+    /// Whether it only reads the files as they are now, and nothing of their history.
+    fn reads_present(&self) -> bool {
+        false
+    }
 }
 
 /// A request that is answered bit by bit. Its documentation is what the doors say of it.
@@ -14,6 +28,18 @@ pub trait Streamed: Send + Sized + 'static {
     type Item: Send + 'static;
     /// How the doors offer it.
     const ROW: Row;
+    /// How it is routed, who may answer it, and whether it may be retried.
+    const POLICY: Policy = Policy::new(&Self::ROW, Routing::Zone);
+
+    /// The paths that it is routed by.
+    fn paths(&self) -> Vec<&str> {
+        Vec::new()
+    }
+
+    /// Whether it only reads the files as they are now, and nothing of their history.
+    fn reads_present(&self) -> bool {
+        false
+    }
 }
 
 /// How the doors offer an operation.
@@ -98,33 +124,31 @@ impl Row {
     }
 
     /// Whether it takes an idempotency key, and so may be sent again when its answer was lost. Writing a file does too.
+    /// [`Operation::POLICY`] says the same.
     #[must_use]
     pub fn is_recognised_again(&self) -> bool {
-        self.group == "change" || ["set_metadata", "set_tags"].contains(&self.name)
+        self.policy().is_some_and(|it| it.retry == Retry::WithKey)
     }
 
     /// Whether the files and their history are all that it asks, so that any replica can answer. Reading a file is such too.
+    /// [`Operation::POLICY`] says the same.
     #[must_use]
     pub fn is_plain_read(&self) -> bool {
-        const NAMES: [&str; 16] = [
-            "diff",
-            "diff_tree",
-            "find",
-            "find_by_metadata",
-            "find_by_tag",
-            "glob",
-            "grep",
-            "lineage",
-            "list",
-            "log",
-            "metadata",
-            "revision",
-            "stat",
-            "tags",
-            "usage",
-            "versions",
+        self.policy().is_some_and(|it| it.replica)
+    }
+
+    /// The declared policy, if this is an operation on files.
+    fn policy(&self) -> Option<Policy> {
+        let groups = [
+            changes::OPERATIONS,
+            compare::OPERATIONS,
+            files::OPERATIONS,
+            history::OPERATIONS,
+            metadata::OPERATIONS,
+            search::STREAMS,
         ];
-        NAMES.contains(&self.name)
+        let mut declared = groups.into_iter().flatten();
+        declared.find_map(|(name, policy)| (*name == self.name).then_some(*policy))
     }
 
     /// The same, for administrators.
@@ -180,33 +204,56 @@ macro_rules! ask {
     };
 }
 
-/// The operations of a group, each with its answer, its name, how REST offers it, and its method of
-/// gRPC.
+/// Declares the operations of a group. A row has the request, its answer, its name, its REST route, its gRPC method,
+/// methods of [`Row`] to apply, and in brackets its policy:
+///
+/// * a [`Routing`], with the fields that hold the paths,
+/// * `at(field)` if it reads the files as they are now unless that field names another state,
+/// * `replica` and `retry_with_key`, as in [`Policy`].
 macro_rules! operations {
-    ($group:literal: $(
-        $ask:ty => $answer:ty:
-        $name:literal, $verb:ident $address:literal, $method:literal $(, $also:ident)*;
-    )*) => {$(
-        impl $crate::Operation for $ask {
-            type Answer = $answer;
-            const ROW: $crate::Row =
-                $crate::Row::new($name, $crate::Verb::$verb, $address, $method, $group)$(.$also())*;
-        }
-    )*};
+    ($($rows:tt)*) => { $crate::operation::declare! { Operation Answer OPERATIONS $($rows)* } };
 }
 
-/// The same of those that answer a stream of something.
+/// Declares operations that answer with a stream of items.
 macro_rules! streams {
-    ($group:literal: $(
-        $ask:ty => $item:ty:
-        $name:literal, $verb:ident $address:literal, $method:literal $(, $also:ident)*;
-    )*) => {$(
-        impl $crate::Streamed for $ask {
-            type Item = $item;
-            const ROW: $crate::Row =
-                $crate::Row::new($name, $crate::Verb::$verb, $address, $method, $group)$(.$also())*;
-        }
-    )*};
+    ($($rows:tt)*) => { $crate::operation::declare! { Streamed Item STREAMS $($rows)* } };
 }
 
-pub(crate) use {operations, streams};
+macro_rules! declare {
+    ($trait:ident $output:ident $list:ident $group:literal: $(
+        $ask:ty => $answer:ty:
+        $name:literal, $verb:ident $address:literal, $method:literal $(, $also:ident)* [$($policy:tt)*];
+    )*) => {
+        $(impl $crate::$trait for $ask {
+            type $output = $answer;
+            const ROW: $crate::Row =
+                $crate::Row::new($name, $crate::Verb::$verb, $address, $method, $group)$(.$also())*;
+            $crate::policy! { $trait: $($policy)* }
+        })*
+
+        #[allow(dead_code, reason = "only `Row` reads it, for the groups that are about files")]
+        pub(crate) const $list: &[(&str, $crate::Policy)] = &[$(($name, <$ask as $crate::$trait>::POLICY)),*];
+    };
+}
+
+pub(crate) use {declare, operations, streams};
+
+/// The members of [`Operation`] or [`Streamed`] that a declaration's policy stands for.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! policy {
+    ($trait:ident: $routing:ident $(($($path:ident),+))? $(at($at:ident))? $(, $flag:ident)*) => {
+        const POLICY: $crate::Policy =
+            $crate::Policy::new(&<Self as $crate::$trait>::ROW, $crate::Routing::$routing)$(.$flag())*;
+
+        $(fn paths(&self) -> Vec<&str> {
+            let mut paths = Vec::new();
+            $($crate::PathField::add_to(&self.$path, &mut paths);)+
+            paths
+        })?
+
+        $(fn reads_present(&self) -> bool {
+            self.$at.is_latest()
+        })?
+    };
+}

@@ -11,27 +11,27 @@ use crate::operation::operations;
 
 operations! { "people":
     CreateUser => User:
-        "create_user", Post "/api/v2/users", "People/CreateUser", for_admins;
+        "create_user", Post "/api/v2/users", "People/CreateUser", for_admins [Zone];
     ListUsers => Vec<User>:
-        "list_users", Get "/api/v2/users", "People/ListUsers", for_admins;
+        "list_users", Get "/api/v2/users", "People/ListUsers", for_admins [Zone];
     UpdateUser => User:
-        "update_user", Patch "/api/v2/users/{name}", "People/UpdateUser", for_admins;
+        "update_user", Patch "/api/v2/users/{name}", "People/UpdateUser", for_admins [Zone];
     DeleteUser => User:
-        "delete_user", Delete "/api/v2/users/{name}", "People/DeleteUser", for_admins;
+        "delete_user", Delete "/api/v2/users/{name}", "People/DeleteUser", for_admins [Zone];
     SetPassword => User:
-        "set_password", Put "/api/v2/users/{name}/password", "People/SetPassword";
+        "set_password", Put "/api/v2/users/{name}/password", "People/SetPassword" [Zone];
     SignIn => NewKey:
-        "sign_in", Post "/api/v2/sessions", "People/SignIn";
+        "sign_in", Post "/api/v2/sessions", "People/SignIn" [Zone];
     RegisterAgent => Agent:
-        "register_agent", Post "/api/v2/agents", "People/RegisterAgent";
+        "register_agent", Post "/api/v2/agents", "People/RegisterAgent" [Zone];
     ListAgents => Vec<Agent>:
-        "list_agents", Get "/api/v2/agents", "People/ListAgents";
+        "list_agents", Get "/api/v2/agents", "People/ListAgents" [Zone];
     SuspendAgent => Agent:
-        "suspend_agent", Post "/api/v2/agents/{name}/suspend", "People/SuspendAgent";
+        "suspend_agent", Post "/api/v2/agents/{name}/suspend", "People/SuspendAgent" [Zone];
     RemoveAgent => Agent:
-        "remove_agent", Delete "/api/v2/agents/{name}", "People/RemoveAgent";
+        "remove_agent", Delete "/api/v2/agents/{name}", "People/RemoveAgent" [Zone];
     Heartbeat => Agent:
-        "heartbeat", Post "/api/v2/heartbeat", "People/Heartbeat";
+        "heartbeat", Post "/api/v2/heartbeat", "People/Heartbeat" [Zone];
 }
 
 /// A person with an account.

@@ -9,14 +9,14 @@ use crate::json::Number;
 use crate::operation::operations;
 
 operations! { "records":
-    AskSql => SqlAnswer: "sql", Post "/api/v2/sql", "Records/Sql", for_admins;
-    GetSqlSchema => SqlSchema: "sql_schema", Get "/api/v2/sql/schema", "Records/Schema", for_admins;
+    AskSql => SqlAnswer: "sql", Post "/api/v2/sql", "Records/Sql", for_admins [Zone];
+    GetSqlSchema => SqlSchema: "sql_schema", Get "/api/v2/sql/schema", "Records/Schema", for_admins [Zone];
     GetRecordsStatus => RecordsStatus:
-        "records_status", Get "/api/v2/records", "Records/Status", for_admins;
+        "records_status", Get "/api/v2/records", "Records/Status", for_admins [Zone];
     WaitForRecords => RecordsStatus:
-        "wait_for_records", Get "/api/v2/records/wait", "Records/Wait", for_admins;
+        "wait_for_records", Get "/api/v2/records/wait", "Records/Wait", for_admins [Zone];
     RebuildRecords => RecordsStatus:
-        "rebuild_records", Post "/api/v2/records/rebuild", "Records/Rebuild", for_admins, with_query;
+        "rebuild_records", Post "/api/v2/records/rebuild", "Records/Rebuild", for_admins, with_query [Zone];
 }
 
 /// Ask a question in SQL about files, metadata, tags, operations, versions and snapshots.

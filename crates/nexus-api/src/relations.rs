@@ -12,21 +12,21 @@ use crate::sharing::Verdict;
 
 operations! { "relations":
     GetRelationSchema => RelationSchema:
-        "get_relation_schema", Get "/api/v2/relations/schema", "Relations/GetSchema", for_admins;
+        "get_relation_schema", Get "/api/v2/relations/schema", "Relations/GetSchema", for_admins [Zone];
     SetRelationSchema => CurrentRevision:
-        "set_relation_schema", Put "/api/v2/relations/schema", "Relations/SetSchema", for_admins;
+        "set_relation_schema", Put "/api/v2/relations/schema", "Relations/SetSchema", for_admins [Zone];
     WriteRelations => CurrentRevision:
-        "write_relations", Post "/api/v2/relations", "Relations/Write", for_admins;
+        "write_relations", Post "/api/v2/relations", "Relations/Write", for_admins [Zone];
     ReadRelations => RelationPage:
-        "read_relations", Get "/api/v2/relations", "Relations/Read", for_admins;
+        "read_relations", Get "/api/v2/relations", "Relations/Read", for_admins [Zone];
     CheckRelations => Vec<Verdict>:
-        "check_relations", Post "/api/v2/relations/check", "Relations/Check", for_admins;
+        "check_relations", Post "/api/v2/relations/check", "Relations/Check", for_admins [Zone];
     LookUpRelations => RelationPage:
-        "look_up_relations", Get "/api/v2/relations/lookup", "Relations/LookUp", for_admins;
+        "look_up_relations", Get "/api/v2/relations/lookup", "Relations/LookUp", for_admins [Zone];
     ExpandRelation => RelationExpansion:
-        "expand_relation", Get "/api/v2/relations/expand", "Relations/Expand", for_admins;
+        "expand_relation", Get "/api/v2/relations/expand", "Relations/Expand", for_admins [Zone];
     WatchRelations => RelationChanges:
-        "watch_relations", Get "/api/v2/relations/changes", "Relations/Watch", for_admins;
+        "watch_relations", Get "/api/v2/relations/changes", "Relations/Watch", for_admins [Zone];
 }
 
 /// The types of things that relationships are between.

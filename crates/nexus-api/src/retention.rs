@@ -12,13 +12,13 @@ use crate::operation::operations;
 
 operations! { "retention":
     SetRetention => RetentionPolicy:
-        "set_retention", Put "/api/v2/retention", "Retention/Set", for_admins;
+        "set_retention", Put "/api/v2/retention", "Retention/Set", for_admins [Zone];
     ListRetention => Vec<RetentionPolicy>:
-        "list_retention", Get "/api/v2/retention", "Retention/List", for_admins;
+        "list_retention", Get "/api/v2/retention", "Retention/List", for_admins [Zone];
     RemoveRetention => PoliciesLeft:
-        "remove_retention", Delete "/api/v2/retention", "Retention/Remove", for_admins;
+        "remove_retention", Delete "/api/v2/retention", "Retention/Remove", for_admins [Zone];
     RunRetention => CompactReport:
-        "run_retention", Post "/api/v2/retention/run", "Retention/Run", for_admins, with_query;
+        "run_retention", Post "/api/v2/retention/run", "Retention/Run", for_admins, with_query [Zone];
 }
 
 /// How much of the history of some files is kept.

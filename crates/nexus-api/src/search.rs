@@ -7,8 +7,8 @@ use crate::files::{At, DirEntry};
 use crate::operation::streams;
 
 streams! { "read":
-    Glob => DirEntry: "glob", Get "/api/v2/glob", "Files/Glob";
-    Grep => GrepMatch: "grep", Get "/api/v2/grep", "Files/Grep";
+    Glob => DirEntry: "glob", Get "/api/v2/glob", "Files/Glob" [Below(path) at(at), replica];
+    Grep => GrepMatch: "grep", Get "/api/v2/grep", "Files/Grep" [Below(path) at(at), replica];
 }
 
 /// A line that matched.

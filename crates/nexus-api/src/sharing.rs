@@ -9,13 +9,13 @@ use crate::json::{Number, Rfc3339};
 use crate::operation::operations;
 
 operations! { "sharing":
-    Share => Sharing: "share", Post "/api/v2/shares", "Shares/Share";
-    Unshare => Sharing: "unshare", Delete "/api/v2/shares", "Shares/Unshare";
-    Restrict => Sharing: "restrict", Post "/api/v2/shares/restrict", "Shares/Restrict";
-    GetSharing => Sharing: "who", Get "/api/v2/shares", "Shares/Who";
-    ExplainAccess => Verdict: "why", Get "/api/v2/shares/why", "Shares/Why";
-    ChangeGroup => Group: "change_group", Post "/api/v2/groups", "Shares/ChangeGroup", for_admins;
-    ListGroups => Vec<Group>: "list_groups", Get "/api/v2/groups", "Shares/ListGroups", for_admins;
+    Share => Sharing: "share", Post "/api/v2/shares", "Shares/Share" [Path(path)];
+    Unshare => Sharing: "unshare", Delete "/api/v2/shares", "Shares/Unshare" [Path(path)];
+    Restrict => Sharing: "restrict", Post "/api/v2/shares/restrict", "Shares/Restrict" [Path(path)];
+    GetSharing => Sharing: "who", Get "/api/v2/shares", "Shares/Who" [Path(path)];
+    ExplainAccess => Verdict: "why", Get "/api/v2/shares/why", "Shares/Why" [Path(path)];
+    ChangeGroup => Group: "change_group", Post "/api/v2/groups", "Shares/ChangeGroup", for_admins [Zone];
+    ListGroups => Vec<Group>: "list_groups", Get "/api/v2/groups", "Shares/ListGroups", for_admins [Zone];
 }
 
 /// What somebody is to a file, or to a directory and all below it.

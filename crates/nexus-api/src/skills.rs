@@ -11,21 +11,21 @@ use crate::operation::operations;
 
 operations! { "skills":
     ListSkills => SkillList:
-        "list_skills", Get "/api/v2/skills", "Skills/List";
+        "list_skills", Get "/api/v2/skills", "Skills/List" [Zone];
     GetSkill => Skill:
-        "skill", Get "/api/v2/skills/one", "Skills/Show";
+        "skill", Get "/api/v2/skills/one", "Skills/Show" [Zone];
     InstallSkill => SkillList:
-        "install_skill", Post "/api/v2/skills/install", "Skills/Install";
+        "install_skill", Post "/api/v2/skills/install", "Skills/Install" [Zone];
     ImportSkills => SkillList:
-        "import_skills", Post "/api/v2/skills/import", "Skills/Import";
+        "import_skills", Post "/api/v2/skills/import", "Skills/Import" [Zone];
     ExportSkill => SkillArchive:
-        "export_skill", Get "/api/v2/skills/export", "Skills/Export";
+        "export_skill", Get "/api/v2/skills/export", "Skills/Export" [Zone];
     PublishSkill => SkillProposal:
-        "publish_skill", Post "/api/v2/skills/proposals", "Skills/Propose";
+        "publish_skill", Post "/api/v2/skills/proposals", "Skills/Propose" [Zone];
     ListSkillProposals => SkillProposals:
-        "list_skill_proposals", Get "/api/v2/skills/proposals", "Skills/Proposals";
+        "list_skill_proposals", Get "/api/v2/skills/proposals", "Skills/Proposals" [Zone];
     DecideSkill => SkillProposal:
-        "decide_skill", Post "/api/v2/skills/proposals/{id}", "Skills/Decide";
+        "decide_skill", Post "/api/v2/skills/proposals/{id}", "Skills/Decide" [Zone];
 }
 
 /// Where a skill is. Of several with one name, the first of these counts.

@@ -9,11 +9,11 @@ use crate::json::{Number, OrNever, Rfc3339};
 use crate::operation::operations;
 
 operations! { "snapshots":
-    CreateSnapshot => Snapshot: "create_snapshot", Post "/api/v2/snapshots", "Snapshots/Create";
-    ListSnapshots => SnapshotPage: "list_snapshots", Get "/api/v2/snapshots", "Snapshots/List";
-    GetSnapshot => Snapshot: "get_snapshot", Get "/api/v2/snapshots/{name}", "Snapshots/Get";
-    UpdateSnapshot => Snapshot: "update_snapshot", Patch "/api/v2/snapshots/{name}", "Snapshots/Update";
-    DeleteSnapshot => Snapshot: "delete_snapshot", Delete "/api/v2/snapshots/{name}", "Snapshots/Delete";
+    CreateSnapshot => Snapshot: "create_snapshot", Post "/api/v2/snapshots", "Snapshots/Create" [Path(path)];
+    ListSnapshots => SnapshotPage: "list_snapshots", Get "/api/v2/snapshots", "Snapshots/List" [Below(path)];
+    GetSnapshot => Snapshot: "get_snapshot", Get "/api/v2/snapshots/{name}", "Snapshots/Get" [Zone];
+    UpdateSnapshot => Snapshot: "update_snapshot", Patch "/api/v2/snapshots/{name}", "Snapshots/Update" [Zone];
+    DeleteSnapshot => Snapshot: "delete_snapshot", Delete "/api/v2/snapshots/{name}", "Snapshots/Delete" [Zone];
 }
 
 /// A named revision of a directory.

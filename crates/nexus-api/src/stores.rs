@@ -7,13 +7,13 @@ use crate::operation::operations;
 
 operations! { "stores":
     MountStore => StoreMount:
-        "mount_store", Post "/api/v2/stores", "Stores/Mount", for_admins;
+        "mount_store", Post "/api/v2/stores", "Stores/Mount", for_admins [Path(path)];
     ListStores => Vec<StoreMount>:
-        "list_stores", Get "/api/v2/stores", "Stores/List", for_admins;
+        "list_stores", Get "/api/v2/stores", "Stores/List", for_admins [Zone];
     UnmountStore => StoreMount:
-        "unmount_store", Delete "/api/v2/stores", "Stores/Unmount", for_admins;
+        "unmount_store", Delete "/api/v2/stores", "Stores/Unmount", for_admins [Path(path)];
     SyncStore => StoreSync:
-        "sync_store", Post "/api/v2/stores/sync", "Stores/Sync", for_admins;
+        "sync_store", Post "/api/v2/stores/sync", "Stores/Sync", for_admins [Path(path)];
 }
 
 /// A bucket or folder that shows as a directory.

@@ -10,23 +10,23 @@ use crate::operation::operations;
 
 operations! { "subscriptions":
     CreateWebhook => Subscription:
-        "create_webhook", Post "/api/v2/webhooks", "Webhooks/Create";
+        "create_webhook", Post "/api/v2/webhooks", "Webhooks/Create" [Zone];
     ListWebhooks => Vec<Subscription>:
-        "list_webhooks", Get "/api/v2/webhooks", "Webhooks/List";
+        "list_webhooks", Get "/api/v2/webhooks", "Webhooks/List" [Zone];
     RemoveWebhook => Subscription:
-        "remove_webhook", Delete "/api/v2/webhooks/{name}", "Webhooks/Remove";
+        "remove_webhook", Delete "/api/v2/webhooks/{name}", "Webhooks/Remove" [Zone];
     RotateWebhookSecret => Subscription:
-        "rotate_webhook_secret", Post "/api/v2/webhooks/{name}/rotate", "Webhooks/Rotate";
+        "rotate_webhook_secret", Post "/api/v2/webhooks/{name}/rotate", "Webhooks/Rotate" [Zone];
     ReplayWebhook => Subscription:
-        "replay_webhook", Post "/api/v2/webhooks/{name}/replay", "Webhooks/Replay";
+        "replay_webhook", Post "/api/v2/webhooks/{name}/replay", "Webhooks/Replay" [Zone];
     ListDeliveries => DeliveryPage:
-        "list_deliveries", Get "/api/v2/webhooks/{name}/deliveries", "Webhooks/ListDeliveries";
+        "list_deliveries", Get "/api/v2/webhooks/{name}/deliveries", "Webhooks/ListDeliveries" [Zone];
     CreateExporter => Subscription:
-        "create_exporter", Post "/api/v2/exporters", "Exporters/Create", for_admins;
+        "create_exporter", Post "/api/v2/exporters", "Exporters/Create", for_admins [Zone];
     ListExporters => ExporterList:
-        "list_exporters", Get "/api/v2/exporters", "Exporters/List", for_admins;
+        "list_exporters", Get "/api/v2/exporters", "Exporters/List", for_admins [Zone];
     RemoveExporter => Subscription:
-        "remove_exporter", Delete "/api/v2/exporters/{name}", "Exporters/Remove", for_admins;
+        "remove_exporter", Delete "/api/v2/exporters/{name}", "Exporters/Remove", for_admins [Zone];
 }
 
 /// What came of sending an event.

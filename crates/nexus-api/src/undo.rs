@@ -12,8 +12,8 @@ use crate::json::{Acknowledged, Number};
 use crate::operation::operations;
 
 operations! { "history":
-    Undo => UndoReport: "undo", Post "/api/v2/undo", "Undo/Undo";
-    Restore => UndoReport: "restore", Post "/api/v2/restore", "Undo/Restore";
+    Undo => UndoReport: "undo", Post "/api/v2/undo", "Undo/Undo" [Below(path_prefix)];
+    Restore => UndoReport: "restore", Post "/api/v2/restore", "Undo/Restore" [Path(path)];
 }
 
 /// What becomes of files that others have changed since.

@@ -11,27 +11,27 @@ use crate::operation::operations;
 
 operations! { "workflows":
     ListWorkflows => Vec<Workflow>:
-        "list_workflows", Get "/api/v2/workflows", "Workflows/List";
+        "list_workflows", Get "/api/v2/workflows", "Workflows/List" [Below(path)];
     EnableWorkflow => Workflow:
-        "enable_workflow", Post "/api/v2/workflows/enable", "Workflows/Enable";
+        "enable_workflow", Post "/api/v2/workflows/enable", "Workflows/Enable" [Path(path)];
     DisableWorkflow => Workflow:
-        "disable_workflow", Post "/api/v2/workflows/disable", "Workflows/Disable";
+        "disable_workflow", Post "/api/v2/workflows/disable", "Workflows/Disable" [Zone];
     AllowCommands => CommandDirectories:
-        "allow_commands", Post "/api/v2/workflows/commands", "Workflows/AllowCommands", for_admins;
+        "allow_commands", Post "/api/v2/workflows/commands", "Workflows/AllowCommands", for_admins [Zone];
     RunWorkflow => WorkflowRun:
-        "run_workflow", Post "/api/v2/workflows/runs", "Workflows/Run";
+        "run_workflow", Post "/api/v2/workflows/runs", "Workflows/Run" [Zone];
     TestWorkflow => WorkflowRun:
-        "test_workflow", Post "/api/v2/workflows/test", "Workflows/Test", reading;
+        "test_workflow", Post "/api/v2/workflows/test", "Workflows/Test", reading [Zone];
     ListRuns => RunPage:
-        "list_workflow_runs", Get "/api/v2/workflows/runs", "Workflows/ListRuns";
+        "list_workflow_runs", Get "/api/v2/workflows/runs", "Workflows/ListRuns" [Zone];
     GetRun => WorkflowRun:
-        "get_workflow_run", Get "/api/v2/workflows/runs/{id}", "Workflows/GetRun";
+        "get_workflow_run", Get "/api/v2/workflows/runs/{id}", "Workflows/GetRun" [Zone];
     CancelRun => WorkflowRun:
-        "cancel_workflow_run", Post "/api/v2/workflows/cancel", "Workflows/Cancel";
+        "cancel_workflow_run", Post "/api/v2/workflows/cancel", "Workflows/Cancel" [Zone];
     RetryRun => WorkflowRun:
-        "retry_workflow_run", Post "/api/v2/workflows/retry", "Workflows/Retry";
+        "retry_workflow_run", Post "/api/v2/workflows/retry", "Workflows/Retry" [Zone];
     DeleteRun => WorkflowRun:
-        "delete_workflow_run", Delete "/api/v2/workflows/runs/{id}", "Workflows/DeleteRun";
+        "delete_workflow_run", Delete "/api/v2/workflows/runs/{id}", "Workflows/DeleteRun" [Zone];
 }
 
 /// Whether a workflow runs.

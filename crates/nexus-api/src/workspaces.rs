@@ -15,14 +15,14 @@ use crate::operation::operations;
 
 operations! { "workspaces":
     RegisterWorkspace => Workspace:
-        "register_workspace", Post "/api/v2/workspaces", "Workspaces/Register";
+        "register_workspace", Post "/api/v2/workspaces", "Workspaces/Register" [Path(path)];
     UnregisterWorkspace => Workspace:
-        "unregister_workspace", Post "/api/v2/workspaces/unregister", "Workspaces/Unregister";
-    GetWorkspace => Workspace: "get_workspace", Get "/api/v2/workspaces/info", "Workspaces/Get";
-    ListWorkspaces => WorkspacePage: "list_workspaces", Get "/api/v2/workspaces", "Workspaces/List";
-    MakeFork => Changed: "fork", Post "/api/v2/forks", "Workspaces/Fork";
-    ListForks => ForkPage: "list_forks", Get "/api/v2/forks", "Workspaces/ListForks";
-    Merge => MergeReport: "merge", Post "/api/v2/merge", "Workspaces/Merge";
+        "unregister_workspace", Post "/api/v2/workspaces/unregister", "Workspaces/Unregister" [Path(path)];
+    GetWorkspace => Workspace: "get_workspace", Get "/api/v2/workspaces/info", "Workspaces/Get" [Path(path)];
+    ListWorkspaces => WorkspacePage: "list_workspaces", Get "/api/v2/workspaces", "Workspaces/List" [Zone];
+    MakeFork => Changed: "fork", Post "/api/v2/forks", "Workspaces/Fork" [Paths(from, to)];
+    ListForks => ForkPage: "list_forks", Get "/api/v2/forks", "Workspaces/ListForks" [Zone];
+    Merge => MergeReport: "merge", Post "/api/v2/merge", "Workspaces/Merge" [Paths(fork, into)];
 }
 
 /// A registered directory.

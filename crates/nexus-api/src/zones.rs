@@ -11,15 +11,15 @@ use crate::operation::operations;
 
 operations! { "zones":
     CreateZone => NewKey:
-        "create_zone", Post "/api/v2/zones", "Zones/Create", for_admins;
+        "create_zone", Post "/api/v2/zones", "Zones/Create", for_admins [Zone];
     ListZones => Vec<ZoneInfo>:
-        "list_zones", Get "/api/v2/zones", "Zones/List", for_admins;
+        "list_zones", Get "/api/v2/zones", "Zones/List", for_admins [Zone];
     DescribeZone => ZoneInfo:
-        "describe_zone", Get "/api/v2/zones/{name}", "Zones/Describe", for_admins;
+        "describe_zone", Get "/api/v2/zones/{name}", "Zones/Describe", for_admins [Zone];
     UpdateZone => ZoneInfo:
-        "update_zone", Patch "/api/v2/zones/{name}", "Zones/Update", for_admins;
+        "update_zone", Patch "/api/v2/zones/{name}", "Zones/Update", for_admins [Zone];
     DestroyZone => ZoneInfo:
-        "destroy_zone", Delete "/api/v2/zones/{name}", "Zones/Destroy", for_admins;
+        "destroy_zone", Delete "/api/v2/zones/{name}", "Zones/Destroy", for_admins [Zone];
 }
 
 /// How much a zone may hold and be asked. Where nothing is given there is no limit.

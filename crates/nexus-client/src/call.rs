@@ -5,7 +5,7 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use http::uri::PathAndQuery;
-use nexus_api::{Operation, Right, Row, Streamed};
+use nexus_api::{Operation, Retry, Right, Row, Streamed};
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
 use nexus_proto::{Encoded, Wire};
@@ -13,9 +13,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::connection::Client;
 use crate::error::{from_status, from_status_of_change, understood};
-use crate::retrying::Again;
 
-#[compile_once]
 impl Client {
     /// Does what a request says. Most methods of the client are a call of it with a request that
     /// they make; a request can also be made by hand.
@@ -28,7 +26,10 @@ impl Client {
         O: Operation + Wire,
         O::Answer: Wire,
     {
-        decoded(self.exchange(&O::ROW, ask.encode()).await?)
+        decoded(
+            self.exchange(&O::ROW, O::POLICY.retry, ask.encode())
+                .await?,
+        )
     }
 
     /// Does what a request says that is answered bit by bit.
@@ -41,12 +42,13 @@ impl Client {
         O: Streamed + Wire,
         O::Item: Wire,
     {
-        let items = Box::pin(self.begin(&O::ROW, ask.encode())).await?;
+        let items = self.begin(&O::ROW, O::POLICY.retry, ask.encode()).await?;
         let item = |item: Result<Bytes, Status>| decoded(item.map_err(from_status)?);
         Ok(items.map(item).boxed())
     }
 
-    async fn begin(&self, row: &Row, ask: Bytes) -> Result<Streaming<Bytes>> {
+    #[compile_once]
+    async fn begin(&self, row: &Row, retry: Retry, ask: Bytes) -> Result<Streaming<Bytes>> {
         let path = &path(row).map_err(from_status)?;
         let ask = &ask;
         let begin = |client: Self| async move {
@@ -55,10 +57,15 @@ impl Client {
             let answer = calls.server_streaming(Request::new(ask.clone()), path.clone(), Encoded);
             Ok(answer.await.map_err(from_status)?.into_inner())
         };
-        self.retrying(Again::of(row), || true, begin).await
+        self.retrying(retry, || true, begin).await
     }
 
-    fn exchange<'a>(&'a self, row: &'a Row, ask: Bytes) -> BoxFuture<'a, Result<Bytes>> {
+    fn exchange<'a>(
+        &'a self,
+        row: &'a Row,
+        retry: Retry,
+        ask: Bytes,
+    ) -> BoxFuture<'a, Result<Bytes>> {
         let told = match row.right {
             Right::Read => from_status,
             Right::Change | Right::Admin => from_status_of_change,
@@ -67,7 +74,7 @@ impl Client {
             let ask = ask.clone();
             async move { Ok(client.send(row, ask).await.map_err(told)?.into_inner()) }
         };
-        Box::pin(self.retrying(Again::of(row), || true, exchange))
+        Box::pin(self.retrying(retry, || true, exchange))
     }
 
     pub(crate) async fn send(&self, row: &Row, ask: Bytes) -> Result<Response<Bytes>, Status> {

@@ -6,7 +6,7 @@ use futures::stream::{self, Stream, StreamExt};
 use nexus_api::{
     Append, Batch, BatchStep, ChangeAttributes, Changed, Copy, Edit, EditFile, Edited,
     MakeDirectory, MakeHardLink, MakeSymlink, MergedWrite, MkdirOptions, MoveOptions, Remove,
-    Rename, SetMetadata, SetTags, Sync, WriteBasedOn, WriteOptions, ask,
+    Rename, Retry, SetMetadata, SetTags, Sync, WriteBasedOn, WriteOptions, ask,
 };
 use nexus_kernel::{ByteStream, Durability, Error, Result, Revision};
 use nexus_macros::compile_once;
@@ -18,7 +18,6 @@ use crate::convert;
 use crate::error::from_status_of_change;
 use crate::options::{EditOptions, RemoveOptions, SetAttributes};
 use crate::replay::Replay;
-use crate::retrying::Again;
 
 /// Most bytes in one message of a streamed write.
 const PIECE_BYTES_MAX: usize = 256 << 10;
@@ -60,7 +59,7 @@ impl Client {
         };
         let body = Replay::of(body);
         let write = |client: Self| client.try_write(header.clone(), body.stream());
-        Box::pin(self.retrying(Again::Recognised, || body.pause(), write)).await
+        Box::pin(self.retrying(Retry::WithKey, || body.pause(), write)).await
     }
 
     async fn try_write(self, header: v1::WriteHeader, body: ByteStream) -> Result<Changed> {

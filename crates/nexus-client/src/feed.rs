@@ -3,7 +3,7 @@
 use futures::stream::BoxStream;
 use nexus_api::{
     AcknowledgeCursor, CreateCursor, Cursor, CursorOwner, DeleteCursor, FeedPosition, GetCursor,
-    ListCursors, Record, RewindCursor, ask,
+    ListCursors, Record, Retry, RewindCursor, ask,
 };
 use nexus_kernel::{Durability, Result};
 use nexus_macros::compile_once;
@@ -14,7 +14,6 @@ use crate::convert;
 use crate::error::from_status;
 use crate::options::{WatchQuery, WatchStart};
 use crate::reads::{Page, items, pages};
-use crate::retrying::Again;
 
 /// Cursors asked for at once.
 const CURSORS_PAGE: usize = 500;
@@ -56,7 +55,7 @@ impl Client {
                 .await
                 .map_err(from_status)
         };
-        let answer = Box::pin(self.retrying(Again::Harmless, || true, begin)).await?;
+        let answer = Box::pin(self.retrying(Retry::Always, || true, begin)).await?;
         Ok(items(answer.into_inner(), convert::record))
     }
 

@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
 use nexus_api::{
     At, DirEntry, Duplicates, FindDuplicates, GetMetadata, GetRevision, GetTags, ListDirectory,
-    MeasureUsage, Stat, StatPath, Usage, ask,
+    MeasureUsage, Retry, Stat, StatPath, Usage, ask,
 };
 use nexus_kernel::{ByteStream, Error, Result, Revision};
 use nexus_macros::compile_once;
@@ -17,7 +17,6 @@ use crate::connection::Client;
 use crate::convert;
 use crate::error::{from_status, misunderstood};
 use crate::options::{ListOptions, ReadOptions};
-use crate::retrying::Again;
 
 /// Most bytes that [`Client::read`] holds in memory.
 const READ_BYTES_MAX: u64 = 64 << 20;
@@ -149,7 +148,7 @@ impl Client {
                 .await
                 .map_err(from_status)
         };
-        let answer = Box::pin(self.retrying(Again::Harmless, || true, read)).await?;
+        let answer = Box::pin(self.retrying(Retry::Always, || true, read)).await?;
         let mut parts = answer.into_inner();
         let first = parts.message().await.map_err(from_status)?;
         let Some(Part::Header(header)) = first.and_then(|response| response.part) else {

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use nexus_api::{MEMBER_HEADER, Operation, Right, Row, Whoami};
+use nexus_api::{MEMBER_HEADER, Operation, Retry, Whoami};
 use nexus_kernel::{Error, Kind, Outcome, Result};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -18,25 +18,6 @@ const TRIES_MAX: usize = 8;
 const ANSWER_WITHIN: Duration = Duration::from_secs(7);
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(500);
-
-/// Whether a call may be made again that may have arrived.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Again {
-    Harmless,
-    /// It goes with a name, by which the cluster makes it once.
-    Recognised,
-    Never,
-}
-
-impl Again {
-    pub(crate) fn of(row: &Row) -> Self {
-        match row.right {
-            Right::Read => Self::Harmless,
-            _ if row.is_recognised_again() => Self::Recognised,
-            _ => Self::Never,
-        }
-    }
-}
 
 /// What the clones of a client have in common.
 #[derive(Debug)]
@@ -77,15 +58,15 @@ impl Client {
     /// outcome is unknown.
     pub(crate) async fn retrying<T, F>(
         &self,
-        again: Again,
+        retry: Retry,
         can_repeat: impl Fn() -> bool,
         call: impl Fn(Self) -> F,
     ) -> Result<T>
     where
         F: Future<Output = Result<T>>,
     {
-        let client = match again {
-            Again::Recognised => self.naming_call(&self.calls.next_name()),
+        let client = match retry {
+            Retry::WithKey => self.naming_call(&self.calls.next_name()),
             _ => self.clone(),
         };
         let (mut tries, mut until, mut is_in_doubt) = (0, None, false);
@@ -99,7 +80,7 @@ impl Client {
             tries += 1;
             is_in_doubt |= error.outcome() == Outcome::Unknown;
             let was_turned_away = is_unsent(&error) || error.fact("retry_after_ms").is_some();
-            let is_safe = (again != Again::Never || was_turned_away) && can_repeat();
+            let is_safe = (retry != Retry::Never || was_turned_away) && can_repeat();
             let until = *until.get_or_insert_with(|| Instant::now() + PATIENCE);
             if !is_safe || tries == TRIES_MAX || !Box::pin(self.cluster_serves(until)).await {
                 return Err(if is_in_doubt {

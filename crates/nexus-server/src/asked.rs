@@ -5,12 +5,12 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use http::Method;
-use nexus_api::{STALE_HEADER, Verb, split_zone};
+use nexus_api::{Retry, STALE_HEADER, Verb, split_zone};
 use nexus_kernel::{Error, Result};
 
 use crate::auth::named;
-use crate::gate::Passage;
-use crate::operations::TABLE;
+use nexus_app::Passage;
+use nexus_app::encoded::{Served, catalog};
 
 const FILES: &str = "/api/v2/files/";
 
@@ -31,10 +31,10 @@ static OPERATIONS: LazyLock<HashMap<String, [Asked; 2]>> = LazyLock::new(|| {
     };
     note("/nexus.v1.Files/Read".into(), true, Asked::Read);
     note("/nexus.v1.Files/Write".into(), true, Asked::Change);
-    for row in TABLE.iter().map(|served| served.row) {
-        let asked = match row {
-            _ if row.is_plain_read() => Asked::Read,
-            _ if row.is_recognised_again() => Asked::Change,
+    for Served { row, policy, .. } in catalog() {
+        let asked = match policy.retry {
+            _ if policy.replica => Asked::Read,
+            Retry::WithKey => Asked::Change,
             _ => continue,
         };
         note(row.address.into(), row.verb == Verb::Post, asked);

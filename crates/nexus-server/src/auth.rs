@@ -18,11 +18,11 @@ use nexus_service_api::{
 use nexus_services::identity::zone_of_key;
 use percent_encoding::percent_decode;
 
-use crate::app::Shared;
 use crate::credential::{bearer, checked_session, needs_no_key};
 use crate::door::Door;
 use crate::observe::RequestId;
 use crate::once::{self, Once};
+use crate::shared::Shared;
 use crate::{audit, tickets};
 
 /// Most bytes in the name of a session or a request.

@@ -13,12 +13,12 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
-use crate::app::Shared;
 use crate::credential::AUTHZEN_CONFIGURATION;
 use crate::door;
 use crate::error_table::codes;
-use crate::paging::page_limit;
 use crate::rest::{Answer, Caller, Json};
+use crate::shared::Shared;
+use nexus_app::page_limit;
 
 const EVALUATION: &str = "/access/v1/evaluation";
 const EVALUATIONS: &str = "/access/v1/evaluations";

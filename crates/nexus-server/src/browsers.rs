@@ -11,9 +11,9 @@ use nexus_services::identity::csrf_token;
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::app::Shared;
 use crate::credential::{ATTEMPT, CALLBACK, LOGIN, OIDC, SESSION, bearer, cookie, session};
 use crate::rest::{Answer, Caller, Json, Query};
+use crate::shared::Shared;
 
 const ABOUT: &str = "/auth/session";
 
@@ -121,7 +121,7 @@ fn set_cookie(shared: &Shared, name: &str, value: &str) -> (HeaderName, String) 
     if value.is_empty() {
         line += "; Max-Age=0";
     }
-    let root = shared.root().unwrap_or_else(|| shared.clone());
+    let root = shared.root().unwrap_or_else(|| shared.zone.clone());
     let url = shared.services.public_url.as_ref();
     if root.services.tls.is_some() || url.is_some_and(|url| url.starts_with("https:")) {
         line += "; Secure";

@@ -1,8 +1,8 @@
 //! Which door a request came through, and what all doors say alike.
 
 use http::HeaderValue;
-use nexus_fs::Etag;
-use nexus_kernel::{Error, Kind, Result};
+pub(crate) use nexus_app::{expected_etag, unquoted};
+use nexus_kernel::{Error, Kind};
 
 /// Carries the kind of an error in the answer of every door, for clients that do not look
 /// further and for the metrics.
@@ -53,22 +53,6 @@ impl Door {
             Self::Plain
         }
     }
-}
-
-/// An etag that a change asks the file to have. Etags are opaque to clients, so one that no
-/// content can have is stale, not malformed. It may have the quotes that HTTP puts around it.
-pub(crate) fn expected_etag(text: &str) -> Result<Etag> {
-    unquoted(text).parse().map_err(|_| {
-        Error::conflict("no content has this etag; take one from a read or a stat")
-            .with("expected_etag", text.escape_debug())
-    })
-}
-
-/// An etag without the quotes around it.
-pub(crate) fn unquoted(etag: &str) -> &str {
-    etag.strip_prefix('"')
-        .and_then(|rest| rest.strip_suffix('"'))
-        .unwrap_or(etag)
 }
 
 /// The value of [`ERROR_HEADER`].

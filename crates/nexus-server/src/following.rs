@@ -21,7 +21,6 @@ use hyper_util::service::TowerToHyperService;
 use nexus_api::MEMBER_HEADER;
 use nexus_kernel::Kind;
 
-use crate::app::{App, Services, Shared};
 use crate::asked::Asked;
 use crate::door::ERROR_HEADER;
 use crate::front::dispatch;
@@ -29,7 +28,9 @@ use crate::gate::has_failed_as;
 use crate::prompt::Prompt;
 use crate::router::routes;
 use crate::serve::builder;
+use crate::shared::Shared;
 use crate::tls::Stream;
+use crate::{App, Services};
 
 mod upstream;
 
@@ -51,9 +52,7 @@ impl Reader {
     #[must_use]
     pub fn new(app: App, services: Services) -> Self {
         let root = Shared::new(app, services);
-        if let Some(zones) = &root.services.zones {
-            tokio::spawn(Arc::clone(zones).close_idle(root.app.closing.clone()));
-        }
+        root.start_closing_idle_zones();
         Self {
             router: routes(root.clone()),
             root,

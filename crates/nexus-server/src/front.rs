@@ -5,23 +5,26 @@
 //! What names no zone that there is goes to the root zone, which refuses it.
 
 use std::convert::Infallible;
+use std::time::Duration;
 
 use axum::Router;
+use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
+use http_body_util::BodyExt;
 use nexus_api::{ROOT_ZONE, split_zone};
+use nexus_app::OpenZone;
 use nexus_kernel::{Error, Result};
 use nexus_services::identity::zone_of_key;
 use tower::ServiceExt;
 
-use crate::app::Shared;
 use crate::asked::passage_of;
 use crate::auth::ZONE_HEADERS;
 use crate::credential;
 use crate::door::Door;
-use crate::gate::{as_member, turn_away};
+use crate::gate::{as_member, leave, turn_away};
 use crate::router::routes;
-use crate::zones::Doors;
+use crate::shared::Shared;
 
 pub(crate) async fn dispatch(
     root: Shared,
@@ -61,30 +64,42 @@ async fn enter(
             return Ok(turn_away(door, &error));
         }
     }
-    let doors = match other {
+    let open = match other {
         Some((zones, name)) => zones.enter(root, &name, passage).await?,
         None => None,
     };
-    let _in_use = doors.as_ref().map(Doors::in_use);
-    let (shared, router) = match &doors {
-        Some(doors) => (
-            &doors.shared,
-            doors
-                .router
-                .get_or_init(|| routes(doors.shared.clone()))
-                .clone(),
-        ),
-        None => (root, router),
+    // For a request that is given up before it has an answer.
+    let _in_use = open.as_ref().map(|open| open.in_use(Duration::ZERO));
+    let (zone, router) = match &open {
+        Some(open) => {
+            let router = open.attachment(|| routes(root.beside(open.zone.clone())));
+            (&open.zone, router.clone())
+        }
+        None => (&root.zone, router),
     };
     let door = Door::of(request.uri().path());
-    let Ok(mut answer) = router.oneshot(request).await;
-    let (Some(passage), Some(gate)) = (passage, &shared.services.gate) else {
+    let Ok(answer) = router.oneshot(request).await;
+    let (Some(passage), Some(gate)) = (passage, &zone.services.gate) else {
         return Ok(answer);
     };
-    answer = passage.leave(&**gate, door, answer).await;
-    Ok(match doors {
-        Some(doors) => doors.keep_open_for(door, answer),
+    let answer = leave(passage, &**gate, door, answer).await;
+    Ok(match &open {
+        Some(open) => keep_open_for(open, door, answer),
         None => answer,
+    })
+}
+
+/// Until the answer has been sent. A session of MCP lives on between its requests.
+fn keep_open_for(zone: &OpenZone, door: Door, answer: Response) -> Response {
+    let in_use = zone.in_use(match door == Door::Mcp && answer.status().is_success() {
+        true => nexus_mcp::SESSION_IDLE_MAX,
+        false => Duration::ZERO,
+    });
+    answer.map(|body| {
+        Body::new(body.map_err(move |error| {
+            let _held = &in_use;
+            error
+        }))
     })
 }
 

@@ -1,7 +1,7 @@
 //! gRPC: the services of `proto/nexus/v1`.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, LazyLock};
+use std::sync::LazyLock;
 
 use axum::body::Body;
 use axum::response::Response as AnyResponse;
@@ -20,10 +20,10 @@ use prost_types::FileDescriptorSet;
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Code, Request, Response, Status};
 
-use crate::app::Shared;
 use crate::door::{self, ERROR_HEADER};
 use crate::error_table::codes;
-use crate::operations::Served;
+use crate::shared::Shared;
+use nexus_app::encoded::Served;
 
 mod archive;
 mod content;
@@ -66,7 +66,7 @@ macro_rules! service {
     };
 }
 
-pub(crate) fn router(shared: &Shared, table: &[Arc<Served>]) -> Router<Shared> {
+pub(crate) fn router(shared: &Shared, table: &'static [Served]) -> Router<Shared> {
     let with = || shared.clone();
     let few = FEW_NAMES_BYTES_MAX.min(shared.app.limits.message_bytes_max);
     let inodes = service!(InodesServer, inodes::InodesDoor(with()), INODES_BYTES_MAX);

@@ -12,7 +12,7 @@ use nexus_kernel::Error;
 use nexus_service_api::Context;
 use serde_json::json;
 
-use crate::app::Shared;
+use crate::shared::Shared;
 
 /// How long the stores may take to answer before the node counts as not ready.
 const READY_WITHIN: Duration = Duration::from_secs(2);

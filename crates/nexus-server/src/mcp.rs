@@ -16,12 +16,13 @@ use nexus_mcp::{Endpoint, Operations, Profile};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::app::Shared;
 use crate::door::{self, MCP};
 use crate::error_table::{JSON_RPC_INTERNAL, codes};
-use crate::operations::Catalog;
 use crate::rest::whole;
+use crate::shared::Shared;
+use catalog::Catalog;
 
+mod catalog;
 mod halves;
 
 const INVALID_REQUEST: i32 = -32600;

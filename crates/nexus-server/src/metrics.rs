@@ -5,6 +5,8 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use nexus_app::handles::Handles;
+use nexus_app::{Figure, Gauges, Sample};
 use nexus_fs::Zone;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet, EncodeMetric};
@@ -15,33 +17,6 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
 
 use crate::door::Door;
-use crate::handles::Handles;
-
-/// Figures that only the node knows, such as the sizes of its stores. Asked for at each scrape.
-pub trait Gauges: Send + Sync + 'static {
-    /// The figures now: cheap, and without waiting for anything.
-    fn sample(&self) -> Vec<Sample>;
-}
-
-/// One figure.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Sample {
-    /// Its name, without the `nexus_` that `/metrics` puts before it.
-    pub name: &'static str,
-    /// What it is, in a sentence without a full stop.
-    pub help: &'static str,
-    /// Its value.
-    pub figure: Figure,
-}
-
-/// The value of a figure.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Figure {
-    /// Only grows. `/metrics` adds `_total` to its name.
-    Counter(u64),
-    /// Goes up and down.
-    Gauge(f64),
-}
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct Request {

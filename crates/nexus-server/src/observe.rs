@@ -14,10 +14,10 @@ use nexus_kernel::Result;
 use tracing::Instrument;
 use tracing::field::Empty;
 
-use crate::app::Shared;
 use crate::auth::named;
 use crate::door::{Door, ERROR_HEADER};
-use crate::watching::Stopwatch;
+use crate::shared::Shared;
+use crate::stopwatch::Stopwatch;
 use crate::{audit, grpc, rpc};
 
 const REQUEST_ID: &str = "x-request-id";

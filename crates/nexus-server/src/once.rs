@@ -2,6 +2,7 @@
 
 use http::Extensions;
 use http::request::Parts;
+use nexus_dispatch::Idempotency;
 use nexus_fs::Session;
 
 /// As in the IETF's draft of that name, but quotes are optional and part of the key.
@@ -34,6 +35,12 @@ impl Once {
     pub(crate) fn asking(mut self, asked: &[u8]) -> Self {
         self.request.extend(blake3::hash(asked).as_bytes());
         self
+    }
+
+    /// The name of the change, for the dispatcher.
+    pub(crate) fn into_idempotency(self) -> Idempotency {
+        let Self { key, request } = self;
+        Idempotency { key, request }
     }
 
     /// For a handler that makes one commit.

@@ -15,7 +15,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-use crate::app::Limits;
+use crate::Limits;
 use crate::door::Door;
 use crate::following::{self, Reader, Upstream};
 use crate::gate::{as_member, turn_away};

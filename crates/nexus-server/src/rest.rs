@@ -1,7 +1,5 @@
 //! REST: files under their paths, everything else under its name, described by OpenAPI.
 
-use std::sync::Arc;
-
 use axum::routing::get;
 use axum::{Router, middleware};
 use bytes::Bytes;
@@ -12,8 +10,8 @@ use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityScheme};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::app::Shared;
-use crate::operations::Served;
+use crate::shared::Shared;
+use nexus_app::encoded::Served;
 
 mod archive;
 mod conditions;
@@ -52,7 +50,7 @@ pub(crate) use uploads::{METHOD_OVERRIDE, TUS_RESUMABLE, VERSION as TUS_SPOKEN};
 struct Description;
 
 /// The routes that need a key, and the one that describes them, which needs none.
-pub(crate) fn router(table: &[Arc<Served>]) -> (Router<Shared>, Router<Shared>) {
+pub(crate) fn router(table: &'static [Served]) -> (Router<Shared>, Router<Shared>) {
     let (routes, mut api) = OpenApiRouter::with_openapi(Description::openapi())
         .merge(routes())
         .split_for_parts();

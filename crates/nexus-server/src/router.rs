@@ -11,12 +11,13 @@ use tower_http::compression::CompressionLayer;
 use tower_http::compression::predicate::{And, Predicate, SizeAbove};
 use tower_http::timeout::RequestBodyTimeoutLayer;
 
-use crate::app::{App, Services, Shared};
 use crate::auth::require_key;
 use crate::observe::observe;
-use crate::operations::TABLE;
 use crate::rest::Problem;
+use crate::shared::Shared;
+use crate::{App, Services};
 use crate::{authzen, browsers, cross_origin, grpc, health, mcp, request_headers, rest, rpc};
+use nexus_app::encoded::catalog;
 
 /// Everything the node serves.
 ///
@@ -29,7 +30,7 @@ pub fn router(app: App) -> Router {
 pub(crate) fn routes(shared: Shared) -> Router {
     // Made once: a node may have a thousand zones.
     static REST: LazyLock<(Router<Shared>, Router<Shared>)> =
-        LazyLock::new(|| rest::router(&TABLE));
+        LazyLock::new(|| rest::router(catalog()));
     let (rest, described) = REST.clone();
     let keyed = Router::new()
         .merge(rest)
@@ -40,7 +41,7 @@ pub(crate) fn routes(shared: Shared) -> Router {
         .merge(browsers::router())
         .merge(rest::links::router())
         .merge(rest::triggers::router())
-        .merge(grpc::router(&shared, &TABLE))
+        .merge(grpc::router(&shared, catalog()))
         .layer(middleware::from_fn(request_headers::check))
         .layer(middleware::from_fn_with_state(shared.clone(), require_key));
     let all = Router::new()

@@ -12,10 +12,10 @@ use http::{HeaderValue, StatusCode};
 use nexus_service_api::Rights;
 use serde_json::json;
 
-use crate::app::Shared;
 use crate::door::ERROR_HEADER;
 use crate::once::Once;
 use crate::rest::{Caller, Name, refuse_conditions, refuse_query, whole_body};
+use crate::shared::Shared;
 
 mod agents;
 mod bulk;

@@ -19,14 +19,13 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-use crate::app::{App, Services, Shared};
 use crate::door::Door;
 use crate::front::dispatch;
-use crate::handles::SWEEP_EVERY;
 use crate::prompt::Prompt;
 use crate::router::routes;
+use crate::shared::Shared;
 use crate::tls::{self, Opened};
-use crate::zones::Zones;
+use crate::{App, Services};
 
 /// A connection on which nothing passes is asked this often whether its peer still lives.
 const PROBE_EVERY: Duration = Duration::from_secs(30);
@@ -92,21 +91,15 @@ async fn serve_all(
     let silence_max = app.limits.silence_max;
     let permits = Arc::new(Semaphore::new(app.limits.connections_max));
     let shared = Shared::new(app, services);
-    shared.start_automation();
     let port = Arc::new(Port {
         router: routes(shared.clone()),
         root: shared.clone(),
         builder: builder(silence_max),
     });
-    if let Some(zones) = &shared.services.zones {
-        tokio::spawn(Arc::clone(zones).open_all(shared.clone()));
-        tokio::spawn(Arc::clone(zones).close_idle(closing.clone()));
-        shared.start_backups();
-    }
     let connections = GracefulShutdown::new();
     let cut_off = CancellationToken::new();
     let _when_dropped = cut_off.clone().drop_guard();
-    tokio::spawn(sweep(shared.clone(), cut_off.clone()));
+    shared.start(cut_off.clone());
     tokio::pin!(shutdown);
     loop {
         let accepted = async {
@@ -138,13 +131,7 @@ async fn serve_all(
     drop(arriving);
     closing.cancel();
     connections.shutdown().await;
-    if let Some(sandboxes) = &shared.services.sandboxes {
-        sandboxes.close().await;
-    }
-    shared.handles.close_all().await;
-    if let Some(zones) = &shared.services.zones {
-        zones.close().await;
-    }
+    shared.stop().await;
 }
 
 /// What all connections are served with.
@@ -181,21 +168,6 @@ impl Port {
         let service = TowerToHyperService::new(service);
         let connection = self.builder.serve_connection_with_upgrades(stream, service);
         watcher.watch(connection.into_owned()).await
-    }
-}
-
-/// Closes what clients have left open.
-async fn sweep(shared: Shared, cut_off: CancellationToken) {
-    while cut_off
-        .run_until_cancelled(tokio::time::sleep(SWEEP_EVERY))
-        .await
-        .is_some()
-    {
-        shared.handles.sweep().await;
-        let others = shared.services.zones.as_deref().map(Zones::shared);
-        for zone in others.unwrap_or_default() {
-            zone.handles.sweep().await;
-        }
     }
 }
 

@@ -14,7 +14,7 @@ use http::Method;
 use http::request::Parts;
 use nexus_kernel::{Error, Result};
 
-use crate::app::Shared;
+use crate::shared::Shared;
 
 pub(crate) const LIFE_SECONDS: u32 = 60;
 const OPENS: [&str; 2] = ["/api/v2/events", "/api/v2/events/ws"];

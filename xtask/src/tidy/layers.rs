@@ -12,6 +12,8 @@ const MACROS: &str = "nexus-macros";
 const TEXT: &str = "nexus-text";
 const DOCUMENTS: &str = "nexus-documents";
 const RANKING: &str = "nexus-ranking";
+const APP: &str = "nexus-app";
+const DISPATCH: &str = "nexus-dispatch";
 const FS: &str = "nexus-fs";
 const KNOWLEDGE: &str = "nexus-knowledge";
 const SERVICES: &str = "nexus-services";
@@ -45,7 +47,22 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
         "nexus-automation" => &[KERNEL, API, SERVICE_API, TEXT, FS, KNOWLEDGE, SERVICES],
         TESTKIT => &[KERNEL, SERVICE_API, STORE_API, FS],
         "nexus-fuse" | "nexus-mcp" => &[KERNEL, SERVICE_API, FS],
+        DISPATCH => &[KERNEL, API, SERVICE_API, "nexus-proto", "nexus-client"],
+        APP => &[
+            KERNEL,
+            API,
+            SERVICE_API,
+            ARCHIVE,
+            FS,
+            KNOWLEDGE,
+            SERVICES,
+            DISPATCH,
+            "nexus-automation",
+            "nexus-proto",
+        ],
         "nexus-server" => &[
+            APP,
+            DISPATCH,
             KERNEL,
             API,
             SERVICE_API,
@@ -81,7 +98,8 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
 struct Unplaced;
 
 /// Crates whose own tests run on a real driver.
-const TESTED_ON_DRIVERS: [&str; 7] = [
+const TESTED_ON_DRIVERS: [&str; 8] = [
+    APP,
     "nexus-automation",
     "nexus-knowledge",
     "nexus-fs",

@@ -16,7 +16,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::incoming::{broken_off, cut};
 use super::{Answers, caller, status};
-use crate::app::Shared;
+use crate::shared::Shared;
 
 pub(super) struct ArchiveDoor(pub(super) Shared);
 

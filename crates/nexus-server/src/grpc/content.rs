@@ -6,18 +6,17 @@ use axum::extract::State;
 use axum::response::Response;
 use axum::routing::any;
 use futures::future::BoxFuture;
-use nexus_fs::Session;
-use nexus_kernel::{Error, Result};
+use nexus_dispatch::requests::{OpenFile, ReadOptions};
+use nexus_proto::Wire;
 use nexus_proto::v1::{Changed, ReadRequest, ReadResponse, WriteRequest};
 use tonic::server::{ClientStreamingService, Grpc, ServerStreamingService};
 use tonic::{Request, Streaming};
 use tonic_prost::ProstCodec;
 
-use super::convert::{at, changed};
 use super::incoming::{incoming, outgoing};
-use super::{Answers, Reply, answer};
-use crate::app::Shared;
+use super::{Answers, Reply, caller, status};
 use crate::once::Once;
+use crate::shared::Shared;
 
 pub(super) fn router() -> Router<Shared> {
     Router::new()
@@ -48,33 +47,22 @@ impl ServerStreamingService<ReadRequest> for Read {
 
     fn call(&mut self, request: Request<ReadRequest>) -> Self::Future {
         let shared = self.0.clone();
-        Box::pin(
-            async move { answer(&shared, request, |files, ask| read(&shared, files, ask)).await },
-        )
+        Box::pin(async move {
+            let (context, ask) = caller(request)?;
+            let options = ReadOptions {
+                at: ask.at.into(),
+                offset: ask.offset,
+                length: ask.length,
+                version: ask.version,
+            };
+            let path = ask.path;
+            let content = shared
+                .client(context)
+                .call(OpenFile { path, options })
+                .await;
+            Ok(tonic::Response::new(outgoing(content.map_err(status)?)))
+        })
     }
-}
-
-async fn read(shared: &Shared, files: Session, ask: ReadRequest) -> Result<Answers<ReadResponse>> {
-    let range = match (ask.offset, ask.length) {
-        (0, None) => None,
-        (start, length) => Some(start..start.saturating_add(length.unwrap_or(u64::MAX))),
-    };
-    let content = match ask.version {
-        None => {
-            let at = at(&ask.at)?;
-            let files = shared.files_at(files, &ask.path, &at).await?;
-            files.open(&ask.path, at, range).await?
-        }
-        Some(version) if range.is_none() && ask.at.is_empty() => {
-            files.open_version(&ask.path, version).await?
-        }
-        Some(_) => {
-            return Err(Error::invalid(
-                "a version is read whole, and as it was; leave at and the range out",
-            ));
-        }
-    };
-    Ok(outgoing(content))
 }
 
 struct Write(Shared);
@@ -85,14 +73,13 @@ impl ClientStreamingService<WriteRequest> for Write {
 
     fn call(&mut self, request: Request<Streaming<WriteRequest>>) -> Self::Future {
         let shared = self.0.clone();
-        let once = Once::of(request.extensions());
-        let checking = shared.clone();
-        let write = |files: Session, messages| async move {
-            let files = Once::apply(once, files);
-            let (path, options, body) = incoming(messages).await?;
-            checking.check_changeable(&files, &path).await?;
-            files.write_stream(&path, body, options).await.map(changed)
-        };
-        Box::pin(async move { answer(&shared, request, write).await })
+        let once = Once::of(request.extensions()).map(Once::into_idempotency);
+        Box::pin(async move {
+            let (context, messages) = caller(request)?;
+            let write = incoming(messages).await.map_err(status)?;
+            let zone = shared.client(context).with_idempotency(once);
+            let changed = zone.call(write).await.map_err(status)?;
+            Ok(tonic::Response::new(changed.into_message()))
+        })
     }
 }

@@ -5,8 +5,6 @@ use nexus_fs::{At, ChangeKind};
 use nexus_kernel::{Error, Result};
 use nexus_proto::{Field, Wire, v1 as proto};
 
-use crate::operations;
-
 pub(super) fn at(text: &str) -> Result<At> {
     At::try_from(&api::At::from(text))
 }
@@ -29,12 +27,6 @@ pub(super) fn unknown(name: &'static str, value: i32) -> Error {
     Error::invalid("the value is not one this server knows; see proto/nexus/v1")
         .with("field", name)
         .with("value", value)
-}
-
-pub(super) fn write_options(
-    options: Option<proto::WriteOptions>,
-) -> Result<nexus_fs::WriteOptions> {
-    operations::write_options(Wire::from_message(options.unwrap_or_default())?)
 }
 
 /// Kinds of changes, whose names are the same in both.

@@ -10,7 +10,7 @@ use nexus_service_api::Context;
 use tonic::Streaming;
 
 use super::incoming::broken_off;
-use crate::app::Shared;
+use crate::shared::Shared;
 
 pub(super) async fn import(
     shared: &Shared,

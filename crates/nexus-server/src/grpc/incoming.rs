@@ -2,29 +2,32 @@
 
 use bytes::Bytes;
 use futures::stream::{self, StreamExt, TryStreamExt};
-use nexus_fs::{Content, WriteOptions};
-use nexus_kernel::{ByteStream, Error, Result};
+use nexus_dispatch::requests::{Body, Content, WriteFile};
+use nexus_kernel::{Error, Result};
+use nexus_proto::Wire;
 use nexus_proto::v1::read_response::Part as ReadPart;
 use nexus_proto::v1::write_request::Part as WritePart;
 use nexus_proto::v1::{ReadHeader, ReadResponse, WriteHeader, WriteRequest};
 use tonic::{Code, Status, Streaming};
 
-use super::{Answers, convert, status, too_large};
+use super::{Answers, status, too_large};
 
 /// Clients accept messages of up to 4 MiB unless told otherwise.
 const PIECE_BYTES_MAX: usize = 1 << 20;
 
 /// What a writing call begins with, and the bytes that follow.
-pub(super) async fn incoming(
-    mut messages: Streaming<WriteRequest>,
-) -> Result<(String, WriteOptions, ByteStream)> {
+pub(super) async fn incoming(mut messages: Streaming<WriteRequest>) -> Result<WriteFile> {
     let first = messages.message().await.map_err(broken_off)?;
     let Some(WritePart::Header(WriteHeader { path, options })) = first.and_then(|first| first.part)
     else {
         return Err(Error::invalid("the first message of a write is its header"));
     };
     let pieces = messages.map(|message| piece(message.map_err(broken_off)?));
-    Ok((path, convert::write_options(options)?, Box::pin(pieces)))
+    Ok(WriteFile {
+        path,
+        body: Body::Streamed(Box::pin(pieces)),
+        options: Wire::from_message(options.unwrap_or_default())?,
+    })
 }
 
 fn piece(message: WriteRequest) -> Result<Bytes> {
@@ -47,7 +50,7 @@ pub(super) fn broken_off(source: Status) -> Error {
 /// A content as messages: its header, then its bytes.
 pub(super) fn outgoing(content: Content) -> Answers<ReadResponse> {
     let header = ReadHeader {
-        stat: Some(convert::stat(content.stat)),
+        stat: Some(content.stat.into_message()),
         offset: content.range.start,
         length: content.range.end - content.range.start,
     };

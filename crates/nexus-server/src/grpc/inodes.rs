@@ -12,9 +12,9 @@ use tonic::Request;
 
 use super::convert::{self, changed, past, value};
 use super::{Reply, answer};
-use crate::app::Shared;
-use crate::handles::written;
-use crate::paging::page_limit;
+use crate::shared::Shared;
+use nexus_app::handles::written;
+use nexus_app::page_limit;
 
 mod messages;
 

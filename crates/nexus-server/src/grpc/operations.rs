@@ -1,7 +1,6 @@
 //! The operations of the table as methods of gRPC.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use axum::Router;
 use axum::body::Body;
@@ -15,19 +14,17 @@ use tonic::server::{Grpc, ServerStreamingService, UnaryService};
 use tonic::{Request, Status};
 
 use super::{Answers, FEW_NAMES_BYTES_MAX, MANY_NAMES_BYTES_MAX, Reply, answers, caller, status};
-use crate::app::Shared;
 use crate::once::Once;
-use crate::operations::{Call, Form, Served};
+use crate::shared::Shared;
+use nexus_app::encoded::Served;
 
-pub(super) fn router(table: &[Arc<Served>]) -> Router<Shared> {
+pub(super) fn router(table: &'static [Served]) -> Router<Shared> {
     let mut router = Router::new();
     let mut services = BTreeSet::new();
     let methods = table.iter().filter(|served| !served.row.method.is_empty());
     for served in methods {
-        let asked = Arc::clone(served);
         let serve = move |State(shared): State<Shared>, request: http::Request<Body>| {
-            let served = Arc::clone(&asked);
-            async move { answer(shared, served, request).await }
+            answer(shared, served, request)
         };
         let method = served.row.method;
         services.extend(method.split('/').next());
@@ -45,10 +42,10 @@ async fn unknown() -> Response {
     unknown.into_http()
 }
 
-async fn answer(shared: Shared, served: Arc<Served>, request: http::Request<Body>) -> Response {
-    let bytes_max = bytes_max(&served).min(shared.app.limits.message_bytes_max);
+async fn answer(shared: Shared, served: &'static Served, request: http::Request<Body>) -> Response {
+    let bytes_max = bytes_max(served).min(shared.app.limits.message_bytes_max);
     let mut grpc = Grpc::new(Encoded).max_decoding_message_size(bytes_max);
-    let is_stream = served.whole.is_none();
+    let is_stream = served.message.is_none();
     let asked = Asked { shared, served };
     let response = match is_stream {
         true => grpc.server_streaming(asked, request).await,
@@ -68,7 +65,7 @@ fn bytes_max(served: &Served) -> usize {
 
 struct Asked {
     shared: Shared,
-    served: Arc<Served>,
+    served: &'static Served,
 }
 
 impl UnaryService<Bytes> for Asked {
@@ -76,15 +73,15 @@ impl UnaryService<Bytes> for Asked {
     type Future = BoxFuture<'static, Reply<Bytes>>;
 
     fn call(&mut self, request: Request<Bytes>) -> Self::Future {
-        let (shared, served) = (self.shared.clone(), Arc::clone(&self.served));
+        let (shared, served) = (self.shared.clone(), self.served);
         Box::pin(async move {
             let once = Once::of(request.extensions());
             let (context, ask) = caller(request)?;
-            let run = served.whole.as_ref().ok_or_else(super::internal)?;
-            let call = Call::new(context, shared).once(&served.row, once, &ask);
-            let answer = run(call, Form::Message, ask).await;
-            let answer = answer.map_err(status)?;
-            Ok(tonic::Response::new(answer.bytes))
+            let codec = served.message.as_ref().ok_or_else(super::internal)?;
+            let once = once.map(|once| once.asking(&ask).into_idempotency());
+            let zone = shared.client(context).with_idempotency(once);
+            let answer = codec.call(&zone, ask).await.map_err(status)?;
+            Ok(tonic::Response::new(answer))
         })
     }
 }
@@ -95,11 +92,11 @@ impl ServerStreamingService<Bytes> for Asked {
     type Future = BoxFuture<'static, Reply<Self::ResponseStream>>;
 
     fn call(&mut self, request: Request<Bytes>) -> Self::Future {
-        let (shared, served) = (self.shared.clone(), Arc::clone(&self.served));
+        let (shared, served) = (self.shared.clone(), self.served);
         Box::pin(async move {
             let (context, ask) = caller(request)?;
-            let run = served.items.as_ref().ok_or_else(super::internal)?;
-            let items = run(Call::new(context, shared), Form::Message, ask).await;
+            let codec = served.message_items.as_ref().ok_or_else(super::internal)?;
+            let items = codec.call(&shared.client(context), ask).await;
             let items = answers(items.map_err(status)?, |item| item);
             Ok(tonic::Response::new(items))
         })

@@ -20,7 +20,7 @@ use tonic::Request;
 use tonic::server::{Grpc, ServerStreamingService};
 
 use super::{Answers, FEW_NAMES_BYTES_MAX, Reply, answer, convert, status};
-use crate::app::Shared;
+use crate::shared::Shared;
 
 /// Where it is served.
 pub(super) const PATH: &str = "/nexus.v1.Files/Watch";

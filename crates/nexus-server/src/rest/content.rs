@@ -24,8 +24,8 @@ use super::model::{Durability, Mode, Time, Written, at};
 use super::problem::{Answer, Problem};
 use super::range::{Wanted, wanted};
 use super::source::source;
-use crate::app::Shared;
 use crate::door::expected_etag;
+use crate::shared::Shared;
 
 const VERSION: HeaderName = HeaderName::from_static("x-nexus-version");
 /// A body announced as no larger is taken in one piece.
@@ -45,14 +45,6 @@ pub(super) struct ReadQuery {
 }
 
 impl ReadQuery {
-    /// Where it is read. Only stored files have versions.
-    async fn files(&self, shared: &Shared, files: Session, path: &str) -> Result<Session> {
-        match self.version {
-            Some(_) => Ok(files),
-            None => shared.files_at(files, path, &at(self.at.as_deref())?).await,
-        }
-    }
-
     /// The version asked for, which is then all that says what to read.
     fn whole_version(&self, headers: &HeaderMap) -> Result<Option<u64>> {
         let more = self.at.is_some() || headers.contains_key(RANGE);
@@ -85,10 +77,8 @@ pub(super) async fn read(
     Files(files): Files,
     FilePath(path): FilePath,
     Query(query): Query<ReadQuery>,
-    State(shared): State<Shared>,
     headers: HeaderMap,
 ) -> Answer<Response> {
-    let files = query.files(&shared, files, &path).await?;
     read_in(files, path, query, headers).await
 }
 
@@ -274,10 +264,8 @@ pub(super) async fn head(
     Files(files): Files,
     FilePath(path): FilePath,
     Query(query): Query<ReadQuery>,
-    State(shared): State<Shared>,
     headers: HeaderMap,
 ) -> Answer<Response> {
-    let files = query.files(&shared, files, &path).await?;
     let stat = match query.whole_version(&headers)? {
         Some(version) => files.open_version(&path, version).await?.stat,
         None => stat_of_file(&files, &path, at(query.at.as_deref())?).await?,

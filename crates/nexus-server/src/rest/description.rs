@@ -1,7 +1,5 @@
 //! What the description of REST says of the operations of the table.
 
-use std::sync::Arc;
-
 use http::HeaderName;
 use nexus_api::{Asks, Right, Verb};
 use schemars::Schema;
@@ -9,14 +7,14 @@ use schemars::generate::Contract;
 use serde_json::{Map, Value, json};
 
 use super::ndjson::NDJSON;
-use crate::operations::Served;
-use crate::operations::schemas::{generator, schema_of_request, schemas};
+use nexus_app::encoded::Served;
+use nexus_app::encoded::schemas::{generator, schema_of_request, schemas};
 
 /// Carries the commit that made what is answered.
 pub(super) const REVISION: HeaderName = HeaderName::from_static("x-nexus-revision");
 
 /// Adds the operations, and the schemas that they name.
-pub(super) fn describe(api: &mut Value, table: &[Arc<Served>]) {
+pub(super) fn describe(api: &mut Value, table: &'static [Served]) {
     let mut asked = generator(Contract::Deserialize, false);
     let mut answered = generator(Contract::Serialize, false);
     for served in table.iter().filter(|served| !served.row.address.is_empty()) {
@@ -55,7 +53,7 @@ pub(super) fn describe(api: &mut Value, table: &[Arc<Served>]) {
                 .1
             }
         };
-        let media_type = match served.whole {
+        let media_type = match served.json {
             Some(_) => "application/json",
             None => NDJSON,
         };

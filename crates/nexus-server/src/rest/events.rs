@@ -12,8 +12,8 @@ use utoipa::IntoParams;
 
 use super::extract::{Files, Query, accepts};
 use super::problem::{self, Answer};
-use crate::app::Shared;
-use crate::paging::page_limit;
+use crate::shared::Shared;
+use nexus_app::page_limit;
 
 mod event;
 mod stream;

@@ -19,10 +19,10 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::conditions::refuse_conditions;
 use super::problem::Problem;
-use crate::app::Shared;
 use crate::once::Once;
-use crate::operations::wrong;
+use crate::shared::Shared;
 use crate::wrong_json::in_words;
+use nexus_app::encoded::wrong;
 
 /// The prefix of addresses that are files.
 const FILES: &str = "/api/v2/files";
@@ -61,11 +61,6 @@ impl FromRequestParts<Shared> for FilesOnce {
 
     async fn from_request_parts(parts: &mut Parts, shared: &Shared) -> Result<Self, Problem> {
         let Files(files) = Files::from_request_parts(parts, shared).await?;
-        if parts.uri.path().starts_with(FILES) {
-            shared
-                .check_changeable(&files, &file_path(&parts.uri)?)
-                .await?;
-        }
         Ok(Self(Once::apply(Once::of(&parts.extensions), files)))
     }
 }

@@ -19,9 +19,9 @@ use serde::Deserialize;
 use super::content::{self, ReadQuery};
 use super::extract::Query;
 use super::problem::{Answer, Problem};
-use crate::app::Shared;
 use crate::credential::{LINKS, authorization};
 use crate::door::Door;
+use crate::shared::Shared;
 
 pub(crate) fn router() -> Router<Shared> {
     Router::new().route("/links/{*token}", get(follow))

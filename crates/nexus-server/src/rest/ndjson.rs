@@ -10,14 +10,14 @@ use nexus_kernel::Result;
 
 use super::problem;
 use crate::door;
-use crate::operations::Items;
+use nexus_app::encoded::EncodedItems;
 
 /// What a client asks for to get them.
 pub(super) const NDJSON: &str = "application/x-ndjson";
 
 /// Streams items, once there is a first one: a failure before it is an ordinary error. A later one is
 /// the last line, in the form of every error.
-pub(super) async fn ndjson(mut items: Items) -> Result<Response> {
+pub(super) async fn ndjson(mut items: EncodedItems) -> Result<Response> {
     let first = items.next().await.transpose()?;
     let lines = stream::iter(first.map(Ok)).chain(items).map(line);
     let body = Body::from_stream(lines);

@@ -11,6 +11,7 @@ use http::header::CONTENT_TYPE;
 use http::request::Parts;
 use http::{HeaderValue, StatusCode};
 use nexus_api::{Asks, Verb};
+use nexus_dispatch::ZoneClient;
 use nexus_kernel::{Error, Result};
 
 use super::conditions::refuse_conditions;
@@ -19,24 +20,24 @@ use super::extract::{Caller, accepts, json_object, query, refuse_body, wrong_par
 use super::ndjson::{NDJSON, ndjson};
 use super::parameters::Parameters;
 use super::problem::Problem;
-use crate::app::Shared;
 use crate::once::Once;
-use crate::operations::schemas::schema_of_request;
-use crate::operations::{Answer, Call, Form, Served, WRONG_JSON};
+use crate::shared::Shared;
+use nexus_app::encoded::schemas::schema_of_request;
+use nexus_app::encoded::{Answer, Served, WRONG_JSON};
 
 /// One operation at its address.
 struct Place {
-    served: Arc<Served>,
+    served: &'static Served,
     /// Its fields that stand in the address.
     parameters: Parameters,
 }
 
-pub(super) fn router(table: &[Arc<Served>]) -> Router<Shared> {
+pub(super) fn router(table: &'static [Served]) -> Router<Shared> {
     let mut router = Router::new();
     let addresses = table.iter().filter(|served| !served.row.address.is_empty());
     for served in addresses {
         let place = Arc::new(Place {
-            served: Arc::clone(served),
+            served,
             parameters: Parameters::of(&schema_of_request(served)),
         });
         let serve = move |State(shared): State<Shared>, request: Request| {
@@ -81,19 +82,20 @@ impl Place {
                 self.parameters.beside(named, body)?
             }
         };
-        let call = Call::new(context, shared).once(&self.served.row, once, &asked);
-        let answer = self.answer(call, asked, lines).await;
+        let once = once.map(|once| once.asking(&asked).into_idempotency());
+        let zone = shared.client(context).with_idempotency(once);
+        let answer = self.answer(&zone, asked, lines).await;
         answer.map_err(|error| match self.served.row.asks {
             Asks::Query => in_address(error).into(),
             Asks::Body => error.into(),
         })
     }
 
-    async fn answer(&self, call: Call, asked: Bytes, lines: bool) -> Result<Response> {
-        match (&self.served.whole, &self.served.items) {
-            (Some(run), None) => Ok(answered(run(call, Form::Json, asked).await?)),
-            (Some(run), Some(_)) if !lines => Ok(answered(run(call, Form::Json, asked).await?)),
-            (_, Some(run)) => ndjson(run(call, Form::Json, asked).await?).await,
+    async fn answer(&self, zone: &ZoneClient, asked: Bytes, lines: bool) -> Result<Response> {
+        match (&self.served.json, &self.served.json_items) {
+            (Some(codec), None) => Ok(answered(codec.call(zone, asked).await?)),
+            (Some(codec), Some(_)) if !lines => Ok(answered(codec.call(zone, asked).await?)),
+            (_, Some(codec)) => ndjson(codec.call(zone, asked).await?).await,
             (None, None) => Err(Error::unsupported("this is not offered here")),
         }
     }

@@ -46,7 +46,7 @@ impl Parameters {
             return Ok(body);
         }
         let object = serde_json::from_slice::<Map<String, Value>>(&body);
-        let mut object = object.map_err(|why| crate::operations::wrong(why.to_string()))?;
+        let mut object = object.map_err(|why| nexus_app::encoded::wrong(why.to_string()))?;
         for (name, text) in named {
             if object.contains_key(&name) {
                 return Err(Error::invalid(

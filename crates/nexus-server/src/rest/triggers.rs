@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 
 use super::extract::whole_body;
 use super::problem::Answer;
-use crate::app::Shared;
 use crate::auth::named;
+use crate::shared::Shared;
 
 /// By these, senders say that a request is one that they have sent before.
 const KEYS: [&str; 3] = ["idempotency-key", "webhook-id", "x-github-delivery"];

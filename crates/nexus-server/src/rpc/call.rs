@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Reply;
 use super::error::RpcError;
-use crate::app::Shared;
 use crate::door::expected_etag;
+use crate::shared::Shared;
 
 /// What a method answers.
 pub(super) type Outcome = Result<Reply, RpcError>;

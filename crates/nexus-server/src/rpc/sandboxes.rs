@@ -14,7 +14,7 @@ use super::call::{Call, Outcome};
 use super::value::iso8601;
 use crate::auth::{NAME_BYTES_MAX, is_visitor};
 use crate::credential;
-use crate::sandboxes::{Bearer, Code, NewSandbox, Sandbox, Sandboxes};
+use nexus_app::sandboxes::{Bearer, Code, NewSandbox, Sandbox, Sandboxes};
 
 const PROVIDER: &str = "local";
 const TTL_MAX: Duration = Duration::from_secs(24 * 60 * 60);
@@ -194,7 +194,7 @@ pub(super) async fn connect(_: &Call, _: IgnoredAny) -> Outcome {
 /// Those of the node, if this caller may have some.
 fn offered(call: &Call) -> Result<Arc<Sandboxes>> {
     let (shared, who) = (&call.shared, &call.context.principal);
-    let root = shared.root().unwrap_or_else(|| shared.clone());
+    let root = shared.root().unwrap_or_else(|| shared.zone.clone());
     let sandboxes = root.services.sandboxes.clone().ok_or_else(|| {
             Error::unsupported("sandboxes are off, as they run code on the node's machine; its setting `sandboxes.for` switches them on")
         })?;

@@ -13,9 +13,9 @@ use nexus_fs::{Feed, FeedBatch, FeedPosition};
 use nexus_kernel::Error;
 
 use super::event;
-use crate::app::Shared;
 use crate::door;
 use crate::rest::problem;
+use crate::shared::Shared;
 
 /// The longest silence: proxies cut what is silent for long, some after 15 seconds.
 const PULSE: Duration = Duration::from_secs(10);

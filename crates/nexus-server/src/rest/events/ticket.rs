@@ -8,10 +8,10 @@ use nexus_api::ROOT_ZONE;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::app::Shared;
 use crate::credential::{bearer, session};
 use crate::rest::refuse_query;
 use crate::rest::{Json, problem};
+use crate::shared::Shared;
 use crate::tickets::{self, LIFE_SECONDS};
 
 #[derive(Serialize, ToSchema)]

@@ -14,10 +14,10 @@ use tokio::time::{Instant, timeout};
 
 use super::event::Page;
 use super::{EventsParams, open};
-use crate::app::Shared;
 use crate::door;
 use crate::rest::extract::{Files, Query};
 use crate::rest::problem::{self, Answer};
+use crate::shared::Shared;
 
 /// How often the other side is asked whether it is there.
 const PING_EVERY: Duration = Duration::from_secs(10);

@@ -1,0 +1,179 @@
+//! The operations as protocols see them that know a request only by its name and its bytes.
+
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::stream::BoxStream;
+use nexus_api::{Operation, Policy, Row, Streamed};
+use nexus_dispatch::{AnyAnswer, AnyRequest, Items, ZoneClient};
+use nexus_kernel::{Error, Result, Revision};
+use nexus_proto::Wire;
+use nexus_service_api::wrong_json::in_words;
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::operations::TABLE;
+
+pub mod schemas;
+
+/// The message of the error for a request that is not the expected JSON.
+pub const WRONG_JSON: &str = "the request is not the JSON that this takes";
+
+/// All operations that are offered by name.
+#[must_use]
+pub fn catalog() -> &'static [Served] {
+    &TABLE.catalog.0
+}
+
+/// An operation with its encodings. Each is absent if the operation is not offered in that way.
+pub struct Served {
+    /// Its names, and the right that it needs.
+    pub row: Row,
+    /// Its policy.
+    pub policy: Policy,
+    /// JSON, answered at once.
+    pub json: Option<Codec<Answer>>,
+    /// JSON, answered with a stream.
+    pub json_items: Option<Codec<EncodedItems>>,
+    /// A gRPC message, answered at once.
+    pub message: Option<Codec<Bytes>>,
+    /// A gRPC message, answered with a stream.
+    pub message_items: Option<Codec<EncodedItems>>,
+    schemas: Option<Schemas>,
+}
+
+type Schemas = fn(&mut SchemaGenerator, &mut SchemaGenerator) -> (Schema, Schema);
+
+/// Decodes a request, and encodes its answer as an `A`.
+pub struct Codec<A> {
+    decode: fn(Bytes) -> Result<AnyRequest>,
+    encode: Box<dyn Fn(AnyAnswer) -> A + Send + Sync>,
+}
+
+/// An answer in JSON.
+pub struct Answer {
+    /// The JSON.
+    pub bytes: Bytes,
+    /// The commit, if the answer is that of a change.
+    pub revision: Option<Revision>,
+}
+
+/// The items of a streamed answer.
+pub type EncodedItems = BoxStream<'static, Result<Bytes>>;
+
+impl<A> Codec<A> {
+    /// Runs the operation.
+    ///
+    /// # Errors
+    ///
+    /// `InvalidArgument` if the request cannot be decoded, and those of the operation.
+    pub async fn call(&self, zone: &ZoneClient, request: Bytes) -> Result<A> {
+        let request = (self.decode)(request)?;
+        zone.dispatch(request).await.map(&self.encode)
+    }
+}
+
+pub(crate) trait FromJson: DeserializeOwned + JsonSchema {}
+
+impl<T: DeserializeOwned + JsonSchema> FromJson for T {}
+
+pub(crate) trait ToJson: Serialize + JsonSchema {}
+
+impl<T: Serialize + JsonSchema> ToJson for T {}
+
+#[derive(Default)]
+pub(crate) struct Catalog(Vec<Served>);
+
+impl Catalog {
+    pub(crate) fn add_json<O: Operation<Answer: ToJson> + FromJson>(
+        &mut self,
+        decode: fn(Bytes) -> Result<AnyRequest>,
+        revision: fn(&O::Answer) -> Option<Revision>,
+    ) {
+        let served = self.entry(O::ROW, O::POLICY);
+        served.schemas = Some(schemas_of::<O, O::Answer>);
+        let encode = json_encoder(revision);
+        served.json = Some(Codec { decode, encode });
+    }
+
+    pub(crate) fn add_message<O: Operation<Answer: Wire> + Wire>(&mut self) {
+        self.entry(O::ROW, O::POLICY).message = Some(Codec {
+            decode: |bytes| Ok(AnyRequest::new(O::decode(bytes)?)),
+            encode: Box::new(encode_message::<O::Answer>),
+        });
+    }
+
+    pub(crate) fn add_stream<O: Streamed<Item: Wire + ToJson> + Wire + FromJson>(&mut self) {
+        let served = self.entry(O::ROW, O::POLICY);
+        served.schemas.get_or_insert(schemas_of::<O, O::Item>);
+        served.json_items = Some(Codec {
+            decode: |bytes| Ok(AnyRequest::new(Items(from_json::<O>(&bytes)?))),
+            encode: Box::new(|items| encode_items::<O::Item>(items, |item| to_json(&item))),
+        });
+        served.message_items = Some(Codec {
+            decode: |bytes| Ok(AnyRequest::new(Items(O::decode(bytes)?))),
+            encode: Box::new(|items| encode_items::<O::Item>(items, Wire::encode)),
+        });
+    }
+
+    fn entry(&mut self, row: Row, policy: Policy) -> &mut Served {
+        let known = self.0.iter().position(|served| served.row.name == row.name);
+        let index = known.unwrap_or_else(|| {
+            self.0.push(Served {
+                row,
+                policy,
+                json: None,
+                json_items: None,
+                message: None,
+                message_items: None,
+                schemas: None,
+            });
+            self.0.len() - 1
+        });
+        &mut self.0[index]
+    }
+}
+
+/// The error for a request that is not the expected JSON.
+#[must_use]
+pub fn wrong(problem: String) -> Error {
+    Error::invalid(WRONG_JSON).with("problem", problem)
+}
+
+pub(crate) fn from_json<O: DeserializeOwned>(request: &[u8]) -> Result<O> {
+    serde_json::from_slice(request).map_err(|error| wrong(in_words(&error)))
+}
+
+fn to_json(answer: &impl Serialize) -> Bytes {
+    let json = serde_json::to_vec(answer);
+    json.expect("an answer is plain data").into()
+}
+
+// The encoders are generic over the answer alone, so that operations with the same answer share their code.
+fn json_encoder<A: Serialize + 'static>(
+    revision: fn(&A) -> Option<Revision>,
+) -> Box<dyn Fn(AnyAnswer) -> Answer + Send + Sync> {
+    Box::new(move |answer| {
+        let answer = answer.into_inner();
+        Answer {
+            revision: revision(&answer),
+            bytes: to_json(&answer),
+        }
+    })
+}
+
+fn encode_message<A: Wire + 'static>(answer: AnyAnswer) -> Bytes {
+    answer.into_inner::<A>().encode()
+}
+
+fn encode_items<I: 'static>(items: AnyAnswer, encode: fn(I) -> Bytes) -> EncodedItems {
+    let items: BoxStream<'static, Result<I>> = items.into_inner();
+    items.map(move |item| item.map(encode)).boxed()
+}
+
+fn schemas_of<O: JsonSchema, A: JsonSchema>(
+    request: &mut SchemaGenerator,
+    answer: &mut SchemaGenerator,
+) -> (Schema, Schema) {
+    (request.subschema_for::<O>(), answer.subschema_for::<A>())
+}

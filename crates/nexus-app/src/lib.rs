@@ -1,0 +1,42 @@
+//! The application behind all protocols: the operation table, jobs, sandboxes, and the life cycle of zones.
+//!
+//! This crate is internal to Nexus. Programs that embed a server use the types here through `nexus-server`.
+//!
+//! A [`ServedZone`] is a zone with its services. Its [dispatcher](ServedZone::dispatcher) runs each request by the handler that
+//! the table in `operations` has for it. [`encoded`] lists the operations for the protocols that route by name.
+#![deny(missing_docs)]
+
+mod app;
+pub mod audit;
+mod backups;
+pub mod encoded;
+mod etags;
+mod gate;
+#[doc(hidden)]
+pub mod handles;
+mod jobs;
+mod local;
+mod operations;
+mod paging;
+#[doc(hidden)]
+pub mod sandboxes;
+mod served_zone;
+mod system_files;
+mod tls;
+mod watching;
+mod zones;
+
+pub use app::{App, Limits, Services};
+pub use backups::{Backups, ServedZones};
+pub use etags::{expected_etag, unquoted};
+pub use gate::{Gate, Passage};
+pub use jobs::Jobs;
+pub use local::Local;
+pub use operations::write_options;
+pub use paging::page_limit;
+pub use sandboxes::{Runner, Sandboxes};
+pub use served_zone::{ServedZone, ZoneState};
+pub use system_files::SystemFiles;
+pub use tls::Tls;
+pub use watching::{Figure, Gauges, Sample, Tracer, Watching};
+pub use zones::{OpenZone, ZoneHost, Zones};

@@ -1,0 +1,86 @@
+//! The dispatcher that runs operations in this process.
+
+use async_trait::async_trait;
+use nexus_api::Retry;
+use nexus_dispatch::{AnyAnswer, AnyRequest, Caller, Dispatcher};
+use nexus_fs::{Session, Zone};
+use nexus_kernel::{Error, Result};
+use nexus_service_api::{Context, PrincipalKind};
+
+use crate::ServedZone;
+use crate::app::offered;
+use crate::operations::TABLE;
+
+/// Runs requests by the operation table.
+pub struct Local {
+    files: Zone,
+    served: Option<ServedZone>,
+}
+
+/// What the handler of an operation works with.
+pub(crate) struct Call {
+    pub(crate) context: Context,
+    /// The files as the caller sees them.
+    pub(crate) files: Session,
+    served: Option<ServedZone>,
+}
+
+impl Local {
+    /// For a zone without keys or services. Operations that need those answer `Unsupported`.
+    #[must_use]
+    pub const fn of_files(files: Zone) -> Self {
+        let served = None;
+        Self { files, served }
+    }
+
+    pub(crate) fn of_served(zone: ServedZone) -> Self {
+        Self {
+            files: zone.app.zone.clone(),
+            served: Some(zone),
+        }
+    }
+}
+
+#[async_trait]
+impl Dispatcher for Local {
+    async fn dispatch(&self, caller: &Caller, request: AnyRequest) -> Result<AnyAnswer> {
+        let Some(handler) = TABLE.handler(&request) else {
+            let error = Error::unsupported("this server does not have that operation");
+            return Err(error.with("operation", request.row.name));
+        };
+        let mut files = session(&self.files, caller.context.clone());
+        if let Some(name) = &caller.idempotency
+            && request.policy.retry == Retry::WithKey
+        {
+            files = files.once(&name.key, &name.request);
+        }
+        let call = Call {
+            context: caller.context.clone(),
+            files,
+            served: self.served.clone(),
+        };
+        handler(call, request).await
+    }
+}
+
+impl Call {
+    pub(crate) fn zone(&self) -> Result<&ServedZone> {
+        offered(
+            self.served.as_ref(),
+            "only operations on files are offered here; run a node for the others",
+        )
+    }
+}
+
+/// The files as `context`'s principal sees them.
+pub(crate) fn session(zone: &Zone, context: Context) -> Session {
+    let who = &context.principal;
+    // The command of a workflow's `run` step. Its key is delegated to the agent `workflow`, and the key's id follows.
+    let is_command = who.kind == PrincipalKind::Agent && who.id.starts_with("workflow~");
+    let files = zone.session(context);
+    if is_command {
+        files.distrusting_links()
+    } else {
+        files
+    }
+}

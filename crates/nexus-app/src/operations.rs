@@ -1,0 +1,152 @@
+//! The operation table: the handler of each operation.
+//!
+//! `nexus-api` and `nexus-dispatch` declare the operations. Adding a handler here also offers the operation over REST, gRPC and
+//! MCP, as far as its declaration names a route and a method.
+
+use std::any::TypeId;
+use std::collections::HashMap;
+use std::sync::LazyLock;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+use nexus_api::{Changed, Operation, Streamed};
+use nexus_dispatch::{AnyAnswer, AnyRequest, Items, Request};
+use nexus_kernel::Result;
+use nexus_proto::Wire;
+
+use crate::encoded::{Catalog, FromJson, ToJson, from_json};
+use crate::local::Call;
+
+mod automation;
+mod backups;
+mod care;
+mod changes;
+mod content;
+mod erase;
+mod feed;
+mod files;
+mod history;
+mod jobs;
+mod keys;
+mod knowledge;
+mod locks;
+mod metadata;
+mod people;
+mod records;
+mod sharing;
+mod snapshots;
+mod stores;
+mod undo;
+mod workspaces;
+mod zones;
+
+pub use changes::write_options;
+
+pub(crate) static TABLE: LazyLock<Table> = LazyLock::new(|| {
+    let mut table = Table::default();
+    files::serve(&mut table);
+    content::serve(&mut table);
+    automation::serve(&mut table);
+    changes::serve(&mut table);
+    metadata::serve(&mut table);
+    history::serve(&mut table);
+    undo::serve(&mut table);
+    locks::serve(&mut table);
+    snapshots::serve(&mut table);
+    workspaces::serve(&mut table);
+    stores::serve(&mut table);
+    records::serve(&mut table);
+    sharing::serve(&mut table);
+    feed::serve(&mut table);
+    keys::serve(&mut table);
+    care::serve(&mut table);
+    erase::serve(&mut table);
+    jobs::serve(&mut table);
+    people::serve(&mut table);
+    zones::serve(&mut table);
+    backups::serve(&mut table);
+    knowledge::serve(&mut table);
+    table
+});
+
+type Handler = dyn Fn(Call, AnyRequest) -> BoxFuture<'static, Result<AnyAnswer>> + Send + Sync;
+
+#[derive(Default)]
+pub(crate) struct Table {
+    handlers: HashMap<TypeId, Box<Handler>>,
+    pub(crate) catalog: Catalog,
+}
+
+impl Table {
+    pub(crate) fn handler(&self, request: &AnyRequest) -> Option<&Handler> {
+        self.handlers.get(&request.operation()).map(Box::as_ref)
+    }
+
+    /// Adds an operation that protocols call by its type only.
+    fn handle<O: Operation, F>(&mut self, run: fn(Call, O) -> F)
+    where
+        F: Future<Output = Result<O::Answer>> + Send + 'static,
+    {
+        let handler = move |call, request: AnyRequest| {
+            AnyAnswer::of::<O::Answer>(Box::pin(run(call, request.into_inner())))
+        };
+        self.handlers.insert(TypeId::of::<O>(), Box::new(handler));
+    }
+
+    /// Adds an operation, and offers it in JSON and as a gRPC message.
+    fn serve<O, F>(&mut self, run: fn(Call, O) -> F)
+    where
+        O: Operation<Answer: Wire + ToJson> + Wire + FromJson,
+        F: Future<Output = Result<O::Answer>> + Send + 'static,
+    {
+        self.serve_message(run);
+        self.catalog.add_json::<O>(decode_json::<O>, |_| None);
+    }
+
+    /// The same for a change, whose revision REST also sends as a header.
+    fn change<O, F>(&mut self, run: fn(Call, O) -> F)
+    where
+        O: Operation<Answer = Changed> + Wire + FromJson,
+        F: Future<Output = Result<Changed>> + Send + 'static,
+    {
+        self.serve_message(run);
+        self.catalog
+            .add_json::<O>(decode_json::<O>, |changed| Some(changed.revision));
+    }
+
+    /// Adds an operation, and offers it as a gRPC message only.
+    fn serve_message<O, F>(&mut self, run: fn(Call, O) -> F)
+    where
+        O: Operation<Answer: Wire> + Wire,
+        F: Future<Output = Result<O::Answer>> + Send + 'static,
+    {
+        self.handle(run);
+        self.catalog.add_message::<O>();
+    }
+
+    /// Adds an operation, and offers it in JSON only.
+    fn serve_json<O, F>(&mut self, run: fn(Call, O) -> F)
+    where
+        O: Operation<Answer: ToJson> + FromJson,
+        F: Future<Output = Result<O::Answer>> + Send + 'static,
+    {
+        self.handle(run);
+        let decode = |bytes: Bytes| from_json::<O>(&bytes).map(AnyRequest::local);
+        self.catalog.add_json::<O>(decode, |_| None);
+    }
+
+    /// Adds an operation that answers with a stream. It may have the same name as one that answers at once.
+    fn stream<O, F>(&mut self, run: fn(Call, Items<O>) -> F)
+    where
+        O: Streamed<Item: Wire + ToJson> + Wire + FromJson,
+        F: Future<Output = Result<BoxStream<'static, Result<O::Item>>>> + Send + 'static,
+    {
+        self.handle(run);
+        self.catalog.add_stream::<O>();
+    }
+}
+
+fn decode_json<R: Request + FromJson>(bytes: Bytes) -> Result<AnyRequest> {
+    from_json::<R>(&bytes).map(AnyRequest::new)
+}

@@ -1,0 +1,38 @@
+//! Care of the zone.
+
+use futures::StreamExt;
+use nexus_api::{CollectGarbage, JobKind, StartJob, Verify, ask};
+use nexus_dispatch::Items;
+use nexus_dispatch::requests::CheckAdministrator;
+
+use super::Table;
+use super::jobs::attend;
+use crate::jobs::verify;
+
+pub(super) fn serve(table: &mut Table) {
+    table.handle(|call, _: CheckAdministrator| async move { call.files.check_administers().await });
+    table.serve(|call, ask: CollectGarbage| async move {
+        let (kind, dry_run) = (JobKind::Gc, ask.dry_run);
+        let ticket = attend(&call, ask!(StartJob { kind, dry_run })).await?;
+        let report = ticket.run(call.files.gc_with(dry_run, &ticket)).await?;
+        if let Some(automation) = call
+            .zone()?
+            .services
+            .automation
+            .as_ref()
+            .filter(|_| !dry_run)
+        {
+            automation.workflows.expire(&call.files).await?;
+        }
+        Ok(report)
+    });
+    table.stream(|call, Items(_): Items<Verify>| async move {
+        let reports = async_stream::try_stream! {
+            let ticket = attend(&call, ask!(StartJob { kind: JobKind::Verify })).await?;
+            for await report in verify(&call.files, &ticket) {
+                yield report?;
+            }
+        };
+        Ok(reports.boxed())
+    });
+}

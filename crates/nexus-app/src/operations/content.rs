@@ -1,0 +1,66 @@
+//! Reading and writing the content of files.
+
+use std::ops::Range;
+
+use nexus_dispatch::requests::{
+    Body, Content, FileBytes, OpenFile, ReadFile, ReadOptions, WriteFile,
+};
+use nexus_fs::At;
+use nexus_kernel::{Error, Result};
+
+use super::{Table, write_options};
+
+pub(super) fn serve(table: &mut Table) {
+    table.handle(|call, OpenFile { path, options }| async move {
+        let content = match part(&options)? {
+            Part::Version(version) => call.files.open_version(&path, version).await?,
+            Part::At(at, range) => call.files.open(&path, at, range).await?,
+        };
+        Ok(Content {
+            stat: content.stat.into(),
+            range: content.range,
+            body: content.body,
+        })
+    });
+    table.handle(|call, ReadFile(OpenFile { path, options })| async move {
+        let file = match part(&options)? {
+            Part::Version(version) => call.files.read_version(&path, version).await?,
+            Part::At(at, None) => call.files.read(&path, at).await?,
+            Part::At(at, Some(range)) => call.files.read_range(&path, at, range).await?,
+        };
+        Ok(FileBytes {
+            stat: file.stat.into(),
+            bytes: file.bytes,
+        })
+    });
+    table.handle(|call, ask: WriteFile| async move {
+        let options = write_options(ask.options)?;
+        let changed = match ask.body {
+            Body::Whole(bytes) => call.files.write(&ask.path, bytes, options).await?,
+            Body::Streamed(body) => call.files.write_stream(&ask.path, body, options).await?,
+        };
+        Ok(changed.into())
+    });
+}
+
+/// What is read of a file.
+enum Part {
+    Version(u64),
+    At(At, Option<Range<u64>>),
+}
+
+fn part(options: &ReadOptions) -> Result<Part> {
+    let range = match (options.offset, options.length) {
+        (0, None) => None,
+        (start, length) => Some(start..start.saturating_add(length.unwrap_or(u64::MAX))),
+    };
+    match options.version {
+        None => Ok(Part::At(At::try_from(&options.at)?, range)),
+        Some(version) if range.is_none() && options.at.as_str().is_empty() => {
+            Ok(Part::Version(version))
+        }
+        Some(_) => Err(Error::invalid(
+            "a version is read whole, and as it was; leave at and the range out",
+        )),
+    }
+}

@@ -1,0 +1,58 @@
+//! Erasing a path from the zone and from all that its services have made of it.
+
+use nexus_api::{ErasePath, EraseReport};
+use nexus_kernel::{Error, Result};
+use nexus_services::task::to_the_end;
+
+use super::{Call, Table};
+
+/// What no erasure reaches.
+const OUT_OF_REACH: [&str; 3] = [
+    "backups, archives and copies of the data folder that were made earlier, and whatever was sent to clients, hooks and models",
+    "the names of the files, and who changed them when, stay in history and the log; webhook deliveries also keep sizes and hashes",
+    "the operating system and the disk may keep the blocks of deleted files; encrypt the disk against that",
+];
+
+pub(super) fn serve(table: &mut Table) {
+    // A caller that hangs up must not leave half an erasure.
+    table.serve(|call, ask: ErasePath| to_the_end(erase(call, ask)));
+}
+
+async fn erase(call: Call, ask: ErasePath) -> Result<EraseReport> {
+    let (files, services) = (&call.files, &call.zone()?.services);
+    files.check_administers().await?;
+    if !ask.dry_run && ask.confirm != ask.path {
+        return Err(Error::invalid(
+            "an erasure cannot be undone; give the path again as `confirm`, or ask for a `dry_run`",
+        )
+        .with("path", ask.path));
+    }
+    let mut erasure = files.erase_tree(&ask.path, ask.dry_run).await?;
+    // From here on a step that fails does not stop the others.
+    let mut steps = Vec::new();
+    if let Some(automation) = &services.automation {
+        let done = automation.workflows.erase(files, &mut erasure).await;
+        steps.push(("workflow runs", done.map(|()| Vec::new())));
+    }
+    if !ask.dry_run {
+        if let Some(knowledge) = &services.knowledge {
+            let done = knowledge.erase(&erasure.erased).await;
+            steps.push(("search index", done.map(|()| Vec::new())));
+        }
+        let stores = ["contents", "object store", "metastore"].into_iter();
+        steps.extend(stores.zip(files.scrub_stores().await?));
+        if let Some(records) = &services.records {
+            steps.push(("SQL tables", records.scrub(&call.context).await));
+        }
+    }
+    let mut report = erasure.report;
+    for (step, outcome) in steps {
+        match outcome {
+            Ok(remains) => report.out_of_reach.extend(remains),
+            Err(error) => report.unfinished.push(format!("{step}: {error}")),
+        }
+    }
+    report.out_of_reach.dedup();
+    report.out_of_reach.extend(OUT_OF_REACH.map(String::from));
+    Ok(report)
+}

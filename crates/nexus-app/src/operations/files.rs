@@ -1,0 +1,75 @@
+//! What the tree holds: attributes, listings, searches.
+
+use futures::StreamExt;
+use nexus_api::{FindDuplicates, Glob, Grep, ListDirectory, MeasureUsage, StatPath};
+use nexus_dispatch::Items;
+use nexus_fs::{At, GlobQuery, GrepQuery, ListOptions};
+
+use super::Table;
+use crate::paging::page_limit;
+
+pub(super) fn serve(table: &mut Table) {
+    table.serve(|call, ask: StatPath| async move {
+        let at = At::try_from(&ask.at)?;
+        let stat = match ask.no_follow {
+            false => call.files.stat(&ask.path, at).await?,
+            true => call.files.lstat(&ask.path, at).await?,
+        };
+        Ok(stat.into())
+    });
+    table.serve(|call, ask: ListDirectory| async move {
+        let options = ListOptions {
+            at: At::try_from(&ask.at)?,
+            recursive: ask.recursive,
+            details: ask.details,
+            limit: page_limit(ask.limit)?,
+            cursor: ask.cursor,
+        };
+        call.files.list(&ask.path, options).await.map(Into::into)
+    });
+    table.serve(|call, ask: MeasureUsage| async move {
+        call.files.usage(&ask.path, At::try_from(&ask.at)?).await
+    });
+    table.serve(|call, ask: FindDuplicates| async move {
+        let limit = page_limit(ask.limit)?;
+        let sets = call.files.duplicates(&ask.path, ask.min_bytes, limit);
+        Ok(sets.await?.into_iter().map(Into::into).collect())
+    });
+    table.stream(|call, Items(ask): Items<Glob>| async move {
+        let found = call.files.glob(GlobQuery {
+            pattern: ask.pattern,
+            path: or_root(ask.path),
+            at: At::try_from(&ask.at)?,
+            ignore: ask.ignore,
+        });
+        Ok(found.map(|entry| entry.map(Into::into)).boxed())
+    });
+    table.stream(|call, Items(ask): Items<Grep>| async move {
+        let query = GrepQuery {
+            at: At::try_from(&ask.at)?,
+            pattern: ask.pattern,
+            path: or_root(ask.path),
+            file_pattern: ask.file_pattern,
+            ignore_case: ask.ignore_case,
+            literal: ask.literal,
+            multi_line: ask.multi_line,
+            before: ask.before,
+            after: ask.after,
+            max_per_file: ask.max_per_file,
+            ignore: ask.ignore,
+            file_bytes_max: ask.file_bytes_max.unwrap_or(u64::MAX),
+        };
+        let results_max = ask.max_results.unwrap_or(u64::MAX);
+        let found = match ask.text {
+            true => call.files.grep_text(query),
+            false => call.files.grep(query),
+        };
+        Ok(found
+            .take(usize::try_from(results_max).unwrap_or(usize::MAX))
+            .boxed())
+    });
+}
+
+fn or_root(path: String) -> String {
+    if path.is_empty() { "/".into() } else { path }
+}

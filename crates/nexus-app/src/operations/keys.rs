@@ -1,0 +1,96 @@
+//! Keys.
+
+use nexus_api::{
+    CreateKey, Delegate, GetKey, Identity, KeyPage, LimitKey, ListDelegations, ListKeys, NewKey,
+    PrincipalKind, RevokeKey, UpdateKey, Whoami,
+};
+use nexus_kernel::Error;
+use nexus_service_api::{CreatedKey, KeyUpdate, join_prefixes};
+
+use super::Table;
+use crate::paging::page_limit;
+
+pub(super) fn serve(table: &mut Table) {
+    table.serve(|call, _: Whoami| async move {
+        let principal = &call.context.principal;
+        let mut prefixes = principal.prefixes().map(str::to_owned);
+        Ok(Identity {
+            kind: principal.kind,
+            id: principal.id.clone(),
+            key_id: principal.key_id.clone(),
+            zone: principal.zone.clone(),
+            rights: principal.rights,
+            prefix: prefixes.next(),
+            other_prefixes: prefixes.collect(),
+            now: Some(call.zone()?.app.clock.now()),
+        })
+    });
+    table.serve(|call, ask: CreateKey| async move {
+        if ask.kind == PrincipalKind::System {
+            return Err(Error::invalid("a key is for a user or an agent").with("kind", "system"));
+        }
+        let zone = ask.zone.filter(|zone| !zone.is_empty());
+        let new = nexus_service_api::NewKey {
+            name: ask.name,
+            kind: ask.kind,
+            id: ask.id,
+            zone: zone.unwrap_or_else(|| call.context.principal.zone.clone()),
+            rights: ask.rights,
+            prefix: join_prefixes(ask.prefix.iter().chain(&ask.other_prefixes)),
+            expires: ask.expires,
+        };
+        let created = call.zone()?.app.keys.create(&call.context, new).await?;
+        Ok(told(created))
+    });
+    delegations(table);
+    table.serve(|call, ask: ListKeys| async move {
+        let (keys, limit) = (&call.zone()?.app.keys, page_limit(ask.limit)?);
+        keys.list(&call.context, limit, ask.cursor.as_deref()).await
+    });
+    table.serve(|call, ask: GetKey| async move {
+        call.zone()?.app.keys.get(&call.context, &ask.key_id).await
+    });
+    table.serve(|call, ask: UpdateKey| async move {
+        let update = KeyUpdate {
+            name: ask.name,
+            rights: ask.rights,
+            rights_max: None,
+            expires: ask.expires,
+        };
+        let keys = &call.zone()?.app.keys;
+        keys.update(&call.context, &ask.key_id, update).await
+    });
+    table.serve(|call, ask: LimitKey| async move {
+        let keys = &call.zone()?.app.keys;
+        keys.limit(&call.context, &ask.key_id, ask.rate).await
+    });
+    table.serve(|call, ask: RevokeKey| async move {
+        call.zone()?
+            .app
+            .keys
+            .revoke(&call.context, &ask.key_id)
+            .await
+    });
+}
+
+fn delegations(table: &mut Table) {
+    table.serve(|call, ask: Delegate| async move {
+        call.zone()?
+            .app
+            .keys
+            .delegate(&call.context, ask)
+            .await
+            .map(told)
+    });
+    table.serve(|call, _: ListDelegations| async move {
+        let keys = call.zone()?.app.keys.delegations(&call.context.principal);
+        Ok(KeyPage { keys, next: None })
+    });
+}
+
+pub(super) fn told(created: CreatedKey) -> NewKey {
+    NewKey {
+        key: created.info,
+        secret: created.secret,
+    }
+}

@@ -1,0 +1,72 @@
+//! Search, memories, trajectories, playbooks, skills and contexts.
+
+use futures::future::BoxFuture;
+use nexus_api::{
+    AddToTrajectory, BuildContext, DecideSkill, ExportSkill, Forget, GetMemoryGraph, GetPlaybook,
+    GetSearchStatus, GetSkill, GetTrajectory, ImportSkills, InstallSkill, ListMemoryDirectories,
+    ListPlaybooks, ListSkillProposals, ListSkills, ListTrajectories, PublishSkill, ReadText,
+    Recall, Reflect, RegisterMemories, Remember, SearchPassages, StartTrajectory,
+    UnregisterMemories, UpdateMemory, UpdatePlaybook,
+};
+use nexus_kernel::Result;
+use nexus_knowledge::{Asker, Knowledge, playbooks, skills};
+
+use super::{Call, Table};
+
+/// A row for each: the request, and who does it. They may wait for the index, a parser or a model.
+macro_rules! serve {
+    ($table:ident, |$knowledge:ident, $asker:ident, $ask:ident| $($request:ty => $run:expr;)*) => {$(
+        $table.serve(|call, $ask: $request| done(call, $ask, |$knowledge, $asker, $ask| Box::pin(async move {
+            let _ = (&$knowledge, &$ask);
+            $run.await
+        })));
+    )*};
+}
+
+type Run<O, A> = for<'a> fn(&'a Knowledge, &'a Asker, O) -> BoxFuture<'a, Result<A>>;
+
+async fn done<O, A>(call: Call, ask: O, run: Run<O, A>) -> Result<A> {
+    let (knowledge, asker) = (
+        call.zone()?.services.knowledge()?,
+        call.zone()?.asker(&call.files),
+    );
+    call.zone()?
+        .until_closing(run(knowledge, &asker, ask))
+        .await
+}
+
+pub(super) fn serve(table: &mut Table) {
+    serve! { table, |knowledge, asker, ask|
+        SearchPassages => knowledge.search(&asker.files, ask);
+        GetSearchStatus => {
+            crate::audit::note_wait(ask.wait_ms.is_some_and(|wait| wait > 0));
+            knowledge.status(&asker.files, ask)
+        };
+        ReadText => knowledge.text(&asker.files, ask);
+        Remember => knowledge.remember(asker, ask);
+        Recall => knowledge.recall(asker, ask);
+        UpdateMemory => knowledge.update_memory(&asker.files, ask);
+        Forget => knowledge.forget(&asker.files, &ask.path);
+        GetMemoryGraph => knowledge.memory_graph(asker, ask);
+        RegisterMemories => knowledge.register_memories(&asker.files, ask);
+        UnregisterMemories => knowledge.unregister_memories(&asker.files, &ask.path);
+        ListMemoryDirectories => knowledge.memory_directories(&asker.files);
+        StartTrajectory => knowledge.start_trajectory(&asker.files, ask);
+        AddToTrajectory => knowledge.add_to_trajectory(&asker.files, ask);
+        GetTrajectory => knowledge.trajectory(&asker.files, &ask.id);
+        ListTrajectories => knowledge.trajectories(&asker.files, ask);
+        Reflect => knowledge.reflect(asker, &ask.id);
+        UpdatePlaybook => playbooks::update(&asker.files, ask);
+        GetPlaybook => playbooks::get(&asker.files, &ask.name);
+        ListPlaybooks => playbooks::list(&asker.files);
+        ListSkills => skills::list(&asker.files, ask);
+        GetSkill => skills::get(&asker.files, ask);
+        InstallSkill => skills::install(&asker.files, ask);
+        ImportSkills => skills::import(&asker.files, ask);
+        ExportSkill => skills::export(&asker.files, ask);
+        PublishSkill => skills::publish(asker, ask);
+        ListSkillProposals => skills::proposals(&asker.files);
+        DecideSkill => skills::decide(asker, ask);
+        BuildContext => knowledge.build_context(asker, ask);
+    }
+}

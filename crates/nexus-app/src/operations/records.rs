@@ -1,0 +1,47 @@
+//! Questions in SQL.
+
+use nexus_api::{
+    AskSql, GetRecordsStatus, GetSqlSchema, JobKind, RebuildRecords, StartJob, WaitForRecords, ask,
+};
+use nexus_kernel::Result;
+use nexus_services::records::Records;
+
+use super::jobs::attend;
+use super::{Call, Table};
+use crate::audit::note_wait;
+use crate::jobs::tables;
+
+pub(super) fn serve(table: &mut Table) {
+    table.serve(|call, ask: AskSql| async move {
+        let answer = records(&call)?.ask(&call.context, ask);
+        call.zone()?.until_closing(answer).await
+    });
+    table.serve(|call, _: GetSqlSchema| async move { records(&call)?.schema(&call.context).await });
+    table.serve(
+        |call, _: GetRecordsStatus| async move { records(&call)?.status(&call.context).await },
+    );
+    table.serve(|call, ask: WaitForRecords| async move {
+        note_wait(true);
+        let reached = records(&call)?.wait(&call.context, ask);
+        call.zone()?.until_closing(reached).await
+    });
+    table.serve(|call, _: RebuildRecords| async move {
+        let records = tables(call.zone()?.services.records.clone())?;
+        let ticket = attend(
+            &call,
+            ask!(StartJob {
+                kind: JobKind::RebuildRecords
+            }),
+        )
+        .await?;
+        let status = records.rebuild(&call.context).await?;
+        if let Some(jobs) = &call.zone()?.services.jobs {
+            jobs.attend_rebuild(ticket, records);
+        }
+        Ok(status)
+    });
+}
+
+fn records(call: &Call) -> Result<&Records> {
+    tables(call.zone()?.services.records.as_deref())
+}

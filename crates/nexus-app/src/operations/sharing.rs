@@ -1,0 +1,153 @@
+//! Sharing and relations.
+
+use std::time::Duration;
+
+use nexus_api::{
+    CurrentRevision, GetRelationSchema, ListGroups, ListPublicLinks, LookUpRelations,
+    ReadRelations, RelationChange, RelationChanges, RevokePublicLink, Sharing, WatchRelations,
+};
+use nexus_fs::{At, LogQuery};
+use nexus_kernel::{Result, Revision};
+use nexus_services::sharing::Shares;
+
+use super::{Call, Table};
+use crate::paging::page_limit;
+
+pub(super) fn serve(table: &mut Table) {
+    table.serve(|call, ask| async move {
+        Ok(with_links(
+            &call,
+            shares(&call)?.share(&call.context, ask).await?,
+        ))
+    });
+    table.serve(|call, ask| async move {
+        Ok(with_links(
+            &call,
+            shares(&call)?.unshare(&call.context, ask).await?,
+        ))
+    });
+    table.serve(|call, ask| async move {
+        Ok(with_links(
+            &call,
+            shares(&call)?.restrict(&call.context, ask).await?,
+        ))
+    });
+    table.serve(|call, ask| async move { shares(&call)?.who(&call.context, ask).await });
+    table.serve(|call, ask| async move { shares(&call)?.why(&call.context, ask).await });
+    table.serve(|call, ask| async move { shares(&call)?.change_group(&call.context, ask).await });
+    table.serve(|call, _: ListGroups| async move { shares(&call)?.groups(&call.context).await });
+    table.serve(|call, ask| async move {
+        let mut link = call
+            .zone()?
+            .services
+            .links()?
+            .create(&call.context, ask)
+            .await?;
+        if let (Some(address), Some(url)) = (&mut link.address, &call.zone()?.services.public_url) {
+            address.insert_str(0, url);
+        }
+        Ok(link)
+    });
+    table.serve(|call, _: ListPublicLinks| async move {
+        Ok(call.zone()?.services.links()?.list(&call.context.principal))
+    });
+    table.serve(|call, ask: RevokePublicLink| async move {
+        call.zone()?
+            .services
+            .links()?
+            .revoke(&call.context, &ask.id)
+            .await
+    });
+    relations(table);
+}
+
+fn with_links(call: &Call, mut sharing: Sharing) -> Sharing {
+    if let Ok(links) = call.zone().and_then(|zone| zone.services.links()) {
+        sharing.grants.extend(links.grants(&sharing.path));
+    }
+    sharing
+}
+
+fn relations(table: &mut Table) {
+    table.serve(
+        |call, _: GetRelationSchema| async move { shares(&call)?.schema(&call.context).await },
+    );
+    table.serve(|call, ask| async move {
+        shares(&call)?
+            .set_schema(&call.context, ask)
+            .await
+            .map(CurrentRevision::from)
+    });
+    table.serve(|call, ask| async move {
+        shares(&call)?
+            .write(&call.context, ask)
+            .await
+            .map(CurrentRevision::from)
+    });
+    table.serve(|call, ask| async move { shares(&call)?.check(&call.context, ask).await });
+    table.serve(|call, mut ask: ReadRelations| async move {
+        ask.limit = Some(page_limit(ask.limit)?);
+        shares(&call)?.read(&call.context, ask).await
+    });
+    table.serve(|call, mut ask: LookUpRelations| async move {
+        ask.limit = Some(page_limit(ask.limit)?);
+        shares(&call)?.look_up(&call.context, ask).await
+    });
+    table.serve(|call, ask| async move { shares(&call)?.expand(&call.context, ask).await });
+    table.serve(watch);
+}
+
+async fn watch(call: Call, ask: WatchRelations) -> Result<RelationChanges> {
+    const WAIT: Duration = Duration::from_secs(30);
+    let shares = shares(&call)?;
+    shares.administer(&call.context).await?;
+    let Some(after) = ask.after else {
+        return changes(&call, call.files.revision().await?).await;
+    };
+    let found = changes(&call, after).await?;
+    if !found.changes.is_empty() {
+        return Ok(found);
+    }
+    crate::audit::note_wait(true);
+    let waited = async { Ok(tokio::time::timeout(WAIT, shares.changed(found.revision)).await) };
+    _ = call.zone()?.until_closing(waited).await?;
+    changes(&call, found.revision).await
+}
+
+/// The next ones in the log.
+async fn changes(call: &Call, after: Revision) -> Result<RelationChanges> {
+    let newest = call.files.revision().await?;
+    let mut query = LogQuery {
+        operation: Some("relations".into()),
+        since: Some(At::Revision(after)),
+        until: Some(At::Revision(newest)),
+        limit: 10,
+        ..LogQuery::default()
+    };
+    let mut page = call.files.log(query.clone()).await?;
+    while page.records.is_empty() && page.next.is_some() {
+        query.cursor = page.next;
+        page = call.files.log(query.clone()).await?;
+    }
+    let last = page.next.and(page.records.last());
+    let revision = last.map_or(newest, |record| record.revision);
+    let changes = page.records.into_iter().flat_map(|record| {
+        record
+            .service_rows
+            .into_iter()
+            .map(move |row| RelationChange {
+                revision: record.revision,
+                actor: record.actor.clone(),
+                relationship: row.name,
+                deleted: row.removed,
+            })
+    });
+    Ok(RelationChanges {
+        changes: changes.collect(),
+        revision,
+    })
+}
+
+fn shares(call: &Call) -> Result<&Shares> {
+    call.zone()?.services.shares()
+}

@@ -1,0 +1,226 @@
+//! The programs of sandboxes: `nexus run`, as a child that has nothing of the node's but its address.
+//!
+//! ```text
+//! FOLDER/ID/
+//!   home/ project/   empty; the command sees its home and the fork there
+//!   config/ data/    the rules and the run, which it does not see
+//! ```
+
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::os::unix::process::ExitStatusExt;
+use std::path::PathBuf;
+use std::process::Stdio;
+use std::time::Duration;
+
+use nexus_api::ROOT_ZONE;
+use nexus_kernel::{Error, Result};
+use rustix::process::{Pid, Signal, kill_process};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
+use tokio::process::{Child, Command};
+use tokio::time::Instant;
+
+use super::Sandbox;
+
+/// Of standard output, and of standard error.
+const OUTPUT_BYTES_MAX: u64 = 1 << 20;
+const BEGIN_WITHIN: Duration = Duration::from_secs(60);
+/// Between asking a program to end and killing it.
+const GRACE: &str = "--kill-after=3";
+const PATH: &str = "/usr/local/bin:/usr/bin:/bin";
+/// As `timeout` has it.
+const TIMED_OUT: i32 = 124;
+
+/// How the programs of sandboxes are started.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Runner {
+    /// What no sandbox sees, by whole paths.
+    pub hidden: Vec<PathBuf>,
+    /// Of the node's certificate, if it has one.
+    pub fingerprint: Option<String>,
+    program: PathBuf,
+    folder: PathBuf,
+    url: String,
+}
+
+/// The key of the call that is being answered. It goes to one child, and is kept nowhere.
+pub struct Bearer(pub String);
+
+/// A program to be run.
+pub struct Code {
+    /// Reads the text from standard input.
+    pub interpreter: &'static [&'static str],
+    pub text: String,
+    pub timeout: Duration,
+}
+
+/// What came of one.
+pub struct Ran {
+    pub stdout: String,
+    pub stderr: String,
+    pub truncated: bool,
+    pub timed_out: bool,
+    pub status: i32,
+    pub took: Duration,
+}
+
+impl Runner {
+    /// With `program`, which is `nexus`, for the node at `url`. What an earlier node has left in
+    /// `folder`, a whole path, is removed.
+    pub async fn new(program: PathBuf, folder: PathBuf, url: String) -> Self {
+        let runner = Self {
+            hidden: Vec::new(),
+            fingerprint: None,
+            program,
+            folder,
+            url,
+        };
+        for left in fs::read_dir(&runner.folder).into_iter().flatten().flatten() {
+            if let Err(error) = runner.forget(&left.file_name().to_string_lossy()).await {
+                tracing::warn!(%error, "a sandbox of an earlier start is left");
+            }
+        }
+        runner
+    }
+
+    pub(super) async fn begin(&self, sandbox: &Sandbox, bearer: &Bearer) -> Result<()> {
+        for part in ["home", "project"] {
+            fs::create_dir_all(self.folder.join(&sandbox.id).join(part))
+                .map_err(|error| failed("the folder of a sandbox cannot be made", error))?;
+        }
+        let mut command = self.command(sandbox, bearer, BEGIN_WITHIN);
+        command.args(["run", "-q", "--name", &sandbox.id, "--on"]);
+        command.arg(format!("nx:{}", sandbox.asked.directory));
+        // These rules hold for the rest of the run.
+        for path in self.hidden.iter().chain([&self.folder]) {
+            command.arg("--hidden").arg(path);
+        }
+        command.args(["--", "true"]);
+        let ran = finish(&mut command, sandbox, "", BEGIN_WITHIN).await?;
+        let message = "the sandbox could not be made; it takes a directory that the key may change, and FUSE and user namespaces on the node's machine";
+        match ran.status {
+            0 => Ok(()),
+            _ => Err(Error::unavailable(message).with("cause", ran.stderr.trim())),
+        }
+    }
+
+    pub(super) async fn run(&self, sandbox: &Sandbox, bearer: &Bearer, code: &Code) -> Result<Ran> {
+        let mut command = self.command(sandbox, bearer, code.timeout);
+        command.args(["run", "exec", "-q", &sandbox.id, "--"]);
+        command.args(code.interpreter);
+        finish(&mut command, sandbox, &code.text, code.timeout).await
+    }
+
+    /// The time is kept by `timeout`, so that it holds when the node is killed, too.
+    fn command(&self, sandbox: &Sandbox, bearer: &Bearer, timeout: Duration) -> Command {
+        let folder = self.folder.join(&sandbox.id);
+        let url = match &*sandbox.owner.zone {
+            ROOT_ZONE => self.url.clone(),
+            zone => format!("{}/zone:{zone}", self.url),
+        };
+        let fingerprint = self.fingerprint.as_ref();
+        let mut command = Command::new("timeout");
+        command
+            .args([GRACE, &timeout.as_secs_f64().to_string()])
+            .arg(&self.program)
+            .current_dir(folder.join("project"))
+            .env_clear()
+            .envs([("PATH", PATH), ("LANG", "C.UTF-8")])
+            .env("HOME", folder.join("home"))
+            .env("XDG_CONFIG_HOME", folder.join("config"))
+            .env("XDG_DATA_HOME", folder.join("data"))
+            .env("NEXUS_URL", url)
+            .env("NEXUS_API_KEY", &bearer.0)
+            .envs(fingerprint.map(|fingerprint| ("NEXUS_FINGERPRINT", fingerprint)));
+        command
+    }
+
+    /// Removes the folder of a sandbox in which nothing runs.
+    pub(super) async fn forget(&self, id: &str) -> Result<()> {
+        let folder = self.folder.join(id);
+        let is_gone = |removed: io::Result<()>| match removed {
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                Err(failed("the folder of a sandbox cannot be removed", error))
+            }
+            _ => Ok(()),
+        };
+        // A run that was killed leaves its mount of the zone, which removing must never reach into.
+        let mount = folder.join("data/nexus/runs/.mounts").join(id);
+        if is_gone(fs::remove_dir(&mount)).is_err() {
+            let mut umount = Command::new(&self.program);
+            umount.args(["umount", "--lazy"]).arg(&mount);
+            // Whether it has worked is seen next.
+            let _ = umount.env_clear().env("PATH", PATH).output().await;
+            is_gone(fs::remove_dir(&mount))?;
+        }
+        is_gone(tokio::fs::remove_dir_all(folder).await)
+    }
+}
+
+async fn finish(
+    command: &mut Command,
+    sandbox: &Sandbox,
+    input: &str,
+    timeout: Duration,
+) -> Result<Ran> {
+    let lost = |error| failed("`timeout` of coreutils could not run `nexus`", error);
+    let started = Instant::now();
+    command.stdin(Stdio::piped());
+    command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.spawn().map_err(lost)?;
+    let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
+    let feed = async {
+        if let Some(mut stdin) = stdin {
+            // A program may end before it has read all.
+            let _ = stdin.write_all(input.as_bytes()).await;
+        }
+    };
+    let ((), (stdout, more_out), (stderr, more_errors), status) = tokio::join!(
+        feed,
+        beginning(stdout),
+        beginning(stderr),
+        wait(&mut child, sandbox)
+    );
+    let (status, took) = (status.map_err(lost)?, started.elapsed());
+    let timed_out = took >= timeout && status != 0;
+    Ok(Ran {
+        stdout,
+        stderr,
+        truncated: more_out || more_errors,
+        timed_out,
+        status: if timed_out { TIMED_OUT } else { status },
+        took,
+    })
+}
+
+/// The status as a shell has it.
+async fn wait(child: &mut Child, sandbox: &Sandbox) -> io::Result<i32> {
+    sandbox.ending.run_until_cancelled(child.wait()).await;
+    // It has an id only until it has been waited for. `timeout` passes this on, and kills later.
+    if let Some(pid) = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)) {
+        kill_process(pid, Signal::TERM)?;
+    }
+    let status = child.wait().await?;
+    let of_signal = 128 + status.signal().unwrap_or_default();
+    Ok(status.code().unwrap_or(of_signal))
+}
+
+/// What is kept of an output, and whether there was more.
+async fn beginning(output: Option<impl AsyncRead + Unpin>) -> (String, bool) {
+    let Some(mut output) = output else {
+        return Default::default();
+    };
+    let mut kept = Vec::new();
+    let mut first = (&mut output).take(OUTPUT_BYTES_MAX);
+    let read = first.read_to_end(&mut kept).await;
+    let rest = tokio::io::copy(&mut output, &mut tokio::io::sink()).await;
+    let is_whole = matches!((read, rest), (Ok(_), Ok(0)));
+    (String::from_utf8_lossy(&kept).into_owned(), !is_whole)
+}
+
+fn failed(what: &str, error: io::Error) -> Error {
+    Error::unavailable(format!("{what}; tell who runs the node"))
+        .with("cause", &error)
+        .because(error)
+}

@@ -1,0 +1,133 @@
+//! The commands of workflows: each in a sandbox of its own, with a key that is delegated for it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures::StreamExt;
+use nexus_api::{Delegate, ROOT_ZONE, ask, run_forks};
+use nexus_automation::{Ran, Sandbox};
+use nexus_fs::{GlobQuery, RemoveOptions, Session};
+use nexus_kernel::{Error, Result};
+use nexus_service_api::{Context, Rights};
+use tokio_util::sync::CancellationToken;
+
+use super::{Bearer, Code, NewSandbox, Sandboxes};
+use crate::ServedZone;
+
+/// How long the sandbox and its key may outlast the command's time, should nobody end them.
+const SPARE: Duration = Duration::from_mins(5);
+
+/// With the way to its zone, which holds it.
+pub(crate) struct ForWorkflows<F>(pub(crate) F);
+
+#[async_trait]
+impl<F: Fn() -> Option<ServedZone> + Send + Sync + 'static> Sandbox for ForWorkflows<F> {
+    async fn run(
+        &self,
+        files: &Session,
+        directory: &str,
+        script: String,
+        timeout: Duration,
+    ) -> Result<Ran> {
+        if let Some(shared) = (self.0)() {
+            let ran = run(&shared, files.context(), directory, script, timeout).await;
+            if !shared.app.closing.is_cancelled() {
+                return ran;
+            }
+        }
+        // What ends with the node has not failed: it begins again at the next start.
+        std::future::pending().await
+    }
+}
+
+fn offered(shared: &ServedZone) -> Result<Arc<Sandboxes>> {
+    let root = shared.root().unwrap_or_else(|| shared.clone());
+    let is_for_zone =
+        |all: &Arc<Sandboxes>| all.least < Rights::Admin || shared.app.zone_id == ROOT_ZONE;
+    root.services.sandboxes.clone().filter(is_for_zone).ok_or_else(|| {
+        Error::unsupported("this node runs no commands for this zone; its setting `sandboxes.for` allows them, outside of a cluster")
+    })
+}
+
+async fn run(
+    shared: &ServedZone,
+    owner: &Context,
+    directory: &str,
+    script: String,
+    timeout: Duration,
+) -> Result<Ran> {
+    let (sandboxes, keys, ttl) = (offered(shared)?, &shared.app.keys, timeout + SPARE);
+    clear_leftovers(&sandboxes, &shared.files(owner.clone()), directory).await;
+    let until = shared.app.clock.now().plus_nanos(ttl.as_nanos() as i64);
+    let delegation = ask!(Delegate {
+        agent: "workflow".into(),
+        rights: Rights::ReadWrite,
+        path: directory.into(),
+        until
+    });
+    let key = keys.delegate(owner, delegation).await?;
+    let context = Context::new(Arc::new(keys.authenticate(&key.secret).await?));
+    let done = CancellationToken::new();
+    let hold = Box::new(done.clone().drop_guard());
+    let (all, keys, owner, agent) = (
+        Arc::clone(&sandboxes),
+        Arc::clone(keys),
+        owner.clone(),
+        Arc::clone(&context.principal),
+    );
+    tokio::spawn(async move {
+        done.cancelled().await;
+        for sandbox in all.of(&agent) {
+            sandbox.stop().await;
+        }
+        if let Err(error) = keys.revoke(&owner, &key.info.key_id).await {
+            tracing::warn!(%error, "the key of a workflow's command is left to expire");
+        }
+    });
+    let new = NewSandbox {
+        name: "workflow".into(),
+        directory: directory.into(),
+        ttl,
+    };
+    let sandbox = sandboxes
+        .create(shared, &context, Bearer(key.secret.clone()), new)
+        .await?;
+    let code = Code {
+        interpreter: &["bash", "-s"],
+        text: script,
+        timeout,
+    };
+    let ran = sandboxes
+        .run(shared, Arc::clone(&sandbox), Bearer(key.secret), code)
+        .await?;
+    let fork = sandbox.state().fork.unwrap_or_default();
+    Ok(Ran {
+        status: ran.status,
+        stdout: ran.stdout,
+        stderr: ran.stderr,
+        fork,
+        hold,
+    })
+}
+
+/// Removes the forks that a node has left there when it was killed. A sandbox is known before its fork is made.
+async fn clear_leftovers(sandboxes: &Sandboxes, files: &Session, directory: &str) {
+    let query = GlobQuery {
+        pattern: run_forks::sandbox_pattern(),
+        path: directory.into(),
+        ..GlobQuery::default()
+    };
+    let whole = RemoveOptions {
+        recursive: true,
+        ..RemoveOptions::default()
+    };
+    let mut forks = files.glob(query);
+    while let Some(Ok(fork)) = forks.next().await {
+        let is_left = run_forks::sandbox_of(&fork.path)
+            .is_some_and(|(_, id)| !sandboxes.all.lock().contains_key(id));
+        if is_left && let Err(error) = files.remove(&fork.path, whole).await {
+            tracing::debug!(%error, "the fork of an earlier sandbox stays");
+        }
+    }
+}

@@ -1,0 +1,219 @@
+//! A zone with its services, while a node serves it.
+
+use std::fmt;
+use std::ops::Deref;
+use std::sync::{Arc, Weak};
+
+use nexus_api::Refusal;
+use nexus_dispatch::{Dispatcher, Namespace};
+use nexus_fs::Session;
+use nexus_kernel::{Error, Result};
+use nexus_knowledge::Asker;
+use nexus_macros::compile_once;
+use nexus_service_api::{Context, Principal};
+use tokio_util::sync::CancellationToken;
+
+use crate::app::offered;
+use crate::audit::Reason;
+use crate::handles::{Handles, SWEEP_EVERY};
+use crate::local::{Local, session};
+use crate::sandboxes::ForWorkflows;
+use crate::{App, Services, Zones};
+
+/// A zone with its services. Clones share one state.
+#[derive(Clone)]
+pub struct ServedZone(Arc<ZoneState>);
+
+/// What the clones of a [`ServedZone`] share.
+pub struct ZoneState {
+    /// The files, the keys and the limits.
+    pub app: App,
+    /// The optional services.
+    pub services: Services,
+    /// The files that clients have open.
+    pub handles: Arc<Handles>,
+    /// The root zone, unless this is it. The root zone owns the others.
+    root: Option<Weak<Self>>,
+}
+
+#[compile_once]
+impl ServedZone {
+    /// The root zone of a node.
+    #[must_use]
+    pub fn new(app: App, services: Services) -> Self {
+        Self::below(None, app, services)
+    }
+
+    /// Another zone, which closes with this one.
+    pub(crate) fn beside(&self, app: App, services: Services) -> Self {
+        let closing = self.app.closing.child_token();
+        Self::below(Some(self), App { closing, ..app }, services)
+    }
+
+    fn below(root: Option<&Self>, app: App, services: Services) -> Self {
+        Self(Arc::new(ZoneState {
+            handles: Arc::new(Handles::new(Arc::clone(&app.entropy))),
+            app,
+            services,
+            root: root.map(|root| Arc::downgrade(&root.0)),
+        }))
+    }
+
+    /// The dispatcher through which every protocol reaches this zone.
+    #[must_use]
+    pub fn dispatcher(&self) -> Arc<dyn Dispatcher> {
+        let local = Arc::new(Local::of_served(self.clone()));
+        match self.services.system_files.clone() {
+            Some(system) => Arc::new(Namespace::new(local, system)),
+            None => local,
+        }
+    }
+
+    /// Starts the background work of a root zone, and opens the other zones. Abandoned handles are closed until `stopped`,
+    /// which comes after the last request; the rest ends when the app closes.
+    pub fn start(&self, stopped: CancellationToken) {
+        self.start_automation();
+        if let Some(zones) = &self.services.zones {
+            tokio::spawn(Arc::clone(zones).open_all(self.clone()));
+            self.start_backups();
+        }
+        self.start_closing_idle_zones();
+        tokio::spawn(self.clone().sweep_handles(stopped));
+    }
+
+    /// The only background work of a root zone that just answers reads.
+    pub fn start_closing_idle_zones(&self) {
+        if let Some(zones) = &self.services.zones {
+            tokio::spawn(Arc::clone(zones).close_idle(self.app.closing.clone()));
+        }
+    }
+
+    /// After the last request to a root zone: stops the sandboxes, and closes the handles of all zones.
+    pub async fn stop(&self) {
+        if let Some(sandboxes) = &self.services.sandboxes {
+            sandboxes.close().await;
+        }
+        self.handles.close_all().await;
+        if let Some(zones) = &self.services.zones {
+            zones.close().await;
+        }
+    }
+
+    async fn sweep_handles(self, stopped: CancellationToken) {
+        while stopped
+            .run_until_cancelled(tokio::time::sleep(SWEEP_EVERY))
+            .await
+            .is_some()
+        {
+            self.handles.sweep().await;
+            let others = self.services.zones.as_deref().map(Zones::served);
+            for zone in others.unwrap_or_default() {
+                zone.handles.sweep().await;
+            }
+        }
+    }
+
+    /// Starts workflows, webhooks and exporters.
+    pub(crate) fn start_automation(&self) {
+        if let Some(automation) = &self.services.automation {
+            let zone = Arc::downgrade(&self.0);
+            automation.start(Some(Arc::new(ForWorkflows(move || {
+                zone.upgrade().map(Self)
+            }))));
+        }
+    }
+
+    /// That of the root zone, if this is another.
+    pub fn root(&self) -> Option<Self> {
+        self.root.as_ref()?.upgrade().map(Self)
+    }
+
+    /// That of the root zone, and the other zones.
+    pub fn zones(&self) -> Result<(Self, Arc<Zones>)> {
+        let root = self.root().unwrap_or_else(|| self.clone());
+        let zones = offered(
+            root.services.zones.clone(),
+            "this server has one zone; run a node for more",
+        )?;
+        Ok((root, zones))
+    }
+
+    /// Counts a request against the rate of the zone.
+    pub fn admit(&self) -> Result<()> {
+        let zones = self.root().and_then(|root| root.services.zones.clone());
+        zones.map_or(Ok(()), |zones| zones.admit(&self.app.zone_id))
+    }
+
+    /// Writes to the log, and to the trail.
+    pub fn record_refusal(
+        &self,
+        who: Option<&Principal>,
+        request_id: Option<&str>,
+        operation: &str,
+        reason: Reason,
+    ) {
+        let refusal = Refusal {
+            time: self.app.clock.now(),
+            actor: who.map(Principal::actor).or(reason.bearer),
+            key_id: who.and_then(|who| who.key_id.clone()),
+            request_id: request_id.map(str::to_owned),
+            operation: operation.to_owned(),
+            reason: reason.text,
+        };
+        let Refusal {
+            actor,
+            key_id,
+            reason,
+            ..
+        } = &refusal;
+        tracing::info!(
+            zone = self.app.zone_id,
+            actor,
+            key_id,
+            request_id,
+            operation,
+            reason,
+            "refused"
+        );
+        if let Some(audit) = &self.services.audit {
+            audit.note(&refusal);
+        }
+    }
+
+    /// The files as `context`'s principal sees them.
+    pub fn files(&self, context: Context) -> Session {
+        session(&self.app.zone, context)
+    }
+
+    /// The files, with the user who is behind the caller.
+    pub fn asker(&self, files: &Session) -> Asker {
+        let people = self.services.people.as_ref();
+        Asker {
+            files: files.clone(),
+            user: people.and_then(|people| people.user_behind(&files.context().principal)),
+        }
+    }
+
+    /// Waits for something that may take long, until the node stops.
+    pub async fn until_closing<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
+        let stopped = || Error::unavailable("the node is stopping; ask again when it is back");
+        let done = self.app.closing.run_until_cancelled(work).await;
+        done.unwrap_or_else(|| Err(stopped()))
+    }
+}
+
+impl Deref for ServedZone {
+    type Target = ZoneState;
+
+    fn deref(&self) -> &ZoneState {
+        &self.0
+    }
+}
+
+impl fmt::Debug for ServedZone {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ServedZone")
+            .field("zone_id", &self.app.zone_id)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,420 @@
+//! The zones beside the root zone. Each has a dispatcher and stores of its own, so no request can name
+//! anything of another.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use nexus_api::{CreateZone, DestroyZone, RestoreReport, UpdateZone, ZoneInfo};
+use nexus_kernel::{ByteStream, Error, Kind, Result, Timestamp};
+use nexus_macros::compile_once;
+use nexus_service_api::{Context, CreatedKey, NewKey, PrincipalKind, RETRY_AFTER_MS, Rate, Rights};
+use nexus_services::rates::Rates;
+use nexus_services::task::to_the_end;
+use nexus_services::zones::{ListedZone, ZoneList};
+use parking_lot::RwLock;
+use tokio::sync::{Mutex, OwnedMutexGuard};
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+use crate::gate::Passage;
+use crate::{App, ServedZone, Services};
+
+mod open_zone;
+mod restoring;
+
+pub use open_zone::OpenZone;
+
+/// Keeps the stores of zones, and closes those that are open once serving has ended.
+#[async_trait]
+pub trait ZoneHost: Send + Sync + 'static {
+    /// The bucket that the contents of a new zone go to, if they go to one.
+    fn bucket(&self) -> Option<String>;
+
+    /// Makes a place for a new zone.
+    async fn lay_out(&self, zone: &ListedZone) -> Result<()>;
+
+    /// Whether the stores are a cluster's. Then a zone stays closed, without its work in the background, until it is asked for.
+    fn is_replicated(&self) -> bool {
+        false
+    }
+
+    /// Opens a zone with its quota; again, when its [gate](Services::gate) has shut.
+    async fn open(&self, zone: &ListedZone) -> Result<(App, Services)>;
+
+    /// After how long a zone that nobody uses is [closed](Self::close_unused); never, unless it is said.
+    fn idle_max(&self) -> Option<Duration> {
+        None
+    }
+
+    /// It is opened again at its next request.
+    async fn close_unused(&self, _zone: &ListedZone) {}
+
+    /// Makes the stores of a staged zone, and fills them from the archive of the zone `name`. Keys and links that are
+    /// not in force in the zone that it replaces are revoked in it.
+    async fn import(
+        &self,
+        _staged: &ListedZone,
+        _name: &str,
+        _archive: ByteStream,
+        _replaced: Option<&nexus_fs::Zone>,
+    ) -> Result<RestoreReport> {
+        Err(Error::unsupported(
+            "this server restores no zones while it runs; use `nexus-node import-zone`",
+        ))
+    }
+
+    /// Where zones are [replicated](Self::is_replicated): waits until a quorum has what was imported.
+    async fn replicate(&self, _staged: &ListedZone) -> Result<()> {
+        Ok(())
+    }
+
+    /// Closes a zone if it is open, and removes what is left of it.
+    async fn erase(&self, zone: &ListedZone) -> Result<()>;
+}
+
+/// The zones beside the root zone.
+pub struct Zones {
+    list: ZoneList,
+    host: Arc<dyn ZoneHost>,
+    rates: Arc<Rates>,
+    /// By name.
+    open: RwLock<HashMap<String, OpenZone>>,
+    /// By name, of those that are being opened, changed or erased.
+    turns: parking_lot::Mutex<HashMap<String, Arc<Mutex<Failed>>>>,
+}
+
+/// When a zone last did not open, and why. Those who waited for that are told the same, or each would take as long again.
+type Failed = Option<(Instant, Kind, String)>;
+
+#[compile_once]
+impl Zones {
+    /// None of them is open yet.
+    #[must_use]
+    pub fn new(list: ZoneList, host: Arc<dyn ZoneHost>, rates: Arc<Rates>) -> Self {
+        Self {
+            list,
+            host,
+            rates,
+            open: RwLock::default(),
+            turns: parking_lot::Mutex::default(),
+        }
+    }
+
+    /// Opens them one by one, for their work in the background, and erases what a crash has left.
+    pub(crate) async fn open_all(self: Arc<Self>, root: ServedZone) {
+        let mut all = self.list.all();
+        all.retain(|zone| zone.destroyed || zone.unfinished || !self.host.is_replicated());
+        all.sort_by_key(|zone| zone.destroyed);
+        for zone in all {
+            let _turn = self.turn(&zone.name).await;
+            let Some(zone) = self
+                .list
+                .all()
+                .into_iter()
+                .find(|listed| listed.id == zone.id)
+            else {
+                continue;
+            };
+            let done = match zone.destroyed || zone.unfinished {
+                _ if root.app.closing.is_cancelled() => return,
+                true => self.erase(&zone).await,
+                false => self.opened(&root, &zone.name).await.map(drop),
+            };
+            if let Err(error) = done {
+                tracing::error!(
+                    ?error,
+                    zone = zone.name,
+                    "the stores of a zone fail; the others are served"
+                );
+            }
+        }
+    }
+
+    /// Closes the zones that nobody uses, where the host wants that.
+    pub(crate) async fn close_idle(self: Arc<Self>, closing: CancellationToken) {
+        let Some(idle_max) = self.host.idle_max() else {
+            return;
+        };
+        let watch = async {
+            loop {
+                sleep(idle_max / 4).await;
+                let names: Vec<_> = self.open.read().keys().cloned().collect();
+                for name in names {
+                    if let Err(error) = Box::pin(self.close_if_idle(&name, idle_max)).await {
+                        tracing::warn!(?error, zone = name, "a zone that nobody uses stays open");
+                    }
+                }
+            }
+        };
+        closing.run_until_cancelled(watch).await;
+    }
+
+    async fn close_if_idle(self: &Arc<Self>, name: &str, idle_max: Duration) -> Result<()> {
+        let is_idle = move |open_zone: &&OpenZone| open_zone.is_idle_for(idle_max);
+        let idle = self
+            .open
+            .read()
+            .get(name)
+            .filter(is_idle)
+            .map(|open_zone| open_zone.zone.clone());
+        let Some(idle) = idle else {
+            return Ok(());
+        };
+        let may_answer = match &idle.services.gate {
+            Some(gate) => gate.pass_for_now().await.is_ok(),
+            None => true,
+        };
+        if may_answer && !idle.app.zone.finish_work().await? {
+            return Ok(());
+        }
+        let (zones, name) = (Arc::clone(self), name.to_owned());
+        to_the_end(async move {
+            let (_turn, zone) = (zones.turn(&name).await, zones.list.find(&name)?);
+            let unused = {
+                let mut open = zones.open.write();
+                open.get(&name)
+                    .filter(is_idle)
+                    .is_some()
+                    .then(|| open.remove(&name))
+                    .flatten()
+            };
+            if let Some(open_zone) = unused {
+                open_zone.zone.app.closing.cancel();
+                drop((open_zone, idle));
+                zones.host.close_unused(&zone).await;
+                tracing::debug!(zone = name, "a zone that nobody uses is closed");
+            }
+            Ok(())
+        })
+        .await
+    }
+
+    /// Opens a zone if it is closed; none if there is no such zone.
+    #[doc(hidden)]
+    pub async fn enter(
+        self: &Arc<Self>,
+        root: &ServedZone,
+        name: &str,
+        passage: Option<Passage>,
+    ) -> Result<Option<OpenZone>> {
+        if self.list.find(name).is_err() {
+            return Ok(None);
+        }
+        let open = self.open.read().get(name).cloned();
+        if let Some(open_zone) = &open
+            && open_zone.may_answer(passage).await
+        {
+            return Ok(open);
+        }
+        let (zones, root, name) = (Arc::clone(self), root.clone(), name.to_owned());
+        to_the_end(async move {
+            let asked = Instant::now();
+            let mut failed = zones.turn(&name).await;
+            if let Some((_, kind, message)) = failed.as_ref().filter(|(at, ..)| *at > asked) {
+                return Err(Error::new(*kind, message.clone()).with("zone", name));
+            }
+            let open = zones.open.read().get(&name).cloned();
+            if let Some(open_zone) = open
+                && !open_zone.may_answer(passage).await
+            {
+                zones.shut(&name).await;
+            }
+            let opened = zones.opened(&root, &name).await;
+            *failed = opened
+                .as_ref()
+                .err()
+                .map(|error| (Instant::now(), error.kind(), error.message().to_owned()));
+            opened.map(Some)
+        })
+        .await
+    }
+
+    /// Counts a request against the rate of its zone.
+    pub(crate) fn admit(&self, name: &str) -> Result<()> {
+        let zone = self.list.find(name)?;
+        let Some(per_second) = zone.quota.requests_per_second else {
+            return Ok(());
+        };
+        let rate = Rate {
+            per_second,
+            burst: per_second,
+        };
+        self.rates.admit(&zone.id, Some(rate)).map_err(|refusal| {
+            Error::limit("the zone is asked more often than its quota allows; wait as long as retry_after_ms says, or ask the node's administrator for more")
+                .with(RETRY_AFTER_MS, refusal.fact(RETRY_AFTER_MS).unwrap_or_default())
+                .with("requests_per_second", per_second)
+        })
+    }
+
+    /// Those that are open.
+    pub(crate) fn served(&self) -> Vec<ServedZone> {
+        self.open
+            .read()
+            .values()
+            .map(|open_zone| open_zone.zone.clone())
+            .collect()
+    }
+
+    /// Once the root zone is closing: lets go of all.
+    pub(crate) async fn close(&self) {
+        let open = std::mem::take(&mut *self.open.write());
+        for open_zone in open.into_values() {
+            open_zone.zone.handles.close_all().await;
+        }
+    }
+
+    pub(crate) async fn create(
+        self: Arc<Self>,
+        root: ServedZone,
+        who: Context,
+        ask: CreateZone,
+    ) -> Result<CreatedKey> {
+        to_the_end(async move {
+            let _turn = self.turn(&ask.name).await;
+            let zone = self
+                .list
+                .begin(&who, ask, self.host.bucket(), self.host.is_replicated())
+                .await?;
+            let opened = async {
+                self.host.lay_out(&zone).await?;
+                self.opened(&root, &zone.name).await
+            };
+            let open_zone = opened.await.map_err(|error| {
+                error.with("listed", "the name is taken until the zone is destroyed")
+            })?;
+            let first = NewKey {
+                name: "first admin key".into(),
+                kind: PrincipalKind::User,
+                id: "admin".into(),
+                zone: zone.name.clone(),
+                rights: Rights::Admin,
+                prefix: None,
+                expires: None,
+            };
+            let key = open_zone
+                .zone
+                .app
+                .keys
+                .create(&Context::system(), first)
+                .await?;
+            if zone.unfinished {
+                self.list.finish(&zone.name).await?;
+            }
+            Ok(key)
+        })
+        .await
+    }
+
+    #[doc(hidden)]
+    pub async fn list(&self, who: &Context) -> Result<Vec<ZoneInfo>> {
+        self.list.permit(who).await?;
+        let all = self.list.all();
+        Ok(all
+            .iter()
+            .filter(|zone| !zone.destroyed && !zone.is_staged())
+            .map(|zone| self.told(zone))
+            .collect())
+    }
+
+    pub(crate) async fn describe(
+        self: &Arc<Self>,
+        root: &ServedZone,
+        who: &Context,
+        name: &str,
+    ) -> Result<ZoneInfo> {
+        if who.principal.zone != name || who.principal.rights != Rights::Admin {
+            self.list.permit(who).await?;
+        }
+        self.enter(root, name, None).await?;
+        Ok(self.told(&*self.list.find(name)?))
+    }
+
+    pub(crate) async fn update(self: Arc<Self>, who: Context, ask: UpdateZone) -> Result<ZoneInfo> {
+        to_the_end(async move {
+            let _turn = self.turn(&ask.name).await;
+            let zone = self.list.update(&who, ask).await?;
+            self.metered(&zone, |meter| meter.set_quota(zone.quota));
+            Ok(self.told(&zone))
+        })
+        .await
+    }
+
+    pub(crate) async fn destroy(
+        self: Arc<Self>,
+        who: Context,
+        ask: DestroyZone,
+    ) -> Result<ZoneInfo> {
+        to_the_end(async move {
+            let _turn = self.turn(&ask.name).await;
+            let zone = self.list.destroy(&who, &ask).await?;
+            let told = self.told(&zone);
+            self.erase(&zone).await?;
+            Ok(told)
+        })
+        .await
+    }
+
+    /// Requests to an open zone do not wait for it.
+    async fn turn(&self, name: &str) -> OwnedMutexGuard<Failed> {
+        let turn = {
+            let mut turns = self.turns.lock();
+            turns.retain(|_, turn| Arc::strong_count(turn) > 1);
+            Arc::clone(turns.entry(name.to_owned()).or_default())
+        };
+        turn.lock_owned().await
+    }
+
+    /// For who has the turn.
+    async fn opened(&self, root: &ServedZone, name: &str) -> Result<OpenZone> {
+        if let Some(open_zone) = self.open.read().get(name) {
+            return Ok(open_zone.clone());
+        }
+        let begun = Instant::now();
+        let (app, services) = self.host.open(&*self.list.find(name)?).await?;
+        let open_zone = OpenZone::new(root.beside(app, services), begun.elapsed());
+        open_zone.zone.start_automation();
+        self.open.write().insert(name.to_owned(), open_zone.clone());
+        Ok(open_zone)
+    }
+
+    /// For who has the turn.
+    async fn shut(&self, name: &str) {
+        let open = self.open.write().remove(name);
+        if let Some(open_zone) = open {
+            open_zone.zone.app.closing.cancel();
+            open_zone.zone.handles.close_all().await;
+        }
+    }
+
+    /// For who has the turn.
+    async fn erase(&self, zone: &ListedZone) -> Result<()> {
+        self.shut(&zone.name).await;
+        self.host.erase(zone).await?;
+        self.list.forget(zone).await
+    }
+
+    fn metered<T>(&self, zone: &ListedZone, with: impl FnOnce(&nexus_fs::Meter) -> T) -> Option<T> {
+        self.open
+            .read()
+            .get(&zone.name)?
+            .zone
+            .app
+            .zone
+            .meter()
+            .map(with)
+    }
+
+    fn told(&self, zone: &ListedZone) -> ZoneInfo {
+        let (files, bytes) = self.metered(zone, nexus_fs::Meter::used).unzip();
+        ZoneInfo {
+            name: zone.name.clone(),
+            description: zone.description.clone(),
+            created: Timestamp(zone.created),
+            quota: zone.quota,
+            files,
+            bytes,
+        }
+    }
+}

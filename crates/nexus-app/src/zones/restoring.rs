@@ -1,0 +1,90 @@
+//! Restoring one zone while all zones are served, that one included.
+
+use std::sync::Arc;
+
+use nexus_api::{ImportZone, RestoreReport};
+use nexus_kernel::{ByteStream, Error, Outcome, Result};
+use nexus_service_api::Context;
+use nexus_services::task::to_the_end;
+use nexus_services::zones::{ListedZone, ZoneList};
+
+use super::Zones;
+use crate::ServedZone;
+
+impl Zones {
+    pub(crate) fn entries(&self) -> &ZoneList {
+        &self.list
+    }
+
+    pub(crate) async fn restore(
+        self: Arc<Self>,
+        root: ServedZone,
+        who: Context,
+        ask: ImportZone,
+        archive: ByteStream,
+    ) -> Result<RestoreReport> {
+        to_the_end(async move {
+            let staged = self.list.stage(&who, &ask, self.host.bucket()).await?;
+            let _turn = self.turn(&staged.name).await;
+            let filled = self.fill(&root, &who, &staged, &ask.name, archive).await;
+            let swapped = match &filled {
+                Ok(_) => self.swap(&who, &staged, &ask).await,
+                Err(_) => Ok(()),
+            };
+            // After a swap in doubt either stores may be the zone's. The next start reads which.
+            if !matches!(&swapped, Err(error) if error.outcome() == Outcome::Unknown) {
+                self.erase_staged(&staged.name).await;
+            }
+            swapped.and(filled)
+        })
+        .await
+    }
+
+    async fn fill(
+        self: &Arc<Self>,
+        root: &ServedZone,
+        who: &Context,
+        staged: &ListedZone,
+        name: &str,
+        archive: ByteStream,
+    ) -> Result<RestoreReport> {
+        let present = self.enter(root, name, None).await.unwrap_or_else(|error| {
+            tracing::warn!(%error, zone = name, "the zone does not open, so its revocations are not kept");
+            None
+        });
+        let replaced = present.as_ref().map(|open_zone| &open_zone.zone.app.zone);
+        let report = self.host.import(staged, name, archive, replaced).await?;
+        if let (Some(problem), Ok(_)) = (report.problems.first(), self.list.find(name)) {
+            return Err(Error::corrupt(
+                "the zone was not replaced, because its backup is incomplete; use another backup, or destroy the zone first",
+            )
+            .with("problem", problem));
+        }
+        if self.host.is_replicated() {
+            self.list.announce(who, staged).await?;
+            self.host.replicate(staged).await?;
+        }
+        Ok(report)
+    }
+
+    /// New requests wait for the turn, and then open the restored stores.
+    async fn swap(&self, who: &Context, staged: &ListedZone, ask: &ImportZone) -> Result<()> {
+        let _turn = self.turn(&ask.name).await;
+        self.shut(&ask.name).await;
+        self.list.swap(who, staged, ask).await
+    }
+
+    /// Erases the stores of a failed restore, or those that a restore has replaced.
+    async fn erase_staged(&self, name: &str) {
+        let left = self.list.all().into_iter().find(|zone| zone.name == name);
+        if let Some(zone) = left
+            && let Err(error) = self.erase(&zone).await
+        {
+            tracing::warn!(
+                ?error,
+                id = zone.id,
+                "unused stores of a zone stay until the next start"
+            );
+        }
+    }
+}

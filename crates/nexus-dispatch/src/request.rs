@@ -1,0 +1,156 @@
+//! Requests with their types, and with their types erased.
+
+use std::any::{Any, TypeId};
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+use nexus_api::{Operation, Policy, Row, Streamed};
+use nexus_client::Client;
+use nexus_kernel::{Error, Result};
+use nexus_proto::Wire;
+
+/// An operation that can be dispatched.
+pub trait Request: Operation {
+    /// Sends it to another node. An operation without a gRPC method cannot be sent.
+    fn send(self, _client: Client) -> BoxFuture<'static, Result<Self::Answer>> {
+        futures::future::err(local_only(&Self::ROW)).boxed()
+    }
+}
+
+impl<O: Operation<Answer: Wire> + Wire> Request for O {
+    fn send(self, client: Client) -> BoxFuture<'static, Result<O::Answer>> {
+        Box::pin(async move { client.call(self).await })
+    }
+}
+
+/// A streamed operation as a request, whose answer is the stream.
+pub struct Items<O>(pub O);
+
+impl<O: Streamed> Operation for Items<O> {
+    type Answer = BoxStream<'static, Result<O::Item>>;
+    const ROW: Row = O::ROW;
+    const POLICY: Policy = O::POLICY;
+
+    fn paths(&self) -> Vec<&str> {
+        self.0.paths()
+    }
+
+    fn reads_present(&self) -> bool {
+        self.0.reads_present()
+    }
+}
+
+impl<O: Streamed<Item: Wire> + Wire> Request for Items<O> {
+    fn send(self, client: Client) -> BoxFuture<'static, Result<Self::Answer>> {
+        Box::pin(async move { client.stream(self.0).await })
+    }
+}
+
+/// A request of any operation.
+pub struct AnyRequest {
+    /// The operation's names and the right that it needs.
+    pub row: &'static Row,
+    /// The operation's policy.
+    pub policy: Policy,
+    body: Box<dyn Body>,
+    send: Option<fn(Self, Client) -> AnyFuture>,
+}
+
+/// The answer to an [`AnyRequest`].
+pub struct AnyAnswer(Box<dyn Any + Send>);
+
+type AnyFuture = BoxFuture<'static, Result<AnyAnswer>>;
+
+trait Body: Any + Send {
+    fn paths(&self) -> Vec<&str>;
+    fn reads_present(&self) -> bool;
+}
+
+impl<O: Operation> Body for O {
+    fn paths(&self) -> Vec<&str> {
+        Operation::paths(self)
+    }
+
+    fn reads_present(&self) -> bool {
+        Operation::reads_present(self)
+    }
+}
+
+impl AnyRequest {
+    /// Erases the type of a request.
+    pub fn new<R: Request>(request: R) -> Self {
+        let mut erased = Self::local(request);
+        erased.send = Some(|request, client| AnyAnswer::of(request.into_inner::<R>().send(client)));
+        erased
+    }
+
+    /// Erases the type of a request that cannot be sent to another node.
+    pub fn local<O: Operation>(request: O) -> Self {
+        Self {
+            row: &O::ROW,
+            policy: O::POLICY,
+            body: Box::new(request),
+            send: None,
+        }
+    }
+
+    /// The type that was erased.
+    #[must_use]
+    pub fn operation(&self) -> TypeId {
+        (&*self.body as &dyn Any).type_id()
+    }
+
+    /// Restores the type.
+    ///
+    /// # Panics
+    ///
+    /// If `O` is not the request's [operation](Self::operation).
+    #[must_use]
+    pub fn into_inner<O: Operation>(self) -> O {
+        downcast(self.body)
+    }
+
+    pub(crate) fn paths(&self) -> Vec<&str> {
+        self.body.paths()
+    }
+
+    pub(crate) fn reads_present(&self) -> bool {
+        self.body.reads_present()
+    }
+
+    pub(crate) fn send(self, client: Client) -> AnyFuture {
+        match self.send {
+            Some(send) => send(self, client),
+            None => futures::future::err(local_only(self.row)).boxed(),
+        }
+    }
+}
+
+impl AnyAnswer {
+    /// Erases the type of an answer that is still to come.
+    #[must_use]
+    pub fn of<A: Send + 'static>(answer: BoxFuture<'static, Result<A>>) -> AnyFuture {
+        Box::pin(async { Ok(Self(Box::new(answer.await?))) })
+    }
+
+    /// Restores the type.
+    ///
+    /// # Panics
+    ///
+    /// If `A` is not the answer that the request declares.
+    #[must_use]
+    pub fn into_inner<A: 'static>(self) -> A {
+        downcast(self.0)
+    }
+}
+
+fn downcast<T: 'static>(value: Box<dyn Any + Send>) -> T {
+    let value = value.downcast();
+    *value.expect("a request and its answer have the types of their declaration")
+}
+
+fn local_only(row: &Row) -> Error {
+    Error::unsupported("this operation cannot be forwarded; ask the node that has the zone")
+        .with("operation", row.name)
+}

@@ -1,0 +1,34 @@
+//! The operations that protocols need beside those of `nexus-api`: they have no route of their own in REST or gRPC.
+
+mod content;
+
+pub use content::*;
+
+/// Declares operations. A row has the request, its answer, its name, the [`Right`](nexus_api::Right) that it needs, and its
+/// policy as in `nexus-api`. They are answered in this process only, unless the rows begin with `forwarded:`. Then each has
+/// an `impl Request` of its own.
+macro_rules! requests {
+    (forwarded: $($request:ty => $answer:ty: $name:literal, $right:ident [$($policy:tt)*];)*) => {$(
+        impl nexus_api::Operation for $request {
+            type Answer = $answer;
+            const ROW: nexus_api::Row = nexus_api::Row {
+                right: nexus_api::Right::$right,
+                ..nexus_api::Row::new($name, nexus_api::Verb::Post, "", "", "internal")
+            };
+            nexus_api::policy! { Operation: $($policy)* }
+        }
+    )*};
+    ($($request:ty => $answer:ty: $name:literal, $right:ident [$($policy:tt)*];)*) => {
+        $crate::requests::requests! { forwarded: $($request => $answer: $name, $right [$($policy)*];)* }
+        $(impl $crate::Request for $request {})*
+    };
+}
+
+use requests;
+
+requests! {
+    CheckAdministrator => (): "check_administrator", Read [Zone];
+}
+
+/// Fails with `PermissionDenied` unless the caller administers the zone.
+pub struct CheckAdministrator;

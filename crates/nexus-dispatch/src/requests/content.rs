@@ -1,0 +1,95 @@
+//! Reading and writing the content of a file.
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use nexus_api::{Changed, Operation, Policy, Routing, Row, Verb, WriteOptions};
+use nexus_client::Client;
+pub use nexus_client::{Content, FileBytes, ReadOptions};
+use nexus_kernel::{ByteStream, Result};
+
+use super::requests;
+use crate::Request;
+
+/// Opens a file, or a range or a version of it.
+pub struct OpenFile {
+    /// The file.
+    pub path: String,
+    /// What to read of it.
+    pub options: ReadOptions,
+}
+
+/// Reads a file, or a range or a version of it, into memory.
+pub struct ReadFile(pub OpenFile);
+
+/// Creates a file or replaces its content.
+pub struct WriteFile {
+    /// The file.
+    pub path: String,
+    /// The new content.
+    pub body: Body,
+    /// Conditions, durability and metadata.
+    pub options: WriteOptions,
+}
+
+/// The content of a [`WriteFile`].
+pub enum Body {
+    /// Content that is in memory.
+    Whole(Bytes),
+    /// Content of any length. If the stream fails, nothing is changed.
+    Streamed(ByteStream),
+}
+
+requests! { forwarded:
+    WriteFile => Changed: "write", Change [Path(path), retry_with_key];
+}
+
+impl Operation for OpenFile {
+    type Answer = Content;
+    const ROW: Row = Row::new("read", Verb::Get, "", "", "internal");
+    const POLICY: Policy = Policy::new(&Self::ROW, Routing::Path).replica();
+
+    fn paths(&self) -> Vec<&str> {
+        vec![&self.path]
+    }
+
+    fn reads_present(&self) -> bool {
+        self.options.at.is_latest() && self.options.version.is_none()
+    }
+}
+
+impl Operation for ReadFile {
+    type Answer = FileBytes;
+    const ROW: Row = OpenFile::ROW;
+    const POLICY: Policy = OpenFile::POLICY;
+
+    fn paths(&self) -> Vec<&str> {
+        self.0.paths()
+    }
+
+    fn reads_present(&self) -> bool {
+        self.0.reads_present()
+    }
+}
+
+impl Request for OpenFile {
+    fn send(self, client: Client) -> BoxFuture<'static, Result<Content>> {
+        Box::pin(async move { client.open(&self.path, self.options).await })
+    }
+}
+
+impl Request for ReadFile {
+    fn send(self, client: Client) -> BoxFuture<'static, Result<FileBytes>> {
+        Box::pin(async move { client.read(&self.0.path, self.0.options).await })
+    }
+}
+
+impl Request for WriteFile {
+    fn send(self, client: Client) -> BoxFuture<'static, Result<Changed>> {
+        Box::pin(async move {
+            match self.body {
+                Body::Whole(bytes) => client.write(&self.path, bytes, self.options).await,
+                Body::Streamed(body) => client.write_stream(&self.path, body, self.options).await,
+            }
+        })
+    }
+}

@@ -1,0 +1,95 @@
+//! The operations as programs of agents find and call them.
+
+use std::sync::LazyLock;
+
+use bytes::Bytes;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use nexus_kernel::{Error, Result};
+use nexus_mcp::{Offered, Operations, WorkflowTool};
+use nexus_service_api::Context;
+use serde_json::{Map, Value};
+
+use crate::audit;
+use crate::shared::Shared;
+use nexus_app::encoded::schemas::schema_of_request;
+use nexus_app::encoded::{Served, catalog};
+
+/// Those that answer at once, and in JSON.
+pub(crate) struct Catalog(pub(crate) Shared);
+
+fn served() -> impl Iterator<Item = &'static Served> {
+    catalog().iter().filter(|served| served.json.is_some())
+}
+
+static OFFERED: LazyLock<Vec<Offered>> = LazyLock::new(|| {
+    let offered = served().map(|served| {
+        let mut request = schema_of_request(served);
+        let help = request.remove("description").unwrap_or_default();
+        Offered {
+            name: served.row.name,
+            help: help.as_str().unwrap_or_default().to_owned(),
+            request: request.to_value(),
+        }
+    });
+    offered.collect()
+});
+
+impl Operations for Catalog {
+    fn all(&self) -> &[Offered] {
+        &OFFERED
+    }
+
+    fn failed(&self, context: &Context, what: &str, error: &Error) {
+        if let Some(reason) = audit::reason(error) {
+            let operation = format!("mcp {what}");
+            self.0.record_refusal(
+                Some(&context.principal),
+                context.request_id.as_deref(),
+                &operation,
+                reason,
+            );
+        }
+    }
+
+    fn workflows<'a>(&'a self, context: &'a Context) -> BoxFuture<'a, Vec<WorkflowTool>> {
+        Box::pin(async {
+            let Some(automation) = &self.0.services.automation else {
+                return Vec::new();
+            };
+            let tools = automation
+                .workflows
+                .tools(&self.0.files(context.clone()))
+                .await
+                .into_iter();
+            let told = |nexus_automation::WorkflowTool {
+                            name,
+                            workflow,
+                            description,
+                            inputs,
+                        }| WorkflowTool {
+                name,
+                workflow,
+                description,
+                inputs,
+            };
+            tools.map(told).collect()
+        })
+    }
+
+    fn call(
+        &self,
+        context: &Context,
+        name: &str,
+        request: Map<String, Value>,
+    ) -> BoxFuture<'_, Result<Bytes>> {
+        let found = served().find(|served| served.row.name == name);
+        let Some(codec) = found.and_then(|served| served.json.as_ref()) else {
+            let unknown = Error::not_found("there is no such operation; find_operation tells them");
+            return futures::future::err(unknown.with("operation", name.escape_debug())).boxed();
+        };
+        let request = Value::Object(request).to_string().into();
+        let zone = self.0.client(context.clone());
+        Box::pin(async move { Ok(codec.call(&zone, request).await?.bytes) })
+    }
+}
