@@ -281,7 +281,11 @@ impl Disk {
 impl Change {
     fn apply(&self, bytes: &mut Vec<u8>) {
         match self {
-            Self::SetLength(length) => bytes.resize(*length, 0),
+            Self::SetLength(length) => {
+                // `resize` fills byte by byte in an unoptimised build, which took half the time of the tests of power loss.
+                bytes.truncate(*length);
+                bytes.append(&mut vec![0; length - bytes.len()]);
+            }
             Self::Write { offset, data } => overwrite(bytes, *offset, data),
         }
     }

@@ -311,7 +311,7 @@ struct SimFile {
 
 impl DiskFile for SimFile {
     fn write_at(&self, pieces: &mut [IoSlice<'_>], at: u64) -> io::Result<()> {
-        let bytes: Vec<u8> = pieces.iter().flat_map(|piece| piece.to_vec()).collect();
+        let bytes = Vec::from_iter(pieces.iter().map(|piece| &**piece)).concat();
         let mut state = self.disk.0.lock();
         let was_off = state.power.is_off();
         let begun = state.begin();

@@ -314,7 +314,8 @@ impl FileNode {
 fn place(content: &mut Vec<u8>, at: usize, bytes: &[u8]) {
     let end = at + bytes.len();
     if content.len() < end {
-        content.resize(end, 0);
+        // `resize` fills byte by byte in an unoptimised build.
+        content.append(&mut vec![0; end - content.len()]);
     }
     content[at..end].copy_from_slice(bytes);
 }
