@@ -1,7 +1,8 @@
-//! The [`macro@compile_once`] attribute. This crate is internal to Nexus.
+//! Attributes that make async code faster to compile. This crate is internal to Nexus.
 #![deny(missing_docs)]
 
 use proc_macro::TokenStream;
+use proc_macro2::TokenStream as Tokens;
 use quote::{ToTokens, format_ident, quote};
 use syn::visit_mut::{self, VisitMut};
 use syn::{
@@ -36,78 +37,128 @@ use syn::{
 /// ```
 #[proc_macro_attribute]
 pub fn compile_once(_: TokenStream, item: TokenStream) -> TokenStream {
-    let mut item = parse_macro_input!(item as Item);
-    let mut added = Vec::new();
-    match &mut item {
-        Item::Fn(function) => {
-            let is_method = function.sig.receiver().is_some();
-            let (attributes, visibility) = (&mut function.attrs, &mut function.vis);
-            added.push(wrap(attributes, visibility, &mut function.sig, is_method));
-        }
-        Item::Impl(block) => {
-            let mut wrappers = Vec::new();
-            for member in &mut block.items {
-                if let ImplItem::Fn(method) = member
-                    && matches!(method.vis, Visibility::Public(_))
-                    && method.sig.asyncness.is_some()
-                    && method.sig.generics.type_params().next().is_none()
-                {
-                    let (attributes, visibility) = (&mut method.attrs, &mut method.vis);
-                    wrappers.push(wrap(attributes, visibility, &mut method.sig, true));
-                }
-            }
-            let wrappers = wrappers
-                .into_iter()
-                .map(|it| ImplItem::Verbatim(quote!(#it)));
-            block.items.extend(wrappers);
-        }
-        other => {
-            let message = "#[compile_once] applies to an async function or an impl block";
-            return syn::Error::new_spanned(other, message)
-                .into_compile_error()
-                .into();
-        }
-    }
-    quote!(#item #(#added)*).into()
+    let is_public = |visibility: &Visibility| matches!(visibility, Visibility::Public(_));
+    expand(item, is_public, |outer, call| {
+        let boxing = boxing_signature(outer.clone());
+        let (owner, name, arguments) = (&call.owner, &boxing.ident, &call.arguments);
+        let wrapper = quote! { #outer { #owner #name(#(#arguments),*).await } };
+        let boxing = quote! {
+            #[allow(mismatched_lifetime_syntaxes, reason = "only the lifetimes of the arguments are named")]
+            #boxing { ::std::boxed::Box::pin(#call) }
+        };
+        vec![wrapper, boxing]
+    })
 }
 
-/// Makes a function private and renames it. Returns the function that replaces it, and the one that boxes its future.
-fn wrap(
+/// Proves once that the future of an `async fn` is `Send`, so that the compiler does not walk it again for each caller.
+///
+/// The function returns `impl Future + Send`, which costs nothing at run time. Its body is still compiled in each crate that
+/// awaits it. It applies where [`macro@compile_once`] does, and in an `impl` block also to methods that are `pub(crate)`.
+#[proc_macro_attribute]
+pub fn declare_send(_: TokenStream, item: TokenStream) -> TokenStream {
+    let is_shared = |visibility: &Visibility| !matches!(visibility, Visibility::Inherited);
+    expand(item, is_shared, |mut outer, call| {
+        let output = output_of(&outer);
+        outer.asyncness = None;
+        outer.output = parse_quote!(-> impl ::std::future::Future<Output = #output> + Send);
+        vec![quote! { #outer { #call } }]
+    })
+}
+
+/// Gets the signature of a function and a call of its body. Returns the function that replaces it, and any helpers.
+type Wrap = fn(Signature, &Call) -> Vec<Tokens>;
+
+/// A call of the function that has the original body.
+struct Call {
+    owner: Option<Tokens>,
+    name: Ident,
+    arguments: Vec<Ident>,
+}
+
+impl ToTokens for Call {
+    fn to_tokens(&self, tokens: &mut Tokens) {
+        let Self {
+            owner,
+            name,
+            arguments,
+        } = self;
+        tokens.extend(quote!(#owner #name(#(#arguments),*)));
+    }
+}
+
+fn expand(item: TokenStream, is_chosen: fn(&Visibility) -> bool, wrap: Wrap) -> TokenStream {
+    let item = parse_macro_input!(item as Item);
+    match item {
+        Item::Fn(mut it) => {
+            let is_method = it.sig.receiver().is_some();
+            let added = replace(&mut it.attrs, &mut it.vis, &mut it.sig, is_method, wrap);
+            quote!(#it #added)
+        }
+        Item::Impl(mut block) => {
+            let mut added = Tokens::new();
+            for member in &mut block.items {
+                if let ImplItem::Fn(it) = member
+                    && is_chosen(&it.vis)
+                    && it.sig.asyncness.is_some()
+                    && !is_generic(&it.sig)
+                {
+                    added.extend(replace(&mut it.attrs, &mut it.vis, &mut it.sig, true, wrap));
+                }
+            }
+            block.items.push(ImplItem::Verbatim(added));
+            block.into_token_stream()
+        }
+        other => {
+            let message = "this attribute applies to an async function or an impl block";
+            syn::Error::new_spanned(other, message).into_compile_error()
+        }
+    }
+    .into()
+}
+
+/// Makes a function private and renames it. Returns the functions that take its place.
+fn replace(
     attributes: &mut Vec<Attribute>,
     visibility: &mut Visibility,
     body: &mut Signature,
     is_associated: bool,
-) -> impl ToTokens + use<> {
+    wrap: Wrap,
+) -> Tokens {
     let visibility = std::mem::replace(visibility, Visibility::Inherited);
-    let is_one_of = |attribute: &Attribute, names: &[&str]| {
-        names.iter().any(|name| attribute.path().is_ident(name))
-    };
-    let public = ["doc", "deprecated"];
-    let public: Vec<_> = attributes
-        .extract_if(.., |it| is_one_of(it, &public))
-        .collect();
-    let conditions: Vec<_> = attributes
-        .iter()
-        .filter(|it| is_one_of(it, &["cfg"]))
-        .collect();
+    let is_public =
+        |it: &mut Attribute| it.path().is_ident("doc") || it.path().is_ident("deprecated");
+    let public: Vec<_> = attributes.extract_if(.., is_public).collect();
+    let conditions = attributes.iter().filter(|it| it.path().is_ident("cfg"));
+    let conditions = quote!(#(#conditions)*);
 
     let mut outer = body.clone();
-    let arguments = name_arguments(&mut outer);
-    let boxing = boxing_signature(outer.clone());
     body.ident = format_ident!("{}_body", body.ident);
-    let (boxing_name, body_name) = (&boxing.ident, &body.ident);
-    let owner = is_associated.then(|| quote!(Self::));
-    quote! {
-        #(#public)* #(#conditions)*
-        #visibility #outer {
-            #owner #boxing_name(#(#arguments),*).await
-        }
+    let call = Call {
+        owner: is_associated.then(|| quote!(Self::)),
+        name: body.ident.clone(),
+        arguments: name_arguments(&mut outer),
+    };
+    let mut functions = wrap(outer, &call).into_iter();
+    let wrapper = functions.next();
+    quote! { #(#public)* #conditions #visibility #wrapper #(#conditions #functions)* }
+}
 
-        #(#conditions)*
-        #[allow(mismatched_lifetime_syntaxes, reason = "only the lifetimes of the arguments are named")]
-        #boxing {
-            ::std::boxed::Box::pin(#owner #body_name(#(#arguments),*))
+fn is_generic(signature: &Signature) -> bool {
+    struct FindImplTrait(bool);
+    impl VisitMut for FindImplTrait {
+        fn visit_type_impl_trait_mut(&mut self, _: &mut syn::TypeImplTrait) {
+            self.0 = true;
         }
+    }
+    let mut found = FindImplTrait(false);
+    found.visit_signature_mut(&mut signature.clone());
+    found.0 || signature.generics.type_params().next().is_some()
+}
+
+fn output_of(signature: &Signature) -> Tokens {
+    match &signature.output {
+        ReturnType::Default => quote!(()),
+        ReturnType::Type(_, output) => quote!(#output),
     }
 }
 
@@ -148,10 +199,7 @@ fn boxing_signature(mut signature: Signature) -> Signature {
             .push(parse_quote!(#lifetime: 'future));
     }
     signature.generics.params.push(parse_quote!('future));
-    let output = match &signature.output {
-        ReturnType::Default => quote!(()),
-        ReturnType::Type(_, output) => quote!(#output),
-    };
+    let output = output_of(&signature);
     signature.output = parse_quote! {
         -> ::std::pin::Pin<::std::boxed::Box<dyn ::std::future::Future<Output = #output> + Send + 'future>>
     };

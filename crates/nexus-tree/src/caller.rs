@@ -26,6 +26,7 @@ pub struct Caller {
     pub distrusts_links: bool,
 }
 
+#[nexus_macros::declare_send]
 impl Caller {
     /// The system itself, for what no request asked for.
     pub fn system(tree: Arc<Tree>) -> Self {

@@ -85,6 +85,7 @@ pub struct ContentStore {
     pub external: OnceLock<Arc<dyn External>>,
 }
 
+#[nexus_macros::declare_send]
 impl ContentStore {
     pub fn new(
         metastore: Arc<dyn Metastore>,

@@ -8,6 +8,7 @@ use crate::records::{self, DentryRecord, Ended, InodeRecord};
 use crate::types::Ino;
 use crate::view::View;
 
+#[nexus_macros::declare_send]
 impl View<'_> {
     /// The operation that removed an inode, or a directory above it. Below a deleted directory
     /// rows go without an operation; then it is that of the directory.

@@ -14,6 +14,7 @@ use crate::keys;
 #[derive(Clone, Debug, Default)]
 pub struct Floor(Arc<AtomicU64>);
 
+#[nexus_macros::declare_send]
 impl Floor {
     pub async fn load(metastore: &dyn Metastore) -> Result<Self> {
         let row = metastore

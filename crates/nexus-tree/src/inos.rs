@@ -20,6 +20,7 @@ pub struct InoAllocator {
     block: Mutex<Range<u64>>,
 }
 
+#[nexus_macros::declare_send]
 impl InoAllocator {
     pub async fn next(&self, metastore: &dyn Metastore) -> Result<u64> {
         let mut block = self.block.lock().await;

@@ -257,6 +257,7 @@ impl std::str::FromStr for ChangeKind {
 }
 
 /// The newest record, without what further rows have of it.
+#[nexus_macros::declare_send]
 pub async fn newest(metastore: &dyn Metastore) -> Result<Option<LogRecord>> {
     let log = KeyRange::prefix(keys::log_prefix());
     let page = metastore

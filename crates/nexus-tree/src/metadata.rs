@@ -16,6 +16,7 @@ pub const TAG: &str = "tag:";
 /// Rows of history read at a time.
 const PAGE: usize = 500;
 
+#[nexus_macros::declare_send]
 impl View<'_> {
     /// The custom metadata of an inode, tags included.
     pub async fn metadata_of(&self, ino: u64) -> Result<BTreeMap<String, Bytes>> {

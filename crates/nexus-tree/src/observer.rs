@@ -17,6 +17,7 @@ struct Observer {
     settled: Vec<KeyRange>,
 }
 
+#[nexus_macros::declare_send]
 impl Tree {
     /// From now on it follows the commits of others, up to the first that changes a row in `settled`. Nothing may have been
     /// looked up in it yet.

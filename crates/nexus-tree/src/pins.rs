@@ -7,6 +7,7 @@ use crate::keys;
 use crate::records::{self, Pin};
 use crate::tx::Tx;
 
+#[nexus_macros::declare_send]
 impl Tx<'_> {
     /// Holds on to a revision of the past, which must still be readable, by this pin. Pins of the
     /// past and steps of the collector insist on the same row, so that neither misses the other.

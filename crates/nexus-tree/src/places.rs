@@ -13,6 +13,7 @@ use crate::view::{View, next_key};
 /// Names of an inode read at a time.
 const PAGE: usize = 500;
 
+#[nexus_macros::declare_send]
 impl View<'_> {
     /// The directory out of the tree that a directory is, or is below; none if it is in the tree.
     pub async fn detached_top(self, dir: u64) -> Result<Option<u64>> {

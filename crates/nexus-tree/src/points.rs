@@ -12,6 +12,7 @@ use crate::tree::Tree;
 use crate::types::At;
 use crate::view::View;
 
+#[nexus_macros::declare_send]
 impl Tree {
     /// The state that `at` names.
     pub async fn view(&self, at: At) -> Result<View<'_>> {

@@ -73,6 +73,7 @@ impl Sub for Load {
 /// Counts what a zone holds against its quota.
 pub struct Meter(Mutex<(Quota, Load)>);
 
+#[nexus_macros::declare_send]
 impl Meter {
     /// Counts a zone that nobody changes meanwhile.
     pub async fn count(metastore: &dyn Metastore, quota: Quota) -> Result<Self> {

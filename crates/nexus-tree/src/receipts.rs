@@ -35,6 +35,7 @@ pub struct Made {
     inos: Bytes,
 }
 
+#[nexus_macros::declare_send]
 impl Receipt {
     pub fn new(tree: &Tree, who: &Context, key: &str, request: &[u8]) -> Self {
         let period = tree.now().0.max(0).cast_unsigned() / RECEIPTS_LAST.as_nanos() as u64;

@@ -153,6 +153,7 @@ pub const ROOT_DENTRY: DentryRecord = DentryRecord {
 };
 
 /// Follows a path from the root; the last component too, if it is a link and `follow` is set.
+#[nexus_macros::declare_send]
 pub async fn resolve<'p>(
     names: &impl Names,
     path: &'p str,

@@ -100,6 +100,7 @@ pub trait CustomStep: Send + Sync {
     async fn apply(&self, tx: &mut Tx<'_>) -> Result<Option<u64>>;
 }
 
+#[nexus_macros::declare_send]
 impl Step {
     /// Whether it brings content that lies in the object store.
     pub fn brings_a_blob(&self) -> bool {
@@ -146,6 +147,7 @@ impl Step {
     }
 }
 
+#[nexus_macros::declare_send]
 impl Caller {
     /// Runs one step as one commit.
     pub async fn run(&self, step: Step, durability: Durability) -> Result<Changed> {

@@ -99,6 +99,7 @@ pub struct FormatRecord {
     hash: u32,
 }
 
+#[nexus_macros::declare_send]
 impl Tree {
     /// Opens the tree in `stores`, creating an empty one where there is none.
     ///

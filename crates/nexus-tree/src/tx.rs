@@ -176,6 +176,7 @@ pub struct Tx<'a> {
     too_large: &'static str,
 }
 
+#[nexus_macros::declare_send]
 impl<'a> Tx<'a> {
     /// `attempt` counts from 0; later ones read past the cache.
     pub fn begin(caller: &'a Caller, attempt: usize) -> Self {

@@ -67,6 +67,7 @@ enum RowAt {
     NoRow,
 }
 
+#[nexus_macros::declare_send]
 impl<'a> View<'a> {
     /// The rows as of a revision, which must be readable.
     #[must_use]

@@ -8,6 +8,7 @@ use nexus_service_api::{Context, HookCall, PrincipalKind};
 use super::Caller;
 use crate::intercept::{Intent, Interceptor};
 
+#[nexus_macros::declare_send]
 impl Caller {
     /// Who has a say in what this caller does; nobody in the node's own upkeep.
     pub fn interceptor(&self, for_reads: bool) -> Option<&Arc<dyn Interceptor>> {

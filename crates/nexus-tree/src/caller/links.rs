@@ -8,6 +8,7 @@ use super::Caller;
 use crate::resolve::{End, ResolvedPath, resolve};
 use crate::types::{At, FileKind, Stat};
 
+#[nexus_macros::declare_send]
 impl Caller {
     /// Refuses a path that went through a link, unless that is its last name and leads to a file in the same directory with
     /// the same owner and roles. It judges the resolution that the operation then uses, so no link can be swapped in afterwards.

@@ -66,6 +66,7 @@ impl Page {
     }
 }
 
+#[nexus_macros::declare_send]
 impl ChunkReader {
     /// A range of a record's content, which must lie within it.
     pub async fn read(

@@ -27,6 +27,7 @@ impl Default for Pins {
 #[derive(Default)]
 pub struct Pinned(HashMap<usize, OwnedRwLockReadGuard<()>>);
 
+#[nexus_macros::declare_send]
 impl Pins {
     /// Adds the shard of `etag` to those held. Waits only while the collector removes
     /// something of that shard.

@@ -43,6 +43,7 @@ impl Located {
     }
 }
 
+#[nexus_macros::declare_send]
 impl ContentStore {
     /// A range of a record's content, which must lie within it, held in memory.
     pub async fn bytes(self: &Arc<Self>, record: &InodeRecord, range: Range<u64>) -> Result<Bytes> {
@@ -118,6 +119,7 @@ async fn fetch(store: &ContentStore, chunk: Located, range: Range<u64>) -> Resul
     chunk.part(&store.blob(&chunk.etag).await?, range)
 }
 
+#[nexus_macros::declare_send]
 impl ContentStore {
     /// A range of a content that is not in chunks.
     fn small<'a>(&'a self, record: &'a InodeRecord, range: &'a Range<u64>) -> Compiled<'a, Bytes> {
@@ -205,6 +207,7 @@ async fn no_manifest(metastore: &dyn Metastore, floor: &Floor, content: &Etag) -
 type ChunkList = std::pin::Pin<Box<dyn futures::Stream<Item = Result<Located>> + Send>>;
 
 /// A body as one piece; `size` is a hint.
+#[nexus_macros::declare_send]
 pub async fn collect(mut body: ByteStream, size: usize) -> Result<Bytes> {
     let Some(first) = body.try_next().await? else {
         return Ok(Bytes::new());

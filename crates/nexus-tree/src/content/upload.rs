@@ -42,6 +42,7 @@ pub enum Placement {
     Elsewhere(ExternalRecord),
 }
 
+#[nexus_macros::declare_send]
 impl ContentStore {
     /// Whether a content of so many bytes is kept in the metastore.
     pub fn is_inline(&self, size: usize) -> bool {
@@ -143,6 +144,7 @@ pub struct Upload {
     pinned: Vec<Arc<Pinned>>,
 }
 
+#[nexus_macros::declare_send]
 impl Upload {
     pub fn new(store: &ContentStore) -> Self {
         Self {

@@ -10,6 +10,7 @@ use crate::keys;
 use crate::records;
 use crate::tree::Tree;
 
+#[nexus_macros::declare_send]
 impl Tree {
     /// A part of a fork; none if there is no such part.
     pub async fn part(&self, number: u64) -> Result<Option<Arc<Part>>> {

@@ -22,6 +22,7 @@ pub struct MergedRecord {
     pub revision: u64,
 }
 
+#[nexus_macros::declare_send]
 impl Tree {
     /// The pins that a fork has: of what it is made from, of itself as it was made, and of what
     /// was merged of it last.

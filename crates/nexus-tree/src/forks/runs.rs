@@ -29,6 +29,7 @@ impl PartRecord {
     }
 }
 
+#[nexus_macros::declare_send]
 impl Tree {
     /// Whether the zone may have a run fork, now or in its history.
     pub fn has_run_forks(&self) -> bool {

@@ -22,6 +22,7 @@ use crate::view::{Child, View, next_key};
 /// Further names of an inode that are read at a time.
 const NAMES_PAGE: usize = 500;
 
+#[nexus_macros::declare_send]
 impl<'a> View<'a> {
     /// The part of a fork that an inode belongs to, if this view reaches back to the fork's time.
     pub async fn part(&self, ino: u64) -> Result<Option<Arc<Part>>> {
@@ -252,6 +253,7 @@ impl<'a> View<'a> {
     }
 }
 
+#[nexus_macros::declare_send]
 impl Tree {
     /// A guard that an inode, which was found, has not gone.
     pub async fn still_there(&self, ino: u64) -> Result<Guard> {

@@ -58,6 +58,7 @@ pub fn decode(key: &[u8], value: Bytes) -> Result<Head> {
     })
 }
 
+#[nexus_macros::declare_send]
 impl Head {
     /// The record with all its rows; none if it has been collected since this one was read.
     ///

@@ -28,6 +28,7 @@ pub(super) async fn set_attributes(
     set_attributes_of(tx, &place, set).await
 }
 
+#[nexus_macros::declare_send]
 pub async fn set_attributes_of(
     tx: &mut Tx<'_>,
     place: &ResolvedPath<'_>,
@@ -60,6 +61,7 @@ pub(super) async fn set_metadata(
     set_metadata_of(tx, &place, set).await
 }
 
+#[nexus_macros::declare_send]
 pub async fn set_metadata_of(
     tx: &mut Tx<'_>,
     place: &ResolvedPath<'_>,
@@ -78,6 +80,7 @@ pub async fn set_metadata_of(
     Ok(ino)
 }
 
+#[nexus_macros::declare_send]
 pub async fn put_metadata(
     tx: &mut Tx<'_>,
     ino: u64,

@@ -19,6 +19,7 @@ pub struct Slot {
     pub name: String,
 }
 
+#[nexus_macros::declare_send]
 impl Tx<'_> {
     pub async fn resolve<'p>(&self, path: &'p str, follow: bool) -> Result<ResolvedPath<'p>> {
         resolve(self, path, follow).await

@@ -102,6 +102,7 @@ pub(super) async fn remove_empty(
 }
 
 /// As [`is_empty`], and insists on it: nothing comes into it before the commit.
+#[nexus_macros::declare_send]
 pub async fn stays_empty(tx: &mut Tx<'_>, dir: u64) -> Result<bool> {
     if is_forked(dir) {
         tx.watch_names(dir).await?;
@@ -115,6 +116,7 @@ pub async fn stays_empty(tx: &mut Tx<'_>, dir: u64) -> Result<bool> {
 }
 
 /// Whether a directory has no entries, as this transaction leaves it.
+#[nexus_macros::declare_send]
 pub async fn is_empty(tx: &Tx<'_>, dir: u64) -> Result<bool> {
     let (gone, made): (Vec<_>, Vec<_>) = tx.pending_names(dir).partition(|(_, exists)| !exists);
     if !made.is_empty() {
@@ -141,6 +143,7 @@ pub async fn is_empty(tx: &Tx<'_>, dir: u64) -> Result<bool> {
 }
 
 /// Removes one name of a file or symbolic link, and the inode with its last name.
+#[nexus_macros::declare_send]
 pub async fn unlink(tx: &mut Tx<'_>, parent: u64, name: &str, dentry: DentryRecord) -> Result<()> {
     debug_assert_ne!(kind_of(dentry.kind).ok(), Some(FileKind::Directory));
     tx.set_name(parent, name, None).await?;
@@ -177,6 +180,7 @@ pub(super) async fn drop_name(tx: &mut Tx<'_>, ino: u64, parent: u64, name: &str
 }
 
 /// Ends all custom metadata of an inode that goes.
+#[nexus_macros::declare_send]
 pub async fn clear_metadata(tx: &mut Tx<'_>, ino: u64) -> Result<()> {
     for key in tx.metadata_keys(ino).await?.clone() {
         tx.set_metadata(ino, &key, None).await?;

@@ -6,6 +6,7 @@ use crate::resolve::{End, ResolvedPath};
 use crate::tx::Tx;
 use crate::types::FileKind;
 
+#[nexus_macros::declare_send]
 impl Tx<'_> {
     /// For a copy or a fork, which has the roles of its new place.
     pub async fn warn_of_copy(&mut self, from: &ResolvedPath<'_>, to: &ResolvedPath<'_>) {

@@ -84,6 +84,7 @@ async fn overwrite(
 }
 
 /// Gives a record its next version.
+#[nexus_macros::declare_send]
 pub async fn replace_content(
     tx: &mut Tx<'_>,
     record: &mut InodeRecord,

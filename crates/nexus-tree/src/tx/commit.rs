@@ -18,6 +18,7 @@ use crate::records::{DentryRecord, InodeRecord, place, unreadable};
 use crate::tree::Tree;
 use crate::view::View;
 
+#[nexus_macros::declare_send]
 impl Tx<'_> {
     /// Commits, if the leases hold that the request stands on; `None` after a lost race.
     ///

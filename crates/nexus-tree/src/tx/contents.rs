@@ -9,6 +9,7 @@ use crate::errors::collected;
 use crate::keys;
 use crate::records::{InodeRecord, place};
 
+#[nexus_macros::declare_send]
 impl Tx<'_> {
     /// Makes `stored` the content of a record; the commit counts the reference.
     ///

@@ -17,6 +17,7 @@ pub(super) struct Erased {
     pub load: Load,
 }
 
+#[nexus_macros::declare_send]
 impl Tx<'_> {
     /// Empties an inode as if it had been empty since its last change, and answers that state if it has a row. Whoever
     /// calls this does the same to its history, and lowers the counts of the contents.

@@ -26,6 +26,7 @@ pub(super) struct Forked {
     leaving: BTreeSet<u64>,
 }
 
+#[nexus_macros::declare_send]
 impl Tx<'_> {
     /// An inode as it was read, and whether it has a row.
     pub(super) async fn inode_slot(

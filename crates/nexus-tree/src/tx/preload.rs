@@ -8,6 +8,7 @@ use crate::forks::is_forked;
 use crate::keys;
 use crate::records::{self, DentryRecord, InodeRecord};
 
+#[nexus_macros::declare_send]
 impl Tx<'_> {
     /// Reads inodes and names; the commit insists on each as it was found.
     pub async fn preload(

@@ -6,6 +6,7 @@ use nexus_kernel::Result;
 use super::Tx;
 use crate::records::Replaced;
 
+#[nexus_macros::declare_send]
 impl Tx<'_> {
     /// Lets a file go on the history of another whose name it gets, as its next version. It takes over
     /// the custom metadata too, if it has none.
