@@ -69,6 +69,7 @@ impl Session {
         )
     }
 
+    #[nexus_macros::declare_send]
     pub(crate) async fn run(&self, step: Step, durability: Durability) -> Result<Changed> {
         let mut changed = self.run_all(&[step], durability).await?;
         Ok(changed.pop().expect("one step has one result"))

@@ -17,6 +17,7 @@ use crate::view::View;
 /// The largest content that is handed out as one piece of memory.
 pub const READ_WHOLE_BYTES_MAX: u64 = 64 << 20;
 
+#[nexus_macros::declare_send]
 impl Session {
     /// The attributes of what a path names, links followed.
     ///

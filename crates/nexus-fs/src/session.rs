@@ -189,6 +189,7 @@ impl Session {
     }
 
     /// The state that `at` names, which a snapshot that the caller may not know of does not.
+    #[nexus_macros::declare_send]
     pub(crate) async fn view(&self, at: At) -> Result<View<'_>> {
         match at {
             At::Snapshot(name) => {

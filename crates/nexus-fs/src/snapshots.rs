@@ -254,6 +254,7 @@ impl Session {
     }
 
     /// The record of a snapshot that the caller may know of, and the revision of its row.
+    #[compile_once]
     pub(crate) async fn seen_snapshot(&self, name: &str) -> Result<(SnapshotRecord, Revision)> {
         let view = self.zone.view(At::Latest).await?;
         let row = view.get(&keys::snapshot(name)).await?;

@@ -115,6 +115,7 @@ impl Session {
             .await
     }
 
+    #[nexus_macros::declare_send]
     pub(crate) async fn write_with(
         &self,
         path: &str,
