@@ -19,6 +19,7 @@ mod journal;
 mod layout;
 mod listing;
 mod lookup;
+mod managed;
 mod overlay;
 mod queue;
 mod record;

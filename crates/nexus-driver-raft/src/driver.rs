@@ -91,6 +91,26 @@ impl Cluster {
         self.host.found(id).await
     }
 
+    /// Begins a zone on stores that this node has filled, and waits until a quorum has fetched it as a snapshot.
+    ///
+    /// # Errors
+    ///
+    /// As [`found_zone`](Self::found_zone); `Unavailable` when the term of the root zone ends.
+    #[doc(hidden)]
+    pub async fn replicate_zone(&self, root: &Leadership, id: &str) -> Result<()> {
+        self.found_zone(id).await?;
+        loop {
+            match self.zone(root, id).await {
+                Err(error) if error.kind() == nexus_kernel::Kind::Unavailable => {
+                    root.confirm().await?;
+                    tracing::info!(id, %error, "waiting for the other members to fetch a restored zone");
+                    tokio::time::sleep(Duration::from_secs(1)).await;
+                }
+                led => return led.map(drop),
+            }
+        }
+    }
+
     /// The stores of another zone, for a term that ends with the root zone's at the latest. Asking again ends it too.
     ///
     /// # Errors

@@ -24,6 +24,7 @@
 //! | `founding` | how a disk comes to be a member's |
 //! | `recovery` | going on without a quorum |
 //! | `operator` | asking and changing a running cluster |
+//! | `reports` | the texts that an operator reads |
 #![deny(missing_docs)]
 
 mod command;
@@ -43,6 +44,8 @@ mod operator;
 mod peers;
 mod recovery;
 mod replica;
+#[doc(hidden)]
+pub mod reports;
 mod sources;
 mod state;
 #[cfg(test)]

@@ -50,6 +50,7 @@ mod known_pages;
 mod layers;
 mod layout;
 mod lock;
+mod managed;
 mod memtable;
 mod merge;
 mod open;

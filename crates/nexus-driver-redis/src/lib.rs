@@ -15,6 +15,7 @@ mod config;
 mod driver;
 mod error;
 mod link;
+mod managed;
 
 pub use config::RedisConfig;
 pub use driver::RedisCacheStore;

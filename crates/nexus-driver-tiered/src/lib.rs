@@ -36,6 +36,7 @@ mod ending;
 mod error;
 mod fencing;
 mod index;
+mod managed;
 mod moving;
 mod nearby;
 mod opening;

@@ -2,21 +2,10 @@
 
 use std::time::Duration;
 
-#[cfg(not(feature = "driver-raft"))]
-mod absent;
-#[cfg(feature = "driver-raft")]
+#[cfg_attr(not(feature = "driver-raft"), path = "cluster/absent.rs")]
 mod commands;
-#[cfg(feature = "driver-raft")]
-mod member;
-#[cfg(feature = "driver-raft")]
-mod reading;
-#[cfg(feature = "driver-raft")]
-mod reports;
 
-#[cfg(not(feature = "driver-raft"))]
-pub(crate) use absent::{run, start};
-#[cfg(feature = "driver-raft")]
-pub(crate) use {commands::run, member::start};
+pub(crate) use commands::{run, start};
 
 /// What is done about the cluster of a data folder.
 #[derive(Clone, Debug, clap::Subcommand)]

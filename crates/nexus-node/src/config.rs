@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use nexus_fs::HashAlgorithm;
 use nexus_kernel::{Error, Result};
+use nexus_platform::logging::LogConfig;
+pub(crate) use nexus_platform::store_uri::StoreUri;
 use nexus_service_api::{Rate, Rights};
-use tracing_subscriber::filter::Targets;
 
 pub use key_source::KeySource;
 pub use raw::{RawConfig, Sources};
-pub use store_uri::StoreUri;
 pub(crate) use values::some_time;
 
 mod automation;
@@ -23,16 +23,12 @@ mod backup;
 mod key_source;
 mod member;
 mod observing;
-pub(crate) mod paths;
+pub mod paths;
 mod raw;
 mod search;
 mod settings;
 mod show;
-mod store_uri;
 mod values;
-
-#[cfg(test)]
-mod tests;
 
 pub use member::MemberConfig;
 pub(crate) use observing::ObservingConfig;
@@ -238,26 +234,6 @@ impl MountConfig {
             on_behalf_of: raw.read(&set::MOUNT_AS, values::maybe_actor)?,
         })
     }
-}
-
-/// What is logged, and how.
-#[derive(Clone, Debug)]
-pub struct LogConfig {
-    /// Which events.
-    pub levels: Targets,
-    /// In which form.
-    pub format: LogFormat,
-}
-
-/// The form of log lines.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LogFormat {
-    /// Text on a terminal, JSON otherwise.
-    Auto,
-    /// For people.
-    Text,
-    /// One JSON object per line.
-    Json,
 }
 
 impl Config {

@@ -8,17 +8,18 @@ use std::sync::Arc;
 
 use nexus_driver_memory::{MemoryCacheStore, MemoryMetastore, MemoryObjectStore, NoCacheStore};
 use nexus_fs::Stores;
+use nexus_host::{OpenStores, Opener, SharedZones};
 use nexus_kernel::{Error, Metastore, ObjectStore, Result};
-use nexus_service_api::{Clock, IdentityProvider};
+use nexus_platform::catalog::{Catalog, Pillar, Support};
+use nexus_platform::data_folder::DataFolder;
+use nexus_platform::guards;
+use nexus_platform::managed::Opened;
+use nexus_service_api::{Clock, IdentityProvider, PluginEngine, SystemClock, Topic};
 use nexus_store_api::{CacheStore, DerivedStore, RecordStore};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::{Config, ProviderConfig, StoreUri};
-use known::{Feature, Known, Pillar, available, missing};
-use part::{Figures, Part};
 
-#[cfg(feature = "bucket")]
-mod address;
 pub(crate) mod automation;
 #[cfg(feature = "driver-azure")]
 mod azure;
@@ -28,51 +29,28 @@ mod bucket;
 mod contents;
 #[cfg(feature = "driver-postgres")]
 mod database;
-mod fenced;
 #[cfg(feature = "driver-folder")]
 mod folder;
 #[cfg(feature = "driver-gcs")]
 mod gcs;
 pub(crate) mod knowledge;
-mod known;
-#[cfg(any(feature = "driver-s3", feature = "driver-azure"))]
-mod lent;
 #[cfg(feature = "driver-local")]
 mod local;
+#[cfg(feature = "driver-raft")]
+pub(crate) mod member_disk;
 #[cfg_attr(not(feature = "driver-models"), path = "drivers/no_models.rs")]
 mod models;
-mod mounts;
-#[cfg(feature = "bucket")]
-mod moving;
-#[cfg_attr(not(feature = "driver-nats"), path = "drivers/no_nats.rs")]
-mod nats;
-mod owner;
-mod part;
-mod read_only;
-mod records;
+#[cfg(feature = "driver-raft")]
+pub(crate) mod raft;
 #[cfg(feature = "driver-redb")]
 mod redb;
 #[cfg(feature = "driver-redis")]
 mod redis;
-#[cfg(feature = "driver-raft")]
-pub(crate) mod replicated;
 #[cfg(feature = "driver-s3")]
 mod s3;
-mod shared_zones;
 #[cfg_attr(not(feature = "driver-otlp"), path = "drivers/no_traces.rs")]
 pub(crate) mod traces;
-#[cfg_attr(not(feature = "driver-wasm"), path = "drivers/no_wasm.rs")]
-mod wasm;
-
-use mounts::Opener;
-
-pub(crate) use contents::erase_bucket;
-pub(crate) use mounts::Mounts;
-pub(crate) use owner::Owner;
-pub(crate) use shared_zones::Replicated;
-
-#[cfg(test)]
-mod tests;
+pub(crate) mod zones;
 
 /// Most memory for what may be forgotten, where it is in memory.
 const CACHE_BYTES_MAX: usize = 16 << 20;
@@ -90,155 +68,76 @@ features! {
     "driver-redb" "driver-redis" "driver-s3" "driver-sqlite" "driver-wasm" "bucket"
 }
 
-/// One of the ways to a server of Redis.
-const fn redis(scheme: &'static str) -> Known {
-    Known {
-        scheme,
-        pillars: &[Pillar::Cache],
-        feature: Some(Feature {
-            name: "driver-redis",
-            built: cfg!(feature = "driver-redis"),
-        }),
-    }
+macro_rules! feature {
+    ($name:literal) => {
+        match cfg!(feature = $name) {
+            true => Support::Built,
+            false => Support::Needs($name),
+        }
+    };
 }
 
-/// One of the names of PostgreSQL.
-const fn postgres(scheme: &'static str) -> Known {
-    Known {
-        scheme,
-        pillars: &[Pillar::Metastore, Pillar::Objects, Pillar::Records],
-        feature: Some(Feature {
-            name: "driver-postgres",
-            built: cfg!(feature = "driver-postgres"),
-        }),
-    }
-}
-
-const KNOWN: &[Known] = &[
-    Known {
-        scheme: "memory",
-        pillars: &[Pillar::Metastore, Pillar::Objects, Pillar::Cache],
-        feature: Some(Feature {
-            name: "driver-memory",
-            built: true,
-        }),
-    },
-    Known {
-        scheme: "none",
-        pillars: &[Pillar::Records, Pillar::Cache],
-        feature: Some(Feature {
-            name: "driver-memory",
-            built: true,
-        }),
-    },
-    Known {
-        scheme: "redb",
-        pillars: &[Pillar::Metastore],
-        feature: Some(Feature {
-            name: "driver-redb",
-            built: cfg!(feature = "driver-redb"),
-        }),
-    },
-    Known {
-        scheme: "local",
-        pillars: &[Pillar::Objects],
-        feature: Some(Feature {
-            name: "driver-local",
-            built: cfg!(feature = "driver-local"),
-        }),
-    },
-    Known {
-        scheme: "sqlite",
-        pillars: &[Pillar::Metastore],
-        feature: None,
-    },
-    Known {
-        scheme: "s3",
-        pillars: &[Pillar::Objects],
-        feature: Some(Feature {
-            name: "driver-s3",
-            built: cfg!(feature = "driver-s3"),
-        }),
-    },
-    Known {
-        scheme: "az",
-        pillars: &[Pillar::Objects],
-        feature: Some(Feature {
-            name: "driver-azure",
-            built: cfg!(feature = "driver-azure"),
-        }),
-    },
-    Known {
-        scheme: "gs",
-        pillars: &[Pillar::Objects],
-        feature: Some(Feature {
-            name: "driver-gcs",
-            built: cfg!(feature = "driver-gcs"),
-        }),
-    },
-    Known {
-        scheme: "sqlite",
-        pillars: &[Pillar::Records],
-        feature: Some(Feature {
-            name: "driver-sqlite",
-            built: cfg!(feature = "driver-sqlite"),
-        }),
-    },
-    postgres("postgresql"),
-    postgres("postgres"),
-    redis("redis"),
-    redis("rediss"),
-    redis("redis-cluster"),
-    redis("rediss-cluster"),
-    redis("redis-sentinel"),
-    redis("rediss-sentinel"),
+const POSTGRES: &[&str] = &["postgresql", "postgres"];
+const REDIS: &[&str] = &[
+    "redis",
+    "rediss",
+    "redis-cluster",
+    "rediss-cluster",
+    "redis-sentinel",
+    "rediss-sentinel",
 ];
 
+const KNOWN: Catalog = {
+    use Pillar::{Cache, Metastore, Objects, Records};
+    Catalog(&[
+        (&["memory"], &[Metastore, Objects, Cache], Support::Built),
+        (&["none"], &[Records, Cache], Support::Built),
+        (&["redb"], &[Metastore], feature!("driver-redb")),
+        (&["local"], &[Objects], feature!("driver-local")),
+        (&["sqlite"], &[Metastore], Support::Planned),
+        (&["s3"], &[Objects], feature!("driver-s3")),
+        (&["az"], &[Objects], feature!("driver-azure")),
+        (&["gs"], &[Objects], feature!("driver-gcs")),
+        (&["sqlite"], &[Records], feature!("driver-sqlite")),
+        (
+            POSTGRES,
+            &[Metastore, Objects, Records],
+            feature!("driver-postgres"),
+        ),
+        (REDIS, &[Cache], feature!("driver-redis")),
+    ])
+};
+
 /// What is mounted in its own layout.
-const MOUNTABLE: &[Opener] = &[
+pub(crate) const MOUNTABLE: &[Opener] = &[
     #[cfg(feature = "driver-folder")]
     Opener {
         scheme: "file",
         check: |_| Ok(()),
-        open: |uri, _, _| Box::pin(async move { folder::open_folder(&uri).await }),
+        open: |uri, _, _| Box::pin(folder::open_folder(uri)),
     },
     #[cfg(feature = "driver-s3")]
     Opener {
         scheme: "s3",
         check: |uri| s3::config(uri).map(drop),
-        open: |uri, writable, lent| {
-            Box::pin(async move { s3::open_bucket(&uri, writable, lent).await })
-        },
+        open: |uri, writable, lent| Box::pin(s3::open_bucket(uri, writable, lent)),
     },
     #[cfg(feature = "driver-gcs")]
     Opener {
         scheme: "gs",
         check: |uri| gcs::config(uri).map(drop),
-        open: |uri, writable, lent| {
-            Box::pin(async move { gcs::open_bucket(&uri, writable, lent).await })
-        },
+        open: |uri, writable, lent| Box::pin(gcs::open_bucket(uri, writable, lent)),
     },
     #[cfg(feature = "driver-azure")]
     Opener {
         scheme: "az",
         check: |uri| azure::config(uri).map(drop),
-        open: |uri, writable, lent| {
-            Box::pin(async move { azure::open_container(&uri, writable, lent).await })
-        },
+        open: |uri, writable, lent| Box::pin(azure::open_container(uri, writable, lent)),
     },
 ];
 
-/// The stores of a node, open.
-pub(crate) struct Drivers {
-    /// As the filesystem sees them.
-    pub(crate) stores: Stores,
-    /// What answers questions, if anything does. It has not reached its database yet.
-    pub(crate) records: Option<Arc<dyn RecordStore>>,
-    /// What may be forgotten.
-    pub(crate) cache: Arc<dyn CacheStore>,
-    /// This node only reads them.
-    pub(crate) are_followed: bool,
-    parts: Vec<Arc<dyn Part>>,
+pub(crate) fn clock() -> Arc<dyn Clock> {
+    Arc::new(SystemClock)
 }
 
 /// Whether a configuration names a folder of its own to keep data in.
@@ -283,15 +182,15 @@ pub(crate) fn check(config: &Config) -> Result<()> {
             "a cluster is no setting; leave `metastore` out, and begin one with `nexus-node cluster init`",
         ));
     }
-    available(&stores.metastore, Pillar::Metastore)?;
+    KNOWN.check(&stores.metastore, Pillar::Metastore)?;
     check_database(config)?;
-    read_only::check(config)?;
-    available(&record_store(config), Pillar::Records)?;
-    available(&config.cache_store, Pillar::Cache)?;
+    check_read_only(config)?;
+    KNOWN.check(&record_store(config), Pillar::Records)?;
+    KNOWN.check(&config.cache_store, Pillar::Cache)?;
     #[cfg(feature = "driver-redis")]
     redis::check(&config.cache_store)?;
     for uri in [&stores.objects].into_iter().chain(&config.objects_from) {
-        available(uri, Pillar::Objects)?;
+        KNOWN.check(uri, Pillar::Objects)?;
         if let Some(bucket) = MOUNTABLE
             .iter()
             .find(|opener| opener.scheme == uri.scheme())
@@ -307,9 +206,30 @@ pub(crate) fn check(config: &Config) -> Result<()> {
     }
 }
 
+/// Refuses the settings that a read-only node could not honour.
+fn check_read_only(config: &Config) -> Result<()> {
+    let other = match config {
+        _ if !config.read_only => return Ok(()),
+        _ if config.object_cache.adopts => "`object_adopt`",
+        _ if config.objects_from.is_some() => "`object_store_from`",
+        _ if is_database(&config.stores.metastore) => "zones in PostgreSQL",
+        _ if DataFolder::is_of_member(&config.data) => "the data folder of a cluster's member",
+        _ => return Ok(()),
+    };
+    Err(Error::invalid(format!(
+        "`read_only` cannot be used with {other}; leave one of them out"
+    )))
+}
+
+/// The bucket that a node keeps its contents in, if it is one.
+pub(crate) fn bucket_of(config: &Config) -> Option<&StoreUri> {
+    let store = &config.stores.objects;
+    (!["local", "memory"].contains(&store.scheme()) && !is_database(store)).then_some(store)
+}
+
 /// Whether it names a database of PostgreSQL.
 pub(crate) fn is_database(uri: &StoreUri) -> bool {
-    ["postgresql", "postgres"].contains(&uri.scheme())
+    POSTGRES.contains(&uri.scheme())
 }
 
 /// Contents elsewhere would be out of reach of the next node, and in reach of one that has lost its turn.
@@ -334,7 +254,7 @@ fn check_database(config: &Config) -> Result<()> {
 
 /// A database with all zones, which this node has taken.
 pub(crate) struct Database {
-    pub(crate) zones: Arc<dyn Replicated>,
+    pub(crate) zones: Arc<dyn SharedZones>,
     /// Cancelled when it has it no longer.
     pub(crate) lost: CancellationToken,
 }
@@ -343,80 +263,57 @@ pub(crate) struct Database {
 pub(crate) use database::{probe as probe_database, take as take_database};
 
 #[cfg(not(feature = "driver-postgres"))]
-#[expect(clippy::unused_async, reason = "as in builds that have it")]
 pub(crate) async fn take_database(config: &Config) -> Result<Option<Database>> {
-    Err(missing(&config.stores.metastore, Pillar::Metastore))
+    Err(KNOWN.missing(&config.stores.metastore, Pillar::Metastore))
 }
 
 #[cfg(not(feature = "driver-postgres"))]
-#[expect(clippy::unused_async, reason = "as in builds that have it")]
 pub(crate) async fn probe_database(config: &Config) -> Result<std::time::Duration> {
-    Err(missing(&config.stores.metastore, Pillar::Metastore))
+    Err(KNOWN.missing(&config.stores.metastore, Pillar::Metastore))
 }
 
-/// Opens the stores; those without a place of their own lie in `folder`. Blocks, after an
-/// unclean stop for as long as recovery takes.
-///
-/// # Errors
-///
-/// As [`check`], and whatever the drivers answer.
-pub(crate) async fn open(
-    config: &Config,
-    folder: &Path,
-    clock: &Arc<dyn Clock>,
-) -> Result<Drivers> {
-    check(config)?;
-    let from = Opening {
-        config,
-        folder,
-        clock,
-    };
-    // The tables may be those of the node that a read-only one is a copy of.
-    let records = from.records()?.filter(|_| !config.read_only);
-    let (metastore, part) = from.metastore()?;
-    let (objects, others) = Box::pin(contents::open(&from, &*metastore)).await?;
-    let mut parts = Vec::from_iter(part.into_iter().chain(others));
-    let (cache, part) = from.cache().await?;
-    parts.extend(part);
-    let metastore = fenced::of(metastore, &parts);
-    let stores = Stores { metastore, objects };
-    Ok(Drivers {
-        stores: match config.read_only {
-            true => read_only::of(stores),
-            false => stores,
-        },
-        records,
-        cache,
-        are_followed: config.read_only,
-        parts,
-    })
-}
-
-/// What a driver may need to open.
+/// The settings and the folder of one zone. Stores without a place of their own are in that folder.
 #[cfg_attr(
-    not(any(feature = "driver-redb", feature = "driver-local")),
-    expect(dead_code, reason = "memory needs less")
+    not(any(
+        feature = "driver-redb",
+        feature = "driver-local",
+        feature = "driver-sqlite"
+    )),
+    expect(dead_code, reason = "memory needs no folder")
 )]
 pub(crate) struct Opening<'a> {
     pub config: &'a Config,
     pub folder: &'a Path,
-    pub clock: &'a Arc<dyn Clock>,
 }
 
-/// A store, and its other side if it has one.
-type Opened<T> = (Arc<T>, Option<Arc<dyn Part>>);
+impl<'a> Opening<'a> {
+    pub(crate) fn root(config: &'a Config) -> Self {
+        let folder = &config.data;
+        Self { config, folder }
+    }
 
-impl Opening<'_> {
-    /// These stores, with the tables and the cache of this node.
-    #[cfg(any(feature = "driver-raft", feature = "driver-postgres"))]
-    async fn beside(&self, stores: Stores) -> Result<Drivers> {
-        let (records, (cache, part)) = (self.records()?, self.cache().await?);
-        Ok(Drivers {
-            stores,
+    /// Blocks, after an unclean stop for as long as recovery takes.
+    pub(crate) async fn stores(&self) -> Result<OpenStores> {
+        let is_read_only = self.config.read_only;
+        check(self.config)?;
+        // The tables may be those of the node that a read-only one is a copy of.
+        let records = self.records()?.filter(|_| !is_read_only);
+        let (metastore, driver) = self.metastore()?;
+        let (objects, others) = Box::pin(contents::open(self, &*metastore)).await?;
+        let managed = Vec::from_iter(driver.into_iter().chain(others));
+        let (metastore, objects) = match is_read_only {
+            true => (
+                guards::read_only_metastore(metastore),
+                guards::read_only_objects(objects),
+            ),
+            false => (guards::fenced(metastore, &managed), objects),
+        };
+        Ok(OpenStores {
+            stores: Stores { metastore, objects },
             records,
-            cache,
-            are_followed: false,
-            parts: part.into_iter().collect(),
+            is_read_only,
+            gate: None,
+            managed,
         })
     }
 
@@ -429,7 +326,7 @@ impl Opening<'_> {
                 let store = redb::open(self)?;
                 Ok((store.clone(), Some(store)))
             }
-            _ => Err(missing(uri, Pillar::Metastore)),
+            _ => Err(KNOWN.missing(uri, Pillar::Metastore)),
         }
     }
 
@@ -453,7 +350,7 @@ impl Opening<'_> {
                 let store = nexus_driver_sql::SqlRecordStore::postgres(&config);
                 Ok(Some(Arc::new(store.map_err(|why| why.with("store", uri))?)))
             }
-            _ => Err(missing(&uri, Pillar::Records)),
+            _ => Err(KNOWN.missing(&uri, Pillar::Records)),
         }
     }
 
@@ -468,7 +365,7 @@ impl Opening<'_> {
                 Ok((store.clone(), Some(store)))
             }
             #[cfg(not(feature = "driver-redis"))]
-            _ => Err(missing(uri, Pillar::Cache)),
+            _ => Err(KNOWN.missing(uri, Pillar::Cache)),
         }
     }
 
@@ -482,105 +379,74 @@ impl Opening<'_> {
         #[cfg(not(feature = "bucket"))]
         let _ = (cache, self.config.lacks_metadata);
         match uri.scheme() {
-            "memory" => Ok((
-                Arc::new(MemoryObjectStore::new(Arc::clone(self.clock))),
-                None,
-            )),
+            "memory" => Ok((Arc::new(MemoryObjectStore::new(clock())), None)),
             #[cfg(feature = "driver-local")]
             "local" => {
                 let store = local::open(self, uri)?;
                 Ok((store.clone(), Some(store)))
             }
             #[cfg(feature = "bucket")]
-            _ if let Some(far) = bare_bucket(uri).await? => {
+            _ if let Some(far) = bare_bucket(uri, true).await? => {
                 bucket::open(self, uri, far, cache).await
             }
-            _ => Err(missing(uri, Pillar::Objects)),
+            _ => Err(KNOWN.missing(uri, Pillar::Objects)),
         }
     }
 }
 
 /// It is not asked yet.
 #[cfg(feature = "driver-oidc")]
-pub(crate) fn provider(
-    given: &ProviderConfig,
-    clock: &Arc<dyn Clock>,
-) -> Result<Arc<dyn IdentityProvider>> {
+pub(crate) fn provider(given: &ProviderConfig) -> Result<Arc<dyn IdentityProvider>> {
     use nexus_driver_oidc::{OidcConfig, OidcProvider};
 
     let mut config = OidcConfig::new(&given.issuer, &given.client_id, &given.redirect_uri);
-    config.client_secret = given
-        .client_secret
-        .as_ref()
-        .map(crate::KeySource::read)
-        .transpose()?;
+    let secret = given.client_secret.as_ref().map(crate::KeySource::read);
+    config.client_secret = secret.transpose()?;
     config.audience.clone_from(&given.audience);
-    Ok(Arc::new(OidcProvider::new(config, Arc::clone(clock))?))
+    Ok(Arc::new(OidcProvider::new(config, clock())?))
 }
 
 #[cfg(not(feature = "driver-oidc"))]
-pub(crate) fn provider(
-    _: &ProviderConfig,
-    _: &Arc<dyn Clock>,
-) -> Result<Arc<dyn IdentityProvider>> {
+pub(crate) fn provider(_: &ProviderConfig) -> Result<Arc<dyn IdentityProvider>> {
     Err(Error::unsupported(
         "this build was made without OpenID Connect; rebuild it with --features driver-oidc",
     ))
 }
 
-/// The bucket at `uri` without what of it is on this machine; none if it is no bucket.
-pub(crate) async fn bare_bucket(uri: &StoreUri) -> Result<Option<Arc<dyn ObjectStore>>> {
-    bare_bucket_for(uri, true).await
+/// Connects to a topic of NATS.
+async fn connect_to_broker(url: &str) -> Result<Arc<dyn Topic>> {
+    #[cfg(feature = "driver-nats")]
+    return nexus_driver_nats::connect(url).await;
+    #[cfg(not(feature = "driver-nats"))]
+    {
+        let _ = url;
+        Err(Error::unsupported(
+            "this build has no NATS; rebuild it with --features driver-nats",
+        ))
+    }
 }
 
-/// The same. Unless it has to be `writable`, nothing is written to try it.
-pub(crate) async fn bare_bucket_for(
+/// What runs WebAssembly plugins, if this build has it.
+fn plugin_engine() -> Result<Option<Arc<dyn PluginEngine>>> {
+    #[cfg(feature = "driver-wasm")]
+    return Ok(Some(Arc::new(nexus_driver_wasm::Engine::new()?)));
+    #[cfg(not(feature = "driver-wasm"))]
+    Ok(None)
+}
+
+/// The bucket at `uri` without its local cache; none if it is no bucket. Unless it has to be `writable`, nothing is
+/// written to try it.
+pub(crate) async fn bare_bucket(
     uri: &StoreUri,
     writable: bool,
 ) -> Result<Option<Arc<dyn ObjectStore>>> {
     match (uri.scheme(), writable) {
         #[cfg(feature = "driver-s3")]
-        ("s3", _) => Ok(Some(s3::open(uri, writable).await?)),
+        ("s3", _) => Ok(Some(Arc::new(s3::open(uri, writable).await?))),
         #[cfg(feature = "driver-azure")]
         ("az", _) => Ok(Some(Arc::new(azure::open(uri, writable).await?))),
         #[cfg(feature = "driver-gcs")]
         ("gs", _) => Ok(Some(Arc::new(gcs::open(uri, writable).await?))),
         _ => Ok(None),
-    }
-}
-
-/// Closes all, whatever fails; answers the first error.
-pub(crate) async fn close(parts: Vec<Arc<dyn Part>>) -> Result<()> {
-    let mut outcome = Ok(());
-    for part in parts {
-        outcome = outcome.and(part.close().await);
-    }
-    outcome
-}
-
-impl Drivers {
-    /// Takes something that stands on the stores: it has figures too, and is closed before them.
-    pub(crate) fn carry(&mut self, part: Arc<dyn Part>) {
-        self.parts.insert(0, part);
-    }
-
-    /// What `/metrics` asks. Does not keep the drivers open.
-    pub(crate) fn figures(&self) -> Figures {
-        Figures::of(&self.parts)
-    }
-
-    /// Whether contents are still on their way from one store to another.
-    pub(crate) fn is_moving(&self) -> bool {
-        self.parts.iter().any(|part| part.is_moving())
-    }
-
-    /// Closes everything, the metastore first: nothing names new blobs then.
-    ///
-    /// # Errors
-    ///
-    /// The first error; the others are closed all the same.
-    pub(crate) async fn close(self) -> Result<()> {
-        drop((self.stores, self.cache));
-        close(self.parts).await
     }
 }

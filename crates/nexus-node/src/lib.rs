@@ -13,37 +13,33 @@
 //! ```
 #![deny(missing_docs)]
 
-mod backups;
-mod certificate;
 mod cluster;
 mod config;
-mod data_folder;
 mod database;
 mod doors;
 mod drivers;
-mod import;
+mod environment;
 mod node;
 mod offline;
-mod open_zone;
 mod probe;
-mod programs;
-mod restore;
+mod program;
 mod sandboxes;
 mod system_files;
+mod tls;
 mod traces;
-mod unfinished_restore;
-mod zone_places;
-mod zones;
 
 pub use cluster::ClusterCommand;
 pub use config::{
-    Config, ContentConfig, HandleConfig, KeySource, LogConfig, LogFormat, MemberConfig,
-    MemoryConfig, MountConfig, ProviderConfig, RawConfig, SandboxConfig, Sources, StoreConfig,
-    StoreUri, TlsConfig,
+    Config, ContentConfig, HandleConfig, KeySource, MemberConfig, MemoryConfig, MountConfig,
+    ProviderConfig, RawConfig, SandboxConfig, Sources, StoreConfig, TlsConfig,
 };
-pub use data_folder::DataFolder;
-pub use import::ImportConfig;
+pub use nexus_platform::data_folder::DataFolder;
+pub use nexus_platform::logging::{LogConfig, LogFormat, SpanLayer};
+pub use nexus_platform::probe::Probed;
+pub use nexus_platform::store_uri::StoreUri;
 pub use node::{MountedZone, Node, RunningNode};
-pub use probe::{Probe, Probed};
-pub use restore::{RestoreConfig, Restored};
-pub use traces::{SpanLayer, Traces};
+pub use offline::{ImportConfig, RestoreConfig, Restored};
+pub use probe::Probe;
+pub use traces::Traces;
+#[doc(hidden)]
+pub use {config::paths, program::run_program};

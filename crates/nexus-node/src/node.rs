@@ -2,14 +2,17 @@
 
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_api::ROOT_ZONE;
+use nexus_host::OpenNode;
 use nexus_kernel::{Error, Result};
-use nexus_server::Gate;
+use nexus_macros::compile_once;
+use nexus_platform::data_folder::{DataFolder, check_kind, restoring};
+use nexus_platform::logging::SpanLayer;
+use nexus_platform::process::host_name;
 use nexus_service_api::{
-    Clock, Context, CreatedKey, KeyService, NewKey, PrincipalKind, Rights, SystemClock,
+    Context, CreatedKey, Entropy, KeyService, NewKey, PrincipalKind, Rights, SystemEntropy,
 };
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
@@ -17,16 +20,11 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cluster::{self, ClusterCommand};
 use crate::config::{Config, MountConfig};
-use crate::data_folder::DataFolder;
 use crate::doors::{self, Mount};
 use crate::drivers::{self, Database, Opening};
-use crate::open_zone::{Environment, OpenZone};
-use crate::traces::{SpanLayer, Traces};
-use crate::zones::ZoneStores;
-use crate::{certificate, database, sandboxes};
-
-#[cfg(test)]
-mod tests;
+use crate::environment::environment;
+use crate::traces::Traces;
+use crate::{database, sandboxes, tls};
 
 /// A node to be started.
 #[derive(Debug)]
@@ -39,7 +37,7 @@ pub struct RunningNode {
     fingerprint: Option<String>,
     admin_key: Option<CreatedKey>,
     /// None of a cluster's member, which opens the zone only while it leads.
-    parts: Option<Parts>,
+    zones: Option<OpenNode>,
     stop: CancellationToken,
     /// None once it has ended.
     serving: Option<JoinHandle<()>>,
@@ -50,33 +48,11 @@ pub struct RunningNode {
 /// A zone that is mounted, and nothing else: no door on the network is open.
 pub struct MountedZone {
     mount: Mount,
-    parts: Parts,
-}
-
-/// What a node consists of behind its doors. Dropped in this order.
-struct Parts {
-    others: Arc<ZoneStores>,
-    root: OpenZone,
-    /// Of zones in a database.
-    gate: Option<Arc<dyn Gate>>,
-    environment: Environment,
-    /// Last, so that nobody else opens the stores before they are closed.
-    folder: Option<DataFolder>,
+    zones: OpenNode,
 }
 
 impl Node {
-    /// Opens the data, and serves it. The address answers when this returns.
-    ///
-    /// # Errors
-    ///
-    /// `Unsupported` for a driver that is not in this build or data of a newer version,
-    /// `Unavailable` when the address or the data is in use, and whatever the stores answer.
-    pub async fn start(config: Config) -> Result<RunningNode> {
-        let database = database::take(&config).await?;
-        Box::pin(Self::start_on(config, database)).await
-    }
-
-    /// The same, but where the zones are in a database, it waits until that answers and no other node has it. Meanwhile it does
+    /// As [`start`](Self::start), but where the zones are in a database, it waits until that answers and no other node has it. Meanwhile it does
     /// not listen. None if `stop` is ready first.
     ///
     /// # Errors
@@ -88,85 +64,13 @@ impl Node {
     ) -> Result<Option<RunningNode>> {
         let mut database = None;
         if drivers::is_database(&config.stores.metastore) {
-            // What would keep it from taking over is told now.
-            Self::check(&config)?;
-            listen(config.listen).await?;
             database = tokio::select! {
-                taken = database::wait_for(&config) => Some(taken?),
+                biased;
+                taken = stand_by(&config) => Some(taken?),
                 () = stop => return Ok(None),
             };
         }
-        Box::pin(Self::start_on(config, database)).await.map(Some)
-    }
-
-    async fn start_on(config: Config, database: Option<Database>) -> Result<RunningNode> {
-        // Before the data is touched: a first admin key must not be made and then lost
-        // because nothing can be served.
-        let (listener, address) = listen(config.listen).await?;
-        certificate::check(&config)?;
-        if DataFolder::is_of_member(&config.data) && drivers::needs_data_folder(&config) {
-            return Box::pin(Self::start_member(config, listener, address)).await;
-        }
-        if config.requires_cluster {
-            let message = "this data folder is no member's, and `cluster.required` is set; have it join: nexus-node cluster join";
-            return Err(Error::invalid(message).with("folder", config.data.display()));
-        }
-        let lost = database
-            .as_ref()
-            .map(|database| database.lost.clone())
-            .unwrap_or_default();
-        let mut parts = Parts::on(&config, database).await?;
-        let data = parts.folder.as_ref().map(DataFolder::path);
-        let tls = certificate::open(&config, data)?;
-        let fingerprint = tls.as_ref().map(|tls| tls.fingerprint().to_owned());
-        let sandboxes = sandboxes::open(&config, data, address, tls.as_ref()).await?;
-        let mount = match &config.mount {
-            Some(mount) => Some(parts.mount(&config, mount).await?),
-            None => None,
-        };
-        let (app, mut services) = parts.others.start_services(&mut parts.root).await?;
-        (services.tls, services.sandboxes) = (tls, sandboxes);
-        services.gate.clone_from(&parts.gate);
-        let admin_key = parts.root.keys.bootstrap().await?;
-        let stop = lost.child_token();
-        let stopping = stop.clone().cancelled_owned();
-        let serving = tokio::spawn(nexus_server::serve_with(listener, app, services, stopping));
-        tracing::info!(%address, fingerprint, "listening");
-        let deadline = config.shutdown_deadline;
-        Ok(RunningNode {
-            address,
-            fingerprint,
-            admin_key,
-            parts: Some(parts),
-            stop,
-            serving: Some(serving),
-            mount,
-            deadline,
-        })
-    }
-
-    async fn start_member(
-        config: Config,
-        listener: TcpListener,
-        address: SocketAddr,
-    ) -> Result<RunningNode> {
-        // After its requests it hands over, and closes its stores.
-        let (deadline, stop) = (
-            config.shutdown_deadline + Duration::from_secs(10),
-            CancellationToken::new(),
-        );
-        let (serving, fingerprint) = cluster::start(config, listener, stop.clone()).await?;
-        tracing::info!(%address, fingerprint, "listening");
-        Ok(RunningNode {
-            address,
-            fingerprint,
-            admin_key: None,
-            parts: None,
-            stop,
-            serving: Some(serving),
-            mount: None,
-            deadline,
-        })
+        start_on(config, database).await.map(Some)
     }
 
     /// Begins, joins, asks or changes the cluster of the data folder. Answers a text for people.
@@ -177,6 +81,20 @@ impl Node {
     pub async fn cluster(config: &Config, command: ClusterCommand) -> Result<String> {
         Box::pin(cluster::run(config, command)).await
     }
+}
+
+#[compile_once]
+impl Node {
+    /// Opens the data, and serves it. The address answers when this returns.
+    ///
+    /// # Errors
+    ///
+    /// `Unsupported` for a driver that is not in this build or data of a newer version,
+    /// `Unavailable` when the address or the data is in use, and whatever the stores answer.
+    pub async fn start(config: Config) -> Result<RunningNode> {
+        let database = database::take(&config).await?;
+        start_on(config, database).await
+    }
 
     /// Opens the data and mounts the zone, with no door on the network.
     ///
@@ -184,9 +102,9 @@ impl Node {
     ///
     /// As [`start`](Self::start); `InvalidArgument` for a directory that cannot be mounted on.
     pub async fn mount(config: &Config, mount: &MountConfig) -> Result<MountedZone> {
-        let parts = Parts::open(config).await?;
-        let mount = parts.mount(config, mount).await?;
-        Ok(MountedZone { mount, parts })
+        let zones = open(config, database::take(config).await?).await?;
+        let mount = mount_root(&zones, config, mount).await?;
+        Ok(MountedZone { mount, zones })
     }
 
     /// Checks that this build can start `config`, and read its secrets, without opening a store.
@@ -196,8 +114,8 @@ impl Node {
     /// `Unsupported` for a driver that is not in this build.
     pub fn check(config: &Config) -> Result<()> {
         drivers::check(config)?;
-        certificate::check(config)?;
-        Environment::new(config).map(drop)
+        tls::check(config)?;
+        environment(config).map(drop)
     }
 
     /// Begins to send traces, if `config` names a collector. The layer belongs into the subscriber of the process.
@@ -224,13 +142,12 @@ impl Node {
                 "name the store that contents are to come from: --set object_store_from=local:",
             ));
         }
-        let folder = DataFolder::open(&config.data)?;
-        let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-        let drivers = drivers::open(config, folder.path(), &clock).await?;
-        while drivers.is_moving() {
+        let _lock = DataFolder::open(&config.data)?;
+        let stores = Opening::root(config).stores().await?;
+        while stores.managed.iter().any(|driver| driver.is_moving()) {
             tokio::time::sleep(LOOK_EVERY).await;
         }
-        drivers.close().await
+        stores.close_after(Ok(())).await
     }
 
     /// Makes one more admin key in the data of a node that does not run: the way back in
@@ -240,7 +157,7 @@ impl Node {
     ///
     /// `Unavailable` while a node runs on the data.
     pub async fn make_admin_key(config: &Config) -> Result<CreatedKey> {
-        let parts = Parts::open(config).await?;
+        let zones = open(config, database::take(config).await?).await?;
         let new = NewKey {
             name: "made on the node's machine".into(),
             kind: PrincipalKind::User,
@@ -250,8 +167,8 @@ impl Node {
             prefix: None,
             expires: None,
         };
-        let key = parts.root.keys.create(&Context::system(), new).await;
-        if let Err(error) = parts.close().await {
+        let key = zones.keys().create(&Context::system(), new).await;
+        if let Err(error) = zones.close().await {
             // The key is durable by now, and nobody else will ever see its secret.
             tracing::error!(?error, "the data could not be closed well");
         }
@@ -273,7 +190,7 @@ impl RunningNode {
         match self.fingerprint {
             None => format!("http://{address}"),
             Some(_) if address.ip().is_unspecified() => {
-                format!("https://{}:{}", certificate::host_name(), address.port())
+                format!("https://{}:{}", host_name(), address.port())
             }
             Some(_) => format!("https://{address}"),
         }
@@ -321,6 +238,7 @@ impl RunningNode {
     /// # Errors
     ///
     /// Whatever the stores answer; what was acknowledged as durable is safe all the same.
+    #[compile_once]
     pub async fn shutdown(mut self) -> Result<()> {
         self.stop.cancel();
         if tokio::time::timeout(self.deadline, self.ended())
@@ -335,8 +253,8 @@ impl RunningNode {
             Some(mount) => mount.unmount().await,
             None => Ok(()),
         };
-        let closed = match self.parts {
-            Some(parts) => parts.close().await,
+        let closed = match self.zones {
+            Some(zones) => zones.close().await,
             None => Ok(()),
         };
         unmounted.and(closed)?;
@@ -366,77 +284,99 @@ impl MountedZone {
     /// # Errors
     ///
     /// Whatever the stores answer.
+    #[compile_once]
     pub async fn close(self) -> Result<()> {
         let unmounted = self.mount.unmount().await;
-        let closed = self.parts.close().await;
+        let closed = self.zones.close().await;
         unmounted.and(closed)
     }
 }
 
-impl Parts {
-    async fn open(config: &Config) -> Result<Self> {
-        Self::on(config, database::take(config).await?).await
-    }
+/// Waits until this node has the database. What would keep it from taking over is reported at once.
+#[compile_once]
+async fn stand_by(config: &Config) -> Result<Database> {
+    Node::check(config)?;
+    listen(config.listen).await?;
+    database::wait_for(config).await
+}
 
-    async fn on(config: &Config, database: Option<Database>) -> Result<Self> {
-        drivers::check(config)?;
-        let environment = Environment::new(config)?;
-        let folder = match drivers::needs_data_folder(config) {
-            true => Some(DataFolder::open(&config.data)?),
-            false => None,
+#[compile_once]
+async fn start_on(config: Config, database: Option<Database>) -> Result<RunningNode> {
+    // Before the data is touched: a first admin key must not be made and then lost
+    // because nothing can be served.
+    let (listener, address) = listen(config.listen).await?;
+    tls::check(&config)?;
+    let lost = database.as_ref().map(|database| &database.lost);
+    let mut node = RunningNode {
+        address,
+        fingerprint: None,
+        admin_key: None,
+        zones: None,
+        stop: lost.map_or_else(CancellationToken::new, CancellationToken::child_token),
+        serving: None,
+        mount: None,
+        deadline: config.shutdown_deadline,
+    };
+    let data = drivers::needs_data_folder(&config).then_some(config.data.as_path());
+    if data.is_some_and(DataFolder::is_of_member) {
+        // After its requests it hands over, and closes its stores.
+        node.deadline += Duration::from_secs(10);
+        let started = cluster::start(config, listener, node.stop.clone());
+        let (serving, fingerprint) = Box::pin(started).await?;
+        (node.serving, node.fingerprint) = (Some(serving), fingerprint);
+    } else if config.requires_cluster {
+        let message = "this data folder is no member's, and `cluster.required` is set; have it join: nexus-node cluster join";
+        return Err(Error::invalid(message).with("folder", config.data.display()));
+    } else {
+        let mut zones = open(&config, database).await?;
+        let tls = tls::open(&config, data)?;
+        node.fingerprint = tls.as_ref().map(|tls| tls.fingerprint().to_owned());
+        let sandboxes = sandboxes::open(&config, data, address, tls.as_ref()).await?;
+        let mount = match &config.mount {
+            Some(mount) => Some(mount_root(&zones, &config, mount).await?),
+            None => None,
         };
-        let place = folder.as_ref().map(DataFolder::path);
-        place
-            .map(|folder| database::check_folder(config, folder))
-            .transpose()?;
-        place
-            .map(crate::unfinished_restore::check_finished)
-            .transpose()?;
-        let from = Opening {
-            config,
-            folder: place.unwrap_or(Path::new("")),
-            clock: &environment.clock,
-        };
-        let zones = database.map(|database| database.zones);
-        let (drivers, gate) = database::open_stores(zones.as_deref(), "", ROOT_ZONE, &from).await?;
-        let root = Box::pin(OpenZone::on(
-            drivers,
-            ROOT_ZONE,
-            None,
-            config,
-            place,
-            &environment,
-        ))
-        .await?;
-        let others = ZoneStores::new(&root, config, place, &environment, zones);
-        Ok(Self {
-            others,
-            root,
-            gate,
-            environment,
-            folder,
-        })
+        let (app, mut services) = zones.start_services().await?;
+        (services.tls, services.sandboxes) = (tls, sandboxes);
+        node.admin_key = zones.keys().bootstrap().await?;
+        let stopping = node.stop.clone().cancelled_owned();
+        let serving = tokio::spawn(nexus_server::serve_with(listener, app, services, stopping));
+        (node.serving, node.zones, node.mount) = (Some(serving), Some(zones), mount);
     }
+    tracing::info!(%address, fingerprint = node.fingerprint, "listening");
+    Ok(node)
+}
 
-    /// Whoever may mount may read the data folder, and so do anything.
-    async fn mount(&self, config: &Config, mount: &MountConfig) -> Result<Mount> {
-        let run = format!("mount:{}", mount.directory.display());
-        let context = Context {
-            on_behalf_of: mount.on_behalf_of.clone(),
-            session: Some(run.into()),
-            request_id: Some(format!("mount-{:032x}", self.environment.entropy.id()).into()),
-            ..Context::system()
-        };
-        let session = self.root.zone.session(context);
-        let data = self.folder.as_ref().map(DataFolder::path);
-        doors::mount(session, mount, config.mount_shares_locks, data).await
+/// Locks the data folder, if the stores need one, and opens the root zone.
+async fn open(config: &Config, database: Option<Database>) -> Result<OpenNode> {
+    drivers::check(config)?;
+    let (mut environment, mut lock) = (environment(config)?, None);
+    if let Some(data) = &environment.storage.data {
+        lock = Some(DataFolder::open(data)?);
+        check_kind(data, database.is_some())?;
+        restoring::check_finished(data)?;
     }
+    environment.storage.shared = database.map(|database| database.zones);
+    OpenNode::open(environment, lock).await
+}
 
-    /// Everything is closed, whatever fails on the way; the first error is returned.
-    async fn close(self) -> Result<()> {
-        let closed = self.others.close().await;
-        closed.and(self.root.close().await)
-    }
+/// Whoever may mount may read the data folder, and so do anything.
+async fn mount_root(zones: &OpenNode, config: &Config, mount: &MountConfig) -> Result<Mount> {
+    let run = format!("mount:{}", mount.directory.display());
+    let context = Context {
+        on_behalf_of: mount.on_behalf_of.clone(),
+        session: Some(run.into()),
+        request_id: Some(format!("mount-{:032x}", SystemEntropy.id()).into()),
+        ..Context::system()
+    };
+    let data = drivers::needs_data_folder(config).then_some(config.data.as_path());
+    doors::mount(
+        zones.zone().session(context),
+        mount,
+        config.mount_shares_locks,
+        data,
+    )
+    .await
 }
 
 async fn listen(address: SocketAddr) -> Result<(TcpListener, SocketAddr)> {

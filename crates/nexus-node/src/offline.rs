@@ -1,162 +1,165 @@
-//! The stores of a node that does not run, for imports and restores.
+//! Imports and restores into the data of a node that does not run.
 
-use std::path::Path;
-use std::sync::Arc;
+use std::path::PathBuf;
 
-use nexus_api::ROOT_ZONE;
-use nexus_fs::{Zone, ZoneConfig};
-use nexus_kernel::{Error, Freshness, KeyRange, Metastore, Result, Scan};
-use nexus_service_api::{Clock, SystemClock, SystemEntropy};
-use nexus_services::authorizer::KeyAuthorizer;
-use nexus_services::identity::KeyParts;
-use nexus_services::zones::{ListedZone, ZoneList};
+use nexus_api::{BackupInfo, ROOT_ZONE, RestoreReport};
+use nexus_fs::Imported;
+use nexus_host::{ArchiveFile, Restore, Storage};
+use nexus_kernel::{Error, Result};
+use nexus_macros::compile_once;
+use nexus_platform::data_folder::{DataFolder, check_kind};
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
 use crate::config::Config;
-use crate::data_folder::DataFolder;
-use crate::drivers::{self, Database, Drivers, Opening};
-use crate::{database, zone_places};
+use crate::drivers::zones::storage;
+use crate::node::Node;
+use crate::{database, drivers};
 
-pub(crate) struct Offline {
-    config: Config,
-    database: Option<Database>,
-    clock: Arc<dyn Clock>,
-    folder: DataFolder,
+/// What is to be imported.
+#[derive(Clone, Debug)]
+pub struct ImportConfig {
+    /// The archive.
+    pub archive: PathBuf,
+    /// Throw away what an import has left behind that was not ended.
+    pub anew: bool,
 }
 
-impl Offline {
-    pub(crate) async fn open(config: Config) -> Result<Self> {
-        let folder = DataFolder::open(&config.data)?;
-        database::check_folder(&config, folder.path())?;
-        Ok(Self {
-            database: database::take(&config).await?,
-            clock: Arc::new(SystemClock),
-            config,
-            folder,
+/// Which backup.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct RestoreConfig {
+    /// A folder, or the URL of a bucket. By default, the bucket that `object_store` names.
+    pub source: Option<String>,
+    /// Its number. By default, the newest.
+    pub backup: Option<u64>,
+}
+
+/// What was restored or checked.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Restored {
+    /// The backup.
+    pub backup: BackupInfo,
+    /// Its zones, the root zone first.
+    pub zones: Vec<RestoreReport>,
+    /// Whether the restore took a bucket prefix over, and protected its contents from `gc` and erasure.
+    pub is_protected: bool,
+}
+
+impl Node {
+    /// Brings the archive of a zone into a data folder that no node has used yet, or goes on with
+    /// that where it stopped. `watch` is told how many bytes of the archive are done.
+    ///
+    /// # Errors
+    ///
+    /// As [`nexus_fs::Zone::import`]; `Unavailable` while a node runs on the data, `InvalidArgument` for
+    /// stores that forget what they hold.
+    pub async fn import_zone(
+        config: &Config,
+        import: &ImportConfig,
+        watch: impl FnMut(u64),
+    ) -> Result<Imported> {
+        Self::import_zone_as(config, import, ROOT_ZONE, watch).await
+    }
+
+    /// The same as the zone of this name, which the root zone lists and has nothing of, as after an import of its own.
+    ///
+    /// # Errors
+    ///
+    /// As [`import_zone`](Self::import_zone); `NotFound` for a zone that is not listed.
+    pub async fn import_zone_as(
+        config: &Config,
+        import: &ImportConfig,
+        zone: &str,
+        mut watch: impl FnMut(u64),
+    ) -> Result<Imported> {
+        // Through a channel, so that the import is not compiled again for each caller's closure.
+        let (done, mut reports) = unbounded_channel();
+        let watching = async {
+            while let Some(bytes) = reports.recv().await {
+                watch(bytes);
+            }
+        };
+        tokio::join!(import_file(config, import, zone, done), watching).0
+    }
+}
+
+#[compile_once]
+impl Node {
+    /// The backups of a source, oldest first.
+    ///
+    /// # Errors
+    ///
+    /// Those of the folder or bucket.
+    pub async fn list_backups(config: &Config, which: &RestoreConfig) -> Result<Vec<BackupInfo>> {
+        nexus_host::list_backups(&storage(config), which.source.as_deref()).await
+    }
+
+    /// Restores each zone of a backup into a temporary folder, and verifies it. No node is disturbed.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` if there is no such backup; those of the folder or bucket.
+    pub async fn check_backup(config: &Config, which: &RestoreConfig) -> Result<Restored> {
+        let (storage, source) = (storage(config), which.source.as_deref());
+        let (backup, zones) = nexus_host::check_backup(&storage, source, which.backup).await?;
+        Ok(Restored {
+            backup,
+            zones,
+            is_protected: false,
         })
     }
 
-    /// Refuses settings with which nothing can be imported.
-    pub(crate) fn check(config: &Config) -> Result<()> {
-        drivers::check(config)?;
-        match drivers::needs_data_folder(config) {
-            true => Ok(()),
-            false => Err(Error::invalid(
-                "these stores forget what they hold when the import ends; name others",
-            )),
-        }
-    }
-
-    pub(crate) fn folder(&self) -> &Path {
-        self.folder.path()
-    }
-
-    /// The bucket that the contents of imported zones go to.
-    pub(crate) fn bucket(&self) -> Option<String> {
-        zone_places::bucket_of(&self.config).map(crate::StoreUri::unmasked)
-    }
-
-    /// Whether there is a root zone. This opens no bucket, which could take it over.
-    pub(crate) async fn is_used(&self) -> Result<bool> {
-        if self.database.is_some() {
-            let root = self.root().await?;
-            let is_used = has_zone(&*root.stores.metastore).await;
-            return root.close().await.and(is_used);
-        }
-        let from = Opening {
-            config: &self.config,
-            folder: self.folder(),
-            clock: &self.clock,
-        };
-        let (metastore, part) = from.metastore()?;
-        let is_used = has_zone(&*metastore).await;
-        drop(metastore);
-        drivers::close(Vec::from_iter(part)).await.and(is_used)
-    }
-
-    pub(crate) fn has_folder_of(&self, zone: &ListedZone) -> bool {
-        self.folder()
-            .join(zone_places::FOLDER)
-            .join(&zone.id)
-            .exists()
-    }
-
-    pub(crate) async fn root(&self) -> Result<Drivers> {
-        self.stores("", ROOT_ZONE, &self.config, self.folder())
-            .await
-    }
-
-    /// Makes the stores of another zone if there are none.
-    pub(crate) async fn zone(&self, zone: &ListedZone) -> Result<Drivers> {
-        let config = zone_places::config_of(&self.config, &zone.id, zone.bucket.as_deref())?;
-        let folder = self.folder().join(zone_places::FOLDER).join(&zone.id);
-        zone_places::make_folder(Some(folder.clone())).await?;
-        if let Some(database) = &self.database {
-            database.zones.found(&zone.id).await?;
-        }
-        self.stores(&zone.id, &zone.name, &config, &folder).await
-    }
-
-    /// Changes the list of zones in the root zone.
-    pub(crate) async fn change_list<T>(
-        &self,
-        change: impl AsyncFnOnce(&ZoneList) -> Result<T>,
-    ) -> Result<T> {
-        let change = async |parts: KeyParts| change(&ZoneList::open(parts).await?).await;
-        self.change_root(change).await
-    }
-
-    /// Changes the rows of the root zone's services.
-    pub(crate) async fn change_root<T>(
-        &self,
-        change: impl AsyncFnOnce(KeyParts) -> Result<T>,
-    ) -> Result<T> {
-        let (drivers, authorizer) = (self.root().await?, Arc::new(KeyAuthorizer::new(ROOT_ZONE)));
-        let changed = async {
-            let stores = drivers.stores.clone();
-            let zone = Zone::open(stores, authorizer.clone(), ZoneConfig::default());
-            let zone = Box::pin(zone).await?;
-            let parts = KeyParts {
-                zone: ROOT_ZONE.into(),
-                settings: zone.settings(),
-                authorizer,
-                clock: Arc::clone(&self.clock),
-                entropy: Arc::new(SystemEntropy),
-            };
-            let changed = change(parts).await;
-            zone.close().await.and(changed)
-        };
-        let changed = changed.await;
-        let closed = drivers.close().await;
-        changed.and_then(|changed| closed.map(|()| changed))
-    }
-
-    async fn stores(
-        &self,
-        id: &str,
-        name: &str,
-        config: &Config,
-        folder: &Path,
-    ) -> Result<Drivers> {
-        let among = self.database.as_ref().map(|database| &*database.zones);
-        let from = Opening {
-            config,
-            folder,
-            clock: &self.clock,
-        };
-        let opened = Box::pin(database::open_stores(among, id, name, &from)).await?;
-        Ok(opened.0)
+    /// Restores all zones of a backup into a data folder that no node has used, or resumes that.
+    ///
+    /// If the backup is in the bucket that `object_store` names, the contents stay where they are, and this data folder
+    /// takes the bucket prefix over from the node that had it. As after any takeover, they are protected from `gc`.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` if there is no such backup, `Conflict` for a data folder that has been used; those of the stores.
+    pub async fn restore(config: &Config, which: &RestoreConfig) -> Result<Restored> {
+        check(config)?;
+        let (mut config, source) = (config.clone(), which.source.as_deref());
+        let restore = Restore::find(&storage(&config), &config.data, source, which.backup).await?;
+        config.object_cache.adopts |= restore.is_in_place;
+        let (_lock, storage) = lock(&config).await?;
+        Ok(Restored {
+            zones: restore.run(&storage).await?,
+            is_protected: restore.is_in_place && config.keeps_adopted,
+            backup: restore.backup,
+        })
     }
 }
 
-/// False for a metastore that is empty, or has an unfinished import.
-pub(crate) async fn has_zone(metastore: &dyn Metastore) -> Result<bool> {
-    if metastore.restoring().await?.is_some() {
-        return Ok(false);
+#[compile_once]
+async fn import_file(
+    config: &Config,
+    import: &ImportConfig,
+    zone: &str,
+    done: UnboundedSender<u64>,
+) -> Result<Imported> {
+    check(config)?;
+    let archive = ArchiveFile::open(&import.archive, zone).await?;
+    let (_lock, storage) = lock(config).await?;
+    archive.import(&storage, import.anew, done).await
+}
+
+/// Refuses settings with which nothing can be imported.
+fn check(config: &Config) -> Result<()> {
+    drivers::check(config)?;
+    match drivers::needs_data_folder(config) {
+        true => Ok(()),
+        false => Err(Error::invalid(
+            "these stores forget what they hold when the import ends; name others",
+        )),
     }
-    let everything = KeyRange {
-        start: vec![0].into(),
-        end: vec![u8::MAX].into(),
-    };
-    let first = metastore.scan(Scan::forward(everything, 1), Freshness::Linearizable);
-    Ok(!first.await?.entries.is_empty())
+}
+
+/// Takes the data folder, and the database if the zones are in one.
+async fn lock(config: &Config) -> Result<(DataFolder, Storage)> {
+    let (folder, mut storage) = (DataFolder::open(&config.data)?, storage(config));
+    check_kind(&config.data, drivers::is_database(&config.stores.metastore))?;
+    storage.shared = database::take(config).await?.map(|database| database.zones);
+    Ok((folder, storage))
 }

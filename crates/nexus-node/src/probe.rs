@@ -1,15 +1,11 @@
 //! Trying the stores of a configuration, without making a zone, and also while a node runs on them.
 
-use std::os::unix::fs::MetadataExt;
-use std::sync::Arc;
-use std::time::{Duration, Instant};
-
-use nexus_kernel::{Error, Freshness, Result};
-use nexus_service_api::{Clock, SystemClock};
+use nexus_kernel::Result;
+use nexus_macros::compile_once;
+use nexus_platform::probe::{self, Probed};
 
 use crate::config::{Config, StoreUri};
-use crate::data_folder::DataFolder;
-use crate::drivers::{self, Opening, close};
+use crate::drivers::{self, Opening};
 use crate::node::Node;
 
 /// What trying a store came to.
@@ -24,15 +20,7 @@ pub struct Probe {
     pub outcome: Result<Probed>,
 }
 
-/// A store with which nothing was found wrong.
-#[derive(Clone, Copy, Debug)]
-pub enum Probed {
-    /// It was opened, and a round trip took so long.
-    Answered(Duration),
-    /// Why it was not opened.
-    LeftAlone(&'static str),
-}
-
+#[compile_once]
 impl Node {
     /// Opens each store of `config`, and times a round trip.
     ///
@@ -41,16 +29,11 @@ impl Node {
     /// As [`check`](Self::check); what is wrong with the data folder.
     pub async fn probe(config: &Config) -> Result<Vec<Probe>> {
         drivers::check(config)?;
-        crate::certificate::check(config)?;
+        crate::tls::check(config)?;
         drivers::traces::tracer(config)?;
-        let folder = own_folder(config)?;
-        let clock: Arc<dyn Clock> = Arc::new(SystemClock);
+        let folder = probe::lock_folder(&config.data, drivers::needs_data_folder(config))?;
         let trial = Trial {
-            from: Opening {
-                config,
-                folder: &config.data,
-                clock: &clock,
-            },
+            from: Opening::root(config),
             left_alone: folder.as_ref().err().copied(),
         };
         let probe = |setting, store: &StoreUri, outcome| Probe {
@@ -85,29 +68,6 @@ impl Node {
     }
 }
 
-/// The data folder, or why what it guards is not to be opened.
-fn own_folder(config: &Config) -> Result<Result<DataFolder, &'static str>> {
-    let is_new = match std::fs::read_dir(&config.data) {
-        Ok(mut names) => names.next().is_none(),
-        Err(why) => why.kind() == std::io::ErrorKind::NotFound,
-    };
-    if is_new || !drivers::needs_data_folder(config) {
-        return Ok(Err("made at the first start"));
-    }
-    // Opening makes files, which the node's user could then not use.
-    let owner = std::fs::metadata(&config.data).map(|folder| folder.uid());
-    if owner.is_ok_and(|owner| owner != rustix::process::geteuid().as_raw()) {
-        return Ok(Err("the data folder is another user's"));
-    }
-    if DataFolder::is_of_member(&config.data) {
-        return Ok(Err("kept by the cluster's log"));
-    }
-    match DataFolder::open(&config.data) {
-        Err(error) if error.fact("process id").is_some() => Ok(Err("in use by a running node")),
-        opened => opened.map(Ok),
-    }
-}
-
 struct Trial<'a> {
     from: Opening<'a>,
     left_alone: Option<&'static str>,
@@ -123,22 +83,18 @@ impl Trial<'_> {
         if let Some(why) = self.left_alone {
             return Ok(Probed::LeftAlone(why));
         }
-        let (store, part) = self.from.metastore()?;
-        let probed = timed(async move || store.get(b"probe", Freshness::Linearizable).await).await;
-        close(Vec::from_iter(part)).await.and(probed)
+        probe::metastore(self.from.metastore()?).await
     }
 
     async fn objects(&self, uri: &StoreUri) -> Result<Probed> {
         if drivers::is_database(uri) {
             return Ok(Probed::LeftAlone("in the database of the metastore"));
         }
-        let (store, part) = match (drivers::bare_bucket(uri).await?, self.left_alone) {
-            (Some(bucket), _) => (bucket, None),
-            (None, Some(why)) => return Ok(Probed::LeftAlone(why)),
-            (None, None) => self.from.objects(uri, "").await?,
-        };
-        let probed = timed(async move || store.list("", None, 1).await).await;
-        close(Vec::from_iter(part)).await.and(probed)
+        match (drivers::bare_bucket(uri, true).await?, self.left_alone) {
+            (Some(bucket), _) => probe::objects((bucket, None)).await,
+            (None, Some(why)) => Ok(Probed::LeftAlone(why)),
+            (None, None) => probe::objects(self.from.objects(uri, "").await?).await,
+        }
     }
 
     async fn records(&self, uri: &StoreUri) -> Result<Probed> {
@@ -148,30 +104,13 @@ impl Trial<'_> {
         if let Some(why) = self.left_alone.filter(|_| uri.rest().is_empty()) {
             return Ok(Probed::LeftAlone(why));
         }
-        let probed = timed(async || store.check().await).await;
-        store.close().await;
-        probed
+        probe::records(store).await
     }
 
     async fn cache(&self) -> Result<Probed> {
         if self.from.config.cache_store.scheme() == "none" {
             return Ok(Probed::LeftAlone("there is none"));
         }
-        let (store, part) = self.from.cache().await?;
-        let counted = async move || {
-            store.add("probe", 1, Duration::from_secs(1)).await.ok_or_else(|| {
-                Error::unavailable("the cache store takes no entry; check that it runs and is writable, and its address and password")
-            })
-        };
-        let probed = timed(counted).await;
-        close(Vec::from_iter(part)).await.and(probed)
+        probe::cache(self.from.cache().await?).await
     }
-}
-
-/// The second call: the first one connects.
-async fn timed<T>(call: impl AsyncFn() -> Result<T>) -> Result<Probed> {
-    call().await?;
-    let began = Instant::now();
-    call().await?;
-    Ok(Probed::Answered(began.elapsed()))
 }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use nexus_kernel::{Error, Result};
+use nexus_platform::process::find_program;
 use nexus_server::{Runner, Sandboxes, Tls};
 
 use crate::config::{Config, KeySource, TlsConfig};
@@ -87,7 +88,7 @@ fn whole(path: &Path) -> Option<PathBuf> {
 }
 
 fn program() -> Result<PathBuf> {
-    crate::programs::find(PROGRAM).ok_or_else(|| {
+    find_program(PROGRAM).ok_or_else(|| {
         Error::invalid("sandboxes are run by `nexus`, which is neither beside this program nor on the PATH; install it, or take `sandboxes.for` out")
     })
 }

@@ -4,21 +4,16 @@ use std::sync::Arc;
 
 use nexus_driver_memory::{MemoryMetastore, MemoryObjectStore};
 use nexus_fs::Stores;
+use nexus_platform::data_folder::DataFolder;
 use nexus_server::SystemFiles;
-use nexus_service_api::Clock;
 
 use crate::config::Config;
-use crate::data_folder::DataFolder;
+use crate::drivers::{FEATURES, clock};
 
-pub(crate) fn of(
-    config: &Config,
-    features: &[(&str, bool)],
-    clock: &Arc<dyn Clock>,
-    instance: u128,
-) -> SystemFiles {
+pub(crate) fn of(config: &Config, instance: u128) -> SystemFiles {
     let settings = config.observing.settings.iter();
     let settings = settings.map(|(name, value)| (format!("settings/{name}"), value.clone()));
-    let features = features.iter();
+    let features = FEATURES.iter();
     let features = features.map(|(name, built)| (format!("features/{name}"), built.to_string()));
     let version = ("version".to_owned(), env!("CARGO_PKG_VERSION").to_owned());
     let is_member = DataFolder::is_of_member(&config.data);
@@ -26,7 +21,7 @@ pub(crate) fn of(
     let instance = ("instance".to_owned(), format!("{instance:032x}"));
     let stores = Stores {
         metastore: Arc::new(MemoryMetastore::new()),
-        objects: Arc::new(MemoryObjectStore::new(Arc::clone(clock))),
+        objects: Arc::new(MemoryObjectStore::new(clock())),
     };
     SystemFiles::new(
         stores,

@@ -1,10 +1,5 @@
 //! Traces on their way to a collector.
 
-use tracing_subscriber::{Layer, Registry};
-
-/// What the subscriber of the process needs for its spans to be sent.
-pub type SpanLayer = Box<dyn Layer<Registry> + Send + Sync>;
-
 /// Spans are sent for as long as this is kept. Dropping it sends the last ones, and blocks up to 2 seconds for that.
 #[must_use]
 pub struct Traces {

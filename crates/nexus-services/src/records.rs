@@ -17,6 +17,7 @@ use crate::authorizer::administer;
 use progress::{OnFailure, Progress};
 use projector::Projector;
 
+mod managed;
 mod pace;
 mod progress;
 mod projector;

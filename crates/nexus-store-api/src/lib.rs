@@ -14,6 +14,7 @@ mod cache;
 mod derived;
 mod external;
 mod listeners;
+mod managed;
 mod progress;
 mod records;
 mod turns;
@@ -28,6 +29,8 @@ pub use external::{
     KEY_BYTES_MAX, ListRequest, Listing, OpenExternal, check_key,
 };
 pub use listeners::Listeners;
+#[doc(hidden)]
+pub use managed::{Managed, Metric, MetricValue};
 pub use progress::{Attempts, Progress, to_its_end};
 pub use records::{
     CLAIM_EVERY, Cell, Claim, Edit, Fit, Mark, QueryLimits, RecordSource, RecordStore, Rows,

@@ -22,6 +22,35 @@ const TEST_S3: &str = "nexus-test-s3";
 const DRIVER: &str = "nexus-driver-";
 pub(super) const REFERENCE_DRIVER: &str = "nexus-driver-memory";
 
+const BELOW_HOST: &[&str] = &[
+    KERNEL,
+    API,
+    SERVICE_API,
+    STORE_API,
+    ARCHIVE,
+    TEXT,
+    FS,
+    KNOWLEDGE,
+    SERVICES,
+    "nexus-automation",
+    "nexus-backup",
+    "nexus-platform",
+    "nexus-server",
+];
+const BELOW_CLI: &[&str] = &[
+    KERNEL,
+    API,
+    SERVICE_API,
+    ARCHIVE,
+    "nexus-backup",
+    "nexus-proto",
+    "nexus-client",
+    "nexus-fuse",
+    "nexus-remote",
+    "nexus-run",
+    TEXT,
+];
+
 /// The crates of this workspace that a crate may build on. `None`: all of them.
 fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
     Ok(Some(match package {
@@ -74,21 +103,11 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
             "nexus-mcp",
             "nexus-proto",
         ],
+        "nexus-platform" => &[KERNEL, STORE_API],
+        "nexus-host" => BELOW_HOST,
         "nexus-client" => &[KERNEL, API, ARCHIVE, "nexus-proto"],
         "nexus-remote" => &[KERNEL, SERVICE_API, FS, "nexus-fuse", "nexus-client"],
-        "nexus-cli" => &[
-            KERNEL,
-            API,
-            SERVICE_API,
-            ARCHIVE,
-            "nexus-backup",
-            "nexus-proto",
-            "nexus-client",
-            "nexus-fuse",
-            "nexus-remote",
-            "nexus-run",
-            TEXT,
-        ],
+        "nexus-cli" => BELOW_CLI,
         name if name.starts_with(DRIVER) => &[KERNEL, SERVICE_API, STORE_API],
         _ => return Err(Unplaced),
     }))

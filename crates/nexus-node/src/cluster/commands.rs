@@ -1,47 +1,86 @@
-//! `nexus-node cluster`. Whoever can read a member's data folder may do all of it.
+//! Starts a member, and runs `nexus-node cluster`. Whoever can read a member's data folder may do all of it.
 
-use std::fs::{self, File};
-use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+use std::io;
+use std::sync::Arc;
 
 use nexus_api::ROOT_ZONE;
-use nexus_driver_raft::{Credentials, Operator, Recovery, found, join};
+use nexus_driver_raft::{Cluster, Credentials, Operator, Recovery, found, join, reports};
+use nexus_host::{Environment, Member, OpenNode};
 use nexus_kernel::{Error, Result};
-use nexus_services::zones::ZoneList;
+use nexus_platform::data_folder::{DataFolder, member};
+use nexus_service_api::SystemEntropy;
+use tokio::net::TcpListener;
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
 
 use super::ClusterCommand;
-use super::reports::{findings, is_sound, plan, table, to_json};
 use crate::config::Config;
-use crate::data_folder::DataFolder;
-use crate::drivers::replicated::{FOLDER, MemberDisk};
-use crate::drivers::{self, Opening};
-use crate::open_zone::{Environment, OpenZone};
-use crate::zone_places;
+use crate::drivers::member_disk::MemberDisk;
+use crate::drivers::raft::Raft;
+use crate::drivers::{self, clock};
+use crate::environment::environment;
 
-/// What to tell who asked.
+/// A task that serves until `stop`, or until it has logged why it cannot; and the fingerprint of the port.
+pub(crate) async fn start(
+    config: Config,
+    listener: TcpListener,
+    stop: CancellationToken,
+) -> Result<(JoinHandle<()>, Option<String>)> {
+    check(&config)?;
+    let environment = environment(&config)?;
+    let folder = DataFolder::open_of_member(&config.data)?;
+    let tls = crate::tls::open(&config, Some(folder.path()))?;
+    let fingerprint = tls.as_ref().map(|tls| tls.fingerprint().to_owned());
+    let (credentials, disk) = (credentials(&config)?, Arc::new(MemberDisk::open(&config)?));
+    tracing::info!(node = credentials.id(), "a member of a cluster");
+    let cluster = Cluster::start(credentials, disk.clone(), clock(), &SystemEntropy);
+    let cluster = Arc::new(Box::pin(cluster).await?);
+    let member = Member {
+        follower_reads: config.member.follower_reads,
+        shutdown_deadline: config.shutdown_deadline,
+        cluster: Arc::new(Raft {
+            cluster: Arc::clone(&cluster),
+            config: config.member,
+        }),
+        environment,
+        tls,
+        stop,
+    };
+    let serving = async move {
+        let served = member.serve(listener).await;
+        cluster.stop().await;
+        if let Err(error) = served.and(disk.close_all().await) {
+            tracing::error!(?error, "this node leaves its cluster to the others");
+        }
+        drop(folder);
+    };
+    Ok((tokio::spawn(serving), fingerprint))
+}
+
+/// Returns the text to print.
 pub(crate) async fn run(config: &Config, command: ClusterCommand) -> Result<String> {
-    let environment = Environment::new(config)?;
+    let environment = environment(config)?;
     let operator = || Operator::new(credentials(config)?);
     match command {
         ClusterCommand::Init { address, restored } => {
-            Box::pin(init(config, &environment, &address, restored)).await
+            Box::pin(init(config, environment, &address, restored)).await
         }
         ClusterCommand::Join {
             address,
             token,
             witness,
-        } => Box::pin(enter(config, &environment, &address, token, witness)).await,
+        } => Box::pin(enter(config, &address, token, witness)).await,
         ClusterCommand::Invite { valid } => {
-            let until = environment
-                .clock
-                .now()
-                .plus_nanos(valid.as_nanos().try_into().unwrap_or(i64::MAX));
-            Ok(operator()?.invite(until, &*environment.entropy).await? + "\n")
+            let valid = valid.as_nanos().try_into().unwrap_or(i64::MAX);
+            let until = clock().now().plus_nanos(valid);
+            Ok(operator()?.invite(until, &SystemEntropy).await? + "\n")
         }
-        ClusterCommand::Status { json: false } => Ok(table(&operator()?.status().await?)),
-        ClusterCommand::Status { json: true } => {
-            Ok(format!("{:#}\n", to_json(&operator()?.status().await?)))
+        ClusterCommand::Status { json } => {
+            let status = operator()?.status().await?;
+            Ok(match json {
+                true => format!("{:#}\n", reports::to_json(&status)),
+                false => reports::table(&status),
+            })
         }
         ClusterCommand::Remove { node } => {
             operator()?.remove(&node).await?;
@@ -57,40 +96,13 @@ pub(crate) async fn run(config: &Config, command: ClusterCommand) -> Result<Stri
             operator()?.drain(&node).await?;
             Ok(format!("{node} is drained, and may be stopped\n"))
         }
-        ClusterCommand::Check => compare(&operator()?).await,
-        ClusterCommand::Recover { apply } => recover(config, &environment, apply).await,
-    }
-}
-
-async fn compare(operator: &Operator) -> Result<String> {
-    let (mut sound, mut unsound, mut is_damaged) = (String::new(), String::new(), false);
-    // The root zone last: a node that differs there stops, and would be missed in the others.
-    for zone in operator.zones().await?.iter().rev() {
-        let checked = operator.check(zone).await?;
-        let is_sound = is_sound(&checked);
-        is_damaged |= !is_sound;
-        let is_complete = checked.iter().all(|one| one.failure.is_none());
-        *(if is_complete && is_sound {
-            &mut sound
-        } else {
-            &mut unsound
-        }) += &findings(zone, &checked);
-    }
-    match unsound.is_empty() {
-        true => Ok(sound + "all nodes have the same\n"),
-        false if !is_damaged => Err(Error::unavailable(format!(
-            "no damage was found, but not all nodes could be checked; check again when all are up to date:\n{}",
-            unsound.trim_end()
-        ))),
-        false => Err(Error::corrupt(format!(
-            "the nodes differ, or contents are lost:\n{}",
-            unsound.trim_end()
-        ))),
+        ClusterCommand::Check => reports::compare(&operator()?, ROOT_ZONE).await,
+        ClusterCommand::Recover { apply } => recover(config, apply).await,
     }
 }
 
 /// Refuses the settings that a member cannot have.
-pub(super) fn check(config: &Config) -> Result<()> {
+fn check(config: &Config) -> Result<()> {
     drivers::check(config)?;
     let refused = [
         ("metastore", config.stores.metastore.scheme() != "redb"),
@@ -106,34 +118,8 @@ pub(super) fn check(config: &Config) -> Result<()> {
     }
 }
 
-pub(super) fn opening<'a>(config: &'a Config, environment: &'a Environment) -> Opening<'a> {
-    Opening {
-        config,
-        folder: &config.data,
-        clock: &environment.clock,
-    }
-}
-
-fn credentials_file(data: &Path) -> PathBuf {
-    data.join(FOLDER).join("credentials")
-}
-
-pub(super) fn credentials(config: &Config) -> Result<Credentials> {
-    let read = fs::read(credentials_file(&config.data)).map_err(|error| {
-        let message = match error.kind() {
-            io::ErrorKind::NotFound => "this data folder is no member's; name one with --data, or begin with `nexus-node cluster init`",
-            _ => "the credentials of this member cannot be read; be the user that the node runs as",
-        };
-        Error::invalid(message).with("folder", config.data.display()).with("cause", error)
-    });
-    Credentials::from_bytes(&read?)
-}
-
-fn unwritable(folder: &DataFolder, error: io::Error) -> Error {
-    let message = "the data folder cannot be written to; check its disk";
-    Error::unavailable(message)
-        .with("folder", folder.path().display())
-        .with("cause", error)
+fn credentials(config: &Config) -> Result<Credentials> {
+    Credentials::from_bytes(&member::read_credentials(&config.data)?)
 }
 
 /// Takes a folder that is no member's, without what an earlier try has left.
@@ -143,77 +129,39 @@ fn prepare(config: &Config, address: &str) -> Result<DataFolder> {
         let message = "this port is the one for clients; nodes reach each other at one of their own, like 2027";
         return Err(Error::invalid(message).with("address", address.escape_debug()));
     }
-    if DataFolder::is_of_member(&config.data) {
-        let message = "this data folder is a member's already; start the node, or name a new folder with --data";
-        return Err(Error::conflict(message).with("folder", config.data.display()));
-    }
-    let folder = DataFolder::open(&config.data)?;
-    crate::unfinished_restore::check_finished(folder.path())?;
-    let own = folder.path().join(FOLDER);
-    let cleared = if own.exists() {
-        fs::remove_dir_all(&own)
-    } else {
-        Ok(())
-    };
-    cleared
-        .and_then(|()| fs::create_dir(&own))
-        .map_err(|error| unwritable(&folder, error))?;
-    Ok(folder)
-}
-
-/// The last step: before it, the folder is still that of a node by itself.
-fn become_member(folder: &DataFolder, credentials: &Credentials) -> Result<()> {
-    let store = || {
-        let mut file = File::options()
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(credentials_file(folder.path()))?;
-        file.write_all(&credentials.to_bytes())?;
-        file.sync_all()?;
-        File::open(folder.path().join(FOLDER))?.sync_all()
-    };
-    store().map_err(|error| unwritable(folder, error))?;
-    folder.become_member()
+    member::prepare(&config.data)
 }
 
 async fn init(
     config: &Config,
-    environment: &Environment,
+    environment: Environment,
     address: &str,
     restored: bool,
 ) -> Result<String> {
     let folder = prepare(config, address)?;
     // Before a first key is made, which would never be shown.
     Credentials::check_address(address).await?;
-    if restored && !MemberDisk::is_used(&opening(config, environment)) {
+    if restored && !MemberDisk::is_used(config) {
         let message = "nothing was restored to this data folder; run `nexus-node restore` or `nexus-node import-zone` first, or leave out --restored";
         return Err(Error::invalid(message).with("folder", config.data.display()));
     }
-    let stores = drivers::open(config, folder.path(), &environment.clock).await?;
-    let zone = Box::pin(OpenZone::on(
-        stores,
-        ROOT_ZONE,
-        None,
-        config,
-        Some(folder.path()),
-        environment,
-    ))
-    .await?;
-    let forgotten = match restored {
-        true => forget_absent_zones(&zone, &folder).await?,
-        false => String::new(),
-    };
-    let key = zone.keys.bootstrap().await?;
-    zone.close().await?;
-    let mut disk = MemberDisk::open(&opening(config, environment))?;
+    let node = OpenNode::open(environment, None).await?;
+    let mut forgotten = String::new();
+    if restored {
+        for zone in node.forget_absent_zones().await? {
+            forgotten += &format!("the zone {zone} is not in this backup, and no longer listed\n");
+        }
+    }
+    let key = node.keys().bootstrap().await?;
+    node.close().await?;
+    let mut disk = MemberDisk::open(config)?;
     disk.is_founding = true;
-    let credentials = found(&disk, address, &*environment.entropy).await?;
+    let credentials = found(&disk, address, &SystemEntropy).await?;
     disk.close_all().await?;
-    become_member(&folder, &credentials)?;
+    member::finish(&folder, &credentials.to_bytes())?;
     if restored {
         drop((disk, folder));
-        recover(config, environment, true).await?;
+        recover(config, true).await?;
     }
     let key = key.map(|key| {
         format!(
@@ -228,30 +176,8 @@ async fn init(
     ))
 }
 
-/// The archive of a root zone lists the other zones, and has nothing of them. Answers what to say about that.
-async fn forget_absent_zones(root: &OpenZone, folder: &DataFolder) -> Result<String> {
-    let (list, mut said) = (ZoneList::open(root.parts.clone()).await?, String::new());
-    for zone in list.all() {
-        if !folder
-            .path()
-            .join(zone_places::FOLDER)
-            .join(&zone.id)
-            .exists()
-        {
-            list.forget(&zone).await?;
-            said.extend([
-                "the zone ",
-                &zone.name,
-                " is not in this backup, and no longer listed\n",
-            ]);
-        }
-    }
-    Ok(said)
-}
-
 async fn enter(
     config: &Config,
-    environment: &Environment,
     address: &str,
     mut token: String,
     is_witness: bool,
@@ -261,27 +187,27 @@ async fn enter(
             Error::invalid("no token could be read from standard input").with("cause", error)
         })?;
     }
-    let (folder, from) = (prepare(config, address)?, opening(config, environment));
-    if MemberDisk::is_used(&from) {
+    let folder = prepare(config, address)?;
+    if MemberDisk::is_used(config) {
         let message = "a node has used this data folder, and joining would replace its files; name a new one with --data";
         return Err(Error::conflict(message).with("folder", config.data.display()));
     }
-    let disk = MemberDisk::open(&from)?;
-    let credentials = join(&disk, address, &token, is_witness, &*environment.entropy).await?;
+    let disk = MemberDisk::open(config)?;
+    let credentials = join(&disk, address, &token, is_witness, &SystemEntropy).await?;
     disk.close_all().await?;
-    become_member(&folder, &credentials)?;
+    member::finish(&folder, &credentials.to_bytes())?;
     Ok(format!(
         "node {} has joined; start it, and it votes once it has caught up\n",
         credentials.id()
     ))
 }
 
-async fn recover(config: &Config, environment: &Environment, apply: bool) -> Result<String> {
+async fn recover(config: &Config, apply: bool) -> Result<String> {
     credentials(config)?;
     let _folder = DataFolder::open_of_member(&config.data)?;
-    let disk = MemberDisk::open(&opening(config, environment))?;
+    let disk = MemberDisk::open(config)?;
     let recovery = Recovery::plan(&disk).await?;
-    let text = plan(&recovery);
+    let text = reports::plan(&recovery, ROOT_ZONE);
     if apply {
         recovery.apply(&disk).await?;
     }

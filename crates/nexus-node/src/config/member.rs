@@ -33,10 +33,9 @@ impl MemberConfig {
         })
     }
 
-    pub(crate) fn zones_with_own_copies(&self) -> impl Iterator<Item = &String> {
-        self.on_all
-            .keys()
-            .filter(|zone| !["", ROOT_ZONE].contains(&zone.as_str()))
+    pub(crate) fn zones_with_own_copies(&self) -> Vec<String> {
+        let is_other = |zone: &&String| !["", ROOT_ZONE].contains(&zone.as_str());
+        self.on_all.keys().filter(is_other).cloned().collect()
     }
 
     /// Whether a content of this zone has to be on all members before it is acknowledged.

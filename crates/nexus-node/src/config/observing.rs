@@ -4,8 +4,8 @@ use std::fmt;
 use std::time::Duration;
 
 use nexus_kernel::Result;
+use nexus_platform::store_uri::mask;
 
-use super::show::mask;
 use super::values::{self, Parsed};
 use super::{RawConfig, set};
 

@@ -42,18 +42,9 @@ struct Found<'a> {
 
 type Rewrite<'a> = &'a dyn Fn(Found<'_>) -> Result<String, String>;
 
-/// The value of a variable of this process.
-pub(crate) fn variable(name: &str) -> Option<OsString> {
-    match name {
-        // A service often starts without `HOME`; the user database still has its home.
-        "HOME" => std::env::home_dir().map(Into::into),
-        _ => std::env::var_os(name),
-    }
-}
-
 /// Expands the paths in a value. Passwords and commands stay as they are, and so does a path from
 /// outside a file that a shell has expanded already.
-pub(super) fn expand(
+pub fn expand(
     setting: &str,
     value: &str,
     is_from_file: bool,
@@ -92,7 +83,7 @@ fn check_not_in_use(literal: &str) -> Result<(), String> {
 }
 
 /// Writes an expanded value so that a configuration file means the same by it.
-pub(super) fn escape(setting: &str, value: &str) -> String {
+pub fn escape(setting: &str, value: &str) -> String {
     rewrite(setting, value, &|path| Ok(escape_path(path.text))).expect("escaping cannot fail")
 }
 
@@ -150,70 +141,4 @@ fn encode(text: &str) -> String {
         _ => next.to_string(),
     });
     encoded.collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn expanded(setting: &str, value: &str, is_from_file: bool) -> Result<String, String> {
-        expand(setting, value, is_from_file, &|name| match name {
-            "HOME" => Some("/h".into()),
-            "ODD" => Some("/a&b".into()),
-            _ => None,
-        })
-    }
-
-    #[test]
-    fn paths_are_expanded_also_inside_uris_and_nothing_else_is() {
-        for (setting, value, expected) in [
-            ("data", "~/x", "/h/x"),
-            ("data", "/srv$HOME/a:b", "/srv/h/a:b"),
-            ("metastore", "redb:~/m", "redb:/h/m"),
-            ("object_store", "local://${HOME}/o", "local:///h/o"),
-            ("object_cache", "local:~/c,1GiB", "local:/h/c,1GiB"),
-            ("object_cache", "local:~,1GiB", "local:/h,1GiB"),
-            ("record_store", "sqlite:$HOME/r", "sqlite:/h/r"),
-            ("master_key", "file:~/key", "file:/h/key"),
-            ("master_key", "command:cat $X", "command:cat $X"),
-            ("sandboxes.hidden", "~/a, $HOME/b", "/h/a,/h/b"),
-            ("mountable", "s3://$b,file://~/", "s3://$b,file:///h/"),
-            ("search.embedder", "http://h/$v", "http://h/$v"),
-            ("cache_store", "redis://u:$pw@h", "redis://u:$pw@h"),
-            (
-                "metastore",
-                "postgresql://u:$pw@h/d?password=$pw&sslkey=~/k&sslcert=$ODD/c",
-                "postgresql://u:$pw@h/d?password=$pw&sslkey=/h/k&sslcert=/a%26b/c",
-            ),
-        ] {
-            assert_eq!(expanded(setting, value, true).unwrap(), expected);
-        }
-    }
-
-    #[test]
-    fn a_flag_is_not_expanded_a_second_time() {
-        assert_eq!(expanded("data", "/srv/$a", false).unwrap(), "/srv/$a");
-        assert_eq!(expanded("data", "~/x", false).unwrap(), "/h/x");
-        let shown = escape("data", "/srv/$a");
-        assert_eq!(expanded("data", &shown, true).unwrap(), "/srv/$a");
-    }
-
-    /// Fails for a new setting that takes a plain path, until it is listed.
-    #[test]
-    fn every_setting_that_is_described_as_a_path_is_expanded() {
-        let words = [
-            "The folder",
-            "the folder of",
-            "A folder",
-            "PEM file",
-            "empty directory",
-            "paths",
-        ];
-        for setting in set::ALL {
-            if words.iter().any(|word| setting.doc.contains(word)) {
-                let value = expanded(setting.name, "~/x", true);
-                assert_eq!(value.unwrap(), "/h/x", "{}", setting.name);
-            }
-        }
-    }
 }

@@ -5,6 +5,8 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use nexus_kernel::{Error, Result};
+use nexus_platform::process::variable;
+use nexus_platform::store_uri::mask;
 use nexus_text::ExpandError;
 
 use super::paths;
@@ -75,7 +77,7 @@ impl RawConfig {
             raw.set(name, value, flag)?;
         }
         for (name, given) in &mut raw.given {
-            let expanded = paths::expand(name, &given.value, given.is_from_file, &paths::variable);
+            let expanded = paths::expand(name, &given.value, given.is_from_file, &variable);
             given.value = expanded.map_err(|why| {
                 Error::invalid(why)
                     .with("setting", name)
@@ -178,7 +180,7 @@ impl RawConfig {
         meaning(text).map_err(|why| {
             Error::invalid(why.to_string())
                 .with("setting", setting.name)
-                .with("value", super::show::mask(text).escape_debug())
+                .with("value", mask(text).escape_debug())
                 .with("from", by)
         })
     }
@@ -188,7 +190,7 @@ impl RawConfig {
 fn expand_file(file: PathBuf) -> Result<PathBuf> {
     match file.to_str() {
         Some(text) if nexus_text::is_unexpanded(text) => {
-            let expanded = nexus_text::expand_path(text, paths::variable);
+            let expanded = nexus_text::expand_path(text, variable);
             let wrong = |why: ExpandError| Error::invalid(why.to_string()).with("file", text);
             expanded.map(PathBuf::from).map_err(wrong)
         }

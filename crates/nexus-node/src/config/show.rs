@@ -1,7 +1,6 @@
 //! The configuration in effect, for people and for programs.
 
-use std::borrow::Cow;
-
+use nexus_platform::store_uri::mask;
 use serde_json::{Value, json};
 
 use super::settings::{ALL, MASTER_KEY, MODEL_KEY, OIDC_CLIENT_SECRET, SEARCH_KEY, Setting};
@@ -53,43 +52,5 @@ fn shown(setting: &Setting, value: &str) -> String {
     match names_a_source && !value.is_empty() && KeySource::parse(value).is_none() {
         true => "***".into(),
         false => mask(value),
-    }
-}
-
-/// Hides the passwords of a URI: `s3://id:secret@host` becomes `s3://id:***@host`, and
-/// `?sentinelPassword=secret` likewise.
-pub(super) fn mask(text: &str) -> String {
-    let masked = text.split_once("://").and_then(|(scheme, rest)| {
-        let (login, place) = rest.rsplit_once('@')?;
-        let (user, _) = login.split_once(':')?;
-        Some(format!("{scheme}://{user}:***@{place}"))
-    });
-    let masked = masked.unwrap_or_else(|| text.to_owned());
-    match masked.split_once('?') {
-        Some((place, options)) => {
-            let options: Vec<_> = options.split('&').map(mask_option).collect();
-            format!("{place}?{}", options.join("&"))
-        }
-        None => masked,
-    }
-}
-
-fn mask_option(option: &str) -> Cow<'_, str> {
-    // Anywhere in it: its value may be an address with options of its own.
-    const SECRETS: [&str; 7] = [
-        "password",
-        "secret",
-        "token",
-        "signature",
-        "sig=",
-        "sig%3d",
-        "key=",
-    ];
-    let lower = option.to_ascii_lowercase();
-    match option.split_once('=') {
-        Some((name, _)) if SECRETS.iter().any(|word| lower.contains(word)) => {
-            format!("{name}=***").into()
-        }
-        _ => option.into(),
     }
 }

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_fs::HashAlgorithm;
+use nexus_platform::logging::LogFormat;
 use nexus_service_api::{Rights, parse_actor};
 use tracing_subscriber::filter::{LevelFilter, Targets};
 
-use super::{LogFormat, StoreUri};
+use super::StoreUri;
 
 pub(super) type Parsed<T> = Result<T, &'static str>;
 

@@ -9,38 +9,22 @@ use nexus_kernel::Result;
 
 use crate::config::MountConfig;
 
-pub(crate) struct Mount(nexus_fuse::Mount);
+pub(crate) use nexus_fuse::Mount;
 
-impl Mount {
-    pub(super) async fn start(
-        session: Session,
-        config: &MountConfig,
-        shares_locks: bool,
-        data: Option<&Path>,
-    ) -> Result<Self> {
-        let volume = Arc::new(LocalVolume::new(session));
-        let mut options = Options::default();
-        options.read_only = config.read_only;
-        options.write_cache = config.write_cache;
-        if !shares_locks {
-            options.locks = Locks::Mount;
-        }
-        options.space_of = data.map(Path::to_owned);
-        let mount = nexus_fuse::Mount::start(volume, &config.directory, options).await?;
-        Ok(Self(mount))
+/// `data` is where the contents are, so that `df` can report the free space; none in memory.
+pub(crate) async fn mount(
+    session: Session,
+    config: &MountConfig,
+    shares_locks: bool,
+    data: Option<&Path>,
+) -> Result<Mount> {
+    let volume = Arc::new(LocalVolume::new(session));
+    let mut options = Options::default();
+    options.read_only = config.read_only;
+    options.write_cache = config.write_cache;
+    if !shares_locks {
+        options.locks = Locks::Mount;
     }
-
-    /// Where it is mounted.
-    pub(crate) fn directory(&self) -> &Path {
-        self.0.directory()
-    }
-
-    /// Waits until somebody else has unmounted it.
-    pub(crate) async fn ended(&mut self) {
-        self.0.ended().await;
-    }
-
-    pub(crate) async fn unmount(self) -> Result<()> {
-        self.0.unmount().await
-    }
+    options.space_of = data.map(Path::to_owned);
+    Mount::start(volume, &config.directory, options).await
 }

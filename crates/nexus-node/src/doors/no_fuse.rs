@@ -10,19 +10,19 @@ use crate::config::MountConfig;
 
 pub(crate) struct Mount(Infallible);
 
-impl Mount {
-    pub(super) async fn start(
-        _: Session,
-        config: &MountConfig,
-        _: bool,
-        _: Option<&Path>,
-    ) -> Result<Self> {
-        Err(Error::unsupported(
-            "this build was made without the mount; rebuild it with --features door-fuse",
-        )
-        .with("directory", config.directory.display()))
-    }
+pub(crate) async fn mount(
+    _: Session,
+    config: &MountConfig,
+    _: bool,
+    _: Option<&Path>,
+) -> Result<Mount> {
+    Err(Error::unsupported(
+        "this build was made without the mount; rebuild it with --features door-fuse",
+    )
+    .with("directory", config.directory.display()))
+}
 
+impl Mount {
     pub(crate) fn directory(&self) -> &Path {
         match self.0 {}
     }

@@ -1,31 +1,23 @@
-//! What automation reaches others with, and its figures.
+//! What automation reaches others with.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use async_trait::async_trait;
-use nexus_automation::{Counts, Means};
+use nexus_automation::Means;
 use nexus_driver_http::GuardedClient;
 use nexus_kernel::{Error, Result};
-use nexus_server::Sample;
-use nexus_service_api::{Brokers, Clock, Entropy, Topic};
+use nexus_service_api::{Brokers, Entropy, Topic};
 
-use super::part::Value::{Now, Total};
-use super::part::{Part, samples};
 use crate::config::Config;
 
 pub(crate) use nexus_driver_http::AllowedHosts;
 
-pub(crate) fn means(
-    config: &Config,
-    clock: &Arc<dyn Clock>,
-    entropy: &Arc<dyn Entropy>,
-) -> Result<Means> {
+pub(crate) fn means(config: &Config, entropy: &Arc<dyn Entropy>) -> Result<Means> {
     let given = &config.automation;
     let http = Arc::new(GuardedClient::new(given.hosts.clone()));
-    let mut means = Means::new(http, Arc::clone(clock), Arc::clone(entropy));
+    let mut means = Means::new(http, super::clock(), Arc::clone(entropy));
     means.brokers = Some(Arc::new(Listed(given.brokers.clone())));
-    means.plugins = super::wasm::engine()?;
+    means.plugins = super::plugin_engine()?;
     means.programs.clone_from(&given.programs);
     Ok(means)
 }
@@ -56,49 +48,6 @@ impl Brokers for Listed {
                 "this broker is not in the node's setting `outbound.brokers`; add it there as scheme://host:port",
             ));
         }
-        super::nats::connect(url).await
-    }
-}
-
-#[async_trait]
-impl Part for Counts {
-    fn sample(&self) -> Vec<Sample> {
-        let read = |count: &AtomicU64| count.load(Ordering::Relaxed);
-        samples([
-            (
-                "automation_runs_open",
-                "Runs of workflows that have not ended",
-                Now(read(&self.runs_open)),
-            ),
-            (
-                "automation_runs_succeeded",
-                "Runs of workflows that succeeded",
-                Total(read(&self.runs_succeeded)),
-            ),
-            (
-                "automation_runs_failed",
-                "Runs of workflows that failed",
-                Total(read(&self.runs_failed)),
-            ),
-            (
-                "automation_deliveries_pending",
-                "Events that wait to be sent to a webhook again",
-                Now(read(&self.deliveries_pending)),
-            ),
-            (
-                "automation_deliveries_dead",
-                "Events that are sent to a webhook no more",
-                Total(read(&self.deliveries_dead)),
-            ),
-            (
-                "automation_hooks_failed",
-                "Calls of hooks that failed or were dropped",
-                Total(read(&self.hooks_failed)),
-            ),
-        ])
-    }
-
-    async fn close(self: Arc<Self>) -> Result<()> {
-        Ok(())
+        super::connect_to_broker(url).await
     }
 }

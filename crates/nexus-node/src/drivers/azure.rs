@@ -4,10 +4,9 @@ use std::sync::Arc;
 
 use nexus_driver_azure::{AzureConfig, AzureContainer, AzureCredentials, AzureStore};
 use nexus_kernel::{Error, Result};
+use nexus_platform::address::{Address, credential_value};
 use nexus_store_api::ExternalStore;
 
-use super::address::Address;
-use super::lent::value;
 use crate::config::StoreUri;
 
 pub(super) async fn open(uri: &StoreUri, writable: bool) -> Result<AzureStore> {
@@ -20,25 +19,25 @@ pub(super) async fn open(uri: &StoreUri, writable: bool) -> Result<AzureStore> {
 
 /// One in its own layout.
 pub(super) async fn open_container(
-    uri: &StoreUri,
+    uri: StoreUri,
     writable: bool,
     lent: Option<String>,
 ) -> Result<Arc<dyn ExternalStore>> {
-    let mut config = config(uri)?;
+    let mut config = config(&uri)?;
     if let Some(text) = lent {
-        let signature = value(&text, "AZURE_STORAGE_SAS_TOKEN").map(AzureCredentials::Signature);
-        config = config.credentials(
-            signature.or_else(|_| value(&text, "AZURE_STORAGE_KEY").map(AzureCredentials::Key))?,
-        );
+        let signature =
+            credential_value(&text, "AZURE_STORAGE_SAS_TOKEN").map(AzureCredentials::Signature);
+        config = config.credentials(signature.or_else(|_| {
+            credential_value(&text, "AZURE_STORAGE_KEY").map(AzureCredentials::Key)
+        })?);
     }
     let container = match writable {
         true => AzureContainer::open(config).await,
         false => AzureContainer::open_to_read(config).await,
     };
-    match container {
-        Ok(container) => Ok(Arc::new(container)),
-        Err(error) => Err(error.with("store", uri)),
-    }
+    Ok(Arc::new(
+        container.map_err(|error| error.with("store", uri))?,
+    ))
 }
 
 /// A variable that other programs for Azure read, too.

@@ -8,13 +8,12 @@ use nexus_driver_local::{LocalConfig, LocalObjectStore};
 use nexus_driver_redb::RedbMetastore;
 use nexus_driver_tiered::{Acknowledge, TieredConfig, TieredStore};
 use nexus_kernel::{Error, ObjectStore, Result};
-use nexus_server::Sample;
+use nexus_platform::managed::Opened;
 use nexus_service_api::SystemEntropy;
+use nexus_store_api::{Managed, Metric, metrics};
 
 use super::contents::CACHE;
-use super::part::Value::{Now, Total};
-use super::part::{Part, samples};
-use super::{Opened, Opening, bare_bucket};
+use super::{Opening, bare_bucket, clock};
 use crate::config::StoreUri;
 
 mod index;
@@ -40,23 +39,24 @@ async fn owns(from: &Opening<'_>, uri: &StoreUri, cache: &str) -> Result<bool> {
     if from.config.read_only || !index::exists(from, cache) {
         return Ok(false);
     }
-    let Some(far) = bare_bucket(uri).await? else {
+    let Some(far) = bare_bucket(uri, true).await? else {
         return Ok(false);
     };
     let (rows, identity) = index::open(from, cache).await?;
     let owns = TieredStore::owns(&*far, rows.clone(), &config(from, identity)).await;
-    Part::close(rows).await.and(owns)
+    Managed::close(rows).await.and(owns)
 }
 
+/// Deletes everything in the bucket prefix of a closed zone, if it has one. Fails unless its folder owns the prefix.
 pub(super) async fn erase(from: &Opening<'_>) -> Result<()> {
     let uri = &from.config.stores.objects;
-    let Some(far) = bare_bucket(uri).await? else {
+    let Some(far) = bare_bucket(uri, true).await? else {
         return Ok(());
     };
     let (rows, identity) = index::open(from, CACHE).await?;
     let erased = TieredStore::erase(&*far, rows.clone(), &config(from, identity)).await;
     let erased = erased.map_err(|error| error.with("store", uri));
-    Part::close(rows).await.and(erased)
+    Managed::close(rows).await.and(erased)
 }
 
 /// A read-only node has a cache of its own: the configured one may be the owner's.
@@ -93,9 +93,9 @@ pub(super) async fn open(
 ) -> Result<Opened<dyn ObjectStore>> {
     let near = LocalConfig::new(cache_folder(from, cache).join("objects"));
     let reserve = from.config.disk_reserve_bytes;
-    let near = LocalObjectStore::open_with_reserve(near, Arc::clone(from.clock), reserve)?;
+    let near = LocalObjectStore::open_with_reserve(near, clock(), reserve)?;
     let (near, (rows, identity)) = (Arc::new(near), index::open(from, cache).await?);
-    let world = (Arc::clone(from.clock), &SystemEntropy as _);
+    let world = (clock(), &SystemEntropy as _);
     let store = TieredStore::open(
         near.clone(),
         far,
@@ -118,12 +118,12 @@ pub(super) async fn open(
         );
     }
     let store = Arc::new(store);
-    let part = Bucket {
+    let driver = Bucket {
         store: Arc::clone(&store),
         near,
         rows,
     };
-    Ok((store, Some(Arc::new(part))))
+    Ok((store, Some(Arc::new(driver))))
 }
 
 struct Bucket {
@@ -133,39 +133,19 @@ struct Bucket {
 }
 
 #[async_trait]
-impl Part for Bucket {
-    fn sample(&self) -> Vec<Sample> {
+impl Managed for Bucket {
+    fn metrics(&self) -> Vec<Metric> {
         let s = self.store.stats();
-        samples([
-            (
-                "bucket_waiting_blobs",
-                "Contents that wait for their upload",
-                Now(s.waiting_blobs),
-            ),
-            ("bucket_waiting_bytes", "Their bytes", Now(s.waiting_bytes)),
-            (
-                "bucket_cache_bytes",
-                "Bytes of the bucket that are on this machine, too",
-                Now(s.kept_bytes),
-            ),
-            (
-                "bucket_protected_bytes",
-                "Bytes of adopted contents that are never deleted",
-                Now(s.protected_bytes),
-            ),
-            ("bucket_packs", "Objects uploaded", Total(s.packs)),
-            ("bucket_packs_bytes", "Their bytes", Total(s.packs_bytes)),
-            (
-                "bucket_cache_hits",
-                "Reads answered from this machine",
-                Total(s.near_reads),
-            ),
-            (
-                "bucket_cache_misses",
-                "Reads that went to the bucket",
-                Total(s.far_reads),
-            ),
-        ])
+        metrics! {
+            "bucket_waiting_blobs" = Now(s.waiting_blobs), "Contents that wait for their upload";
+            "bucket_waiting_bytes" = Now(s.waiting_bytes), "Their bytes";
+            "bucket_cache_bytes" = Now(s.kept_bytes), "Bytes of the bucket that are on this machine, too";
+            "bucket_protected_bytes" = Now(s.protected_bytes), "Bytes of adopted contents that are never deleted";
+            "bucket_packs" = Total(s.packs), "Objects uploaded";
+            "bucket_packs_bytes" = Total(s.packs_bytes), "Their bytes";
+            "bucket_cache_hits" = Total(s.near_reads), "Reads answered from this machine";
+            "bucket_cache_misses" = Total(s.far_reads), "Reads that went to the bucket";
+        }
     }
 
     async fn check_owner(&self) -> Result<()> {
@@ -189,7 +169,7 @@ impl Part for Bucket {
         let (near, rows) = (Arc::clone(&self.near), Arc::clone(&self.rows));
         drop(self);
         // The index goes first, because its flush barrier holds the cache.
-        let closed = closed.and(Part::close(rows).await);
-        closed.and(Part::close(near).await)
+        let closed = closed.and(Managed::close(rows).await);
+        closed.and(Managed::close(near).await)
     }
 }

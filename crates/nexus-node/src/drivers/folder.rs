@@ -10,7 +10,7 @@ use nexus_store_api::ExternalStore;
 
 use crate::config::StoreUri;
 
-pub(super) async fn open_folder(uri: &StoreUri) -> Result<Arc<dyn ExternalStore>> {
+pub(super) async fn open_folder(uri: StoreUri) -> Result<Arc<dyn ExternalStore>> {
     let config = FolderConfig::new(uri.path_or(Path::new("/")));
     let store = FolderStore::open(config, Arc::new(SystemEntropy)).await?;
     Ok(Arc::new(store))

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use nexus_driver_gcs::{GcsBucket, GcsConfig, GcsCredentials, GcsStore, ServiceAccountKey};
 use nexus_kernel::Result;
+use nexus_platform::address::Address;
 use nexus_store_api::ExternalStore;
 
-use super::address::Address;
 use crate::config::StoreUri;
 
 pub(super) async fn open(uri: &StoreUri, writable: bool) -> Result<GcsStore> {
@@ -19,11 +19,11 @@ pub(super) async fn open(uri: &StoreUri, writable: bool) -> Result<GcsStore> {
 
 /// One in its own layout.
 pub(super) async fn open_bucket(
-    uri: &StoreUri,
+    uri: StoreUri,
     writable: bool,
     lent: Option<String>,
 ) -> Result<Arc<dyn ExternalStore>> {
-    let mut config = config(uri)?;
+    let mut config = config(&uri)?;
     if let Some(text) = lent {
         config = config.credentials(GcsCredentials::ServiceAccount(ServiceAccountKey(text)));
     }
@@ -31,10 +31,7 @@ pub(super) async fn open_bucket(
         true => GcsBucket::open(config).await,
         false => GcsBucket::open_to_read(config).await,
     };
-    match bucket {
-        Ok(bucket) => Ok(Arc::new(bucket)),
-        Err(error) => Err(error.with("store", uri)),
-    }
+    Ok(Arc::new(bucket.map_err(|error| error.with("store", uri))?))
 }
 
 /// What an address says. Credentials come from the file that the environment names.

@@ -3,18 +3,17 @@
 use std::sync::Arc;
 
 use nexus_kernel::{Metastore, ObjectStore, Result};
+use nexus_store_api::Managed;
 
 use super::Opening;
-use super::part::Part;
 
-type Contents = (Arc<dyn ObjectStore>, Vec<Arc<dyn Part>>);
+type Contents = (Arc<dyn ObjectStore>, Vec<Arc<dyn Managed>>);
 
 pub(super) async fn open(from: &Opening<'_>, _: &dyn Metastore) -> Result<Contents> {
-    let (objects, part) = from.objects(&from.config.stores.objects, "").await?;
-    Ok((objects, Vec::from_iter(part)))
+    let (objects, driver) = from.objects(&from.config.stores.objects, "").await?;
+    Ok((objects, Vec::from_iter(driver)))
 }
 
-#[expect(clippy::unused_async, reason = "as in builds that have it")]
-pub(crate) async fn erase_bucket(_: &Opening<'_>) -> Result<()> {
+pub(super) async fn erase_bucket(_: &Opening<'_>) -> Result<()> {
     Ok(())
 }

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use nexus_kernel::{Error, Result};
+use nexus_platform::logging::SpanLayer;
 use nexus_server::Tracer;
 
 use crate::config::Config;
-use crate::traces::{SpanLayer, Traces};
+use crate::traces::Traces;
 
 pub(crate) fn tracer(config: &Config) -> Result<Option<Arc<dyn Tracer>>> {
     refuse(config)

@@ -4,26 +4,25 @@ use std::sync::Arc;
 
 use nexus_driver_s3::{Encryption, S3Bucket, S3Config, S3Store};
 use nexus_kernel::Result;
+use nexus_platform::address::{Address, credential_value};
 use nexus_service_api::SystemEntropy;
 use nexus_store_api::ExternalStore;
 
-use super::address::Address;
-use super::lent::value;
 use crate::config::StoreUri;
 
 /// One in its own layout.
 pub(super) async fn open_bucket(
-    uri: &StoreUri,
+    uri: StoreUri,
     writable: bool,
     lent: Option<String>,
 ) -> Result<Arc<dyn ExternalStore>> {
-    let (mut config, entropy) = (config(uri)?, Arc::new(SystemEntropy));
+    let (mut config, entropy) = (config(&uri)?, Arc::new(SystemEntropy));
     if let Some(text) = lent {
         config = config.keys(
-            value(&text, "AWS_ACCESS_KEY_ID")?,
-            value(&text, "AWS_SECRET_ACCESS_KEY")?,
+            credential_value(&text, "AWS_ACCESS_KEY_ID")?,
+            credential_value(&text, "AWS_SECRET_ACCESS_KEY")?,
         );
-        if let Ok(token) = value(&text, "AWS_SESSION_TOKEN") {
+        if let Ok(token) = credential_value(&text, "AWS_SESSION_TOKEN") {
             config = config.session_token(token);
         }
     }
@@ -31,21 +30,16 @@ pub(super) async fn open_bucket(
         true => S3Bucket::open(config, entropy).await,
         false => S3Bucket::open_to_read(config, entropy).await,
     };
-    match bucket {
-        Ok(bucket) => Ok(Arc::new(bucket)),
-        Err(error) => Err(error.with("store", uri)),
-    }
+    Ok(Arc::new(bucket.map_err(|error| error.with("store", uri))?))
 }
 
-pub(super) async fn open(uri: &StoreUri, writable: bool) -> Result<Arc<S3Store>> {
+pub(super) async fn open(uri: &StoreUri, writable: bool) -> Result<S3Store> {
     let (config, entropy) = (config(uri)?, Arc::new(SystemEntropy));
     let store = match writable {
         true => S3Store::open(config, entropy).await,
         false => S3Store::open_to_read(config, entropy).await,
     };
-    store
-        .map(Arc::new)
-        .map_err(|error| error.with("store", uri))
+    store.map_err(|error| error.with("store", uri))
 }
 
 /// What an address says. Credentials come from the environment, a profile or a web identity.

@@ -1,110 +1,43 @@
-//! Traces by OpenTelemetry: OTLP over HTTP.
-//!
-//! A span that ends goes into a bounded queue, or is dropped if that is full. A thread of its own sends them, so no
-//! request waits for the collector.
+//! Traces by OpenTelemetry.
 
-use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
 
-use nexus_kernel::{Error, Result};
+use nexus_driver_otlp::OtlpConfig;
+use nexus_kernel::Result;
+use nexus_platform::logging::SpanLayer;
 use nexus_server::Tracer;
-use opentelemetry::propagation::TextMapPropagator;
-use opentelemetry::trace::{Status, TracerProvider};
-use opentelemetry::{Context, KeyValue};
-use opentelemetry_otlp::{SpanExporter, WithExportConfig, WithHttpConfig};
-use opentelemetry_sdk::Resource;
-use opentelemetry_sdk::propagation::TraceContextPropagator;
-use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
-use tracing::{Level, Span};
-use tracing_opentelemetry::OpenTelemetrySpanExt;
-use tracing_subscriber::Layer;
-use tracing_subscriber::filter::filter_fn;
+use tracing::Span;
 
 use crate::config::Config;
-use crate::traces::{SpanLayer, Traces};
-use collector::Collector;
-
-mod collector;
-
-/// How long the last spans have at a shutdown.
-const FLUSH_WITHIN: Duration = Duration::from_secs(2);
-/// The outcomes that are the node's failure, and not the caller's.
-const FAILURES: [&str; 3] = ["unavailable", "corrupt", "internal"];
+use crate::traces::Traces;
 
 pub(crate) fn tracer(config: &Config) -> Result<Option<Arc<dyn Tracer>>> {
-    let Some(traces) = &config.observing.traces else {
-        return Ok(None);
-    };
-    collector::address(&traces.url)?;
-    Ok(Some(Arc::new(Requests)))
+    Ok(collector(config)?.map(|_| Arc::new(Requests) as _))
 }
 
 pub(crate) fn export(config: &Config) -> Result<Option<(SpanLayer, Traces)>> {
-    let Some(traces) = &config.observing.traces else {
+    let Some(collector) = collector(config)? else {
         return Ok(None);
     };
-    let exporter = SpanExporter::builder()
-        .with_http()
-        .with_http_client(Collector::at(&traces.url)?)
-        .with_endpoint(&traces.url)
-        .build()
-        .map_err(|why| {
-            Error::invalid(
-                "traces cannot be sent; check `traces.endpoint` and the variables OTEL_*",
-            )
-            .because(why)
-        })?;
-    let resource = Resource::builder()
-        .with_service_name("nexus")
-        .with_attribute(KeyValue::new("service.version", env!("CARGO_PKG_VERSION")));
-    let by_share = Sampler::TraceIdRatioBased(traces.share);
-    let provider = SdkTracerProvider::builder()
-        .with_batch_exporter(exporter)
-        .with_sampler(Sampler::ParentBased(Box::new(by_share)))
-        .with_resource(resource.build())
-        .build();
-    // No events: what the log says, paths among it, stays on this machine.
-    let ours = filter_fn(|what| {
-        what.is_span() && *what.level() <= Level::INFO && what.target().starts_with("nexus_")
-    });
-    let layer = tracing_opentelemetry::layer()
-        .with_tracer(provider.tracer("nexus"))
-        .with_location(false)
-        .with_threads(false)
-        .with_filter(ours.with_max_level_hint(Level::INFO));
-    let flush = Box::new(move || {
-        if let Err(error) = provider.shutdown_with_timeout(FLUSH_WITHIN) {
-            tracing::warn!(%error, "the last traces were not sent");
-        }
-    });
-    Ok(Some((layer.boxed(), Traces { flush })))
+    let (layer, flush) = nexus_driver_otlp::export(&collector)?;
+    let flush = Box::new(flush);
+    Ok(Some((Box::new(layer), Traces { flush })))
+}
+
+fn collector(config: &Config) -> Result<Option<OtlpConfig>> {
+    let traces = config.observing.traces.as_ref();
+    let collector = traces.map(|traces| OtlpConfig::new(&traces.url, traces.share));
+    collector.transpose()
 }
 
 struct Requests;
 
 impl Tracer for Requests {
     fn begin(&self, span: &Span, operation: &str, traceparent: Option<&str>) {
-        if let Some(traceparent) = traceparent {
-            // One that cannot be read begins a new trace, as its standard asks.
-            let headers = HashMap::from([("traceparent".to_owned(), traceparent.to_owned())]);
-            let parent =
-                TraceContextPropagator::new().extract_with_context(&Context::new(), &headers);
-            if let Err(error) = span.set_parent(parent) {
-                tracing::debug!(%error, "the trace of a request is not continued");
-            }
-        }
-        span.record("otel.name", operation);
-        span.record("otel.kind", "server");
+        nexus_driver_otlp::begin_request(span, operation, traceparent);
     }
 
     fn end(&self, span: &Span, actor: Option<&str>, outcome: &str) {
-        if let Some(actor) = actor {
-            span.set_attribute("actor", actor.to_owned());
-        }
-        span.set_attribute("outcome", outcome.to_owned());
-        if FAILURES.contains(&outcome) {
-            span.set_status(Status::error(outcome.to_owned()));
-        }
+        nexus_driver_otlp::end_request(span, actor, outcome);
     }
 }

@@ -1,0 +1,167 @@
+//! The texts that `nexus-node cluster` prints. Where a function takes `root`, that is the name of the root zone.
+
+use nexus_kernel::{Error, Result};
+use serde_json::json;
+
+use crate::disk::ROOT;
+use crate::operator::{Checked, ClusterStatus, MemberStatus, Operator};
+use crate::recovery::{REVISIONS_LEFT_OUT, RecoveredZone, Recovery};
+
+fn role(status: &ClusterStatus, member: &MemberStatus) -> &'static str {
+    match member.votes {
+        _ if status.leader.as_ref() == Some(&member.id) => "leader",
+        true if member.is_witness => "witness",
+        true => "voter",
+        false if member.is_leaving => "leaving",
+        false => "learner",
+    }
+}
+
+/// The members with their roles and progress, and how many the cluster may lose.
+#[must_use]
+pub fn table(status: &ClusterStatus) -> String {
+    let mut text = String::new();
+    for member in &status.members {
+        let state = match (&status.leader, member.answers, member.behind) {
+            (_, false, _) => "does not answer".into(),
+            _ if member.is_drained => "drained".into(),
+            (None, true, _) => "answers".into(),
+            (_, true, 0) => "up to date".into(),
+            (_, true, behind) => format!("{behind} entries behind"),
+        };
+        let line = format!(
+            "{}  {:<21} {:<7}  {state}",
+            member.id,
+            member.address,
+            role(status, member)
+        );
+        text.extend([line.trim_end(), "\n"]);
+    }
+    if status.zones_behind > 0 {
+        let behind = status.zones_behind;
+        text += &format!("{behind} zones have yet to follow a change of the members\n");
+    }
+    let voters = status.members.iter().filter(|member| member.votes);
+    let (quorum, answering) = (
+        voters.clone().count() / 2 + 1,
+        voters.filter(|member| member.answers).count(),
+    );
+    text + &match (&status.leader, answering.saturating_sub(quorum)) {
+        (None, _) => format!(
+            "no leader: {quorum} voters have to run and reach each other. If they are lost for good: nexus-node cluster recover\n"
+        ),
+        (_, 0) => "the loss of one more voter would stop the cluster\n".into(),
+        (_, spare) => format!("the cluster goes on if it loses {spare}\n"),
+    }
+}
+
+/// The members with their roles and progress, as JSON.
+#[must_use]
+pub fn to_json(status: &ClusterStatus) -> serde_json::Value {
+    let is_known = status.leader.is_some();
+    let member = |member: &MemberStatus| {
+        json!({
+            "id": member.id,
+            "address": member.address,
+            "role": role(status, member),
+            "answers": member.answers,
+            "drained": member.is_drained,
+            "behind": is_known.then_some(member.behind),
+        })
+    };
+    let members: Vec<_> = status.members.iter().map(member).collect();
+    json!({"leader": status.leader, "term": status.term, "committed": status.committed, "members": members, "zones_behind": status.zones_behind})
+}
+
+fn shown<'a>(zone: &'a str, root: &'a str) -> &'a str {
+    if zone == ROOT { root } else { zone }
+}
+
+/// Checks every zone on every node, and returns a line for each.
+///
+/// # Errors
+///
+/// `Corrupt` if the nodes differ or contents are lost, `Unavailable` if a node could not be checked.
+pub async fn compare(operator: &Operator, root: &str) -> Result<String> {
+    let (mut sound, mut unsound, mut is_damaged) = (String::new(), String::new(), false);
+    // The root zone last: a node that differs there stops, and would be missed in the others.
+    for zone in operator.zones().await?.iter().rev() {
+        let checked = operator.check(zone).await?;
+        let is_sound = is_sound(&checked);
+        is_damaged |= !is_sound;
+        let is_complete = checked.iter().all(|one| one.failure.is_none());
+        *(if is_complete && is_sound {
+            &mut sound
+        } else {
+            &mut unsound
+        }) += &findings(shown(zone, root), &checked);
+    }
+    match unsound.is_empty() {
+        true => Ok(sound + "all nodes have the same\n"),
+        false if !is_damaged => Err(Error::unavailable(format!(
+            "no damage was found, but not all nodes could be checked; check again when all are up to date:\n{}",
+            unsound.trim_end()
+        ))),
+        false => Err(Error::corrupt(format!(
+            "the nodes differ, or contents are lost:\n{}",
+            unsound.trim_end()
+        ))),
+    }
+}
+
+/// Whether the nodes that were checked have the same, and all of it whole.
+fn is_sound(checked: &[Checked]) -> bool {
+    let done = || checked.iter().filter(|one| one.failure.is_none());
+    let first = done().next().map(|one| &one.checksum);
+    done().all(|one| one.lost == 0 && Some(&one.checksum) == first)
+}
+
+fn findings(zone: &str, checked: &[Checked]) -> String {
+    let line = |one: &Checked| {
+        let Checked {
+            address,
+            blobs,
+            mended,
+            lost,
+            ..
+        } = one;
+        let sum: String = one
+            .checksum
+            .iter()
+            .take(6)
+            .map(|byte| format!("{byte:02x}"))
+            .collect();
+        let found = match &one.failure {
+            Some(failure) => format!("not checked: {failure}"),
+            None => format!("rows {sum}, {blobs} blobs read, {mended} mended, {lost} lost"),
+        };
+        let verdict = if one.is_quarantined {
+            "; QUARANTINED: remove it, and have a new folder join"
+        } else {
+            ""
+        };
+        format!("{zone}  {address:<21} {found}{verdict}\n")
+    };
+    checked.iter().map(line).collect()
+}
+
+/// What a recovery keeps and loses.
+#[must_use]
+pub fn plan(recovery: &Recovery, root: &str) -> String {
+    let kept = recovery.zones.iter().map(|RecoveredZone { id, committed, last }| {
+        format!("{}: this node has the log up to entry {last}, and knows it to be committed up to {committed}\n", shown(id, root))
+    });
+    let lost = recovery
+        .lost
+        .iter()
+        .map(|zone| format!("{zone}: this node has nothing of it; destroy it afterwards\n"));
+    let rest = format!(
+        "it keeps all of that; what only other nodes have is lost, even if it was acknowledged\n\
+         {REVISIONS_LEFT_OUT} revisions are left out, so that none is used twice\n"
+    );
+    let removed = recovery
+        .removed
+        .iter()
+        .map(|(id, address)| format!("removed for good: {id}  {address}\n"));
+    kept.chain(lost).chain([rest]).chain(removed).collect()
+}

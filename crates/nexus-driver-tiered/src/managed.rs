@@ -1,0 +1,29 @@
+//! The metrics of a move between stores, and how a node stops it.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use nexus_kernel::Result;
+use nexus_store_api::{Managed, Metric, metrics};
+
+use crate::MovingStore;
+
+#[async_trait]
+impl Managed for MovingStore {
+    fn metrics(&self) -> Vec<Metric> {
+        let moved = self.moved();
+        metrics! {
+            "objects_moved" = Total(moved.blobs), "Contents that have moved to the new store";
+            "objects_moved_bytes" = Total(moved.bytes), "Their bytes";
+        }
+    }
+
+    fn is_moving(&self) -> bool {
+        !self.moved().all
+    }
+
+    async fn close(self: Arc<Self>) -> Result<()> {
+        self.stop();
+        Ok(())
+    }
+}

@@ -1,0 +1,278 @@
+//! The backups that a running node makes, checks and restores. Folders are the business of `nexus`; buckets are the
+//! node's, which has their drivers and credentials.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use nexus_api::{
+    BackupInfo, BackupStatus, CheckBackup, CreateBackup, ImportZone, ListBackups, PruneBackups,
+    PrunedBackups, RestoreReport, RestoreZone, ask,
+};
+use nexus_backup::Manifest;
+use nexus_fs::At;
+use nexus_kernel::{ByteStream, Error, Kind, Result, Timestamp};
+use nexus_platform::folders::remove_folder;
+use nexus_platform::managed::Monitor;
+use nexus_platform::store_uri::is_same_place;
+use nexus_server::{Backups, ServedZones};
+use nexus_service_api::Context;
+use tokio::sync::{Mutex, RwLock};
+
+use crate::environment::Environment;
+use crate::open_zone::OpenZone;
+use crate::zones::ZoneStores;
+
+mod destination;
+mod own_bucket;
+mod schedule;
+mod scratch;
+mod source;
+mod status;
+
+pub(crate) use destination::Destination;
+pub use own_bucket::OwnBucket;
+pub(crate) use scratch::Scratch;
+use source::NodeSource;
+pub(crate) use status::Record;
+use status::Status;
+
+/// In the data folder.
+const SCRATCH_FOLDER: &str = "scratch";
+
+/// How a node makes backups.
+#[derive(Clone)]
+pub struct BackupSettings {
+    /// Where the scheduled backups are. None without a bucket, and on a node that only reads.
+    pub own_bucket: Option<Arc<OwnBucket>>,
+    /// The time between scheduled backups; none if they are off.
+    pub every: Option<Duration>,
+    /// How many scheduled backups are kept.
+    pub keep: usize,
+    /// Whether contents are moving from another store, which suspends scheduled backups.
+    pub is_moving: bool,
+    /// What this node calls itself in the lock of a destination.
+    pub holder: String,
+}
+
+pub(crate) struct NodeBackups {
+    host: Arc<ZoneStores>,
+    settings: BackupSettings,
+    root_stores: Monitor,
+    /// When the root zone was created.
+    origin: Timestamp,
+    pub(crate) status: Arc<Status>,
+    record: Record,
+    /// None on a node in memory.
+    scratch: Option<PathBuf>,
+    /// Held by a backup or prune. It has the last backup that this process made in its own bucket.
+    writing: Mutex<Option<Manifest>>,
+    /// Shared by restores and checks, whose backup must not be pruned.
+    reading: RwLock<()>,
+}
+
+impl NodeBackups {
+    pub(crate) async fn open(host: Arc<ZoneStores>, root: &OpenZone) -> Result<Self> {
+        let Environment {
+            storage, backups, ..
+        } = &host.environment;
+        let scratch = storage.data.as_ref().map(|data| data.join(SCRATCH_FOLDER));
+        if let Some(left) = &scratch {
+            remove_folder(left).await?;
+        }
+        let files = root.zone.session(Context::system());
+        let backups = Self {
+            settings: backups.clone(),
+            root_stores: root.monitor(),
+            origin: files.stat("/", At::Latest).await?.created,
+            status: Arc::default(),
+            record: Record::open(&*root.parts.settings)?,
+            scratch,
+            writing: Mutex::default(),
+            reading: RwLock::default(),
+            host,
+        };
+        if let Some(recorded) = backups.record.read().await? {
+            backups.status.note(recorded);
+        }
+        if let Some(own) = &backups.settings.own_bucket {
+            match own.newest(backups.origin).await {
+                Ok(Some(newest)) => backups.status.note(newest),
+                Ok(None) => {}
+                Err(error) => backups.status.note_failure(&error),
+            }
+        }
+        Ok(backups)
+    }
+
+    /// The node's own bucket, if the request names that or nothing.
+    fn own_if_named(&self, named: Option<&str>) -> Option<&Arc<OwnBucket>> {
+        let is_own = |own: &&Arc<OwnBucket>| {
+            named.is_none_or(|url| url.parse().is_ok_and(|uri| is_same_place(&uri, &own.uri)))
+        };
+        self.settings.own_bucket.as_ref().filter(is_own)
+    }
+
+    async fn destination(&self, named: Option<&str>) -> Result<Destination> {
+        match (self.own_if_named(named), named) {
+            (Some(own), _) => own.destination().await.cloned(),
+            (None, Some(url)) => Destination::requested(url, &self.host.environment).await,
+            (None, None) => Err(Error::invalid(
+                "this node keeps its contents in no bucket; name a folder or a bucket for its backups",
+            )),
+        }
+    }
+
+    async fn scratch(&self) -> Result<Scratch> {
+        Scratch::new(&self.host.environment.storage, self.scratch.as_deref()).await
+    }
+
+    fn now(&self) -> Timestamp {
+        self.host.environment.zone.clock.now()
+    }
+
+    async fn back_up_metadata(&self, own: &OwnBucket, zones: &ServedZones) -> Result<BackupInfo> {
+        if self.settings.is_moving {
+            return Err(Error::conflict(
+                "the metadata is not backed up while `object_store_from` is set; remove that setting once all contents have moved",
+            ));
+        }
+        let mut last = self.writing.lock().await;
+        if let Err(error) = self.root_stores.check_owner().await {
+            // The other zones notice a takeover too, and then refuse changes.
+            if error.kind() == Kind::Conflict {
+                for stores in self.host.monitors().await {
+                    drop(stores.check_owner().await);
+                }
+            }
+            return Err(error);
+        }
+        let _changing = own.begin_change();
+        let repository = &own.destination().await?.repository;
+        let source = NodeSource::new(self, zones, Some(own));
+        let made = repository.back_up(&source, self.now(), last.as_ref());
+        let made = Box::pin(made).await?;
+        Ok(repository.info(last.insert(made)))
+    }
+
+    /// None while a restore or check reads a backup.
+    async fn prune_unless_read(
+        &self,
+        zones: &ServedZones,
+        named: Option<&str>,
+        keep: usize,
+    ) -> Result<Option<PrunedBackups>> {
+        let destination = self.destination(named).await?;
+        let _writing = self.writing.lock().await;
+        let Ok(_unread) = self.reading.try_write() else {
+            return Ok(None);
+        };
+        let pruned = match self.own_if_named(named) {
+            Some(own) => {
+                self.root_stores.check_owner().await?;
+                let listed = zones.listed().await?;
+                Box::pin(own.prune(keep, &listed, self.origin)).await?
+            }
+            None => {
+                destination.check_is_no_nodes().await?;
+                Box::pin(destination.repository.prune(keep)).await?
+            }
+        };
+        Ok(Some(pruned))
+    }
+}
+
+#[async_trait]
+impl Backups for NodeBackups {
+    async fn create(&self, zones: &ServedZones, ask: CreateBackup) -> Result<BackupInfo> {
+        let named = ask.destination.as_deref();
+        if let Some(own) = self.own_if_named(named) {
+            let made = self.back_up_metadata(own, zones).await;
+            self.status.note_own(&made);
+            return made;
+        }
+        let destination = self.destination(named).await?;
+        destination.check_is_no_nodes().await?;
+        let (repository, source) = (destination.repository, NodeSource::new(self, zones, None));
+        let _writing = self.writing.lock().await;
+        let made = repository.info(&repository.back_up(&source, self.now(), None).await?);
+        if let Err(error) = self.record(&Context::system(), made.clone()).await {
+            tracing::warn!(%error, "the backup is finished, but its status could not be recorded");
+        }
+        Ok(made)
+    }
+
+    async fn list(&self, ask: ListBackups) -> Result<Vec<BackupInfo>> {
+        let destination = self.destination(ask.destination.as_deref()).await?;
+        destination.repository.list().await
+    }
+
+    async fn prune(&self, zones: &ServedZones, ask: PruneBackups) -> Result<PrunedBackups> {
+        let keep = ask
+            .keep
+            .ok_or_else(|| Error::invalid("say with `keep` how many backups are to remain"))?;
+        let pruned = self.prune_unless_read(zones, ask.destination.as_deref(), keep as usize);
+        pruned.await?.ok_or_else(|| {
+            Error::conflict("a backup is being restored or checked; prune when that has ended")
+        })
+    }
+
+    async fn check(&self, ask: CheckBackup) -> Result<Vec<RestoreReport>> {
+        let _reading = self.reading.read().await;
+        let destination = self.destination(ask.destination.as_deref()).await?;
+        let manifest = destination.repository.find(ask.id).await?;
+        self.scratch().await?.check(&destination, &manifest).await
+    }
+
+    async fn check_archive(&self, zone: &str, archive: ByteStream) -> Result<RestoreReport> {
+        let scratch = self.scratch().await?;
+        scratch.check_archive(zone, archive, None).await
+    }
+
+    async fn restore(
+        &self,
+        zones: &ServedZones,
+        who: &Context,
+        ask: RestoreZone,
+    ) -> Result<RestoreReport> {
+        let _reading = self.reading.read().await;
+        let destination = self.destination(ask.destination.as_deref()).await?;
+        let manifest = destination.repository.find(ask.id).await?;
+        let backup = manifest.zone(&ask.name)?;
+        let import = ask!(ImportZone {
+            name: ask.name,
+            replace: ask.replace,
+            description: backup.zone.description.clone(),
+            quota: backup.zone.quota,
+        });
+        let scratch = self.scratch().await?;
+        let (archive, source) = scratch.archive(&destination, backup).await?;
+        let report = zones.import(who, import, archive).await;
+        source.close().await;
+        report
+    }
+
+    async fn status(&self) -> Result<BackupStatus> {
+        let every = self.settings.own_bucket.as_ref().and(self.settings.every);
+        Ok(self.status.report(every))
+    }
+
+    async fn record(&self, who: &Context, mut backup: BackupInfo) -> Result<()> {
+        // A client whose clock is ahead must not hide later backups.
+        backup.created = backup.created.min(self.now());
+        self.record.write(who, &backup).await?;
+        self.status.note(backup);
+        Ok(())
+    }
+
+    async fn check_not_superseded(&self) -> Result<()> {
+        self.root_stores.check_not_superseded().await
+    }
+
+    async fn run_schedule(&self, zones: &ServedZones) {
+        if let (Some(own), Some(every)) = (&self.settings.own_bucket, self.settings.every) {
+            schedule::run(self, own, zones, every).await;
+        }
+    }
+}

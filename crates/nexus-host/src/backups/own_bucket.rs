@@ -1,0 +1,201 @@
+//! The backups in the bucket that holds the node's contents.
+//!
+//! They have only metadata. So a content stays in the bucket for as long as one of them names it, also after garbage
+//! collection or the end of its zone.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use async_trait::async_trait;
+use nexus_api::{BackupInfo, PrunedBackups};
+use nexus_archive::BlobName;
+use nexus_backup::Manifest;
+use nexus_fs::RetainedContents;
+use nexus_kernel::{Kind, Result, Timestamp};
+use nexus_platform::folders::ZONES;
+use nexus_platform::store_uri::StoreUri;
+use nexus_services::zones::ListedZone;
+use parking_lot::Mutex;
+use tokio::sync::OnceCell;
+
+use super::Destination;
+use crate::storage::Drivers;
+
+const PAGE: usize = 1_000;
+
+/// The backups in the bucket that holds the node's contents.
+pub struct OwnBucket {
+    pub(super) uri: StoreUri,
+    drivers: Arc<dyn Drivers>,
+    destination: OnceCell<Destination>,
+    /// Counts the beginnings and ends of changes to the backups, so it is odd during one.
+    version: AtomicU64,
+    known: tokio::sync::Mutex<Known>,
+    /// The zones that have unused contents which a backup needed.
+    withheld: Mutex<BTreeSet<String>>,
+}
+
+/// What was read of the backups.
+#[derive(Default)]
+struct Known {
+    version: Option<u64>,
+    manifests: Vec<Manifest>,
+    /// By the name of the zone.
+    blobs: HashMap<String, HashSet<BlobName>>,
+}
+
+/// Until it is dropped, no content is deleted.
+pub(super) struct Change<'a>(&'a AtomicU64);
+
+impl Drop for Change<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_add(1, Ordering::SeqCst);
+    }
+}
+
+struct RetainedOf {
+    own: Arc<OwnBucket>,
+    zone: String,
+}
+
+impl OwnBucket {
+    /// The bucket is opened at its first use.
+    pub fn new(uri: StoreUri, drivers: Arc<dyn Drivers>) -> Self {
+        Self {
+            uri,
+            drivers,
+            destination: OnceCell::new(),
+            version: AtomicU64::new(0),
+            known: tokio::sync::Mutex::default(),
+            withheld: Mutex::default(),
+        }
+    }
+
+    /// What the garbage collection of a zone has to ask.
+    pub(crate) fn retained_of(self: &Arc<Self>, zone: &str) -> Arc<dyn RetainedContents> {
+        Arc::new(RetainedOf {
+            own: Arc::clone(self),
+            zone: zone.to_owned(),
+        })
+    }
+
+    /// Whether a backup refers to the contents of the zone with this id.
+    pub(crate) async fn refers_to(&self, id: &str) -> Result<bool> {
+        Ok(ids(&self.known().await?.manifests).contains(id))
+    }
+
+    pub(super) async fn destination(&self) -> Result<&Destination> {
+        let open = || Destination::open(&*self.drivers, &self.uri, None, true);
+        self.destination.get_or_try_init(open).await
+    }
+
+    pub(super) async fn newest(&self, origin: Timestamp) -> Result<Option<BackupInfo>> {
+        let repository = &self.destination().await?.repository;
+        let newest = repository.newest_of(origin).await?;
+        Ok(newest.map(|newest| repository.info(&newest)))
+    }
+
+    /// The caller makes one change at a time.
+    pub(super) fn begin_change(&self) -> Change<'_> {
+        self.version.fetch_add(1, Ordering::SeqCst);
+        Change(&self.version)
+    }
+
+    /// Also removes the contents of destroyed or replaced zones that only the removed backups refer to.
+    pub(super) async fn prune(
+        &self,
+        keep: usize,
+        listed: &[Arc<ListedZone>],
+        origin: Timestamp,
+    ) -> Result<PrunedBackups> {
+        let _changing = self.begin_change();
+        let destination = self.destination().await?;
+        let repository = &destination.repository;
+        // The zones in another node's backups are not listed here, and their contents are not this node's to delete.
+        let manifests = match repository.newest_of(origin).await {
+            Ok(_) => repository.manifests().await?,
+            Err(error) if error.kind() == Kind::Conflict => Vec::new(),
+            Err(error) => return Err(error),
+        };
+        let (old, kept) = manifests.split_at(manifests.len().saturating_sub(keep));
+        let (mut unused, kept) = (ids(old), ids(kept));
+        unused.retain(|id| {
+            !id.is_empty() && !kept.contains(id) && listed.iter().all(|zone| zone.id != *id)
+        });
+        // First, because only the manifests say that these prefixes exist.
+        for id in unused {
+            remove_zone(destination, id).await?;
+        }
+        Box::pin(repository.prune(keep)).await
+    }
+
+    pub(super) fn take_withheld(&self) -> BTreeSet<String> {
+        std::mem::take(&mut *self.withheld.lock())
+    }
+
+    async fn known(&self) -> Result<tokio::sync::MutexGuard<'_, Known>> {
+        let mut known = self.known.lock().await;
+        let version = Some(self.version.load(Ordering::SeqCst));
+        if known.version != version {
+            let repository = &self.destination().await?.repository;
+            *known = Known {
+                version,
+                manifests: repository.manifests().await?,
+                blobs: HashMap::new(),
+            };
+        }
+        Ok(known)
+    }
+
+    /// A backup that begins after this call waits for the blob's deletion, and does not name it.
+    async fn names(&self, zone: &str, blob: BlobName) -> Result<bool> {
+        if !self.version.load(Ordering::SeqCst).is_multiple_of(2) {
+            return Ok(true);
+        }
+        let mut known = self.known().await?;
+        if !known.blobs.contains_key(zone) {
+            let mut backups = Vec::new();
+            for manifest in &known.manifests {
+                backups.extend(manifest.zone(zone).ok());
+            }
+            backups.retain(|backup| backup.zone.id_in_bucket.is_some());
+            let repository = &self.destination().await?.repository;
+            let named = repository.blobs_named(&backups).await?;
+            known.blobs.insert(zone.to_owned(), named);
+        }
+        Ok(known.blobs[zone].contains(&blob))
+    }
+}
+
+#[async_trait]
+impl RetainedContents for RetainedOf {
+    async fn is_needed(&self, blob: BlobName, dry_run: bool) -> Result<bool> {
+        let is_needed = self.own.names(&self.zone, blob).await?;
+        if is_needed && !dry_run {
+            self.own.withheld.lock().insert(self.zone.clone());
+        }
+        Ok(is_needed)
+    }
+}
+
+fn ids(manifests: &[Manifest]) -> BTreeSet<&str> {
+    manifests.iter().flat_map(Manifest::ids_in_bucket).collect()
+}
+
+async fn remove_zone(destination: &Destination, id: &str) -> Result<()> {
+    let Some((_, store)) = &destination.bucket else {
+        return Ok(());
+    };
+    let (prefix, mut after) = (format!("{ZONES}/{id}/"), None);
+    loop {
+        let page = store.list(&prefix, after.as_ref(), PAGE).await?;
+        for object in page.objects {
+            store.delete(&object.key).await?;
+            after = Some(object.key);
+        }
+        if !page.more {
+            return Ok(());
+        }
+    }
+}

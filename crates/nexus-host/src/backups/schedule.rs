@@ -1,0 +1,51 @@
+//! The scheduled backups of the metadata, into the bucket that holds the contents.
+
+use std::time::Duration;
+
+use nexus_api::CreateBackup;
+use nexus_kernel::Result;
+use nexus_server::{Backups, ServedZones};
+
+use super::{NodeBackups, OwnBucket};
+
+pub(super) async fn run(
+    backups: &NodeBackups,
+    own: &OwnBucket,
+    zones: &ServedZones,
+    every: Duration,
+) {
+    // A restart does not postpone the next backup.
+    let newest = own.newest(backups.origin).await.ok().flatten();
+    let since = newest.map_or(backups.origin, |newest| newest.created);
+    let age = u64::try_from(backups.now().0.saturating_sub(since.0)).unwrap_or(0);
+    let mut wait = every.saturating_sub(Duration::from_nanos(age));
+    loop {
+        tokio::time::sleep(wait).await;
+        wait = every;
+        match backups.create(zones, CreateBackup::default()).await {
+            Ok(made) if made.problems.is_empty() => {
+                tracing::debug!(made.id, made.added_bytes, "the metadata is backed up");
+            }
+            Ok(made) => tracing::error!(made.id, ?made.problems, "the backup is incomplete"),
+            Err(error) => {
+                tracing::error!(%error, "the metadata could not be backed up");
+                continue;
+            }
+        }
+        if let Err(error) = Box::pin(expire(backups, own, zones)).await {
+            tracing::warn!(%error, "old backups stay for now");
+        }
+    }
+}
+
+/// Removes old backups, and then the contents that gc or an erasure had to leave for them.
+async fn expire(backups: &NodeBackups, own: &OwnBucket, zones: &ServedZones) -> Result<()> {
+    let keep = backups.settings.keep;
+    backups.prune_unless_read(zones, None, keep).await?;
+    for zone in own.take_withheld() {
+        if let Err(error) = Box::pin(zones.gc(&zone)).await {
+            tracing::warn!(%error, zone, "unused contents stay until the next gc");
+        }
+    }
+    Ok(())
+}

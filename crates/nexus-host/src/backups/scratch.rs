@@ -1,0 +1,160 @@
+//! Reading backups: in a temporary folder, without a change to any node's stores.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use futures::TryStreamExt;
+use nexus_api::RestoreReport;
+use nexus_backup::{Contents, Manifest, ZoneBackup};
+use nexus_fs::Stores;
+use nexus_kernel::{ByteStream, Error, Kind, ObjectStore, Result};
+use nexus_platform::folders::{make_folder, remove_folder};
+use nexus_platform::store_uri::{StoreUri, prefix_of};
+use nexus_service_api::Context;
+use tempfile::TempDir;
+
+use super::Destination;
+use crate::import::import_stream;
+use crate::storage::{Drivers, OpenStores, Storage, open_bare};
+
+const PROBLEMS_MAX: usize = 100;
+
+/// Removed when it is dropped.
+pub(crate) struct Scratch {
+    folder: TempDir,
+    drivers: Arc<dyn Drivers>,
+}
+
+/// Temporary stores, or none where none are needed.
+#[derive(Default)]
+pub(crate) struct Temporary(Option<(OpenStores, PathBuf)>);
+
+impl Scratch {
+    /// Below `parent`, or in the system's temporary folder.
+    pub(crate) async fn new(storage: &Storage, parent: Option<&Path>) -> Result<Self> {
+        let folder = match parent {
+            Some(parent) => {
+                make_folder(parent).await?;
+                TempDir::new_in(parent)
+            }
+            None => TempDir::with_prefix("nexus-restore-"),
+        };
+        let folder = folder.map_err(|error| {
+            Error::unavailable("no scratch folder could be made; check the disk, or set TMPDIR")
+                .with("cause", error)
+        })?;
+        let drivers = Arc::clone(&storage.drivers);
+        Ok(Self { folder, drivers })
+    }
+
+    /// The archive of a zone with all its contents. The stores that it reads from are to be closed after it.
+    pub(crate) async fn archive(
+        &self,
+        from: &Destination,
+        backup: &ZoneBackup,
+    ) -> Result<(ByteStream, Temporary)> {
+        let source = self.contents(from, backup).await?;
+        let contents = source.objects();
+        let contents = contents.map_or(Contents::Stored, Contents::CopiedFrom);
+        Ok((from.repository.archive(backup, contents)?.0, source))
+    }
+
+    /// Restores and verifies one zone after the other.
+    pub(crate) async fn check(
+        &self,
+        from: &Destination,
+        manifest: &Manifest,
+    ) -> Result<Vec<RestoreReport>> {
+        let mut reports = Vec::new();
+        for backup in &manifest.zones {
+            let source = self.contents(from, backup).await?;
+            let contents = source.objects().map_or(Contents::Stored, Contents::LeftIn);
+            let (archive, _) = from.repository.archive(backup, contents)?;
+            let report = self.check_archive(&backup.zone.name, archive, source.objects());
+            let report = Box::pin(report).await;
+            source.close().await;
+            reports.push(report?);
+        }
+        Ok(reports)
+    }
+
+    /// `contents` has the blobs that the archive leaves out. A damaged archive is reported as a problem.
+    pub(super) async fn check_archive(
+        &self,
+        zone: &str,
+        archive: ByteStream,
+        contents: Option<Arc<dyn ObjectStore>>,
+    ) -> Result<RestoreReport> {
+        let (open, folder) = self.open("restored", None).await?;
+        let stores = Stores {
+            metastore: Arc::clone(&open.stores.metastore),
+            objects: contents.unwrap_or_else(|| Arc::clone(&open.stores.objects)),
+        };
+        let report = Box::pin(restore_and_verify(stores, zone, archive)).await;
+        Temporary(Some((open, folder))).close().await;
+        match report {
+            Err(error) if error.kind() == Kind::Corrupt => Ok(RestoreReport {
+                zone: zone.to_owned(),
+                problems: vec![error.to_string()],
+                ..RestoreReport::default()
+            }),
+            report => report,
+        }
+    }
+
+    /// Opens the bucket prefix of a zone whose backup has only metadata, without taking it from its owner.
+    async fn contents(&self, from: &Destination, backup: &ZoneBackup) -> Result<Temporary> {
+        let (Some(id), Some((bucket, _))) = (&backup.zone.id_in_bucket, &from.bucket) else {
+            return Ok(Temporary::default());
+        };
+        let prefix = match id.as_str() {
+            "" => bucket.clone(),
+            id => prefix_of(&bucket.unmasked(), id)?,
+        };
+        Ok(Temporary(Some(self.open("contents", Some(prefix)).await?)))
+    }
+
+    async fn open(&self, name: &str, bucket: Option<StoreUri>) -> Result<(OpenStores, PathBuf)> {
+        let folder = self.folder.path().join(name);
+        remove_folder(&folder).await?;
+        make_folder(&folder).await?;
+        Ok((self.drivers.open_scratch(&folder, bucket).await?, folder))
+    }
+}
+
+impl Temporary {
+    fn objects(&self) -> Option<Arc<dyn ObjectStore>> {
+        let (open, _) = self.0.as_ref()?;
+        Some(Arc::clone(&open.stores.objects))
+    }
+
+    pub(crate) async fn close(self) {
+        if let Some((open, folder)) = self.0
+            && let Err(error) = open
+                .close_after(Ok(()))
+                .await
+                .and(remove_folder(&folder).await)
+        {
+            tracing::warn!(%error, "the scratch stores of a restore did not close well");
+        }
+    }
+}
+
+async fn restore_and_verify(
+    stores: Stores,
+    name: &str,
+    archive: ByteStream,
+) -> Result<RestoreReport> {
+    let mut report = import_stream(&stores, name, archive).await?;
+    // Verifying finds the missing contents too, and names their files.
+    report.problems.clear();
+    let zone = open_bare(&stores, name).await?;
+    let mut findings = zone.session(Context::system()).verify();
+    while report.problems.len() < PROBLEMS_MAX {
+        match findings.try_next().await? {
+            Some(finding) => report.problems.extend(finding.problem),
+            None => break,
+        }
+    }
+    Ok(report)
+}

@@ -1,0 +1,97 @@
+//! The zones of this node, as the source of a backup.
+
+use async_trait::async_trait;
+use nexus_archive::{BlobName, Progress};
+use nexus_backup::{Source, SourceZone};
+use nexus_kernel::{ByteStream, Error, Result, Timestamp};
+use nexus_platform::store_uri::is_same_place;
+use nexus_server::ServedZones;
+
+use super::{NodeBackups, OwnBucket};
+
+pub(super) struct NodeSource<'a> {
+    backups: &'a NodeBackups,
+    zones: &'a ServedZones,
+    /// Set if that is the destination.
+    own: Option<&'a OwnBucket>,
+}
+
+impl<'a> NodeSource<'a> {
+    pub(super) fn new(
+        backups: &'a NodeBackups,
+        zones: &'a ServedZones,
+        own: Option<&'a OwnBucket>,
+    ) -> Self {
+        Self {
+            backups,
+            zones,
+            own,
+        }
+    }
+
+    /// A zone that was made before the node had this bucket has its contents elsewhere, so they are copied.
+    fn is_destination(&self, bucket: Option<&str>) -> bool {
+        let bucket = bucket.and_then(|url| url.parse().ok());
+        matches!((&bucket, self.own), (Some(bucket), Some(own)) if is_same_place(bucket, &own.uri))
+    }
+}
+
+#[async_trait]
+impl Source for NodeSource<'_> {
+    async fn origin(&self) -> Result<Timestamp> {
+        Ok(self.backups.origin)
+    }
+
+    async fn zones(&self) -> Result<Vec<SourceZone>> {
+        let mut all = vec![SourceZone {
+            id_in_bucket: self.own.map(|_| String::new()),
+            ..SourceZone::root()
+        }];
+        for zone in self.zones.listed().await? {
+            let is_in_bucket = self.is_destination(zone.bucket.as_deref());
+            if !zone.destroyed && !zone.unfinished {
+                all.push(SourceZone {
+                    name: zone.name.clone(),
+                    description: zone.description.clone(),
+                    quota: zone.quota,
+                    id_in_bucket: is_in_bucket.then(|| zone.id.clone()),
+                });
+            }
+        }
+        Ok(all)
+    }
+
+    async fn export(&self, zone: &SourceZone) -> Result<ByteStream> {
+        let archive = self.zones.export(&zone.name).await?;
+        // A restore may have given the zone other stores since it was listed. Its rows would not fit this id.
+        if zone.id_in_bucket.is_some() {
+            let mut listed = self.zones().await?.into_iter();
+            if !listed.any(|now| now.id_in_bucket == zone.id_in_bucket) {
+                let message = "the zone was replaced during the backup";
+                return Err(Error::unavailable(message));
+            }
+        }
+        Ok(archive)
+    }
+
+    async fn export_rest(
+        &self,
+        zone: &SourceZone,
+        progress: Progress,
+        blobs: Vec<BlobName>,
+    ) -> Result<ByteStream> {
+        self.zones.export_rest(&zone.name, progress, blobs).await
+    }
+
+    async fn confirm(&self) -> Result<()> {
+        if self.own.is_none() {
+            return Ok(());
+        }
+        let root = &self.backups.root_stores;
+        root.upload_all().await?;
+        for stores in self.backups.host.monitors().await {
+            stores.upload_all().await?;
+        }
+        root.check_owner().await
+    }
+}

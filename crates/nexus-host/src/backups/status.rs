@@ -1,0 +1,134 @@
+//! When the last backup was made.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_api::{BackupInfo, BackupStatus};
+use nexus_kernel::{Error, Result, Timestamp};
+use nexus_server::{Figure, Gauges, Sample};
+use nexus_service_api::{Context, Expect, RowChange, Service, ServiceRows, Settings};
+use parking_lot::Mutex;
+
+const SERVICE: Service = Service {
+    name: "backups",
+    secret: true,
+};
+const LAST: &str = "last";
+const RECORD_BYTES_MAX: usize = 64 << 10;
+
+#[derive(Default)]
+pub(crate) struct Status(Mutex<Noted>);
+
+#[derive(Default)]
+struct Noted {
+    last: Option<BackupInfo>,
+    last_complete: Timestamp,
+    error: Option<String>,
+    failures: u64,
+}
+
+impl Status {
+    /// The metrics of the stores, and those of the backups.
+    pub(crate) fn beside(self: &Arc<Self>, stores: Arc<dyn Gauges>) -> Arc<dyn Gauges> {
+        Arc::new(Metrics {
+            status: Arc::clone(self),
+            stores,
+        })
+    }
+
+    pub(super) fn note(&self, backup: BackupInfo) {
+        let mut noted = self.0.lock();
+        match backup.problems.is_empty() {
+            true => noted.last_complete = noted.last_complete.max(backup.created),
+            false => noted.failures += 1,
+        }
+        let last = noted.last.as_ref();
+        if last.is_none_or(|last| last.created <= backup.created) {
+            noted.last = Some(backup);
+        }
+    }
+
+    /// The outcome of a backup to the node's own bucket.
+    pub(super) fn note_own(&self, made: &Result<BackupInfo>) {
+        match made {
+            Ok(backup) => {
+                self.0.lock().error = None;
+                self.note(backup.clone());
+            }
+            Err(error) => self.note_failure(error),
+        }
+    }
+
+    pub(super) fn note_failure(&self, error: &Error) {
+        let mut noted = self.0.lock();
+        noted.error = Some(error.to_string());
+        noted.failures += 1;
+    }
+
+    pub(super) fn report(&self, every: Option<Duration>) -> BackupStatus {
+        let noted = self.0.lock();
+        BackupStatus {
+            last: noted.last.clone(),
+            every_seconds: every.map(|every| every.as_secs()),
+            error: noted.error.clone(),
+        }
+    }
+}
+
+struct Metrics {
+    status: Arc<Status>,
+    stores: Arc<dyn Gauges>,
+}
+
+impl Gauges for Metrics {
+    fn sample(&self) -> Vec<Sample> {
+        let (mut samples, noted) = (self.stores.sample(), self.status.0.lock());
+        samples.push(Sample {
+            name: "backup_last_success_timestamp_seconds",
+            help: "When the last complete backup began; 0 if there has been none",
+            figure: Figure::Gauge(noted.last_complete.as_millis() as f64 / 1e3),
+        });
+        samples.push(Sample {
+            name: "backup_failures",
+            help: "Backups to the node's own bucket that failed, and backups that are incomplete",
+            figure: Figure::Counter(noted.failures),
+        });
+        samples
+    }
+}
+
+/// The last backup to another destination, as a row of the root zone. Backups in the node's own bucket are read
+/// from there, so that an idle node commits nothing.
+pub(crate) struct Record(Arc<dyn ServiceRows>);
+
+impl Record {
+    pub(crate) fn open(settings: &dyn Settings) -> Result<Self> {
+        let rows = settings.rows(SERVICE).map(Self);
+        rows.ok_or_else(|| Error::unsupported("backups need the settings of a zone"))
+    }
+
+    pub(super) async fn read(&self) -> Result<Option<BackupInfo>> {
+        let Some(row) = self.0.get(LAST).await? else {
+            return Ok(None);
+        };
+        let read = serde_json::from_slice(&row.value);
+        let warn = |error: &serde_json::Error| tracing::warn!(%error, "the record of the last backup is unreadable");
+        Ok(read.inspect_err(warn).ok())
+    }
+
+    pub(crate) async fn write(&self, who: &Context, backup: &BackupInfo) -> Result<()> {
+        let value = serde_json::to_vec(backup).expect("it is plain data");
+        if value.len() > RECORD_BYTES_MAX {
+            return Err(
+                Error::limit("the texts of the backup are too long; shorten them")
+                    .with("bytes_max", RECORD_BYTES_MAX),
+            );
+        }
+        let change = RowChange {
+            name: LAST.into(),
+            value: Some(value.into()),
+            expect: Expect::Any,
+        };
+        self.0.commit(who, &[change]).await.map(drop)
+    }
+}

@@ -1,0 +1,28 @@
+//! Runs the zones of a node: opens them with their services, backs them up, restores them, and serves them as a member
+//! of a cluster. This crate is internal to Nexus.
+//!
+//! It names no driver and reads no setting. `nexus-node` passes both in, as an [`Environment`] with its [`Drivers`].
+#![deny(missing_docs)]
+
+mod backups;
+mod cluster;
+mod environment;
+mod import;
+mod metrics;
+mod mounts;
+mod open_node;
+mod open_zone;
+mod restore;
+mod shared_zones;
+mod storage;
+mod zones;
+
+pub use backups::{BackupSettings, OwnBucket};
+pub use cluster::{Cluster, Member, Term, for_the_leader};
+pub use environment::{CACHE_SHARE, Environment};
+pub use import::ArchiveFile;
+pub use mounts::Opener;
+pub use open_node::OpenNode;
+pub use restore::{Restore, check_backup, list_backups};
+pub use shared_zones::{ReadBarrier, SharedZone, SharedZones};
+pub use storage::{Drivers, OpenStores, Storage};

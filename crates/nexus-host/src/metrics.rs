@@ -1,0 +1,47 @@
+//! The metrics of a zone's drivers and automation, as `/metrics` reads them.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use async_trait::async_trait;
+use nexus_automation::Counts;
+use nexus_kernel::Result;
+use nexus_platform::managed::Monitor;
+use nexus_server::{Figure, Gauges, Sample};
+use nexus_store_api::{Managed, Metric, MetricValue, metrics};
+
+pub(crate) struct DriverGauges(pub Monitor);
+
+impl Gauges for DriverGauges {
+    fn sample(&self) -> Vec<Sample> {
+        let sample = |(name, help, value)| {
+            let figure = match value {
+                MetricValue::Total(value) => Figure::Counter(value),
+                MetricValue::Now(value) => Figure::Gauge(value as f64),
+            };
+            Sample { name, help, figure }
+        };
+        self.0.metrics().into_iter().map(sample).collect()
+    }
+}
+
+pub(crate) struct AutomationCounts(pub Arc<Counts>);
+
+#[async_trait]
+impl Managed for AutomationCounts {
+    fn metrics(&self) -> Vec<Metric> {
+        let read = |count: &AtomicU64| count.load(Ordering::Relaxed);
+        metrics! {
+            "automation_runs_open" = Now(read(&self.0.runs_open)), "Runs of workflows that have not ended";
+            "automation_runs_succeeded" = Total(read(&self.0.runs_succeeded)), "Runs of workflows that succeeded";
+            "automation_runs_failed" = Total(read(&self.0.runs_failed)), "Runs of workflows that failed";
+            "automation_deliveries_pending" = Now(read(&self.0.deliveries_pending)), "Events that wait to be sent to a webhook again";
+            "automation_deliveries_dead" = Total(read(&self.0.deliveries_dead)), "Events that are sent to a webhook no more";
+            "automation_hooks_failed" = Total(read(&self.0.hooks_failed)), "Calls of hooks that failed or were dropped";
+        }
+    }
+
+    async fn close(self: Arc<Self>) -> Result<()> {
+        Ok(())
+    }
+}

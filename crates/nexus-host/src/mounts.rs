@@ -1,0 +1,110 @@
+//! Stores that may be mounted in their own layout.
+
+use std::sync::{Arc, Weak};
+
+use async_trait::async_trait;
+use futures::future::BoxFuture;
+use nexus_kernel::{Error, Result};
+use nexus_platform::store_uri::StoreUri;
+use nexus_services::vault::Vault;
+use nexus_store_api::{ExternalStore, OpenExternal};
+
+/// The option of an address that names a credential in the vault.
+const CREDENTIALS: &str = "credentials=";
+
+/// Opens one kind of store.
+pub struct Opener {
+    /// The scheme of its URLs.
+    pub scheme: &'static str,
+    /// Checks a URL without connecting.
+    pub check: fn(&StoreUri) -> Result<()>,
+    /// Opens it for writing if the flag says so; with the text of a credential, or with the node's own.
+    pub open: fn(StoreUri, bool, Option<String>) -> Opening,
+}
+
+type Opening = BoxFuture<'static, Result<Arc<dyn ExternalStore>>>;
+
+/// Opens those whose address begins with one of these.
+pub(crate) struct Mounts {
+    pub(crate) allowed: Vec<String>,
+    pub(crate) openers: &'static [Opener],
+    /// Not kept alive: it holds the zone, and that holds this.
+    pub(crate) vault: Weak<Vault>,
+    /// Whether the zone may use the node's own credentials, folders and network.
+    pub(crate) is_root: bool,
+}
+
+impl Mounts {
+    /// The address for the driver, and the name of its credential.
+    fn find<'a>(&self, address: &'a str) -> Result<(StoreUri, Option<&'a str>, &'static Opener)> {
+        let of_a_bucket = address
+            .split_once('?')
+            .filter(|_| !address.starts_with("file:"));
+        let (place, options) = of_a_bucket.unwrap_or((address, ""));
+        let credential = options
+            .split('&')
+            .find_map(|option| option.strip_prefix(CREDENTIALS));
+        let options: Vec<_> = options
+            .split('&')
+            .filter(|option| !option.is_empty() && !option.starts_with(CREDENTIALS))
+            .collect();
+        let address = match options.is_empty() {
+            true => place.to_owned(),
+            false => format!("{place}?{}", options.join("&")),
+        };
+        if !(self.is_root
+            || credential.is_some() && options.iter().all(|option| self.is_for_every_zone(option)))
+        {
+            return Err(Error::denied(
+                "beside the root zone only buckets are mounted, with credentials of the zone's own (`nexus credentials set NAME`, then ?credentials=NAME) and no endpoint that the setting `mountable` lacks",
+            ));
+        }
+        let uri: StoreUri = address.parse().map_err(|why: &str| Error::invalid(why))?;
+        if !self.allowed.iter().any(|begin| address.starts_with(begin)) {
+            return Err(Error::denied(
+                "the setting `mountable` of this node does not allow that store; check how the address begins",
+            )
+            .with("mountable", self.allowed.join(" "))
+            .with("store", &uri));
+        }
+        let mut openers = self.openers.iter();
+        let opener = openers.find(|opener| opener.scheme == uri.scheme());
+        let opener = opener.ok_or_else(|| {
+            let schemes: Vec<_> = self.openers.iter().map(|opener| opener.scheme).collect();
+            Error::unsupported(
+                "this build mounts no such stores; build the node with --features driver-s3, \
+                 driver-gcs or driver-azure",
+            )
+            .with("store", &uri)
+            .with("available", schemes.join(", "))
+        })?;
+        (opener.check)(&uri)?;
+        Ok((uri, credential, opener))
+    }
+
+    fn is_for_every_zone(&self, option: &str) -> bool {
+        match option.split_once('=') {
+            Some(("endpoint", url)) => self.allowed.iter().any(|allowed| allowed == url),
+            Some((name, _)) => {
+                ["region", "path_style", "encryption", "conditional_puts"].contains(&name)
+            }
+            None => false,
+        }
+    }
+}
+
+#[async_trait]
+impl OpenExternal for Mounts {
+    fn check(&self, address: &str) -> Result<()> {
+        self.find(address).map(drop)
+    }
+
+    async fn open(&self, address: &str, writable: bool) -> Result<Arc<dyn ExternalStore>> {
+        let (uri, credential, opener) = self.find(address)?;
+        let vault = self.vault.upgrade();
+        let vault =
+            vault.ok_or_else(|| Error::unavailable("the zone is closing; try again later"))?;
+        let lent = credential.map(|name| vault.reveal(name)).transpose()?;
+        (opener.open)(uri, writable, lent).await
+    }
+}

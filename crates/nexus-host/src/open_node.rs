@@ -1,0 +1,103 @@
+//! All zones of a node, open.
+
+use std::sync::Arc;
+
+use nexus_fs::Zone;
+use nexus_kernel::Result;
+use nexus_macros::compile_once;
+use nexus_platform::data_folder::DataFolder;
+use nexus_server::{App, Services, Zones};
+use nexus_services::identity::Keys;
+use nexus_services::rates::Rates;
+use nexus_services::zones::ZoneList;
+
+use crate::backups::NodeBackups;
+use crate::environment::Environment;
+use crate::open_zone::OpenZone;
+use crate::zones::ZoneStores;
+
+/// The root zone of a node, and the other zones as they are opened. The fields are dropped in this order.
+pub struct OpenNode {
+    others: Arc<ZoneStores>,
+    root: OpenZone,
+    /// Last, so that nobody else opens the stores before they are closed.
+    lock: Option<DataFolder>,
+}
+
+#[compile_once]
+impl OpenNode {
+    /// Opens the root zone. `lock` is held until the node is closed.
+    pub async fn open(environment: Environment, lock: Option<DataFolder>) -> Result<Self> {
+        Self::open_with(environment, lock, None).await
+    }
+
+    /// Without `rates`, requests are counted in a cache store that closes with the node.
+    pub(crate) async fn open_with(
+        environment: Environment,
+        lock: Option<DataFolder>,
+        rates: Option<Arc<Rates>>,
+    ) -> Result<Self> {
+        let mut stores = environment.storage.open(None).await?;
+        let rates = match rates {
+            Some(rates) => rates,
+            None => {
+                let (cache, driver) = environment.storage.drivers.open_cache().await?;
+                stores.managed.extend(driver);
+                Arc::new(Rates::new(environment.rate, cache))
+            }
+        };
+        let root = OpenZone::open(stores, None, Arc::clone(&rates), &environment);
+        let root = Box::pin(root).await?;
+        let others = Arc::new(ZoneStores::new(environment, rates));
+        Ok(Self { others, root, lock })
+    }
+
+    /// The root zone.
+    pub fn zone(&self) -> &Zone {
+        &self.root.zone
+    }
+
+    /// The keys of the root zone.
+    pub fn keys(&self) -> &Keys {
+        &self.root.keys
+    }
+
+    /// Starts what the protocols need of the root zone, including backups and the route to the other zones.
+    pub async fn start_services(&mut self) -> Result<(App, Services)> {
+        let (others, root) = (&self.others, &mut self.root);
+        let (mut app, mut services) = root.start_services(&others.environment).await?;
+        let backups = Box::pin(NodeBackups::open(Arc::clone(others), root)).await?;
+        app.gauges = backups.status.beside(app.gauges);
+        services.backups = Some(Arc::new(backups));
+        let list = ZoneList::open(root.parts.clone()).await?;
+        for zone in &others.environment.zones_with_own_copies {
+            if list.find(zone).is_err() {
+                tracing::warn!(zone, "`cluster.copies` names a zone that is not there");
+            }
+        }
+        let zones = Zones::new(list, others.clone(), Arc::clone(&others.rates));
+        services.zones = Some(Arc::new(zones));
+        Ok((app, services))
+    }
+
+    /// Unlists the zones that have no folder, as after the import of only the root zone. Returns their names.
+    pub async fn forget_absent_zones(&self) -> Result<Vec<String>> {
+        let (list, mut names) = (ZoneList::open(self.root.parts.clone()).await?, Vec::new());
+        for zone in list.all() {
+            let folder = self.others.environment.storage.folder_of(Some(&zone));
+            if !folder.is_some_and(|folder| folder.exists()) {
+                list.forget(&zone).await?;
+                names.push(zone.name.clone());
+            }
+        }
+        Ok(names)
+    }
+
+    /// Closes everything, whatever fails on the way. Returns the first error.
+    pub async fn close(self) -> Result<()> {
+        let closed = self.others.close().await;
+        let closed = closed.and(self.root.close().await);
+        drop((self.others, self.lock));
+        closed
+    }
+}

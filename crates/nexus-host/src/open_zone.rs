@@ -1,0 +1,221 @@
+//! One zone with its stores and services.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use nexus_api::ROOT_ZONE;
+use nexus_automation::{Automation, Ground, Hooks};
+use nexus_fs::Zone;
+use nexus_kernel::Result;
+use nexus_knowledge::Knowledge;
+use nexus_platform::managed::Monitor;
+use nexus_server::{App, Jobs, Limits, Services};
+use nexus_services::audit::Audit;
+use nexus_services::authorizer::KeyAuthorizer;
+use nexus_services::identity::{KeyParts, Keys, People};
+use nexus_services::links::Links;
+use nexus_services::rates::Rates;
+use nexus_services::records::Records;
+use nexus_services::sharing::{self, Shares, SharingAuthorizer};
+use nexus_services::vault::Vault;
+use nexus_services::zones::ListedZone;
+use tokio_util::sync::CancellationToken;
+
+use crate::environment::{CACHE_SHARE, Environment};
+use crate::metrics::{AutomationCounts, DriverGauges};
+use crate::mounts::Mounts;
+use crate::storage::OpenStores;
+
+/// Dropped in this order.
+pub(crate) struct OpenZone {
+    /// None where the zone is only read.
+    automation: Option<Arc<Automation>>,
+    people: People,
+    jobs: Option<Arc<Jobs>>,
+    knowledge: Option<Arc<Knowledge>>,
+    shares: Arc<Shares>,
+    vault: Arc<Vault>,
+    pub keys: Keys,
+    /// What its services stand on.
+    pub parts: KeyParts,
+    pub zone: Zone,
+    stores: OpenStores,
+    /// For the trail of refusals, of which a follower keeps none.
+    folder: Option<PathBuf>,
+}
+
+impl OpenZone {
+    /// `listed` is none for the root zone.
+    pub(crate) async fn open(
+        stores: OpenStores,
+        listed: Option<&ListedZone>,
+        rates: Arc<Rates>,
+        environment: &Environment,
+    ) -> Result<Self> {
+        let (name, is_writable) = (
+            listed.map_or(ROOT_ZONE, |zone| &zone.name),
+            !stores.is_read_only,
+        );
+        let authorizer = SharingAuthorizer::new(name);
+        let authorizer =
+            Arc::new(authorizer.with_private_directories(environment.private_directories));
+        let mut config = environment.zone.clone();
+        if listed.is_some() {
+            config.metadata_cache_bytes /= CACHE_SHARE;
+            config.content_cache_bytes /= CACHE_SHARE;
+        }
+        let (policy, quota) = (authorizer.clone(), listed.map(|zone| zone.quota));
+        let zone = match is_writable {
+            true => Zone::open_metered(stores.stores.clone(), policy, config, quota).await?,
+            false => Zone::open_to_read(stores.stores.clone(), policy, config).await?,
+        };
+        if let Some(own) = &environment.backups.own_bucket {
+            zone.retain_contents(own.retained_of(name))?;
+        }
+        let parts = KeyParts {
+            zone: name.into(),
+            settings: zone.settings(),
+            authorizer: authorizer.clone(),
+            clock: Arc::clone(&environment.zone.clock),
+            entropy: Arc::clone(&environment.entropy),
+        };
+        let vault = Arc::new(Vault::open(parts.clone(), environment.masters.clone()).await?);
+        let mounts = Mounts {
+            allowed: environment.mountable.clone(),
+            openers: environment.openers,
+            vault: Arc::downgrade(&vault),
+            is_root: name == ROOT_ZONE,
+        };
+        if is_writable {
+            zone.serve_external(Arc::new(mounts)).await?;
+        }
+        let keys = Keys::open(parts.clone()).await?.limited_by(rates);
+        let clock = Arc::clone(&parts.clock);
+        let shares = authorizer.open(
+            &*parts.settings,
+            zone.places(),
+            Arc::new(keys.clone()),
+            clock,
+        );
+        let storage = &environment.storage;
+        let folder = storage.folder_of(listed).filter(|_| is_writable);
+        let store = folder
+            .as_ref()
+            .and_then(|folder| storage.drivers.derived_store(folder));
+        let means = environment.knowledge.clone().filter(|_| is_writable);
+        let mut open = Self {
+            automation: None,
+            people: People::new(keys.clone(), environment.provider.clone())?,
+            jobs: None,
+            knowledge: means.map(|means| Arc::new(Knowledge::new(&zone, means, store))),
+            shares: shares.await?,
+            vault,
+            keys,
+            parts,
+            zone,
+            stores,
+            folder,
+        };
+        Box::pin(open.open_automation(environment)).await?;
+        Ok(open)
+    }
+
+    /// Before any door or mount, so that nothing gets past a hook.
+    async fn open_automation(&mut self, environment: &Environment) -> Result<()> {
+        if self.stores.is_read_only {
+            return Hooks::check_none_reads(&self.zone).await;
+        }
+        let ground = Ground {
+            zone: self.zone.clone(),
+            name: self.parts.zone.clone(),
+            people: self.people.clone(),
+            vault: Arc::clone(&self.vault),
+            knowledge: self.knowledge.clone(),
+            means: environment.automation.clone(),
+        };
+        self.automation = Some(Arc::new(Automation::open(ground).await?));
+        let counts = AutomationCounts(Arc::clone(&environment.automation.counts));
+        self.stores.managed.insert(0, Arc::new(counts));
+        Ok(())
+    }
+
+    /// Starts what only a zone with doors needs.
+    pub(crate) async fn start_services(
+        &mut self,
+        environment: &Environment,
+    ) -> Result<(App, Services)> {
+        let by_key = Arc::new(KeyAuthorizer::new(&self.parts.zone));
+        let people = self.people.clone();
+        let mut services = environment.services.clone();
+        services.links = Some(Arc::new(
+            Links::open(people.clone(), Arc::clone(&self.shares)).await?,
+        ));
+        services.people = Some(people);
+        services.automation.clone_from(&self.automation);
+        services.knowledge.clone_from(&self.knowledge);
+        services.shares = Some(Arc::clone(&self.shares));
+        services.vault = Some(Arc::clone(&self.vault));
+        services.audit = self
+            .folder
+            .clone()
+            .map(|folder| Arc::new(Audit::new(folder, by_key.clone())));
+        services.gate.clone_from(&self.stores.gate);
+        if self.parts.zone == ROOT_ZONE {
+            services.system_files = Some(Arc::clone(&environment.system_files));
+            if let (Some(knowledge), true) = (&self.knowledge, environment.indexes_at_start) {
+                knowledge.start()?;
+            }
+        }
+        if let Some(store) = self.stores.records.take() {
+            let source = self.zone.record_source(&[sharing::TABLE]);
+            let records = Arc::new(Records::start(source, store, by_key));
+            // The tables are closed before the stores that they read.
+            self.stores.managed.insert(0, records.clone());
+            services.records = Some(records);
+        }
+        if !self.stores.is_read_only {
+            let KeyParts { clock, entropy, .. } = self.parts.clone();
+            let jobs = Jobs::open(self.zone.clone(), services.records.clone(), clock, entropy);
+            self.jobs = Some(Arc::new(jobs.await?));
+            services.jobs.clone_from(&self.jobs);
+        }
+        let app = App {
+            zone: self.zone.clone(),
+            zone_id: self.parts.zone.clone(),
+            keys: Arc::new(self.keys.clone()),
+            clock: Arc::clone(&environment.zone.clock),
+            entropy: Arc::clone(&environment.entropy),
+            gauges: Arc::new(DriverGauges(self.monitor())),
+            limits: Limits::default(),
+            closing: CancellationToken::new(),
+        };
+        Ok((app, services))
+    }
+
+    pub(crate) fn monitor(&self) -> Monitor {
+        Monitor::of(&self.stores.managed)
+    }
+
+    /// Everything is closed, whatever fails on the way; the first error is returned.
+    pub(crate) async fn close(self) -> Result<()> {
+        if let Some(automation) = self.automation {
+            automation.close().await;
+        }
+        if let Some(jobs) = self.jobs {
+            jobs.close().await;
+        }
+        if let Some(knowledge) = self.knowledge {
+            knowledge.close().await;
+        }
+        let closed = self.zone.close().await;
+        drop((
+            self.people,
+            self.shares,
+            self.vault,
+            self.keys,
+            self.parts,
+            self.zone,
+        ));
+        self.stores.close_after(closed).await
+    }
+}

@@ -1,0 +1,204 @@
+//! Restoring all zones of a backup into the data folder of a new node.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use nexus_api::{BackupInfo, RestoreReport};
+use nexus_backup::{Contents, Manifest, ZoneBackup};
+use nexus_fs::Stores;
+use nexus_kernel::{Error, Result, Revision};
+use nexus_macros::compile_once;
+use nexus_platform::data_folder::restoring::{set_unfinished, unfinished};
+use nexus_platform::managed;
+use nexus_platform::probe::has_rows;
+use nexus_platform::store_uri::is_same_place;
+use nexus_service_api::Context;
+use nexus_services::identity::KeyParts;
+use nexus_services::zones::{ListedZone, ZoneList};
+
+use crate::backups::{Destination, Record, Scratch};
+use crate::import::import_stream;
+use crate::storage::{OfflineRoot, OpenStores, Storage};
+
+/// The backups in a folder or bucket, by default in the node's own bucket; oldest first.
+#[compile_once]
+pub async fn list_backups(storage: &Storage, source: Option<&str>) -> Result<Vec<BackupInfo>> {
+    let from = Destination::to_read(source, storage).await?;
+    from.repository.list().await
+}
+
+/// Restores each zone of a backup, by default the newest, into a temporary folder, and verifies it.
+#[compile_once]
+pub async fn check_backup(
+    storage: &Storage,
+    source: Option<&str>,
+    id: Option<u64>,
+) -> Result<(BackupInfo, Vec<RestoreReport>)> {
+    let from = Destination::to_read(source, storage).await?;
+    let manifest = from.repository.find(id).await?;
+    let scratch = Scratch::new(storage, None).await?;
+    let zones = Box::pin(scratch.check(&from, &manifest)).await?;
+    Ok((from.repository.info(&manifest), zones))
+}
+
+/// A backup that is about to be restored.
+pub struct Restore {
+    /// Which one.
+    pub backup: BackupInfo,
+    /// Whether its contents are in the node's own bucket, which the stores must then adopt.
+    pub is_in_place: bool,
+    is_resumed: bool,
+    from: Destination,
+    manifest: Manifest,
+    scratch: Scratch,
+    data: PathBuf,
+    /// What names the backup in the data folder until the restore is finished.
+    mark: String,
+}
+
+#[compile_once]
+impl Restore {
+    /// Finds the backup: by default the one whose restore into `data` was interrupted, or else the newest.
+    pub async fn find(
+        storage: &Storage,
+        data: &Path,
+        source: Option<&str>,
+        id: Option<u64>,
+    ) -> Result<Self> {
+        let from = Destination::to_read(source, storage).await?;
+        let begun = unfinished(data)?;
+        let id = id.or(begun.as_deref().and_then(number_in));
+        let manifest = from.repository.find(id).await?;
+        let backup = from.repository.info(&manifest);
+        let mark = format!("{} {}\n", backup.id, backup.created.0);
+        if begun.as_ref().is_some_and(|begun| *begun != mark) {
+            return Err(Error::conflict(
+                "the restore of another backup was begun in this data folder; finish that one, or name a new folder with --data",
+            ));
+        }
+        let buckets = from.bucket.as_ref().zip(storage.bucket.as_ref());
+        let is_own = buckets.is_some_and(|((one, _), own)| is_same_place(one, own));
+        Ok(Self {
+            is_in_place: backup.metadata_only && is_own,
+            is_resumed: begun.is_some(),
+            scratch: Scratch::new(storage, None).await?,
+            data: data.to_owned(),
+            backup,
+            from,
+            manifest,
+            mark,
+        })
+    }
+
+    /// Restores all zones, the root zone first. The caller holds the lock of the data folder.
+    pub async fn run(&self, storage: &Storage) -> Result<Vec<RestoreReport>> {
+        let zones = &self.manifest.zones;
+        let (root, others) = zones.split_first().expect("it has a root zone");
+        if !self.is_resumed && is_used(storage).await? {
+            return Err(Error::conflict(
+                "a node has used these stores, and a restore replaces nothing; name a new folder with --data, or restore one zone into the running node with `nexus zone restore`",
+            )
+            .with("folder", self.data.display()));
+        }
+        set_unfinished(&self.data, Some(&self.mark))?;
+        let mut reports = vec![self.zone(storage.open(None).await?, root).await?];
+        let root = OfflineRoot::open(storage).await?;
+        let listed = async {
+            self.record(&root.parts()).await?;
+            relist(&ZoneList::open(root.parts()).await?, others, storage).await
+        };
+        let listed = Box::pin(listed).await;
+        let listed = root.close_after(listed).await?;
+        for (listed, backup) in listed.iter().zip(others) {
+            reports.push(self.zone(storage.stage(listed).await?, backup).await?);
+        }
+        set_unfinished(&self.data, None)?;
+        Ok(reports)
+    }
+
+    /// A backup is recorded after it is made, so its own rows name the backup before it.
+    async fn record(&self, root: &KeyParts) -> Result<()> {
+        // The node reads those in its own bucket from there.
+        if self.is_in_place {
+            return Ok(());
+        }
+        let record = Record::open(&*root.settings)?;
+        if let Err(error) = record.write(&Context::system(), &self.backup).await {
+            tracing::warn!(%error, "`nexus backup status` will not show the restored backup");
+        }
+        Ok(())
+    }
+
+    async fn zone(&self, open: OpenStores, backup: &ZoneBackup) -> Result<RestoreReport> {
+        let report = Box::pin(self.fill(&open.stores, backup)).await;
+        let report = open.close_after(report).await;
+        report.map_err(|error| error.with("zone", &backup.zone.name))
+    }
+
+    async fn fill(&self, stores: &Stores, backup: &ZoneBackup) -> Result<RestoreReport> {
+        let name = &backup.zone.name;
+        if self.is_resumed && has_rows(&*stores.metastore).await? == Some(true) {
+            return Ok(RestoreReport {
+                zone: name.clone(),
+                revision: Revision(backup.revision),
+                secrets: true,
+                problems: Vec::new(),
+            });
+        }
+        if self.is_in_place && backup.zone.id_in_bucket.is_some() {
+            let contents = Contents::LeftIn(Arc::clone(&stores.objects));
+            let (archive, lost) = self.from.repository.archive(backup, contents)?;
+            let report = import_stream(stores, name, archive).await?;
+            let problems = lost.problem().into_iter().collect();
+            return Ok(RestoreReport { problems, ..report });
+        }
+        let (archive, source) = self.scratch.archive(&self.from, backup).await?;
+        let report = import_stream(stores, name, archive).await;
+        source.close().await;
+        report
+    }
+}
+
+/// Whether there is a root zone. This opens no bucket, which could take it over.
+async fn is_used(storage: &Storage) -> Result<bool> {
+    let (metastore, drivers) = if storage.shared.is_some() {
+        let root = storage.open(None).await?;
+        (root.stores.metastore, root.managed)
+    } else {
+        let (metastore, driver) = storage.drivers.open_metastore()?;
+        (metastore, Vec::from_iter(driver))
+    };
+    let has_rows = has_rows(&*metastore).await;
+    drop(metastore);
+    managed::close(drivers).await?;
+    Ok(has_rows? == Some(true))
+}
+
+/// Zones are backed up one after the other, so the root zone's list may differ from the manifest, which decides.
+async fn relist(
+    list: &ZoneList,
+    zones: &[ZoneBackup],
+    storage: &Storage,
+) -> Result<Vec<Arc<ListedZone>>> {
+    for listed in list.all() {
+        if !zones.iter().any(|backup| backup.zone.name == listed.name) {
+            list.forget(&listed).await?;
+        }
+    }
+    let mut all = Vec::new();
+    for ZoneBackup { zone, .. } in zones {
+        let listed = list.relist(&zone.name, |listed| {
+            listed.description.clone_from(&zone.description);
+            (listed.quota, listed.bucket) = (zone.quota, storage.bucket_url());
+            if let Some(id) = &zone.id_in_bucket {
+                listed.id.clone_from(id);
+            }
+        });
+        all.push(listed.await?);
+    }
+    Ok(all)
+}
+
+fn number_in(mark: &str) -> Option<u64> {
+    mark.split(' ').next()?.parse().ok()
+}

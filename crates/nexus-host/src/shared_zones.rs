@@ -1,0 +1,72 @@
+//! Zones that several nodes keep: in a cluster, or in a database.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use nexus_fs::Stores;
+use nexus_kernel::Result;
+use nexus_server::Gate;
+use tokio::time::Instant;
+
+/// The stores of zones that several nodes keep, by their ids. The root zone's id is empty.
+#[async_trait]
+pub trait SharedZones: Send + Sync + 'static {
+    /// Creates the stores of a new zone.
+    async fn create(&self, id: &str) -> Result<()>;
+
+    /// Opens the stores of a zone.
+    async fn open(&self, id: &str, name: &str) -> Result<SharedZone>;
+
+    /// Removes the stores of a zone.
+    async fn erase(&self, id: &str) -> Result<()>;
+
+    /// Whether a zone is imported into this node's own stores, and shared only when it is [replicated](Self::replicate).
+    fn imports_locally(&self) -> bool {
+        false
+    }
+
+    /// Waits until an imported zone survives the loss of this node.
+    async fn replicate(&self, _id: &str) -> Result<()> {
+        Ok(())
+    }
+}
+
+/// The open stores of a shared zone.
+#[derive(Clone)]
+pub struct SharedZone {
+    /// They may be used for as long as the barrier lets requests pass.
+    pub stores: Stores,
+    /// Each request passes it.
+    pub barrier: Arc<dyn ReadBarrier>,
+    /// Whether this node only reads the zone.
+    pub is_read_only: bool,
+}
+
+/// Confirms that what this node remembers of a shared zone is still true.
+#[async_trait]
+pub trait ReadBarrier: Send + Sync + 'static {
+    /// Succeeds if a request that had arrived by `then` may be answered.
+    async fn confirm_since(&self, then: Instant) -> Result<()>;
+
+    /// Succeeds if a change may be tried. Its answer is confirmed afterwards.
+    async fn admit_change(&self) -> Result<()> {
+        self.confirm_since(Instant::now()).await
+    }
+}
+
+pub(crate) struct BarrierGate(pub Arc<dyn ReadBarrier>);
+
+#[async_trait]
+impl Gate for BarrierGate {
+    async fn pass(&self) -> Result<()> {
+        self.0.confirm_since(Instant::now()).await
+    }
+
+    async fn pass_since(&self, then: Instant) -> Result<()> {
+        self.0.confirm_since(then).await
+    }
+
+    async fn pass_for_now(&self) -> Result<()> {
+        self.0.admit_change().await
+    }
+}

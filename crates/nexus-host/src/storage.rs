@@ -1,0 +1,181 @@
+//! Opens the stores of a zone, for a running node, an import or a restore.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use nexus_api::ROOT_ZONE;
+use nexus_fs::{Stores, Zone, ZoneConfig};
+use nexus_kernel::{Metastore, ObjectStore, Result};
+use nexus_platform::folders::{make_folder, zone_folder};
+use nexus_platform::managed::{self, Opened};
+use nexus_platform::store_uri::StoreUri;
+use nexus_server::Gate;
+use nexus_service_api::{SystemClock, SystemEntropy};
+use nexus_services::authorizer::KeyAuthorizer;
+use nexus_services::identity::KeyParts;
+use nexus_services::zones::ListedZone;
+use nexus_store_api::{CacheStore, DerivedStore, Managed, RecordStore};
+
+use crate::shared_zones::{BarrierGate, SharedZones};
+
+/// Opens the drivers that a node is configured with. `zone` is none for the root zone, and `folder` is that zone's.
+#[async_trait]
+pub trait Drivers: Send + Sync + 'static {
+    /// This node's own stores of a zone. Blocks, after an unclean stop for as long as recovery takes.
+    async fn open(&self, zone: Option<&ListedZone>, folder: &Path) -> Result<OpenStores>;
+
+    /// Temporary stores. With a bucket, they read its contents without taking it from its owner.
+    async fn open_scratch(&self, folder: &Path, bucket: Option<StoreUri>) -> Result<OpenStores>;
+
+    /// Only the root zone's metastore.
+    fn open_metastore(&self) -> Result<Opened<dyn Metastore>>;
+
+    /// The cache store, which all zones share.
+    async fn open_cache(&self) -> Result<Opened<dyn CacheStore>>;
+
+    /// A bucket without a local cache; none if `uri` names no bucket that this build can open.
+    async fn open_bucket(
+        &self,
+        uri: &StoreUri,
+        writable: bool,
+    ) -> Result<Option<Arc<dyn ObjectStore>>>;
+
+    /// Empties the bucket prefix of a closed zone, if it has one. Fails unless its folder owns the prefix.
+    async fn erase_bucket(&self, zone: &ListedZone, folder: &Path) -> Result<()>;
+
+    /// The tables for SQL, if the zone has any.
+    fn record_store(
+        &self,
+        zone: Option<&ListedZone>,
+        folder: &Path,
+    ) -> Result<Option<Arc<dyn RecordStore>>>;
+
+    /// Where search caches its results, if anywhere.
+    fn derived_store(&self, folder: &Path) -> Option<Arc<dyn DerivedStore>>;
+}
+
+/// Where the zones of a node are stored.
+#[derive(Clone)]
+pub struct Storage {
+    /// The drivers of this node's own stores.
+    pub drivers: Arc<dyn Drivers>,
+    /// The data folder; none on a node in memory, and on a follower.
+    pub data: Option<PathBuf>,
+    /// Whether both metadata and contents outlive the process.
+    pub is_durable: bool,
+    /// The bucket for contents, if they are in one.
+    pub bucket: Option<StoreUri>,
+    /// Set if the zones are in a cluster or a database.
+    pub shared: Option<Arc<dyn SharedZones>>,
+}
+
+impl Storage {
+    pub(crate) fn folder_of(&self, zone: Option<&ListedZone>) -> Option<PathBuf> {
+        let data = self.data.as_deref()?;
+        Some(zone.map_or_else(|| data.to_owned(), |zone| zone_folder(data, &zone.id)))
+    }
+
+    /// The bucket as the list of zones records it.
+    pub(crate) fn bucket_url(&self) -> Option<String> {
+        self.bucket.as_ref().map(StoreUri::unmasked)
+    }
+
+    pub(crate) async fn open(&self, zone: Option<&ListedZone>) -> Result<OpenStores> {
+        let folder = self.folder_of(zone).unwrap_or_default();
+        let Some(shared) = &self.shared else {
+            return self.drivers.open(zone, &folder).await;
+        };
+        let (id, name) = zone.map_or(("", ROOT_ZONE), |zone| (&zone.id, &zone.name));
+        let shared = shared.open(id, name).await?;
+        Ok(OpenStores {
+            stores: shared.stores,
+            records: match shared.is_read_only {
+                true => None,
+                false => self.drivers.record_store(zone, &folder)?,
+            },
+            is_read_only: shared.is_read_only,
+            gate: Some(Arc::new(BarrierGate(shared.barrier))),
+            managed: Vec::new(),
+        })
+    }
+
+    /// Opens the stores that a zone is imported into, and creates them if there are none.
+    pub(crate) async fn stage(&self, zone: &ListedZone) -> Result<OpenStores> {
+        let folder = self.folder_of(Some(zone)).unwrap_or_default();
+        make_folder(&folder).await?;
+        match &self.shared {
+            Some(shared) if !shared.imports_locally() => {
+                shared.create(&zone.id).await?;
+                self.open(Some(zone)).await
+            }
+            _ => self.drivers.open(Some(zone), &folder).await,
+        }
+    }
+}
+
+/// The open stores of one zone.
+pub struct OpenStores {
+    /// As the filesystem sees them.
+    pub stores: Stores,
+    /// The tables for SQL. They have not connected to their database yet.
+    pub records: Option<Arc<dyn RecordStore>>,
+    /// Whether this node only reads the zone.
+    pub is_read_only: bool,
+    /// What each request passes, if the zone is shared.
+    pub gate: Option<Arc<dyn Gate>>,
+    /// In the order in which they close. The metastore precedes the contents, so that nothing names new blobs then.
+    pub managed: Vec<Arc<dyn Managed>>,
+}
+
+impl OpenStores {
+    /// Closes everything. Returns the error of the work that was done on the stores, or else the first of closing.
+    pub async fn close_after<T>(self, outcome: Result<T>) -> Result<T> {
+        drop(self.stores);
+        let closed = managed::close(self.managed).await;
+        outcome.and_then(|value| closed.map(|()| value))
+    }
+}
+
+/// Opens a zone without services and with default settings, for maintenance.
+pub(crate) async fn open_bare(stores: &Stores, name: &str) -> Result<Zone> {
+    let authorizer = Arc::new(KeyAuthorizer::new(name));
+    Box::pin(Zone::open(
+        stores.clone(),
+        authorizer,
+        ZoneConfig::default(),
+    ))
+    .await
+}
+
+/// The root zone of a node that does not run, open for changes to the rows of its services.
+pub(crate) struct OfflineRoot {
+    zone: Zone,
+    stores: OpenStores,
+}
+
+impl OfflineRoot {
+    pub(crate) async fn open(storage: &Storage) -> Result<Self> {
+        let stores = storage.open(None).await?;
+        match open_bare(&stores.stores, ROOT_ZONE).await {
+            Ok(zone) => Ok(Self { zone, stores }),
+            Err(error) => stores.close_after(Err(error)).await,
+        }
+    }
+
+    pub(crate) fn parts(&self) -> KeyParts {
+        KeyParts {
+            zone: ROOT_ZONE.into(),
+            settings: self.zone.settings(),
+            authorizer: Arc::new(KeyAuthorizer::new(ROOT_ZONE)),
+            clock: Arc::new(SystemClock),
+            entropy: Arc::new(SystemEntropy),
+        }
+    }
+
+    pub(crate) async fn close_after<T>(self, outcome: Result<T>) -> Result<T> {
+        let outcome = self.zone.close().await.and(outcome);
+        drop(self.zone);
+        self.stores.close_after(outcome).await
+    }
+}

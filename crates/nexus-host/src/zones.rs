@@ -1,0 +1,198 @@
+//! Opens, imports and erases the stores of the zones beside the root zone.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use nexus_api::RestoreReport;
+use nexus_fs::{Stores, Zone};
+use nexus_kernel::{ByteStream, Error, Kind, Result};
+use nexus_platform::folders::{ZONES, make_folder, missing, remove_folder, zone_folder};
+use nexus_platform::managed::Monitor;
+use nexus_server::{App, Services, ZoneHost};
+use nexus_service_api::Clock;
+use nexus_services::identity::InForce;
+use nexus_services::rates::Rates;
+use nexus_services::zones::ListedZone;
+use tokio::sync::{Mutex, RwLock};
+use tokio::task::JoinSet;
+
+use crate::environment::Environment;
+use crate::import::import_stream;
+use crate::open_zone::OpenZone;
+use crate::storage::open_bare;
+
+pub(crate) struct ZoneStores {
+    pub environment: Environment,
+    /// Those of all zones.
+    pub rates: Arc<Rates>,
+    /// By id.
+    open: Mutex<HashMap<String, OpenZone>>,
+    /// Shared by those who open one.
+    is_closed: RwLock<bool>,
+}
+
+impl ZoneStores {
+    pub(crate) fn new(environment: Environment, rates: Arc<Rates>) -> Self {
+        Self {
+            environment,
+            rates,
+            open: Mutex::default(),
+            is_closed: RwLock::default(),
+        }
+    }
+
+    /// Closes all, whatever fails; answers the first error.
+    pub(crate) async fn close(&self) -> Result<()> {
+        *self.is_closed.write().await = true;
+        let open = std::mem::take(&mut *self.open.lock().await);
+        let closing: JoinSet<_> = open.into_values().map(OpenZone::close).collect();
+        closing.join_all().await.into_iter().collect()
+    }
+
+    /// Of the zones that are open.
+    pub(crate) async fn monitors(&self) -> Vec<Monitor> {
+        let open = self.open.lock().await;
+        open.values().map(OpenZone::monitor).collect()
+    }
+
+    /// The contents of such a zone are removed with the last backup that refers to them.
+    async fn is_in_a_backup(&self, zone: &ListedZone) -> Result<bool> {
+        match &self.environment.backups.own_bucket {
+            Some(own) if zone.bucket.is_some() => own.refers_to(&zone.id).await,
+            _ => Ok(false),
+        }
+    }
+
+    async fn close_one(&self, zone: &ListedZone) {
+        let open = self.open.lock().await.remove(&zone.id);
+        if let Some(open) = open
+            && let Err(error) = open.close().await
+        {
+            tracing::warn!(?error, zone = zone.name, "a zone did not close well");
+        }
+    }
+}
+
+#[async_trait]
+impl ZoneHost for ZoneStores {
+    fn bucket(&self) -> Option<String> {
+        self.environment.storage.bucket_url()
+    }
+
+    async fn lay_out(&self, zone: &ListedZone) -> Result<()> {
+        let storage = &self.environment.storage;
+        match (&storage.shared, storage.folder_of(Some(zone))) {
+            (Some(shared), _) => shared.create(&zone.id).await,
+            (None, Some(folder)) => make_folder(&folder).await,
+            (None, None) => Ok(()),
+        }
+    }
+
+    fn is_replicated(&self) -> bool {
+        self.environment.storage.shared.is_some()
+    }
+
+    async fn open(&self, zone: &ListedZone) -> Result<(App, Services)> {
+        let (environment, storage) = (&self.environment, &self.environment.storage);
+        let is_closed = self.is_closed.read().await;
+        if *is_closed {
+            return Err(Error::unavailable(
+                "the node is stopping; ask again when it is back",
+            ));
+        }
+        match storage.folder_of(Some(zone)) {
+            _ if self.is_replicated() => self.close_one(zone).await,
+            Some(folder) if !folder.is_dir() => return Err(missing(&zone.id)),
+            _ => {}
+        }
+        let (stores, rates) = (storage.open(Some(zone)).await?, Arc::clone(&self.rates));
+        let mut open = OpenZone::open(stores, Some(zone), rates, environment).await?;
+        let served = open.start_services(environment).await?;
+        self.open.lock().await.insert(zone.id.clone(), open);
+        Ok(served)
+    }
+
+    fn idle_max(&self) -> Option<Duration> {
+        self.is_replicated().then_some(self.environment.zone_idle)
+    }
+
+    async fn close_unused(&self, zone: &ListedZone) {
+        self.close_one(zone).await;
+    }
+
+    async fn import(
+        &self,
+        staged: &ListedZone,
+        name: &str,
+        archive: ByteStream,
+        replaced: Option<&Zone>,
+    ) -> Result<RestoreReport> {
+        let (storage, clock) = (&self.environment.storage, &*self.environment.zone.clock);
+        if storage.data.is_none() || !storage.is_durable {
+            return Err(Error::unsupported(
+                "this node keeps its zones in memory, and cannot restore one; use a node with a data folder",
+            ));
+        }
+        let open = storage.stage(staged).await?;
+        let report = async {
+            let report = import_stream(&open.stores, name, archive).await?;
+            if let Some(replaced) = replaced {
+                keep_revocations(replaced, &open.stores, name, clock).await?;
+            }
+            Ok(report)
+        };
+        let report = Box::pin(report).await;
+        open.close_after(report).await
+    }
+
+    async fn replicate(&self, staged: &ListedZone) -> Result<()> {
+        match &self.environment.storage.shared {
+            Some(shared) => shared.replicate(&staged.id).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn erase(&self, zone: &ListedZone) -> Result<()> {
+        self.close_one(zone).await;
+        let storage = &self.environment.storage;
+        let data = match (&storage.shared, &storage.data) {
+            (Some(shared), _) => return shared.erase(&zone.id).await,
+            (None, Some(data)) => data,
+            (None, None) => return Ok(()),
+        };
+        let (zones, folder) = (data.join(ZONES), zone_folder(data, &zone.id));
+        if zones.is_symlink() && !zones.exists() {
+            return Err(Error::unavailable(
+                "`zones` in the data folder leads nowhere, so nothing was erased; bring its disk back, and destroy the zone again",
+            ));
+        }
+        // The folder goes last. Without one all is gone, or the list came in an archive and the bucket is another node's.
+        if folder.exists() && !self.is_in_a_backup(zone).await? {
+            storage.drivers.erase_bucket(zone, &folder).await?;
+        }
+        remove_folder(&folder).await
+    }
+}
+
+/// Runs before the restored stores are served, so that no crash brings a revoked key back.
+async fn keep_revocations(
+    replaced: &Zone,
+    restored: &Stores,
+    name: &str,
+    clock: &dyn Clock,
+) -> Result<()> {
+    let in_force = match InForce::read(&replaced.settings()).await {
+        Ok(in_force) => in_force,
+        // Such damage is a reason to restore.
+        Err(error) if error.kind() == Kind::Corrupt => {
+            tracing::warn!(%error, zone = name, "the zone is damaged, so its revocations are not kept");
+            return Ok(());
+        }
+        Err(error) => return Err(error),
+    };
+    let zone = open_bare(restored, name).await?;
+    let revoked = in_force.revoke_others(&zone.settings(), clock.now()).await;
+    zone.close().await.and(revoked)
+}

@@ -1,0 +1,243 @@
+//! The stores of a cluster's member.
+//!
+//! ```text
+//! nexus-data/
+//!   metastore.redb   the root zone's rows, until the first snapshot
+//!   objects/         its blobs
+//!   cluster/         credentials, log.redb for all zones, and the rows of later snapshots: state-1.redb and so on
+//!   zones/ID/        the same of each other zone, without credentials and log
+//! ```
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use nexus_driver_local::LocalObjectStore;
+use nexus_driver_raft::{Disk, ROOT, ZoneDisk};
+use nexus_driver_redb::{RedbConfig, RedbMetastore};
+use nexus_kernel::{Error, Metastore, ObjectKey, ObjectStore, Result};
+use nexus_platform::data_folder::member::CLUSTER;
+use nexus_platform::folders::{make_folder, missing, remove_folder, zone_folder};
+use nexus_services::zones::{ListedZone, SERVICE};
+use nexus_store_api::Managed;
+use tokio::sync::{Mutex, OnceCell};
+
+use super::{Opening, local, redb, zones};
+use crate::config::Config;
+
+/// Beside the reserve, for the entries that are on their way when the disk fills, and for the log to turn over in.
+const LOG_ROOM_BYTES: u64 = 256 << 20;
+
+pub(crate) struct MemberDisk {
+    log: Arc<RedbMetastore>,
+    zones: Mutex<BTreeMap<String, Arc<OnceCell<Arc<ZoneFiles>>>>>,
+    config: Config,
+    reserve_bytes: u64,
+    /// The rows are still those of a node by itself, which leaves revisions out after a crash.
+    pub(crate) is_founding: bool,
+}
+
+struct ZoneFiles {
+    objects: Arc<LocalObjectStore>,
+    states: Mutex<BTreeMap<u64, Arc<RedbMetastore>>>,
+    /// Of generation 0.
+    first: RedbConfig,
+    /// For later ones.
+    folder: PathBuf,
+    /// The log's, which may be on another disk.
+    data: PathBuf,
+    reserve_bytes: u64,
+    is_founding: bool,
+}
+
+impl MemberDisk {
+    pub(crate) fn open(config: &Config) -> Result<Self> {
+        // Only the leader refuses changes for want of room: what is committed, every node has to take.
+        let mut config = config.clone();
+        let reserve_bytes = std::mem::take(&mut config.disk_reserve_bytes);
+        // It is read when a zone opens, and not otherwise.
+        let log = RedbConfig {
+            path: config.data.join(CLUSTER).join("log.redb"),
+            cache_bytes: 8 << 20,
+            ..redb::config(&Opening::root(&config))
+        };
+        Ok(Self {
+            log: RedbMetastore::open(&log)?,
+            zones: Mutex::default(),
+            config,
+            reserve_bytes,
+            is_founding: false,
+        })
+    }
+
+    /// Whether a node has kept rows there.
+    pub(crate) fn is_used(config: &Config) -> bool {
+        redb::config(&Opening::root(config)).path.exists()
+    }
+
+    async fn open_files(&self, zone: &str) -> Result<Arc<ZoneFiles>> {
+        let (config, folder) = match zone {
+            ROOT => (self.config.clone(), self.config.data.clone()),
+            _ => (
+                zones::config_of(&self.config, zone, None)?,
+                zone_folder(&self.config.data, zone),
+            ),
+        };
+        if self.is_founding && !folder.is_dir() {
+            return Err(missing(zone));
+        }
+        if !folder.join(CLUSTER).exists() {
+            make_folder(&folder).await?;
+            make_folder(&folder.join(CLUSTER)).await?;
+        }
+        let (is_founding, reserve_bytes) = (self.is_founding, self.reserve_bytes);
+        let opening = move || {
+            let (config, folder) = (&config, &folder);
+            let from = Opening { config, folder };
+            Ok(Arc::new(ZoneFiles {
+                objects: local::open(&from, &config.stores.objects)?,
+                states: Mutex::default(),
+                first: redb::config(&from),
+                folder: folder.join(CLUSTER),
+                data: config.data.clone(),
+                reserve_bytes,
+                is_founding,
+            }))
+        };
+        blocking(opening).await
+    }
+
+    /// Closes all, whatever fails; answers the first error.
+    pub(crate) async fn close_all(&self) -> Result<()> {
+        let open = std::mem::take(&mut *self.zones.lock().await);
+        let mut closed = Ok(());
+        for files in open.values().filter_map(|files| files.get()) {
+            closed = closed
+                .and(files.close_states().await)
+                .and(files.objects.sync().await);
+        }
+        closed.and(RedbMetastore::close(&self.log).await)
+    }
+}
+
+async fn blocking<T: Send + 'static>(
+    open: impl FnOnce() -> Result<T> + Send + 'static,
+) -> Result<T> {
+    let opened = tokio::task::spawn_blocking(open).await;
+    opened.map_err(|why| Error::unavailable("a store did not open").because(why))?
+}
+
+#[async_trait]
+impl Disk for MemberDisk {
+    fn log(&self) -> Arc<dyn Metastore> {
+        self.log.clone()
+    }
+
+    async fn open(&self, zone: &str) -> Result<Arc<dyn ZoneDisk>> {
+        let place = Arc::clone(self.zones.lock().await.entry(zone.to_owned()).or_default());
+        Ok(place
+            .get_or_try_init(|| self.open_files(zone))
+            .await?
+            .clone())
+    }
+
+    async fn close(&self, zone: &str) -> Result<()> {
+        let place = self.zones.lock().await.remove(zone);
+        let Some(files) = place.and_then(|place| place.get().cloned()) else {
+            return Ok(());
+        };
+        let (closed, objects) = (files.close_states().await, Arc::clone(&files.objects));
+        drop(files);
+        closed.and(objects.close().await)
+    }
+
+    async fn erase(&self, zone: &str) -> Result<()> {
+        if let Err(error) = self.close(zone).await {
+            tracing::warn!(?error, zone, "a zone that is destroyed did not close well");
+        }
+        remove_folder(&zone_folder(&self.config.data, zone)).await
+    }
+
+    async fn listed_zones(&self, root: &dyn Metastore) -> Result<Vec<String>> {
+        let mut ids = Vec::new();
+        for row in nexus_fs::stored_service_rows(root, SERVICE).await? {
+            let zone = ListedZone::read(&row)?;
+            if zone.bucket.is_some() && self.is_founding {
+                let message = "a zone has its contents in a bucket, and a cluster keeps them on its own disks; export the zone and destroy it first";
+                return Err(Error::unsupported(message).with("zone", zone.name));
+            }
+            ids.extend((!zone.destroyed).then_some(zone.id));
+        }
+        Ok(ids)
+    }
+
+    fn is_intact(&self, key: &str, content: &[u8]) -> bool {
+        ObjectKey::new(key).is_ok_and(|key| nexus_fs::is_intact_blob(&key, content))
+    }
+}
+
+impl ZoneFiles {
+    fn config_of(&self, generation: u64) -> RedbConfig {
+        let mut config = self.first.clone();
+        if generation > 0 {
+            config.path = self.folder.join(format!("state-{generation}.redb"));
+        }
+        config
+    }
+
+    async fn close_states(&self) -> Result<()> {
+        let states = std::mem::take(&mut *self.states.lock().await).into_values();
+        nexus_platform::managed::close(states.map(|file| file as Arc<dyn Managed>).collect()).await
+    }
+}
+
+#[async_trait]
+impl ZoneDisk for ZoneFiles {
+    fn objects(&self) -> Arc<dyn ObjectStore> {
+        self.objects.clone()
+    }
+
+    /// A disk that cannot be asked fails at the write, and says why.
+    fn has_room(&self) -> bool {
+        let disks = [&self.folder, &self.data]
+            .into_iter()
+            .filter_map(|folder| rustix::fs::statvfs(folder).ok());
+        let mut free = disks.map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+        free.all(|free| free >= self.reserve_bytes.saturating_add(LOG_ROOM_BYTES))
+    }
+
+    async fn open_state(&self, generation: u64) -> Result<Arc<dyn Metastore>> {
+        let mut states = self.states.lock().await;
+        if let Some(open) = states.get(&generation) {
+            return Ok(open.clone());
+        }
+        let open = if self.is_founding {
+            RedbMetastore::open
+        } else {
+            RedbMetastore::open_to_replay
+        };
+        let config = self.config_of(generation);
+        let opened = blocking(move || open(&config)).await?;
+        states.insert(generation, Arc::clone(&opened));
+        Ok(opened)
+    }
+
+    async fn discard_state(&self, generation: u64) -> Result<()> {
+        if let Some(open) = self.states.lock().await.remove(&generation) {
+            RedbMetastore::close(&open).await?;
+        }
+        let path = self.config_of(generation).path;
+        match tokio::fs::remove_file(&path).await {
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                let message =
+                    "an old metastore cannot be removed; check the disk of the data folder";
+                Err(Error::unavailable(message)
+                    .with("file", path.display())
+                    .with("cause", error))
+            }
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,3 +1,0 @@
-//! Topics of NATS.
-
-pub(super) use nexus_driver_nats::connect;

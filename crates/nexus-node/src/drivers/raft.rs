@@ -1,0 +1,147 @@
+//! The Raft driver, behind the traits that a member runs on.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures::StreamExt;
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+use nexus_driver_raft::{Cluster, Following, Leadership, ROOT};
+use nexus_fs::Stores;
+use nexus_host::{ReadBarrier, SharedZone, SharedZones, Term, for_the_leader};
+use nexus_kernel::{Error, Result};
+use nexus_server::Stream;
+use tokio::time::Instant;
+
+use crate::config::MemberConfig;
+
+#[derive(Clone)]
+pub(crate) struct Raft {
+    pub cluster: Arc<Cluster>,
+    pub config: MemberConfig,
+}
+
+#[async_trait]
+impl nexus_host::Cluster for Raft {
+    async fn term(&self) -> Arc<dyn Term> {
+        let (root, raft) = (self.cluster.leadership().await, self.clone());
+        Arc::new(Leading { raft, root })
+    }
+
+    async fn follow(&self, id: &str) -> Result<(SharedZone, BoxFuture<'static, ()>)> {
+        let following = self.cluster.follow(id).await?;
+        let (metastore, objects) = (following.metastore(), following.objects());
+        let zone = SharedZone {
+            stores: Stores { metastore, objects },
+            barrier: Arc::new(UpToDate(following.clone())),
+            is_read_only: true,
+        };
+        Ok((zone, Box::pin(async move { following.ended().await })))
+    }
+
+    async fn follows(&self, patience: Duration) -> bool {
+        self.cluster.follows(patience).await
+    }
+
+    fn clients(&self) -> BoxStream<'static, Box<dyn Stream>> {
+        let clients = self.cluster.clients();
+        clients.map(|client| Box::new(client) as _).boxed()
+    }
+
+    async fn pass_on(&self, connection: Box<dyn Stream>) -> Result<(), (Box<dyn Stream>, Error)> {
+        self.cluster.pass_on(connection).await
+    }
+
+    async fn failed(&self) -> Error {
+        self.cluster.failed().await
+    }
+
+    async fn hand_over(&self) {
+        self.cluster.hand_over().await;
+    }
+}
+
+/// All zones, for one term of the root zone.
+struct Leading {
+    raft: Raft,
+    root: Leadership,
+}
+
+#[async_trait]
+impl Term for Leading {
+    async fn confirm(&self) -> Result<()> {
+        self.root.confirm().await
+    }
+
+    async fn ended(&self) {
+        self.root.ended().await;
+    }
+}
+
+#[async_trait]
+impl SharedZones for Leading {
+    async fn create(&self, id: &str) -> Result<()> {
+        self.raft.cluster.found_zone(id).await
+    }
+
+    async fn open(&self, id: &str, name: &str) -> Result<SharedZone> {
+        let term = match id {
+            ROOT => self.root.clone(),
+            _ => self.raft.cluster.zone(&self.root, id).await?,
+        };
+        // Each request passes the barrier, which confirms the term.
+        let (metastore, by_lease) = (term.metastore_unconfirmed(), self.raft.config.lease_reads);
+        let objects = match self.raft.config.waits_for_all(name) {
+            true => term.objects_on_all(),
+            false => term.objects(),
+        };
+        Ok(SharedZone {
+            stores: Stores { metastore, objects },
+            barrier: Arc::new(StillLeading { term, by_lease }),
+            is_read_only: false,
+        })
+    }
+
+    async fn erase(&self, id: &str) -> Result<()> {
+        self.raft.cluster.erase_zone(id).await
+    }
+
+    fn imports_locally(&self) -> bool {
+        true
+    }
+
+    async fn replicate(&self, id: &str) -> Result<()> {
+        self.raft.cluster.replicate_zone(&self.root, id).await
+    }
+}
+
+/// A leader that stood still, or is cut off, may not know of its successor yet, and must not answer from memory.
+struct StillLeading {
+    term: Leadership,
+    by_lease: bool,
+}
+
+#[async_trait]
+impl ReadBarrier for StillLeading {
+    async fn confirm_since(&self, then: Instant) -> Result<()> {
+        match self.by_lease {
+            true => self.term.confirm_by_lease(then).await,
+            false => self.term.confirm_since(then).await,
+        }
+    }
+
+    async fn admit_change(&self) -> Result<()> {
+        self.term.catch_up().await
+    }
+}
+
+struct UpToDate(Following);
+
+#[async_trait]
+impl ReadBarrier for UpToDate {
+    async fn confirm_since(&self, then: Instant) -> Result<()> {
+        let confirmed = self.0.confirm_since(then).await;
+        confirmed.map_err(|_| for_the_leader())
+    }
+}

@@ -1,0 +1,74 @@
+//! Turns the configuration into what the zones of a node run with.
+
+use std::sync::Arc;
+
+use nexus_fs::ZoneConfig;
+use nexus_host::{BackupSettings, Environment, OwnBucket, Storage};
+use nexus_kernel::Result;
+use nexus_platform::process::host_name;
+use nexus_server::Services;
+use nexus_service_api::{Entropy, SystemEntropy};
+
+use crate::config::Config;
+use crate::{drivers, system_files};
+
+/// Reads the secrets that the configuration names, and opens no store.
+pub(crate) fn environment(config: &Config) -> Result<Environment> {
+    let entropy: Arc<dyn Entropy> = Arc::new(SystemEntropy);
+    let knowledge = drivers::knowledge::means(config, Arc::clone(&entropy))?;
+    let mut automation = drivers::automation::means(config, &entropy)?;
+    automation.model.clone_from(&knowledge.model);
+    let mut services = Services::default();
+    services.public_url.clone_from(&config.public_url);
+    services.origins.clone_from(&config.origins);
+    services.watching.slow = config.observing.slow;
+    services.watching.tracer = drivers::traces::tracer(config)?;
+    let masters = config.master_key.as_ref().map(|key| key.read()?.parse());
+    let provider = config.provider.as_ref().map(drivers::provider);
+    let storage = drivers::zones::storage(config);
+    Ok(Environment {
+        zone: zone_config(config),
+        masters: masters.transpose()?.unwrap_or_default(),
+        provider: provider.transpose()?,
+        rate: config.rate,
+        private_directories: config.private_directories,
+        knowledge: (config.search.memory_bytes > 0).then_some(knowledge),
+        indexes_at_start: config.search.at_start,
+        automation,
+        mountable: config.mountable.clone(),
+        openers: drivers::MOUNTABLE,
+        services,
+        system_files: Arc::new(system_files::of(config, entropy.id())),
+        backups: backup_settings(config, &storage),
+        zone_idle: config.member.zone_idle,
+        zones_with_own_copies: config.member.zones_with_own_copies(),
+        storage,
+        entropy,
+    })
+}
+
+fn zone_config(config: &Config) -> ZoneConfig {
+    ZoneConfig {
+        clock: drivers::clock(),
+        hash: config.content.hash,
+        inline_bytes_max: config.content.inline_bytes_max,
+        metadata_cache_bytes: config.memory.metadata_bytes,
+        content_cache_bytes: config.memory.content_bytes,
+        draft_bytes_max: config.handles.draft_bytes_max,
+        draft_age_max: config.handles.draft_age_max,
+        feeds_max: config.feeds_max,
+        retention_every: config.retention_every,
+        ..ZoneConfig::default()
+    }
+}
+
+fn backup_settings(config: &Config, storage: &Storage) -> BackupSettings {
+    let bucket = storage.bucket.clone().filter(|_| !config.read_only);
+    BackupSettings {
+        own_bucket: bucket.map(|uri| Arc::new(OwnBucket::new(uri, Arc::clone(&storage.drivers)))),
+        every: config.backup.every,
+        keep: config.backup.keep,
+        is_moving: config.objects_from.is_some(),
+        holder: format!("{} {}", host_name(), config.data.display()),
+    }
+}

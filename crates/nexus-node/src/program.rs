@@ -1,0 +1,198 @@
+//! The commands of the `nexus-node` program.
+
+use std::io::Write;
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::Parser;
+use nexus_kernel::{Error, Result};
+use nexus_platform::logging;
+use nexus_platform::process::{Signals, raise_file_limit};
+use rustix::fs::Mode;
+use rustix::process::umask;
+use tokio::runtime::Runtime;
+
+use crate::{Config, ImportConfig, MountConfig, Node, Probed, RawConfig};
+use cli::{Cli, Command, ConfigCommand, ImportZone};
+
+mod cli;
+mod importing;
+mod parsing;
+mod restoring;
+mod welcome;
+
+/// How long the process waits for work on other threads once everything is closed.
+const THREADS_END_WITHIN: Duration = Duration::from_secs(1);
+
+/// Runs the command that the arguments of the process name.
+pub fn run_program() -> ExitCode {
+    if let Some(ended) = parsing::if_asked() {
+        return ended;
+    }
+    // Whatever a driver makes is its owner's alone.
+    umask(Mode::RWXG | Mode::RWXO);
+    match run(Cli::parse()) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            tracing::debug!(?error, "failed");
+            // Nobody is left to tell when standard error is gone too.
+            let _ = writeln!(std::io::stderr(), "nexus-node: {error}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn run(cli: Cli) -> Result<()> {
+    let raw = RawConfig::load(cli.sources()?)?;
+    match cli.command {
+        None => serve(&raw),
+        Some(Command::Cluster { command }) => {
+            print(&runtime()?.block_on(Node::cluster(&Config::new(&raw)?, command))?)
+        }
+        Some(Command::AdminKey) => make_admin_key(&raw),
+        Some(Command::ImportZone(command)) => import_zone(&raw, command),
+        Some(Command::Restore(command)) => {
+            let config = logged(&raw)?;
+            runtime()?.block_on(restoring::run(&config, command))
+        }
+        Some(Command::CopyBlobs) => copy_blobs(&raw),
+        Some(Command::Mount(command)) => mount(&raw, command.directory),
+        Some(Command::Config { command }) => match command {
+            ConfigCommand::Show { json: false } => print(&raw.to_toml()),
+            ConfigCommand::Show { json: true } => print(&format!("{:#}\n", raw.to_json())),
+            ConfigCommand::Check => check(&raw),
+        },
+    }
+}
+
+fn check(raw: &RawConfig) -> Result<()> {
+    let probes = runtime()?.block_on(Node::probe(&Config::new(raw)?))?;
+    let mut wrong = Vec::new();
+    for probe in probes {
+        let outcome = match probe.outcome {
+            Ok(Probed::Answered(time)) => format!("answers in {:.2} ms", time.as_secs_f64() * 1e3),
+            Ok(Probed::LeftAlone(why)) => format!("not opened: {why}"),
+            Err(error) => {
+                wrong.push(probe.setting);
+                format!("FAILS: {error}")
+            }
+        };
+        print(&format!(
+            "{:<13} {}  {outcome}\n",
+            probe.setting, probe.store
+        ))?;
+    }
+    if !wrong.is_empty() {
+        return Err(
+            Error::unavailable("not all stores work; their lines say why")
+                .with("stores", wrong.join(", ")),
+        );
+    }
+    print("the configuration is good\n")
+}
+
+fn serve(raw: &RawConfig) -> Result<()> {
+    let config = Config::new(raw)?;
+    // Dropped after the runtime, when all spans have ended.
+    let (spans, _traces) = Node::export_traces(&config)?.unzip();
+    logging::start(&config.log, spans);
+    raise_file_limit();
+    let runtime = runtime()?;
+    let outcome = runtime.block_on(async {
+        let mut signals = Signals::new()?;
+        let Some(mut node) = Node::start_in_turn(config, signals.next()).await? else {
+            return Ok(());
+        };
+        print(&welcome::text(&node))?;
+        tokio::select! {
+            () = signals.next() => {}
+            () = node.ended() => return Err(Error::unavailable("the node stopped; its log says why")),
+        }
+        tracing::info!("stopping; a second signal stops at once");
+        tokio::select! {
+            outcome = node.shutdown() => outcome,
+            () = signals.next() => Err(Error::unavailable("stopped at once; nothing durable is lost")),
+        }
+    });
+    runtime.shutdown_timeout(THREADS_END_WITHIN);
+    outcome
+}
+
+fn mount(raw: &RawConfig, directory: PathBuf) -> Result<()> {
+    let config = Config::new(raw)?;
+    let mount = MountConfig::new(raw, directory)?;
+    logging::start(&config.log, None);
+    raise_file_limit();
+    let runtime = runtime()?;
+    let outcome = runtime.block_on(async {
+        let mut signals = Signals::new()?;
+        let mut zone = Node::mount(&config, &mount).await?;
+        print(&format!("mounted on {}\n", zone.directory().display()))?;
+        tokio::select! {
+            () = signals.next() => {}
+            () = zone.ended() => {}
+        }
+        tracing::info!("unmounting; a second signal stops at once");
+        tokio::select! {
+            outcome = zone.close() => outcome,
+            () = signals.next() => Err(Error::unavailable("stopped at once; nothing durable is lost")),
+        }
+    });
+    runtime.shutdown_timeout(THREADS_END_WITHIN);
+    outcome
+}
+
+fn make_admin_key(raw: &RawConfig) -> Result<()> {
+    let config = logged(raw)?;
+    let key = runtime()?.block_on(Node::make_admin_key(&config))?;
+    print(&welcome::admin_key(&key))
+}
+
+fn copy_blobs(raw: &RawConfig) -> Result<()> {
+    let config = logged(raw)?;
+    runtime()?.block_on(Node::copy_blobs(&config))?;
+    print("all contents have moved; take `object_store_from` out of the configuration\n")
+}
+
+fn import_zone(raw: &RawConfig, command: ImportZone) -> Result<()> {
+    let config = logged(raw)?;
+    let import = ImportConfig {
+        archive: command.archive,
+        anew: command.anew,
+    };
+    let mut line = importing::Line::new(&import.archive);
+    let zone = command.zone.as_deref().unwrap_or(nexus_api::ROOT_ZONE);
+    let imported = Node::import_zone_as(&config, &import, zone, |bytes| line.draw(bytes));
+    let imported = runtime()?.block_on(imported);
+    line.end();
+    print(&importing::text(&imported?, command.json))
+}
+
+/// Checks the configuration, and starts the log.
+fn logged(raw: &RawConfig) -> Result<Config> {
+    let config = Config::new(raw)?;
+    logging::start(&config.log, None);
+    Ok(config)
+}
+
+fn runtime() -> Result<Runtime> {
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .enable_all()
+        .build();
+    runtime.map_err(|error| {
+        Error::unavailable("no threads could be started; check the limits of this user")
+            .with("cause", &error)
+            .because(error)
+    })
+}
+
+fn print(text: &str) -> Result<()> {
+    let mut out = std::io::stdout().lock();
+    let done = out.write_all(text.as_bytes()).and_then(|()| out.flush());
+    done.map_err(|error| {
+        Error::unavailable("standard output cannot be written to; check where it leads")
+            .with("cause", &error)
+            .because(error)
+    })
+}

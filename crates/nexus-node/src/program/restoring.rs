@@ -1,0 +1,64 @@
+//! `nexus-node restore`.
+
+use nexus_api::BackupInfo;
+use nexus_api::time::format_rfc3339;
+use nexus_kernel::{Error, Result};
+use serde_json::json;
+
+use super::cli::Restore;
+use super::print;
+use crate::{Config, Node, RestoreConfig, Restored};
+
+pub(crate) async fn run(config: &Config, command: Restore) -> Result<()> {
+    let mut which = RestoreConfig::default();
+    (which.source, which.backup) = (command.source, command.backup);
+    if command.list {
+        let all = Node::list_backups(config, &which).await?;
+        return all.iter().try_for_each(|backup| match command.json {
+            true => print(&format!("{}\n", json!(backup))),
+            false => print(&heading(backup)),
+        });
+    }
+    let done = match command.check {
+        true => Node::check_backup(config, &which).await?,
+        false => Node::restore(config, &which).await?,
+    };
+    print(&match command.json {
+        true => format!("{}\n", json!({"backup": done.backup, "zones": done.zones})),
+        false => text(&done, command.check),
+    })?;
+    let is_sound = done.zones.iter().all(|zone| zone.problems.is_empty());
+    match (is_sound && done.backup.problems.is_empty(), command.check) {
+        (false, true) => Err(Error::corrupt("the backup has the problems above")),
+        (false, false) => Err(Error::corrupt(
+            "the restore is finished and a node can be started, but the backup had the problems above",
+        )),
+        (true, false) if !command.json => print(
+            "start a node on this data folder, or begin a cluster with `nexus-node cluster init`\n",
+        ),
+        (true, _) => Ok(()),
+    }
+}
+
+fn heading(backup: &BackupInfo) -> String {
+    let created = format_rfc3339(backup.created);
+    format!("backup {} of {created}\n", backup.id) + &indented(&backup.problems)
+}
+
+fn text(done: &Restored, is_check: bool) -> String {
+    let verb = if is_check { "checked" } else { "restored" };
+    let mut text = heading(&done.backup);
+    for zone in &done.zones {
+        text += &format!("{verb} zone {} at revision {}\n", zone.zone, zone.revision);
+        text += &indented(&zone.problems);
+    }
+    if done.is_protected {
+        text += "the contents in the bucket are protected from gc and erase; when the old data folder is no longer needed, start once with --set object_keep_adopted=false\n";
+    }
+    text
+}
+
+fn indented(problems: &[String]) -> String {
+    let line = |problem: &String| format!("  {}\n", problem.escape_debug());
+    problems.iter().map(line).collect()
+}

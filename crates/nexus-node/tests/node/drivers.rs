@@ -1,0 +1,74 @@
+//! Which drivers a configuration may name.
+
+use nexus_kernel::Kind;
+use nexus_node::{Config, Node};
+
+fn with(setting: &str, uri: &str) -> Config {
+    Config::with([
+        ("metastore", "memory:"),
+        ("object_store", "memory:"),
+        (setting, uri),
+    ])
+    .unwrap()
+}
+
+#[test]
+fn the_default_drivers_are_in_the_default_build() {
+    Node::check(&Config::with([]).unwrap()).unwrap();
+}
+
+#[test]
+fn a_driver_to_come_says_so_and_what_there_is_instead() {
+    let refused = Node::check(&with("metastore", "sqlite:")).unwrap_err();
+    assert_eq!(refused.kind(), Kind::Unsupported);
+    assert_eq!(refused.fact("as"), Some("metastore"));
+    assert!(
+        refused.fact("available").unwrap().contains("memory"),
+        "{refused}"
+    );
+}
+
+#[test]
+fn an_unknown_or_misplaced_driver_is_refused() {
+    for (setting, uri) in [
+        ("object_store", "ftp://host"),
+        ("metastore", "rebd:x"),
+        ("metastore", "local:x"),
+        ("cache_store", "redb:"),
+        ("object_store", "redb:x"),
+    ] {
+        let refused = Node::check(&with(setting, uri)).unwrap_err();
+        assert_eq!(refused.kind(), Kind::InvalidArgument, "{uri}");
+        assert!(
+            refused.fact("available").unwrap().contains("memory"),
+            "{refused}"
+        );
+    }
+}
+
+#[test]
+fn a_refusal_shows_no_password() {
+    for (setting, uri) in [
+        ("object_store", "s3://id:hunter2@host/bucket"),
+        ("cache_store", "redis://:hunter2@host/wrong"),
+    ] {
+        let refused = Node::check(&with(setting, uri)).unwrap_err();
+        assert!(!format!("{refused:?}").contains("hunter2"), "{refused:?}");
+    }
+}
+
+#[tokio::test]
+async fn only_a_node_in_memory_needs_no_folder() {
+    for (setting, scheme, needs_folder) in [
+        ("metastore", "memory", false),
+        ("metastore", "redb", true),
+        ("object_store", "local", true),
+    ] {
+        let root = tempfile::tempdir().unwrap();
+        let elsewhere = format!("{scheme}:{}", root.path().join("store").display());
+        let mut config = with(setting, &elsewhere);
+        config.data = root.path().join("data");
+        Node::make_admin_key(&config).await.unwrap();
+        assert_eq!(config.data.exists(), needs_folder, "{scheme}");
+    }
+}

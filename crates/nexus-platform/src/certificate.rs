@@ -1,0 +1,85 @@
+//! The self-signed certificate of a node, which it keeps in `tls/` of the data folder.
+
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Write};
+use std::net::IpAddr;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+use nexus_kernel::{Error, Result};
+use rcgen::{CertificateParams, DnType, KeyPair};
+
+use crate::process::host_name;
+
+const FOLDER: &str = "tls";
+const CERTIFICATE: &str = "certificate.pem";
+const KEY: &str = "key.pem";
+
+/// The files of the certificate and its key. They are [generated](generate) if the data folder has none.
+pub fn kept(data: &Path, listen: IpAddr, public_url: Option<&str>) -> Result<(PathBuf, PathBuf)> {
+    let folder = data.join(FOLDER);
+    if matches!(folder.try_exists(), Ok(false)) {
+        let (certificate, key) = generate(listen, public_url)?;
+        store(data, &certificate, &key).map_err(|error| {
+            Error::unavailable(
+                "the node's certificate cannot be stored; check the data folder's disk",
+            )
+            .with("folder", folder.display())
+            .with("cause", error)
+        })?;
+    }
+    Ok((folder.join(CERTIFICATE), folder.join(KEY)))
+}
+
+/// A certificate that does not expire, and its key. Its names are for clients that cannot go by
+/// a fingerprint.
+pub fn generate(listen: IpAddr, public_url: Option<&str>) -> Result<(String, String)> {
+    let mut names = ["localhost", "127.0.0.1", "::1"].map(String::from).to_vec();
+    let address = Some(listen).filter(|ip| !ip.is_unspecified());
+    let further = [
+        Some(host_name()),
+        address.map(|ip| ip.to_string()),
+        public_url.and_then(host_of),
+    ];
+    for name in further.into_iter().flatten() {
+        if name.is_ascii() && !name.is_empty() && !names.contains(&name) {
+            names.push(name);
+        }
+    }
+    let made = CertificateParams::new(names).and_then(|mut params| {
+        params
+            .distinguished_name
+            .push(DnType::CommonName, "nexus-node");
+        let key = KeyPair::generate()?;
+        Ok((params.self_signed(&key)?.pem(), key.serialize_pem()))
+    });
+    made.map_err(|error| {
+        Error::unavailable("no certificate could be made; give one by tls.certificate and tls.key")
+            .with("cause", error)
+    })
+}
+
+fn host_of(url: &str) -> Option<String> {
+    let (_, rest) = url.split_once("://")?;
+    let host = match rest.strip_prefix('[') {
+        Some(address) => address.split(']').next(),
+        None => rest.split([':', '/']).next(),
+    };
+    host.map(str::to_owned)
+}
+
+/// Both or neither, also across a crash.
+fn store(data: &Path, certificate: &str, key: &str) -> io::Result<()> {
+    let draft = data.join(FOLDER).with_extension("new");
+    fs::create_dir_all(&draft)?;
+    for (name, text) in [(CERTIFICATE, certificate), (KEY, key)] {
+        let mut options = OpenOptions::new();
+        options.write(true).create(true).truncate(true).mode(0o600);
+        let mut file = options.open(draft.join(name))?;
+        file.write_all(text.as_bytes())?;
+        file.sync_all()?;
+    }
+    File::open(&draft)?.sync_all()?;
+    fs::rename(&draft, data.join(FOLDER))?;
+    File::open(data)?.sync_all()
+}

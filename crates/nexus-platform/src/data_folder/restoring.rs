@@ -1,0 +1,48 @@
+//! The file that marks a data folder whose restore has not finished.
+
+use std::fs;
+use std::io::{ErrorKind, Write};
+use std::path::Path;
+
+use nexus_kernel::{Error, Result};
+
+use super::unusable;
+
+/// In the data folder while a restore is unfinished. It names the backup.
+const UNFINISHED: &str = "RESTORING";
+
+/// Refuses a data folder that has only a part of a backup.
+pub fn check_finished(folder: &Path) -> Result<()> {
+    match unfinished(folder)? {
+        None => Ok(()),
+        Some(_) => Err(Error::conflict(
+            "the restore into this data folder was interrupted; run `nexus-node restore` again",
+        )
+        .with("folder", folder.display())),
+    }
+}
+
+/// The mark of the backup that is being restored, if there is one.
+pub fn unfinished(folder: &Path) -> Result<Option<String>> {
+    match fs::read_to_string(folder.join(UNFINISHED)) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        read => read.map(Some).map_err(|error| unusable(folder, error)),
+    }
+}
+
+/// Durably writes the mark, or removes it.
+pub fn set_unfinished(folder: &Path, mark: Option<&str>) -> Result<()> {
+    let path = folder.join(UNFINISHED);
+    let set = || {
+        match mark {
+            Some(mark) => {
+                let mut draft = tempfile::NamedTempFile::new_in(folder)?;
+                draft.write_all(mark.as_bytes())?;
+                draft.persist(&path)?.sync_all()?;
+            }
+            None => fs::remove_file(&path)?,
+        }
+        fs::File::open(folder)?.sync_all()
+    };
+    set().map_err(|error| unusable(folder, error))
+}

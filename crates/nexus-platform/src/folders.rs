@@ -1,0 +1,58 @@
+//! Where the zones beside the root zone are stored: each in a folder `zones/ID` of the data folder, and with a
+//! bucket in one of the same name there.
+
+use std::fs::{self, DirBuilder, File};
+use std::io;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+
+use nexus_kernel::{Error, Result};
+
+/// The folder with the zones beside the root zone, in a data folder or a bucket.
+pub const ZONES: &str = "zones";
+
+/// The folder of the zone with this id.
+pub fn zone_folder(data: &Path, id: &str) -> PathBuf {
+    data.join(ZONES).join(id)
+}
+
+/// The error for a listed zone whose folder does not exist.
+pub fn missing(id: &str) -> Error {
+    Error::unavailable("the folder of this zone is missing from `zones` in the data folder; put it back, or destroy the zone").with("folder", id)
+}
+
+/// Durably creates a folder and its parent.
+pub async fn make_folder(folder: &Path) -> Result<()> {
+    on_disk(folder, |folder| {
+        DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(folder)?;
+        // The last ancestor of a relative path is empty, and cannot be opened.
+        let folder = std::path::absolute(folder)?;
+        let mut above = folder.ancestors().skip(1).take(2);
+        above.try_for_each(|above| File::open(above)?.sync_all())
+    })
+    .await
+}
+
+/// Removes a folder with all its contents, if it exists.
+pub async fn remove_folder(folder: &Path) -> Result<()> {
+    on_disk(folder, |folder| match folder.exists() {
+        true => fs::remove_dir_all(folder),
+        false => Ok(()),
+    })
+    .await
+}
+
+async fn on_disk(folder: &Path, work: fn(&Path) -> io::Result<()>) -> Result<()> {
+    let folder = folder.to_owned();
+    let done = tokio::task::spawn_blocking(move || work(&folder)).await;
+    done.unwrap_or_else(|stopped| Err(stopped.into()))
+        .map_err(|why| {
+            Error::unavailable(
+                "the folder of a zone cannot be made or removed; check the disk of the data folder",
+            )
+            .with("cause", why)
+        })
+}

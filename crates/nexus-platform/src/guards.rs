@@ -1,0 +1,169 @@
+//! Wrappers that refuse changes to a store: always, or once another node has taken the bucket prefix over.
+
+use std::fs::File;
+use std::ops::Range;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use nexus_kernel::{
+    Blob, ByteStream, Capabilities, Commit, CommitObserver, Error, FlushBarrier, Freshness, Limits,
+    Metastore, MetastoreSnapshot, ObjectKey, ObjectMeta, ObjectPage, ObjectStore, Page, PutOptions,
+    PutOutcome, RestoreStep, Restoring, Result, Revision, Scan, Txn, Value,
+};
+use nexus_store_api::Managed;
+
+use crate::managed::Monitor;
+
+struct Guarded {
+    store: Arc<dyn Metastore>,
+    guard: Guard,
+}
+
+enum Guard {
+    ReadOnly,
+    Fenced(Monitor),
+}
+
+struct ReadOnly(Arc<dyn ObjectStore>);
+
+/// Refuses every change to a metastore.
+pub fn read_only_metastore(store: Arc<dyn Metastore>) -> Arc<dyn Metastore> {
+    let guard = Guard::ReadOnly;
+    Arc::new(Guarded { store, guard })
+}
+
+/// Refuses every change to an object store.
+pub fn read_only_objects(store: Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore> {
+    Arc::new(ReadOnly(store))
+}
+
+/// Refuses commits once another node has taken over a bucket among `drivers`. Small files and names never reach the
+/// bucket, so nothing else would stop them on a superseded node.
+pub fn fenced(store: Arc<dyn Metastore>, drivers: &[Arc<dyn Managed>]) -> Arc<dyn Metastore> {
+    let buckets = drivers.iter().filter(|driver| driver.is_bucket());
+    if buckets.clone().next().is_none() {
+        return store;
+    }
+    let guard = Guard::Fenced(Monitor::of(buckets));
+    Arc::new(Guarded { store, guard })
+}
+
+fn refused<T>() -> Result<T> {
+    Err(Error::unsupported(
+        "this node is read-only; make changes on another node, or start this one without `read_only`",
+    ))
+}
+
+#[async_trait]
+impl Metastore for Guarded {
+    fn limits(&self) -> Limits {
+        self.store.limits()
+    }
+
+    async fn get(&self, key: &[u8], freshness: Freshness) -> Result<Option<Value>> {
+        self.store.get(key, freshness).await
+    }
+
+    async fn get_many(&self, keys: &[Bytes], freshness: Freshness) -> Result<Vec<Option<Value>>> {
+        self.store.get_many(keys, freshness).await
+    }
+
+    async fn scan(&self, scan: Scan, freshness: Freshness) -> Result<Page> {
+        self.store.scan(scan, freshness).await
+    }
+
+    async fn commit(&self, txn: Txn) -> Result<Commit> {
+        match &self.guard {
+            Guard::ReadOnly => return refused(),
+            Guard::Fenced(buckets) => buckets.check_not_superseded().await?,
+        }
+        self.store.commit(txn).await
+    }
+
+    async fn changed(&self, after: Revision) -> Result<Revision> {
+        self.store.changed(after).await
+    }
+
+    async fn sync(&self) -> Result<Revision> {
+        self.store.sync().await
+    }
+
+    fn set_barrier(&self, barrier: Arc<dyn FlushBarrier>) {
+        self.store.set_barrier(barrier);
+    }
+
+    async fn observe(&self, observer: Arc<dyn CommitObserver>) -> Result<()> {
+        self.store.observe(observer).await
+    }
+
+    async fn scrub(&self) -> Result<Vec<String>> {
+        match self.guard {
+            Guard::ReadOnly => Ok(vec!["a read-only metastore may keep deleted data".into()]),
+            Guard::Fenced(_) => self.store.scrub().await,
+        }
+    }
+
+    async fn snapshot(&self) -> Result<Arc<dyn MetastoreSnapshot>> {
+        self.store.snapshot().await
+    }
+
+    async fn restore(&self, step: RestoreStep) -> Result<()> {
+        match self.guard {
+            Guard::ReadOnly => refused(),
+            Guard::Fenced(_) => self.store.restore(step).await,
+        }
+    }
+
+    async fn restoring(&self) -> Result<Option<Restoring>> {
+        self.store.restoring().await
+    }
+}
+
+#[async_trait]
+impl ObjectStore for ReadOnly {
+    fn capabilities(&self) -> Capabilities {
+        self.0.capabilities()
+    }
+
+    async fn put(&self, _: &ObjectKey, _: ByteStream, _: PutOptions) -> Result<PutOutcome> {
+        refused()
+    }
+
+    async fn get(&self, key: &ObjectKey, range: Option<Range<u64>>) -> Result<Blob> {
+        self.0.get(key, range).await
+    }
+
+    async fn get_uncached(&self, key: &ObjectKey) -> Result<Option<Blob>> {
+        self.0.get_uncached(key).await
+    }
+
+    async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta> {
+        self.0.head(key).await
+    }
+
+    async fn local_file(&self, key: &ObjectKey) -> Result<Option<File>> {
+        self.0.local_file(key).await
+    }
+
+    async fn delete(&self, _: &ObjectKey) -> Result<bool> {
+        refused()
+    }
+
+    async fn list(
+        &self,
+        prefix: &str,
+        after: Option<&ObjectKey>,
+        limit: usize,
+    ) -> Result<ObjectPage> {
+        self.0.list(prefix, after, limit).await
+    }
+
+    async fn copy(&self, _: &ObjectKey, _: &ObjectKey, _: PutOptions) -> Result<PutOutcome> {
+        refused()
+    }
+
+    async fn sync(&self) -> Result<()> {
+        self.0.sync().await
+    }
+}

@@ -1,0 +1,15 @@
+//! The parts of a node that need neither the filesystem nor a driver: its data folder, certificate, log and process,
+//! and what it does with any store. This crate is internal to Nexus.
+#![deny(missing_docs)]
+
+pub mod address;
+pub mod catalog;
+pub mod certificate;
+pub mod data_folder;
+pub mod folders;
+pub mod guards;
+pub mod logging;
+pub mod managed;
+pub mod probe;
+pub mod process;
+pub mod store_uri;

@@ -1,0 +1,64 @@
+//! Monitors and closes the open drivers of a zone.
+
+use std::sync::{Arc, Weak};
+
+use nexus_kernel::{Error, Result};
+use nexus_store_api::{Managed, Metric};
+
+/// An open store, and its driver if that has metrics or must be closed.
+pub type Opened<T> = (Arc<T>, Option<Arc<dyn Managed>>);
+
+/// Closes all drivers in order, even if some fail. Returns the first error.
+pub async fn close(drivers: Vec<Arc<dyn Managed>>) -> Result<()> {
+    let mut outcome = Ok(());
+    for driver in drivers {
+        outcome = outcome.and(driver.close().await);
+    }
+    outcome
+}
+
+/// Asks drivers for their metrics, and whether this node still owns their bucket prefix. It does not keep them open.
+/// Without a bucket, all checks succeed at once.
+pub struct Monitor(Vec<Weak<dyn Managed>>);
+
+impl Monitor {
+    /// Monitors these drivers.
+    pub fn of<'a>(drivers: impl IntoIterator<Item = &'a Arc<dyn Managed>>) -> Self {
+        Self(drivers.into_iter().map(Arc::downgrade).collect())
+    }
+
+    /// The metrics of the drivers that are still open.
+    pub fn metrics(&self) -> Vec<Metric> {
+        let open = self.0.iter().filter_map(Weak::upgrade);
+        open.flat_map(|driver| driver.metrics()).collect()
+    }
+
+    /// As [`check_owner`](Self::check_owner), but it sends no request until an upload or a backup has noticed a takeover.
+    pub async fn check_not_superseded(&self) -> Result<()> {
+        for driver in &self.0 {
+            if let Some(driver) = driver.upgrade() {
+                driver.check_not_superseded().await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// `Conflict` if another node has taken the bucket prefix over.
+    pub async fn check_owner(&self) -> Result<()> {
+        for driver in &self.0 {
+            let closed = || Error::unavailable("the node is stopping; ask again when it is back");
+            driver.upgrade().ok_or_else(closed)?.check_owner().await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until the bucket has every content that was stored before.
+    pub async fn upload_all(&self) -> Result<()> {
+        for driver in &self.0 {
+            if let Some(driver) = driver.upgrade() {
+                driver.upload_all().await?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,97 @@
+//! Tries stores without making a zone in them. The functions that time a round trip close the store afterwards.
+
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use nexus_kernel::{Error, Freshness, KeyRange, Metastore, ObjectStore, Result, Scan};
+use nexus_store_api::{CacheStore, RecordStore};
+
+use crate::data_folder::DataFolder;
+use crate::managed::{Opened, close};
+
+/// A store with which nothing was found wrong.
+#[derive(Clone, Copy, Debug)]
+pub enum Probed {
+    /// It was opened, and a round trip took so long.
+    Answered(Duration),
+    /// Why it was not opened.
+    LeftAlone(&'static str),
+}
+
+/// Locks the data folder, or returns why the stores in it must be left alone.
+pub fn lock_folder(data: &Path, is_needed: bool) -> Result<Result<DataFolder, &'static str>> {
+    let is_new = match std::fs::read_dir(data) {
+        Ok(mut names) => names.next().is_none(),
+        Err(why) => why.kind() == std::io::ErrorKind::NotFound,
+    };
+    if is_new || !is_needed {
+        return Ok(Err("made at the first start"));
+    }
+    // Opening makes files, which the node's user could then not use.
+    let owner = std::fs::metadata(data).map(|folder| folder.uid());
+    if owner.is_ok_and(|owner| owner != rustix::process::geteuid().as_raw()) {
+        return Ok(Err("the data folder is another user's"));
+    }
+    if DataFolder::is_of_member(data) {
+        return Ok(Err("kept by the cluster's log"));
+    }
+    match DataFolder::open(data) {
+        Err(error) if error.fact("process id").is_some() => Ok(Err("in use by a running node")),
+        opened => opened.map(Ok),
+    }
+}
+
+/// Times a read.
+pub async fn metastore((store, driver): Opened<dyn Metastore>) -> Result<Probed> {
+    let probed = timed(|| store.get(b"probe", Freshness::Linearizable)).await;
+    drop(store);
+    close(Vec::from_iter(driver)).await.and(probed)
+}
+
+/// Times a listing.
+pub async fn objects((store, driver): Opened<dyn ObjectStore>) -> Result<Probed> {
+    let probed = timed(|| store.list("", None, 1)).await;
+    drop(store);
+    close(Vec::from_iter(driver)).await.and(probed)
+}
+
+/// Times the store's own check.
+pub async fn records(store: Arc<dyn RecordStore>) -> Result<Probed> {
+    let probed = timed(|| store.check()).await;
+    store.close().await;
+    probed
+}
+
+/// Times an update of a counter.
+pub async fn cache((store, driver): Opened<dyn CacheStore>) -> Result<Probed> {
+    let message = "the cache store takes no entry; check that it runs and is writable, and its address and password";
+    let count = || async {
+        let count = store.add("probe", 1, Duration::from_secs(1)).await;
+        count.ok_or_else(|| Error::unavailable(message))
+    };
+    let probed = timed(count).await;
+    close(Vec::from_iter(driver)).await.and(probed)
+}
+
+/// Whether a metastore has any row. None while an import into it is unfinished.
+pub async fn has_rows(metastore: &dyn Metastore) -> Result<Option<bool>> {
+    if metastore.restoring().await?.is_some() {
+        return Ok(None);
+    }
+    let everything = KeyRange {
+        start: vec![0].into(),
+        end: vec![u8::MAX].into(),
+    };
+    let first = metastore.scan(Scan::forward(everything, 1), Freshness::Linearizable);
+    Ok(Some(!first.await?.entries.is_empty()))
+}
+
+/// Times the second call, since the first one connects.
+async fn timed<T, F: Future<Output = Result<T>>>(call: impl Fn() -> F) -> Result<Probed> {
+    call().await?;
+    let began = Instant::now();
+    call().await?;
+    Ok(Probed::Answered(began.elapsed()))
+}

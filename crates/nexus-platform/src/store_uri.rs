@@ -1,0 +1,173 @@
+//! Names of stores.
+
+use std::borrow::Cow;
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+
+use nexus_kernel::{Error, Result};
+
+use crate::folders::ZONES;
+
+/// A store by URI: a scheme that names the driver, and the rest, which the driver reads.
+/// The scheme of `redb:/srv/nexus/meta` is `redb`.
+#[derive(Clone, PartialEq, Eq)]
+pub struct StoreUri {
+    scheme: String,
+    rest: String,
+}
+
+impl StoreUri {
+    /// The driver's name.
+    #[must_use]
+    pub fn scheme(&self) -> &str {
+        &self.scheme
+    }
+
+    /// What follows the scheme and its colon.
+    #[doc(hidden)]
+    pub fn rest(&self) -> &str {
+        &self.rest
+    }
+
+    /// All of it, with its password.
+    #[doc(hidden)]
+    pub fn unmasked(&self) -> String {
+        format!("{}:{}", self.scheme, self.rest)
+    }
+
+    /// The rest as a path in the local file system, `default` when there is none.
+    /// `redb:PATH` and `redb://PATH` mean the same.
+    #[must_use]
+    pub fn path_or(&self, default: &Path) -> PathBuf {
+        match self.rest().strip_prefix("//").unwrap_or(self.rest()) {
+            "" => default.to_owned(),
+            path => path.into(),
+        }
+    }
+}
+
+impl FromStr for StoreUri {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let legal = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b"+-.".contains(&b);
+        match text.split_once(':') {
+            Some((scheme, rest)) if !scheme.is_empty() && scheme.bytes().all(legal) => Ok(Self {
+                scheme: scheme.to_owned(),
+                rest: rest.to_owned(),
+            }),
+            _ => Err(
+                "a store is named by its kind, a colon and its place, like redb:./data or memory:",
+            ),
+        }
+    }
+}
+
+impl fmt::Display for StoreUri {
+    /// Passwords are masked.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&mask(&self.unmasked()))
+    }
+}
+
+impl fmt::Debug for StoreUri {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+/// Where in a node's bucket the contents of another zone are.
+pub fn prefix_of(bucket: &str, id: &str) -> Result<StoreUri> {
+    let (place, options) = bucket.split_at(bucket.find('?').unwrap_or(bucket.len()));
+    let prefix = format!("{}/{ZONES}/{id}{options}", place.trim_end_matches('/'));
+    prefix.parse().map_err(Error::corrupt)
+}
+
+/// Whether two URLs name the same prefix on the same server, whatever their other options are.
+pub fn is_same_place(one: &StoreUri, other: &StoreUri) -> bool {
+    fn place(uri: &StoreUri) -> (&str, &str, Option<&str>) {
+        let (path, options) = uri.rest().split_once('?').unwrap_or((uri.rest(), ""));
+        let mut options = options.split('&');
+        let endpoint = options.find_map(|option| option.strip_prefix("endpoint="));
+        let endpoint = endpoint.map(|url| url.trim_end_matches('/'));
+        (uri.scheme(), path.trim_end_matches('/'), endpoint)
+    }
+    place(one) == place(other)
+}
+
+/// Hides the passwords of a URI: `s3://id:secret@host` becomes `s3://id:***@host`, and
+/// `?sentinelPassword=secret` likewise.
+pub fn mask(text: &str) -> String {
+    let masked = text.split_once("://").and_then(|(scheme, rest)| {
+        let (login, place) = rest.rsplit_once('@')?;
+        let (user, _) = login.split_once(':')?;
+        Some(format!("{scheme}://{user}:***@{place}"))
+    });
+    let masked = masked.unwrap_or_else(|| text.to_owned());
+    match masked.split_once('?') {
+        Some((place, options)) => {
+            let options: Vec<_> = options.split('&').map(mask_option).collect();
+            format!("{place}?{}", options.join("&"))
+        }
+        None => masked,
+    }
+}
+
+fn mask_option(option: &str) -> Cow<'_, str> {
+    // Anywhere in it: its value may be an address with options of its own.
+    const SECRETS: [&str; 7] = [
+        "password",
+        "secret",
+        "token",
+        "signature",
+        "sig=",
+        "sig%3d",
+        "key=",
+    ];
+    let lower = option.to_ascii_lowercase();
+    match option.split_once('=') {
+        Some((name, _)) if SECRETS.iter().any(|word| lower.contains(word)) => {
+            format!("{name}=***").into()
+        }
+        _ => option.into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_scheme_names_the_driver() {
+        let uri: StoreUri = "redb:/srv/nexus/meta".parse().unwrap();
+        assert_eq!(uri.scheme(), "redb");
+    }
+
+    #[test]
+    fn passwords_and_other_secrets_are_masked() {
+        for (text, shown) in [
+            ("s3://id:secret@host/bucket", "s3://id:***@host/bucket"),
+            ("s3://id:se@cret@host/bucket", "s3://id:***@host/bucket"),
+            ("postgresql://user@host/db", "postgresql://user@host/db"),
+            (
+                "s3://b?secret_key=x&region=r",
+                "s3://b?secret_key=***&region=r",
+            ),
+            ("az://a/c?sv=1&sig=x", "az://a/c?sv=1&sig=***"),
+            (
+                "az://a/c?endpoint=https://h/%3Fsig%3Dx",
+                "az://a/c?endpoint=***",
+            ),
+            ("redb:/a:b@c", "redb:/a:b@c"),
+            ("http://host:80/", "http://host:80/"),
+            ("redis://:a?b@host:1/2", "redis://:***@host:1/2"),
+            (
+                "redis-sentinel://u:a@h?node=g:1&sentinelPassword=b",
+                "redis-sentinel://u:***@h?node=g:1&sentinelPassword=***",
+            ),
+        ] {
+            assert_eq!(mask(text), shown);
+        }
+    }
+}
