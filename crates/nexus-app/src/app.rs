@@ -114,8 +114,7 @@ impl Services {
         )
     }
 
-    #[doc(hidden)]
-    pub fn links(&self) -> Result<&Links> {
+    pub(crate) fn links(&self) -> Result<&Links> {
         offered(self.links.as_deref(), "this server has no links; use keys")
     }
 

@@ -155,7 +155,7 @@ fn holding(archive: ByteStream, open_zone: Option<OpenZone>) -> ByteStream {
 
 impl ServedZone {
     /// Refuses everybody but the administrators of the root zone.
-    pub async fn backups(&self, who: &Context) -> Result<(Arc<dyn Backups>, ServedZones)> {
+    pub(crate) async fn backups(&self, who: &Context) -> Result<(Arc<dyn Backups>, ServedZones)> {
         let (root, zones) = self.zones()?;
         zones.entries().permit(who).await.map_err(|_| {
             Error::denied("backups hold all zones, so only administrators of the root zone manage them; use such a key, without --zone")

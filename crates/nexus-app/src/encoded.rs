@@ -8,9 +8,11 @@ use nexus_dispatch::{AnyAnswer, AnyRequest, Items, ZoneClient};
 use nexus_kernel::{Error, Result, Revision};
 use nexus_proto::Wire;
 use nexus_service_api::wrong_json::in_words;
+use prost::Message;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tonic::codec::EncodeBuf;
 
 use crate::operations::TABLE;
 
@@ -36,7 +38,7 @@ pub struct Served {
     /// JSON, answered with a stream.
     pub json_items: Option<Codec<EncodedItems>>,
     /// A gRPC message, answered at once.
-    pub message: Option<Codec<Bytes>>,
+    pub message: Option<Codec<Reply>>,
     /// A gRPC message, answered with a stream.
     pub message_items: Option<Codec<EncodedItems>>,
     schemas: Option<Schemas>,
@@ -57,6 +59,9 @@ pub struct Answer {
     /// The commit, if the answer is that of a change.
     pub revision: Option<Revision>,
 }
+
+/// Encodes a gRPC message straight into the transport's buffer, so that file data in it is copied only once.
+pub type Reply = Box<dyn FnOnce(&mut EncodeBuf<'_>) + Send>;
 
 /// The items of a streamed answer.
 pub type EncodedItems = BoxStream<'static, Result<Bytes>>;
@@ -140,6 +145,14 @@ pub fn wrong(problem: String) -> Error {
     Error::invalid(WRONG_JSON).with("problem", problem)
 }
 
+/// The error for a value of an enumeration that this build does not know; `name` is its field.
+#[must_use]
+pub fn unknown(name: &'static str, value: i32) -> Error {
+    Error::invalid("the value is not one this server knows; see proto/nexus/v1")
+        .with("field", name)
+        .with("value", value)
+}
+
 pub(crate) fn from_json<O: DeserializeOwned>(request: &[u8]) -> Result<O> {
     serde_json::from_slice(request).map_err(|error| wrong(in_words(&error)))
 }
@@ -162,8 +175,9 @@ fn json_encoder<A: Serialize + 'static>(
     })
 }
 
-fn encode_message<A: Wire + 'static>(answer: AnyAnswer) -> Bytes {
-    answer.into_inner::<A>().encode()
+fn encode_message<A: Wire + 'static>(answer: AnyAnswer) -> Reply {
+    let message = answer.into_inner::<A>().into_message();
+    Box::new(move |out| message.encode(out).expect("the buffer grows"))
 }
 
 fn encode_items<I: 'static>(items: AnyAnswer, encode: fn(I) -> Bytes) -> EncodedItems {

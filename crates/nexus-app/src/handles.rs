@@ -12,13 +12,12 @@ use nexus_service_api::{Entropy, Principal};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-pub use lockers::Lockers;
-pub use written::Progress;
+use lockers::Lockers;
+use written::Progress;
+pub(crate) use written::written;
 
 mod lockers;
 mod written;
-
-pub use written::written;
 
 #[cfg(test)]
 mod tests;
@@ -27,7 +26,7 @@ mod tests;
 /// meanwhile.
 const LEASE: Duration = Duration::from_secs(60);
 /// How often those are looked for.
-pub const SWEEP_EVERY: Duration = Duration::from_secs(10);
+pub(crate) const SWEEP_EVERY: Duration = Duration::from_secs(10);
 /// Handles of one key.
 const HANDLES_OF_ONE_MAX: usize = 65_536;
 /// Handles of all.
@@ -36,9 +35,9 @@ const HANDLES_MAX: usize = 1 << 18;
 const CLOSING_MAX: usize = 64;
 
 /// Open files of clients, by the numbers that they were given.
-pub struct Handles {
+pub(crate) struct Handles {
     table: Mutex<Table>,
-    pub lockers: Lockers,
+    pub(crate) lockers: Lockers,
     entropy: Arc<dyn Entropy>,
 }
 
@@ -61,13 +60,13 @@ struct Entry {
 }
 
 /// An open file.
-pub struct Open {
-    pub handle: Arc<Handle>,
-    pub progress: tokio::sync::Mutex<Progress>,
+pub(crate) struct Open {
+    pub(crate) handle: Arc<Handle>,
+    progress: tokio::sync::Mutex<Progress>,
 }
 
 impl Handles {
-    pub fn new(entropy: Arc<dyn Entropy>) -> Self {
+    pub(crate) fn new(entropy: Arc<dyn Entropy>) -> Self {
         Self {
             table: Mutex::default(),
             lockers: Lockers::new(Arc::clone(&entropy)),
@@ -76,19 +75,19 @@ impl Handles {
     }
 
     /// How many there are.
-    pub fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.table.lock().open.len()
     }
 
     /// Whether nothing is open or locked.
-    pub fn is_unused(&self) -> bool {
+    pub(crate) fn is_unused(&self) -> bool {
         self.count() == 0 && self.lockers.is_empty()
     }
 
     /// Keeps a handle for the caller; answers its number, which was never given before and will
     /// not be again, on this node or after it: whoever comes with an old one must not meet
     /// another file.
-    pub fn insert(&self, caller: &Session, handle: Arc<Handle>) -> Result<u64> {
+    pub(crate) fn insert(&self, caller: &Session, handle: Arc<Handle>) -> Result<u64> {
         let owner = Arc::clone(&caller.context().principal);
         let used = Instant::now();
         let open = Arc::new(Open {
@@ -110,7 +109,7 @@ impl Handles {
     }
 
     /// A handle of the caller's.
-    pub fn get(&self, caller: &Session, number: u64) -> Result<Arc<Open>> {
+    pub(crate) fn get(&self, caller: &Session, number: u64) -> Result<Arc<Open>> {
         let mut table = self.table.lock();
         let entry = table.open.get_mut(&number);
         let entry = entry.filter(|entry| entry.belongs_to(caller));
@@ -120,7 +119,7 @@ impl Handles {
     }
 
     /// Closes a handle of the caller's, who has flushed it; none that is gone already.
-    pub async fn close(&self, caller: &Session, number: u64) -> Result<()> {
+    pub(crate) async fn close(&self, caller: &Session, number: u64) -> Result<()> {
         let removed = {
             let mut table = self.table.lock();
             let entry = table.open.get(&number);
@@ -137,13 +136,13 @@ impl Handles {
     }
 
     /// Flushes and closes what nobody has used for so long, and ends lockers.
-    pub async fn sweep(&self) {
+    pub(crate) async fn sweep(&self) {
         self.lockers.sweep();
         self.close_where(|entry| entry.used.elapsed() > LEASE).await;
     }
 
     /// Flushes and closes everything.
-    pub async fn close_all(&self) {
+    pub(crate) async fn close_all(&self) {
         self.close_where(|_| true).await;
     }
 

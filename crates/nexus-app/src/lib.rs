@@ -12,8 +12,7 @@ mod backups;
 pub mod encoded;
 mod etags;
 mod gate;
-#[doc(hidden)]
-pub mod handles;
+mod handles;
 mod jobs;
 mod local;
 mod operations;
@@ -32,6 +31,7 @@ pub use etags::{expected_etag, unquoted};
 pub use gate::{Gate, Passage};
 pub use jobs::Jobs;
 pub use local::Local;
+pub use nexus_services::identity::{csrf_token, zone_of_key};
 pub use operations::write_options;
 pub use paging::page_limit;
 pub use sandboxes::{Runner, Sandboxes};

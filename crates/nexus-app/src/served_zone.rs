@@ -5,7 +5,7 @@ use std::ops::Deref;
 use std::sync::{Arc, Weak};
 
 use nexus_api::Refusal;
-use nexus_dispatch::{Dispatcher, Namespace};
+use nexus_dispatch::{Dispatcher, Namespace, ZoneClient};
 use nexus_fs::Session;
 use nexus_kernel::{Error, Result};
 use nexus_knowledge::Asker;
@@ -18,7 +18,8 @@ use crate::audit::Reason;
 use crate::handles::{Handles, SWEEP_EVERY};
 use crate::local::{Local, session};
 use crate::sandboxes::ForWorkflows;
-use crate::{App, Services, Zones};
+use crate::watching::ZoneGauges;
+use crate::{App, Gauges, Services, Zones};
 
 /// A zone with its services. Clones share one state.
 #[derive(Clone)]
@@ -31,7 +32,7 @@ pub struct ZoneState {
     /// The optional services.
     pub services: Services,
     /// The files that clients have open.
-    pub handles: Arc<Handles>,
+    pub(crate) handles: Arc<Handles>,
     /// The root zone, unless this is it. The root zone owns the others.
     root: Option<Weak<Self>>,
 }
@@ -67,6 +68,26 @@ impl ServedZone {
             Some(system) => Arc::new(Namespace::new(local, system)),
             None => local,
         }
+    }
+
+    /// Authenticates the token of a public link. Returns the path that it shows, and a client that must be used only to read.
+    /// The client reaches only stored files, so a link never shows `/__sys__`.
+    pub async fn follow_link(
+        &self,
+        token: &str,
+        password: Option<String>,
+    ) -> Result<(String, ZoneClient)> {
+        let (path, reader) = self.services.links()?.follow(token, password).await?;
+        self.app.keys.admit(&reader.principal)?;
+        self.admit()?;
+        let stored = Arc::new(Local::of_served(self.clone()));
+        Ok((path, ZoneClient::new(stored, reader)))
+    }
+
+    /// The figures of this zone and of the node, for `/metrics`.
+    #[must_use]
+    pub fn gauges(&self) -> Arc<dyn Gauges> {
+        Arc::new(ZoneGauges(self.app.clone(), Arc::clone(&self.handles)))
     }
 
     /// Starts the background work of a root zone, and opens the other zones. Abandoned handles are closed until `stopped`,

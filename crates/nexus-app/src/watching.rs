@@ -5,6 +5,9 @@ use std::time::Duration;
 
 use tracing::Span;
 
+use crate::App;
+use crate::handles::Handles;
+
 /// What is told of requests beside their counts; by default nothing.
 #[derive(Clone, Default)]
 #[non_exhaustive]
@@ -48,4 +51,64 @@ pub enum Figure {
     Counter(u64),
     /// Goes up and down.
     Gauge(f64),
+}
+
+/// The figures of a zone, followed by those of the node.
+pub(crate) struct ZoneGauges(pub(crate) App, pub(crate) Arc<Handles>);
+
+impl Gauges for ZoneGauges {
+    fn sample(&self) -> Vec<Sample> {
+        use Figure::{Counter, Gauge};
+        let Self(app, handles) = self;
+        let stats = app.zone.stats();
+        let own = [
+            (
+                "cache_hits",
+                "Names and inodes answered from memory",
+                Counter(stats.cache_hits),
+            ),
+            (
+                "cache_misses",
+                "Names and inodes read from the metastore",
+                Counter(stats.cache_misses),
+            ),
+            (
+                "commits",
+                "Transactions that applied",
+                Counter(stats.commits),
+            ),
+            (
+                "commit_retries",
+                "Transactions that lost a race and ran again",
+                Counter(stats.retries),
+            ),
+            (
+                "cache_entries",
+                "Names and inodes in memory",
+                Gauge(stats.cache_entries as f64),
+            ),
+            (
+                "feeds",
+                "Change feeds that are open",
+                Gauge(stats.feeds as f64),
+            ),
+            (
+                "oldest_readable_revision",
+                "Where history begins, but for what is pinned",
+                Gauge(stats.oldest_readable.0 as f64),
+            ),
+            (
+                "collected_rows",
+                "Rows of history and of the log that retention let go",
+                Counter(stats.collected),
+            ),
+            (
+                "open_handles",
+                "Files that clients have open",
+                Gauge(handles.count() as f64),
+            ),
+        ];
+        let own = own.map(|(name, help, figure)| Sample { name, help, figure });
+        own.into_iter().chain(app.gauges.sample()).collect()
+    }
 }

@@ -1,8 +1,18 @@
 //! The operations that protocols need beside those of `nexus-api`: they have no route of their own in REST or gRPC.
 
+mod archives;
 mod content;
+mod feed;
+mod inodes;
+mod public;
+mod uploads;
 
+pub use archives::*;
 pub use content::*;
+pub use feed::*;
+pub use inodes::Raw;
+pub use public::*;
+pub use uploads::*;
 
 /// Declares operations. A row has the request, its answer, its name, the [`Right`](nexus_api::Right) that it needs, and its
 /// policy as in `nexus-api`. They are answered in this process only, unless the rows begin with `forwarded:`. Then each has

@@ -5,12 +5,13 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use http::Method;
-use nexus_api::{Retry, STALE_HEADER, Verb, split_zone};
+use nexus_api::{Operation, Policy, Retry, STALE_HEADER, Verb, split_zone};
+use nexus_app::Passage;
+use nexus_app::encoded::{Served, catalog};
+use nexus_dispatch::requests::{OpenFile, WriteFile};
 use nexus_kernel::{Error, Result};
 
 use crate::auth::named;
-use nexus_app::Passage;
-use nexus_app::encoded::{Served, catalog};
 
 const FILES: &str = "/api/v2/files/";
 
@@ -23,20 +24,22 @@ pub(crate) enum Asked {
     Other,
 }
 
+const READ: Asked = Asked::by(OpenFile::POLICY);
+const WRITE: Asked = Asked::by(WriteFile::POLICY);
+
 /// By path: what `GET` is there, and what `POST` is.
 static OPERATIONS: LazyLock<HashMap<String, [Asked; 2]>> = LazyLock::new(|| {
     let mut all = HashMap::new();
     let mut note = |path: String, is_post: bool, asked| {
         all.entry(path).or_insert([Asked::Other; 2])[usize::from(is_post)] = asked;
     };
-    note("/nexus.v1.Files/Read".into(), true, Asked::Read);
-    note("/nexus.v1.Files/Write".into(), true, Asked::Change);
+    note("/nexus.v1.Files/Read".into(), true, READ);
+    note("/nexus.v1.Files/Write".into(), true, WRITE);
     for Served { row, policy, .. } in catalog() {
-        let asked = match policy.retry {
-            _ if policy.replica => Asked::Read,
-            Retry::WithKey => Asked::Change,
-            _ => continue,
-        };
+        let asked = Asked::by(*policy);
+        if asked == Asked::Other {
+            continue;
+        }
         note(row.address.into(), row.verb == Verb::Post, asked);
         note(format!("/nexus.v1.{}", row.method), true, asked);
     }
@@ -44,6 +47,14 @@ static OPERATIONS: LazyLock<HashMap<String, [Asked; 2]>> = LazyLock::new(|| {
 });
 
 impl Asked {
+    const fn by(policy: Policy) -> Self {
+        match policy.retry {
+            _ if policy.replica => Self::Read,
+            Retry::WithKey => Self::Change,
+            _ => Self::Other,
+        }
+    }
+
     pub(crate) fn of<B>(request: &http::Request<B>) -> Self {
         let path = request.uri().path();
         let path = split_zone(path).map_or(path, |(_, rest)| rest);
@@ -52,10 +63,8 @@ impl Asked {
             path.starts_with(FILES),
             OPERATIONS.get(path),
         ) {
-            (&Method::GET | &Method::HEAD, true, _) => Self::Read,
-            (&Method::PUT | &Method::POST | &Method::PATCH | &Method::DELETE, true, _) => {
-                Self::Change
-            }
+            (&Method::GET | &Method::HEAD, true, _) => READ,
+            (&Method::PUT | &Method::POST | &Method::PATCH | &Method::DELETE, true, _) => WRITE,
             (&Method::GET, _, Some([asked, _])) | (&Method::POST, _, Some([_, asked])) => *asked,
             _ => Self::Other,
         }

@@ -11,17 +11,17 @@ use http::HeaderMap;
 use http::request::Parts;
 use http_body_util::Limited;
 use nexus_api::{AgentState, CALL_HEADER, ROOT_ZONE};
+use nexus_app::zone_of_key;
+use nexus_dispatch::Idempotency;
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_service_api::{
     Context, FENCES_MAX, Fence, Principal, PrincipalKind, RETRY_AFTER_MS, Rights, parse_actor,
 };
-use nexus_services::identity::zone_of_key;
 use percent_encoding::percent_decode;
 
 use crate::credential::{bearer, checked_session, needs_no_key};
 use crate::door::Door;
 use crate::observe::RequestId;
-use crate::once::{self, Once};
 use crate::shared::Shared;
 use crate::{audit, tickets};
 
@@ -33,6 +33,8 @@ const STRANGER_BYTES_MAX: usize = 16 << 10;
 const ON_BEHALF_OF: &str = "x-nexus-on-behalf-of";
 /// Follows the name of an administrator of the root zone in another, where no key can be called so.
 const VISITOR: &str = "@root";
+/// As in the IETF's draft of that name, but quotes are optional and part of the key.
+pub(crate) const IDEMPOTENCY_KEY: &str = "idempotency-key";
 /// Asks to wait for a rate limit.
 const PATIENT: &str = "x-nexus-patient";
 /// Carries a lease that the request stands on.
@@ -54,9 +56,9 @@ pub(crate) async fn require_key(
         context(&shared, &parts).await
     };
     match context.and_then(|context| Ok((context, named_change(&shared, &parts)?))) {
-        Ok((context, once)) => {
-            if let Some(once) = once {
-                parts.extensions.insert(once);
+        Ok((context, idempotency)) => {
+            if let Some(idempotency) = idempotency {
+                parts.extensions.insert(idempotency);
             }
             parts.extensions.insert(context);
             next.run(Request::from_parts(parts, body)).await
@@ -92,10 +94,14 @@ async fn context(shared: &Shared, parts: &Parts) -> Result<Context> {
     Ok(context)
 }
 
-fn named_change(shared: &Shared, parts: &Parts) -> Result<Option<Once>> {
+fn named_change(shared: &Shared, parts: &Parts) -> Result<Option<Idempotency>> {
     let call = named(&parts.headers, CALL_HEADER)?.filter(|_| shared.services.gate.is_some());
-    let key = named(&parts.headers, once::KEY)?.or(call);
-    Ok(key.map(|key| Once::new(key, parts)))
+    let key = named(&parts.headers, IDEMPOTENCY_KEY)?.or(call);
+    let url = parts.uri.path_and_query().map_or("", |url| url.as_str());
+    Ok(key.map(|key| Idempotency {
+        key: key.to_owned(),
+        request: format!("{} {url}", parts.method).into(),
+    }))
 }
 
 /// Counts a request against a rate. One that says it is patient waits, which spares it sending its body again.
@@ -256,7 +262,7 @@ fn fences(headers: &HeaderMap) -> Result<Vec<Fence>> {
 }
 
 /// The value of a header that names something; an empty one counts as absent.
-pub(crate) fn named<'a>(headers: &'a HeaderMap, name: &'static str) -> Result<Option<&'a str>> {
+pub fn named<'a>(headers: &'a HeaderMap, name: &'static str) -> Result<Option<&'a str>> {
     let Some(value) = headers.get(name) else {
         return Ok(None);
     };
@@ -271,7 +277,7 @@ pub(crate) fn named<'a>(headers: &'a HeaderMap, name: &'static str) -> Result<Op
 }
 
 /// The time by which gRPC's `grpc-timeout` wants an answer.
-fn deadline(headers: &HeaderMap, now: Timestamp) -> Result<Option<Timestamp>> {
+pub fn deadline(headers: &HeaderMap, now: Timestamp) -> Result<Option<Timestamp>> {
     let Some(value) = named(headers, "grpc-timeout")? else {
         return Ok(None);
     };
@@ -304,6 +310,3 @@ fn parse_timeout(text: &str) -> Option<Duration> {
 fn shown(text: &str) -> impl std::fmt::Display {
     text.escape_debug()
 }
-
-#[cfg(test)]
-mod tests;

@@ -6,8 +6,8 @@ use axum::response::{AppendHeaders, IntoResponse, Redirect, Response};
 use axum::routing::{get, post};
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, SET_COOKIE};
 use http::{HeaderMap, HeaderName, StatusCode};
+use nexus_app::csrf_token;
 use nexus_kernel::{Error, Result};
-use nexus_services::identity::csrf_token;
 use serde::Deserialize;
 use serde_json::json;
 

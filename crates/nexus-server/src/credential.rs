@@ -7,8 +7,8 @@ use http::header::{AUTHORIZATION, COOKIE, UPGRADE};
 use http::request::Parts;
 use http::{HeaderMap, Method};
 use nexus_api::{Operation, SignIn};
+use nexus_app::csrf_token;
 use nexus_kernel::{Error, Result};
-use nexus_services::identity::csrf_token;
 
 use crate::door::Door;
 
@@ -39,7 +39,8 @@ pub(crate) fn needs_no_key(path: &str) -> bool {
         || path.starts_with(TRIGGERS)
 }
 
-pub(crate) fn bearer(headers: &HeaderMap) -> Option<&str> {
+/// The secret in the header `Authorization: Bearer`.
+pub fn bearer(headers: &HeaderMap) -> Option<&str> {
     authorization(headers, "bearer")
 }
 

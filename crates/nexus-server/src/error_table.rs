@@ -66,6 +66,3 @@ fn blames_path(error: &Error) -> bool {
     let mut facts = error.context().iter().map(|(name, _)| *name);
     error.fact("path").is_some() && facts.all(|fact| matches!(fact, "path" | "name" | "step"))
 }
-
-#[cfg(test)]
-mod tests;

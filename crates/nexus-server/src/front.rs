@@ -14,8 +14,8 @@ use axum::response::Response;
 use http_body_util::BodyExt;
 use nexus_api::{ROOT_ZONE, split_zone};
 use nexus_app::OpenZone;
+use nexus_app::zone_of_key;
 use nexus_kernel::{Error, Result};
-use nexus_services::identity::zone_of_key;
 use tower::ServiceExt;
 
 use crate::asked::passage_of;

@@ -5,32 +5,27 @@ use std::sync::LazyLock;
 
 use axum::body::Body;
 use axum::response::Response as AnyResponse;
-use axum::{Router, middleware, routing};
-use futures::StreamExt;
+use axum::routing::any;
+use axum::{Router, middleware};
 use futures::stream::BoxStream;
 use http_body_util::BodyExt;
-use nexus_fs::Session;
+use nexus_app::encoded::Served;
 use nexus_kernel::{Error, Outcome, Result};
-use nexus_proto::v1::archive_server::ArchiveServer;
-use nexus_proto::v1::inodes_server::InodesServer;
 use nexus_proto::v1::{ErrorDetail, Fact};
-use nexus_service_api::Context;
 use prost::Message;
 use prost_types::FileDescriptorSet;
+use tonic::codec::Codec;
 use tonic::metadata::{MetadataMap, MetadataValue};
-use tonic::{Code, Request, Response, Status};
+use tonic::server::Grpc;
+use tonic::{Code, Response, Status};
 
 use crate::door::{self, ERROR_HEADER};
 use crate::error_table::codes;
 use crate::shared::Shared;
-use nexus_app::encoded::Served;
 
 mod archive;
 mod content;
-mod convert;
-mod import;
 mod incoming;
-mod inodes;
 mod operations;
 mod watch;
 
@@ -44,39 +39,20 @@ const MESSAGE_BYTES_MAX: usize = 512;
 const FACT_BYTES_MAX: usize = 512;
 const FACTS_MAX: usize = 6;
 
-/// Largest message of a mount, which writes in pieces.
-const INODES_BYTES_MAX: usize = 4 << 20;
-
 /// Largest message that names a few things: the longest are the facts of a workspace and a thousand
 /// blobs.
 const FEW_NAMES_BYTES_MAX: usize = 1 << 20;
-/// Largest message that may name ten thousand paths.
-const MANY_NAMES_BYTES_MAX: usize = 8 << 20;
-
-/// What a call answers.
-type Reply<T> = Result<Response<T>, Status>;
 
 /// What a streaming call answers.
 type Answers<T> = BoxStream<'static, Result<T, Status>>;
 
-/// A service, with the largest message that it takes: more is refused before it is read.
-macro_rules! service {
-    ($server:ident, $door:expr, $bytes_max:expr) => {
-        $server::new($door).max_decoding_message_size($bytes_max)
-    };
-}
-
-pub(crate) fn router(shared: &Shared, table: &'static [Served]) -> Router<Shared> {
-    let with = || shared.clone();
-    let few = FEW_NAMES_BYTES_MAX.min(shared.app.limits.message_bytes_max);
-    let inodes = service!(InodesServer, inodes::InodesDoor(with()), INODES_BYTES_MAX);
-    let archive = service!(ArchiveServer, archive::ArchiveDoor(with()), few);
-    Router::new()
-        .merge(operations::router(table))
-        .merge(content::router())
-        .route(watch::PATH, routing::any(watch::serve))
-        .route_service("/nexus.v1.Archive/{*method}", archive)
-        .route_service("/nexus.v1.Inodes/{*method}", inodes)
+pub(crate) fn router(table: &'static [Served]) -> Router<Shared> {
+    operations::router(table)
+        .route("/nexus.v1.Files/Read", any(content::read))
+        .route("/nexus.v1.Files/Write", any(content::write))
+        .route("/nexus.v1.Files/Watch", any(watch::watch))
+        .route("/nexus.v1.Archive/Export", any(archive::export))
+        .route("/nexus.v1.Archive/Import", any(archive::import))
         .layer(middleware::map_response(too_large_by_kind))
         .layer(middleware::map_request(failing_when_cancelled))
 }
@@ -176,36 +152,11 @@ fn cut(text: &str, bytes_max: usize) -> String {
     format!("{}…", &text[..end])
 }
 
-/// Who asks, as [`require_key`](crate::auth::require_key) found out, and what for.
-fn caller<T>(request: Request<T>) -> Result<(Context, T), Status> {
-    let (_, extensions, message) = request.into_parts();
-    let context = extensions.get::<Context>().cloned();
-    Ok((
-        context.ok_or_else(|| status(Error::unauthenticated("send a key")))?,
-        message,
-    ))
+/// Serves one call. A message of more than `bytes_max`, or of more than the node's limit, is refused before it is read.
+fn server<C: Codec>(shared: &Shared, codec: C, bytes_max: usize) -> Grpc<C> {
+    Grpc::new(codec).max_decoding_message_size(bytes_max.min(shared.app.limits.message_bytes_max))
 }
 
-/// Does what one message asks for, as its caller sees the zone.
-async fn answer<Q, A, F>(
-    shared: &Shared,
-    request: Request<Q>,
-    operation: impl FnOnce(Session, Q) -> F,
-) -> Reply<A>
-where
-    F: Future<Output = Result<A>>,
-{
-    let (context, ask) = caller(request)?;
-    let done = operation(shared.files(context), ask).await;
-    done.map(Response::new).map_err(status)
-}
-
-/// Items of the filesystem as messages of a call.
-fn answers<A: 'static, B: Send + 'static>(
-    items: BoxStream<'static, Result<A>>,
-    convert: impl Fn(A) -> B + Send + 'static,
-) -> Answers<B> {
-    items
-        .map(move |item| item.map(&convert).map_err(status))
-        .boxed()
+fn reply<T>(answer: Result<T>) -> Result<Response<T>, Status> {
+    answer.map(Response::new).map_err(status)
 }

@@ -8,6 +8,7 @@ use axum::routing::get;
 use axum::{Json, Router};
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
+use nexus_dispatch::requests::CheckReady;
 use nexus_kernel::Error;
 use nexus_service_api::Context;
 use serde_json::json;
@@ -37,14 +38,8 @@ async fn health() -> Json<serde_json::Value> {
 
 /// The stores answer.
 async fn ready(State(shared): State<Shared>) -> Response {
-    let files = shared.files(Context::system());
-    let revision = async {
-        if let Some(backups) = &shared.services.backups {
-            backups.check_not_superseded().await?;
-        }
-        files.revision().await
-    };
-    let answer = tokio::time::timeout(READY_WITHIN, revision).await;
+    let zone = shared.client(Context::system());
+    let answer = tokio::time::timeout(READY_WITHIN, zone.call(CheckReady)).await;
     let late = |_| {
         Err(Error::unavailable(
             "the stores did not answer in time; look at the node's log",

@@ -24,7 +24,6 @@ mod health;
 mod mcp;
 mod metrics;
 mod observe;
-mod once;
 mod prompt;
 mod refusal;
 mod relay;
@@ -50,3 +49,14 @@ pub use relay::{Relay, relay};
 pub use router::router;
 pub use serve::{serve, serve_relayed, serve_with};
 pub use tls::Stream;
+
+/// Not part of the API. The integration tests reach these here, so that the crate is not compiled again for unit tests.
+#[doc(hidden)]
+pub mod for_tests {
+    pub use crate::auth::{deadline, named};
+    pub use crate::credential::bearer;
+    pub use crate::prompt::{PREFACE, Prompt};
+    pub use crate::rest::conditions::{if_match, not_modified, precondition, range_applies};
+    pub use crate::rest::events::parse_wait;
+    pub use crate::rest::range::{Wanted, wanted};
+}

@@ -5,9 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_app::handles::Handles;
 use nexus_app::{Figure, Gauges, Sample};
-use nexus_fs::Zone;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet, EncodeMetric};
 use prometheus_client::metrics::counter::{ConstCounter, Counter};
@@ -39,7 +37,7 @@ pub(crate) struct Metrics {
 }
 
 impl Metrics {
-    pub(crate) fn new(zone: Zone, gauges: Arc<dyn Gauges>, handles: Arc<Handles>) -> Self {
+    pub(crate) fn new(gauges: Arc<dyn Gauges>) -> Self {
         let mut registry = Registry::with_prefix("nexus");
         let requests = Family::default();
         let latencies = Family::new_with_constructor(latency_histogram as fn() -> Histogram);
@@ -50,11 +48,7 @@ impl Metrics {
             Unit::Seconds,
             latencies.clone(),
         );
-        registry.register_collector(Box::new(Stores {
-            zone,
-            gauges,
-            handles,
-        }));
+        registry.register_collector(Box::new(Stores(gauges)));
         Self {
             registry,
             requests,
@@ -101,11 +95,7 @@ fn latency_histogram() -> Histogram {
 }
 
 /// The zone's figures and the node's.
-struct Stores {
-    zone: Zone,
-    gauges: Arc<dyn Gauges>,
-    handles: Arc<Handles>,
-}
+struct Stores(Arc<dyn Gauges>);
 
 impl fmt::Debug for Stores {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -115,9 +105,7 @@ impl fmt::Debug for Stores {
 
 impl Collector for Stores {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let own = zone_samples(&self.zone).into_iter();
-        let own = own.chain([handles_sample(&self.handles)]);
-        for Sample { name, help, figure } in own.chain(self.gauges.sample()) {
+        for Sample { name, help, figure } in self.0.sample() {
             match figure {
                 Figure::Counter(value) => {
                     encode(&mut encoder, name, help, &ConstCounter::new(value))
@@ -136,60 +124,4 @@ fn encode(
     metric: &impl EncodeMetric,
 ) -> fmt::Result {
     metric.encode(encoder.encode_descriptor(name, help, None, metric.metric_type())?)
-}
-
-fn handles_sample(handles: &Handles) -> Sample {
-    Sample {
-        name: "open_handles",
-        help: "Files that clients have open",
-        figure: Figure::Gauge(handles.count() as f64),
-    }
-}
-
-fn zone_samples(zone: &Zone) -> [Sample; 8] {
-    let stats = zone.stats();
-    let counter = |name, help, value| Sample {
-        name,
-        help,
-        figure: Figure::Counter(value),
-    };
-    let entries = stats.cache_entries as f64;
-    [
-        counter(
-            "cache_hits",
-            "Names and inodes answered from memory",
-            stats.cache_hits,
-        ),
-        counter(
-            "cache_misses",
-            "Names and inodes read from the metastore",
-            stats.cache_misses,
-        ),
-        counter("commits", "Transactions that applied", stats.commits),
-        counter(
-            "commit_retries",
-            "Transactions that lost a race and ran again",
-            stats.retries,
-        ),
-        Sample {
-            name: "cache_entries",
-            help: "Names and inodes in memory",
-            figure: Figure::Gauge(entries),
-        },
-        Sample {
-            name: "feeds",
-            help: "Change feeds that are open",
-            figure: Figure::Gauge(stats.feeds as f64),
-        },
-        Sample {
-            name: "oldest_readable_revision",
-            help: "Where history begins, but for what is pinned",
-            figure: Figure::Gauge(stats.oldest_readable.0 as f64),
-        },
-        counter(
-            "collected_rows",
-            "Rows of history and of the log that retention let go",
-            stats.collected,
-        ),
-    ]
 }

@@ -8,15 +8,12 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Sleep;
 
-#[cfg(test)]
-mod tests;
-
 /// What an HTTP/2 client begins with (RFC 9113, section 3.4).
-const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// A stream that fails unless it shows in time that it is HTTP/2, by its whole preface, or that
 /// it is not, by any other byte. The limits of the protocol itself begin only then.
-pub(crate) struct Prompt<S> {
+pub struct Prompt<S> {
     stream: S,
     opening: Option<Opening>,
 }
@@ -28,7 +25,8 @@ struct Opening {
 }
 
 impl<S> Prompt<S> {
-    pub(crate) fn new(stream: S, within: Duration) -> Self {
+    /// The time begins to run now.
+    pub fn new(stream: S, within: Duration) -> Self {
         let opening = Opening {
             until: Box::pin(tokio::time::sleep(within)),
             matched: 0,

@@ -41,7 +41,7 @@ pub(crate) fn routes(shared: Shared) -> Router {
         .merge(browsers::router())
         .merge(rest::links::router())
         .merge(rest::triggers::router())
-        .merge(grpc::router(&shared, catalog()))
+        .merge(grpc::router(catalog()))
         .layer(middleware::from_fn(request_headers::check))
         .layer(middleware::from_fn_with_state(shared.clone(), require_key));
     let all = Router::new()

@@ -9,11 +9,11 @@ use axum::{Json, Router};
 use http::header::{CONTENT_TYPE, ETAG, IF_NONE_MATCH};
 use http::request::Parts;
 use http::{HeaderValue, StatusCode};
+use nexus_dispatch::Idempotency;
 use nexus_service_api::Rights;
 use serde_json::json;
 
 use crate::door::ERROR_HEADER;
-use crate::once::Once;
 use crate::rest::{Caller, Name, refuse_conditions, refuse_query, whole_body};
 use crate::shared::Shared;
 
@@ -97,7 +97,10 @@ async fn handle(
     request: Request,
 ) -> Response {
     let (parts, body) = request.into_parts();
-    let (headers, once) = (parts.headers.clone(), Once::of(&parts.extensions));
+    let (headers, once) = (
+        parts.headers.clone(),
+        parts.extensions.get::<Idempotency>().cloned(),
+    );
     let head = check_head(&parts, &method);
     let body = match whole_body(Request::from_parts(parts, body), &shared).await {
         Ok(body) => body,
@@ -111,9 +114,10 @@ async fn handle(
         return refusal(request.id, &error.into());
     }
     let mut call = Call::new(shared, context, headers);
-    if table::SINGLE_COMMITS.contains(&method.as_str()) {
-        let once = once.map(|once| once.asking(request.params.as_bytes()));
-        call.files = Once::apply(once, call.files);
+    if let Some(mut name) = once.filter(|_| table::SINGLE_COMMITS.contains(&method.as_str())) {
+        name.request
+            .extend(blake3::hash(request.params.as_bytes()).as_bytes());
+        call.files = call.files.once(&name.key, &name.request);
     }
     match dispatch(&call, &request).await {
         Ok(reply) => answer(request.id, reply),

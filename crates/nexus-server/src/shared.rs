@@ -3,8 +3,10 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
+use http::Extensions;
 use nexus_app::{App, ServedZone, Services};
-use nexus_dispatch::{Dispatcher, ZoneClient};
+use nexus_dispatch::{Dispatcher, Idempotency, ZoneClient};
+use nexus_kernel::{Error, Result};
 use nexus_service_api::Context;
 use tokio::sync::Semaphore;
 
@@ -26,15 +28,10 @@ impl Shared {
     /// For the root zone.
     pub(crate) fn new(app: App, services: Services) -> Self {
         let zone = ServedZone::new(app, services);
-        let (app, handles) = (&zone.app, Arc::clone(&zone.handles));
         Self(Arc::new(Inner {
             dispatcher: zone.dispatcher(),
-            metrics: Arc::new(Metrics::new(
-                app.zone.clone(),
-                Arc::clone(&app.gauges),
-                handles,
-            )),
-            buffers: Arc::new(Semaphore::new(app.limits.buffered_bytes_max)),
+            metrics: Arc::new(Metrics::new(zone.gauges())),
+            buffers: Arc::new(Semaphore::new(zone.app.limits.buffered_bytes_max)),
             zone,
         }))
     }
@@ -52,6 +49,22 @@ impl Shared {
     /// The zone as this caller reaches it.
     pub(crate) fn client(&self, context: Context) -> ZoneClient {
         ZoneClient::new(Arc::clone(&self.dispatcher), context)
+    }
+
+    /// The same for the sender of a request, with its idempotency key. The key stands for the method and the URL, and for
+    /// `body` if that is given.
+    pub(crate) fn client_of(
+        &self,
+        request: &Extensions,
+        body: Option<&[u8]>,
+    ) -> Result<ZoneClient> {
+        let context = request.get::<Context>().cloned();
+        let context = context.ok_or_else(|| Error::unauthenticated("send a key"))?;
+        let mut idempotency = request.get::<Idempotency>().cloned();
+        if let (Some(name), Some(body)) = (&mut idempotency, body) {
+            name.request.extend(blake3::hash(body).as_bytes());
+        }
+        Ok(self.client(context).with_idempotency(idempotency))
     }
 }
 

@@ -76,7 +76,14 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
         "nexus-automation" => &[KERNEL, API, SERVICE_API, TEXT, FS, KNOWLEDGE, SERVICES],
         TESTKIT => &[KERNEL, SERVICE_API, STORE_API, FS],
         "nexus-fuse" | "nexus-mcp" => &[KERNEL, SERVICE_API, FS],
-        DISPATCH => &[KERNEL, API, SERVICE_API, "nexus-proto", "nexus-client"],
+        DISPATCH => &[
+            KERNEL,
+            API,
+            SERVICE_API,
+            ARCHIVE,
+            "nexus-proto",
+            "nexus-client",
+        ],
         APP => &[
             KERNEL,
             API,

@@ -19,7 +19,7 @@ const LOCKERS_OF_ONE_MAX: usize = 1_024;
 const LOCKERS_MAX: usize = 16_384;
 
 /// Lockers of clients, by the numbers that they were given.
-pub struct Lockers {
+pub(crate) struct Lockers {
     open: Mutex<HashMap<u64, Entry>>,
     entropy: Arc<dyn Entropy>,
 }
@@ -31,7 +31,7 @@ struct Entry {
 }
 
 impl Lockers {
-    pub fn new(entropy: Arc<dyn Entropy>) -> Self {
+    pub(crate) fn new(entropy: Arc<dyn Entropy>) -> Self {
         Self {
             open: Mutex::default(),
             entropy,
@@ -39,7 +39,7 @@ impl Lockers {
     }
 
     /// A new locker of the caller's, by a number that was never given before.
-    pub fn open(&self, caller: &Session) -> Result<u64> {
+    pub(crate) fn open(&self, caller: &Session) -> Result<u64> {
         let owner = Arc::clone(&caller.context().principal);
         let mut open = self.open.lock();
         let of_one = open
@@ -61,7 +61,7 @@ impl Lockers {
     }
 
     /// A locker of the caller's, which is in use.
-    pub fn get(&self, caller: &Session, number: u64) -> Result<Arc<Locker>> {
+    pub(crate) fn get(&self, caller: &Session, number: u64) -> Result<Arc<Locker>> {
         let mut open = self.open.lock();
         let entry = open.get_mut(&number);
         let entry = entry.filter(|entry| entry.owner == caller.context().principal);
@@ -75,7 +75,7 @@ impl Lockers {
     }
 
     /// Ends those that nobody has used for so long.
-    pub fn sweep(&self) {
+    pub(crate) fn sweep(&self) {
         let is_in_use = |_: &u64, entry: &mut Entry| entry.used.elapsed() <= LEASE;
         self.open.lock().retain(is_in_use);
     }

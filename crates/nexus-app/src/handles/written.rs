@@ -12,7 +12,7 @@ const PIECES_MAX: usize = 1_024;
 
 /// What of the last call of a handle was done.
 #[derive(Default)]
-pub struct Progress {
+pub(crate) struct Progress {
     sequence: u64,
     /// The file's before the first piece.
     version: u64,
@@ -30,7 +30,7 @@ enum Shape {
 }
 
 /// Does the pieces in order, without those that an earlier try of the same call did.
-pub async fn written(
+pub(crate) async fn written(
     open: &Open,
     sequence: u64,
     pieces: Vec<WritePiece>,

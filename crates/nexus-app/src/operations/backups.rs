@@ -1,6 +1,9 @@
-//! Backups.
+//! Backups, and the archives of single zones.
 
 use nexus_api::{GetBackupStatus, RecordBackup};
+use nexus_dispatch::requests::{ExportArchive, ImportArchive};
+use nexus_fs::ExportOptions;
+use nexus_kernel::Error;
 
 use super::Table;
 
@@ -36,5 +39,26 @@ pub(super) fn serve(table: &mut Table) {
         let (backups, _) = call.zone()?.backups(&call.context).await?;
         backups.record(&call.context, ask.backup).await?;
         backups.status().await
+    });
+    table.handle(|call, ask: ExportArchive| async move {
+        match ask {
+            ExportArchive::Whole { secrets } => {
+                call.files.export_zone(ExportOptions { secrets }).await
+            }
+            ExportArchive::Rest(progress, blobs) => call.files.export_rest(progress, blobs).await,
+        }
+    });
+    table.handle(|call, ImportArchive(ask, archive)| async move {
+        let (backups, zones) = call.zone()?.backups(&call.context).await?;
+        let work = async {
+            match (ask.check, ask.replace) {
+                (true, true) => Err(Error::invalid(
+                    "a check replaces nothing; leave out `replace` or `check`",
+                )),
+                (true, false) => backups.check_archive(&ask.name, archive).await,
+                (false, _) => zones.import(&call.context, ask, archive).await,
+            }
+        };
+        call.zone()?.until_closing(work).await
     });
 }

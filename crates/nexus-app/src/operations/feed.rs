@@ -1,14 +1,22 @@
-//! How far consumers of the change feed have come.
+//! The change feed, and the cursors of its consumers.
 
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
 use nexus_api::{
-    AcknowledgeCursor, CreateCursor, DeleteCursor, GetCursor, ListCursors, RewindCursor,
+    AcknowledgeCursor, CreateCursor, DeleteCursor, FeedPosition, GetCursor, ListCursors,
+    RewindCursor,
 };
-use nexus_fs::CursorOwner;
+use nexus_dispatch::requests::{Feed, FeedBatch, Watch, WatchStart};
+use nexus_fs::{CursorOwner, FeedQuery, FeedStart};
+use nexus_kernel::Result;
 
-use super::Table;
+use super::{Call, Table};
 use crate::paging::page_limit;
 
 pub(super) fn serve(table: &mut Table) {
+    table.handle(watch);
     table.serve(|call, ask: CreateCursor| async move {
         let name = ask.name.parse()?;
         call.files.create_cursor(&name, ask.position).await
@@ -36,4 +44,39 @@ pub(super) fn serve(table: &mut Table) {
         let name = ask.name.parse()?;
         call.files.rewind_cursor(&name, ask.position).await
     });
+}
+
+async fn watch(call: Call, Watch { query, zone }: Watch) -> Result<Box<dyn Feed>> {
+    let kinds = query.kinds.iter().map(|kind| kind.as_str().parse());
+    let query = FeedQuery {
+        start: match query.start {
+            WatchStart::Now => FeedStart::Now,
+            WatchStart::After(position) => FeedStart::After(position),
+            WatchStart::Cursor(name) => FeedStart::Cursor(name.parse()?),
+        },
+        kinds: kinds.collect::<Result<_>>()?,
+        patterns: query.patterns,
+        actor: query.actor,
+        session: query.session,
+        durable: query.durable,
+        zone,
+    };
+    Ok(Box::new(LocalFeed(call.files.feed(query).await?)))
+}
+
+struct LocalFeed(nexus_fs::Feed);
+
+#[async_trait]
+impl Feed for LocalFeed {
+    fn position(&self) -> FeedPosition {
+        self.0.position()
+    }
+
+    async fn next_within(&mut self, wait: Duration) -> Result<Option<FeedBatch>> {
+        Ok(self.0.next_within(wait).await?.map(|batch| FeedBatch {
+            position: batch.position(),
+            cache: batch.derived(|_| Default::default()),
+            records: Arc::new(move || batch.records().iter().cloned().map(Into::into).collect()),
+        }))
+    }
 }

@@ -1,65 +1,87 @@
 //! The service `Archive`.
 
+use axum::body::Body;
+use axum::extract::State;
+use axum::response::Response;
 use bytes::Bytes;
+use futures::FutureExt;
 use futures::stream::{self, StreamExt, TryStreamExt};
+use nexus_api::ImportZone;
 use nexus_archive::{BlobName, ChainHash, Progress};
-use nexus_fs::ExportOptions;
+use nexus_dispatch::requests::{ExportArchive, ImportArchive};
 use nexus_kernel::{ByteStream, Error, Result, Revision};
 use nexus_proto::Wire;
-use nexus_proto::v1::archive_server::Archive;
 use nexus_proto::v1::export_request::Part;
+use nexus_proto::v1::import_request::Part as ImportPart;
 use nexus_proto::v1::{
     BlobNames, ExportBegin, ExportRequest, ExportResponse, ExportResume, ImportRequest,
     RestoreReport,
 };
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Request, Streaming};
+use tonic_prost::ProstCodec;
+use tower::service_fn;
 
 use super::incoming::{broken_off, cut};
-use super::{Answers, caller, status};
+use super::{Answers, FEW_NAMES_BYTES_MAX, reply, server, status};
 use crate::shared::Shared;
-
-pub(super) struct ArchiveDoor(pub(super) Shared);
 
 /// Most blobs that one message names.
 const NAMES_MAX: usize = 1000;
 
-#[tonic::async_trait]
-impl Archive for ArchiveDoor {
-    type ExportStream = Answers<ExportResponse>;
+pub(super) async fn import(State(shared): State<Shared>, request: http::Request<Body>) -> Response {
+    let service = service_fn(|request| restore(shared.clone(), request).map(reply));
+    let mut server = server(&shared, ProstCodec::default(), FEW_NAMES_BYTES_MAX);
+    let response = server.client_streaming(service, request).boxed();
+    response.await.map(Body::new)
+}
 
-    async fn import(
-        &self,
-        request: Request<Streaming<ImportRequest>>,
-    ) -> Result<Response<RestoreReport>, Status> {
-        let (context, messages) = caller(request)?;
-        let report = super::import::import(&self.0, &context, messages).await;
-        Ok(Response::new(report.map_err(status)?.into_message()))
-    }
+pub(super) async fn export(State(shared): State<Shared>, request: http::Request<Body>) -> Response {
+    let service = service_fn(|request| archive(shared.clone(), request).map(reply));
+    let mut server = server(&shared, ProstCodec::default(), FEW_NAMES_BYTES_MAX);
+    let response = server.streaming(service, request).boxed();
+    response.await.map(Body::new)
+}
 
-    async fn export(
-        &self,
-        request: Request<Streaming<ExportRequest>>,
-    ) -> Result<Response<Self::ExportStream>, Status> {
-        let (context, mut messages) = caller(request)?;
-        let files = self.0.files(context);
-        let first = messages
-            .message()
-            .await
-            .map_err(|why| status(broken_off(why)))?;
-        let body = match first.and_then(|first| first.part) {
-            Some(Part::Begin(ExportBegin { secrets })) => {
-                files.export_zone(ExportOptions { secrets }).await
-            }
-            Some(Part::Resume(resume)) => match progress(resume) {
-                Ok(progress) => files.export_rest(progress, names(messages).boxed()).await,
-                Err(error) => Err(error),
-            },
-            _ => Err(Error::invalid(
-                "the first message of an export begins or resumes one",
-            )),
-        };
-        Ok(Response::new(outgoing(body.map_err(status)?)))
-    }
+async fn restore(
+    shared: Shared,
+    request: Request<Streaming<ImportRequest>>,
+) -> Result<RestoreReport> {
+    let zone = shared.client_of(request.extensions(), None)?;
+    let mut messages = request.into_inner();
+    let first = messages.message().await.map_err(broken_off)?;
+    let Some(ImportPart::Begin(begin)) = first.and_then(|first| first.part) else {
+        return Err(Error::invalid(
+            "the first message of an import names the zone",
+        ));
+    };
+    let archive = messages.map(|message| match message.map_err(broken_off)?.part {
+        Some(ImportPart::Data(data)) => Ok(data),
+        _ => Err(Error::invalid(
+            "only data follows the first message of an import",
+        )),
+    });
+    let import = ImportArchive(ImportZone::from_message(begin)?, archive.boxed());
+    zone.call(import).await.map(Wire::into_message)
+}
+
+async fn archive(
+    shared: Shared,
+    request: Request<Streaming<ExportRequest>>,
+) -> Result<Answers<ExportResponse>> {
+    let zone = shared.client_of(request.extensions(), None)?;
+    let mut messages = request.into_inner();
+    let first = messages.message().await.map_err(broken_off)?;
+    let export = match first.and_then(|first| first.part) {
+        Some(Part::Begin(ExportBegin { secrets })) => ExportArchive::Whole { secrets },
+        Some(Part::Resume(resume)) => {
+            ExportArchive::Rest(progress(resume)?, names(messages).boxed())
+        }
+        _ => {
+            let message = "the first message of an export begins or resumes one";
+            return Err(Error::invalid(message));
+        }
+    };
+    zone.call(export).await.map(outgoing)
 }
 
 fn progress(resume: ExportResume) -> Result<Progress> {

@@ -8,19 +8,27 @@ use axum::extract::State;
 use axum::response::Response;
 use axum::routing::any;
 use bytes::Bytes;
-use futures::future::BoxFuture;
+use futures::{FutureExt, StreamExt, TryFutureExt, TryStreamExt};
+use nexus_api::Retry;
+use nexus_app::encoded::{self, Reply, Served};
+use nexus_kernel::Result;
 use nexus_proto::Encoded;
-use tonic::server::{Grpc, ServerStreamingService, UnaryService};
+use tonic::codec::{Codec, EncodeBuf, Encoder};
+use tonic::server::Grpc;
 use tonic::{Request, Status};
+use tower::service_fn;
 
-use super::{Answers, FEW_NAMES_BYTES_MAX, MANY_NAMES_BYTES_MAX, Reply, answers, caller, status};
-use crate::once::Once;
+use super::{FEW_NAMES_BYTES_MAX, reply, server, status};
 use crate::shared::Shared;
-use nexus_app::encoded::Served;
+
+/// Largest message of a mount, which writes in pieces whatever the node's limit is.
+const INODES_BYTES_MAX: usize = 4 << 20;
+/// Largest message that may name ten thousand paths.
+const MANY_NAMES_BYTES_MAX: usize = 8 << 20;
 
 pub(super) fn router(table: &'static [Served]) -> Router<Shared> {
     let mut router = Router::new();
-    let mut services = BTreeSet::new();
+    let mut services = BTreeSet::from(["Archive"]);
     let methods = table.iter().filter(|served| !served.row.method.is_empty());
     for served in methods {
         let serve = move |State(shared): State<Shared>, request: http::Request<Body>| {
@@ -43,62 +51,70 @@ async fn unknown() -> Response {
 }
 
 async fn answer(shared: Shared, served: &'static Served, request: http::Request<Body>) -> Response {
-    let bytes_max = bytes_max(served).min(shared.app.limits.message_bytes_max);
-    let mut grpc = Grpc::new(Encoded).max_decoding_message_size(bytes_max);
-    let is_stream = served.message.is_none();
-    let asked = Asked { shared, served };
-    let response = match is_stream {
-        true => grpc.server_streaming(asked, request).await,
-        false => grpc.unary(asked, request).await,
+    let response = match (&served.message, &served.message_items) {
+        (Some(codec), _) => {
+            let service = service_fn(|ask| call(&shared, served, codec, ask).map(reply));
+            let mut server = server_of(&shared, served, Replies);
+            server.unary(service, request).boxed().await
+        }
+        (None, Some(codec)) => {
+            let items = |items: encoded::EncodedItems| items.map_err(status).boxed();
+            let service =
+                service_fn(|ask| call(&shared, served, codec, ask).map_ok(items).map(reply));
+            let mut server = server_of(&shared, served, Encoded);
+            server.server_streaming(service, request).boxed().await
+        }
+        (None, None) => super::internal().into_http(),
     };
     response.map(Body::new)
 }
 
-/// Largest message that a method takes: more is refused before it is read.
-fn bytes_max(served: &Served) -> usize {
-    match served.row.method.split_once('/') {
+fn server_of<C: Codec>(shared: &Shared, served: &Served, codec: C) -> Grpc<C> {
+    let bytes_max = match served.row.method.split_once('/') {
+        Some(("Inodes", _)) => return Grpc::new(codec).max_decoding_message_size(INODES_BYTES_MAX),
         Some(("Files", _) | ("Skills", "Import")) => usize::MAX,
         Some(("Undo" | "Search" | "Memories" | "Learning" | "Contexts", _)) => MANY_NAMES_BYTES_MAX,
         _ => FEW_NAMES_BYTES_MAX,
+    };
+    server(shared, codec, bytes_max)
+}
+
+async fn call<A>(
+    shared: &Shared,
+    served: &Served,
+    codec: &encoded::Codec<A>,
+    request: Request<Bytes>,
+) -> Result<A> {
+    // Hashing a mount's writes would cost time for nothing.
+    let hashed = (served.policy.retry == Retry::WithKey).then_some(&request.get_ref()[..]);
+    let zone = shared.client_of(request.extensions(), hashed)?;
+    codec.call(&zone, request.into_inner()).await
+}
+
+/// Receives the bytes of a message, and sends a [`Reply`].
+struct Replies;
+
+impl Codec for Replies {
+    type Encode = Reply;
+    type Decode = Bytes;
+    type Encoder = Self;
+    type Decoder = Encoded;
+
+    fn encoder(&mut self) -> Self {
+        Self
+    }
+
+    fn decoder(&mut self) -> Encoded {
+        Encoded
     }
 }
 
-struct Asked {
-    shared: Shared,
-    served: &'static Served,
-}
+impl Encoder for Replies {
+    type Item = Reply;
+    type Error = Status;
 
-impl UnaryService<Bytes> for Asked {
-    type Response = Bytes;
-    type Future = BoxFuture<'static, Reply<Bytes>>;
-
-    fn call(&mut self, request: Request<Bytes>) -> Self::Future {
-        let (shared, served) = (self.shared.clone(), self.served);
-        Box::pin(async move {
-            let once = Once::of(request.extensions());
-            let (context, ask) = caller(request)?;
-            let codec = served.message.as_ref().ok_or_else(super::internal)?;
-            let once = once.map(|once| once.asking(&ask).into_idempotency());
-            let zone = shared.client(context).with_idempotency(once);
-            let answer = codec.call(&zone, ask).await.map_err(status)?;
-            Ok(tonic::Response::new(answer))
-        })
-    }
-}
-
-impl ServerStreamingService<Bytes> for Asked {
-    type Response = Bytes;
-    type ResponseStream = Answers<Bytes>;
-    type Future = BoxFuture<'static, Reply<Self::ResponseStream>>;
-
-    fn call(&mut self, request: Request<Bytes>) -> Self::Future {
-        let (shared, served) = (self.shared.clone(), self.served);
-        Box::pin(async move {
-            let (context, ask) = caller(request)?;
-            let codec = served.message_items.as_ref().ok_or_else(super::internal)?;
-            let items = codec.call(&shared.client(context), ask).await;
-            let items = answers(items.map_err(status)?, |item| item);
-            Ok(tonic::Response::new(items))
-        })
+    fn encode(&mut self, reply: Reply, out: &mut EncodeBuf<'_>) -> Result<(), Status> {
+        reply(out);
+        Ok(())
     }
 }

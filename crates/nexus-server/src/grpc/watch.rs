@@ -9,97 +9,76 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::response::Response;
 use bytes::Bytes;
-use futures::future::BoxFuture;
-use futures::{Stream, StreamExt, TryStreamExt, stream};
-use nexus_fs::{Feed, FeedBatch, FeedPosition, FeedQuery, FeedStart, record_in_parts};
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use nexus_api::{FeedPosition, Record};
+use nexus_app::encoded::unknown;
+use nexus_dispatch::requests::{FeedBatch, Raw, Watch, WatchQuery, WatchStart};
+use nexus_fs::ChangeKind;
 use nexus_kernel::{Error, Result, Revision};
-use nexus_proto::Encoded;
-use nexus_proto::v1::WatchRequest;
-use prost::Message;
+use nexus_proto::v1::{self, WatchRequest};
+use nexus_proto::{Encoded, Wire};
 use tonic::Request;
-use tonic::server::{Grpc, ServerStreamingService};
+use tower::service_fn;
 
-use super::{Answers, FEW_NAMES_BYTES_MAX, Reply, answer, convert, status};
+use super::{Answers, FEW_NAMES_BYTES_MAX, reply, server, status};
 use crate::shared::Shared;
-
-/// Where it is served.
-pub(super) const PATH: &str = "/nexus.v1.Files/Watch";
 
 /// What a client of gRPC takes unless it is told otherwise.
 const MESSAGE_BYTES_MAX: usize = 4 << 20;
 
-pub(super) async fn serve(State(shared): State<Shared>, request: http::Request<Body>) -> Response {
-    let bytes_max = FEW_NAMES_BYTES_MAX.min(shared.app.limits.message_bytes_max);
-    let mut grpc = Grpc::new(Encoded).max_decoding_message_size(bytes_max);
-    let response = grpc.server_streaming(Watch(shared), request).await;
-    response.map(Body::new)
+pub(super) async fn watch(State(shared): State<Shared>, request: http::Request<Body>) -> Response {
+    let service = service_fn(|request| messages(shared.clone(), request).map(reply));
+    let mut server = server(&shared, Encoded, FEW_NAMES_BYTES_MAX);
+    let response = server.server_streaming(service, request).boxed();
+    response.await.map(Body::new)
 }
 
-struct Watch(Shared);
-
-impl ServerStreamingService<Bytes> for Watch {
-    type Response = Bytes;
-    type ResponseStream = Answers<Bytes>;
-    type Future = BoxFuture<'static, Reply<Self::ResponseStream>>;
-
-    fn call(&mut self, request: Request<Bytes>) -> Self::Future {
-        let shared = self.0.clone();
-        let closing = shared.app.closing.clone().cancelled_owned();
-        Box::pin(async move {
-            let watch = |files: nexus_fs::Session, ask: Bytes| async move {
-                let ask = WatchRequest::decode(ask).map_err(|why| {
-                    Error::invalid("this is no message of the interface").because(why)
-                })?;
-                let in_parts = ask.in_parts;
-                let feed = files.feed(query(ask)?).await?;
-                let told = messages(feed, in_parts).take_until(closing);
-                Ok(told.map_err(status).boxed())
-            };
-            answer(&shared, request, watch).await
-        })
-    }
-}
-
-/// The commits that a feed tells, each as a message.
-fn messages(feed: Feed, in_parts: bool) -> impl Stream<Item = Result<Bytes>> + Send + 'static {
+/// The commits of the feed, each as a message, until the node stops.
+async fn messages(shared: Shared, request: Request<Bytes>) -> Result<Answers<Bytes>> {
+    let zone = shared.client_of(request.extensions(), None)?;
+    let Raw(ask) = Raw::<WatchRequest>::decode(request.into_inner())?;
+    let in_parts = ask.in_parts;
+    let feed = zone.call(parse(ask)?).await?;
     let batches = stream::try_unfold(feed, move |mut feed| async move {
-        let batch = feed.next().await?;
-        let whole = encoded(&batch);
-        let is_split = in_parts && whole.0.iter().any(|one| one.len() > MESSAGE_BYTES_MAX);
-        Ok(Some((if is_split { split(&batch) } else { whole }, feed)))
+        let batch = feed.next().await.map_err(status)?;
+        let mut messages = encoded(&batch);
+        if in_parts && messages.0.iter().any(|one| one.len() > MESSAGE_BYTES_MAX) {
+            let parts = (batch.records)().into_iter().flat_map(parts);
+            messages = Arc::new(Messages(parts.collect()));
+        }
+        let each = (0..messages.0.len()).map(move |number| Ok(messages.0[number].clone()));
+        Ok::<_, tonic::Status>(Some((stream::iter(each), feed)))
     });
-    let each = |batch: Arc<Messages>| {
-        let count = batch.0.len();
-        stream::iter((0..count).map(move |number| Ok(batch.0[number].clone())))
-    };
-    batches.map_ok(each).try_flatten()
+    let closing = shared.app.closing.clone().cancelled_owned();
+    Ok(batches.try_flatten().take_until(closing).boxed())
 }
 
 /// The commits of a batch, each as a message.
 struct Messages(Vec<Bytes>);
 
-fn message(record: nexus_fs::Record) -> Bytes {
-    convert::record(record).encode_to_vec().into()
-}
-
 fn encoded(batch: &FeedBatch) -> Arc<Messages> {
-    batch.derived(|records| Messages(records.iter().cloned().map(message).collect()))
+    batch.derived(|records| Messages(records.into_iter().map(Wire::encode).collect()))
 }
 
-fn split(batch: &FeedBatch) -> Arc<Messages> {
-    let parts = batch.records().iter().cloned().flat_map(record_in_parts);
-    Arc::new(Messages(parts.map(message).collect()))
+/// A commit as messages that each fit the limit, and differ only in their changes.
+fn parts(mut record: Record) -> Vec<Bytes> {
+    let whole = record.clone().encode();
+    if whole.len() <= MESSAGE_BYTES_MAX || record.changes.len() < 2 {
+        return vec![whole];
+    }
+    let changes = record.changes.split_off(record.changes.len() / 2);
+    let first = parts(record.clone());
+    [first, parts(Record { changes, ..record })].concat()
 }
 
-/// What a watch asks for.
-fn query(ask: WatchRequest) -> Result<FeedQuery> {
+fn parse(ask: WatchRequest) -> Result<Watch> {
     let start = match (ask.after, ask.after_sequence, ask.cursor) {
-        (None, None, None) => FeedStart::Now,
-        (Some(after), sequence, None) => FeedStart::After(FeedPosition {
+        (None, None, None) => WatchStart::Now,
+        (Some(after), sequence, None) => WatchStart::After(FeedPosition {
             revision: Revision(after),
             sequence,
         }),
-        (None, None, Some(name)) => FeedStart::Cursor(name.parse()?),
+        (None, None, Some(name)) => WatchStart::Cursor(name),
         (Some(_), _, Some(_)) => {
             return Err(Error::invalid(
                 "a watch begins after a revision or at a cursor; leave one of them out",
@@ -111,16 +90,19 @@ fn query(ask: WatchRequest) -> Result<FeedQuery> {
             ));
         }
     };
-    Ok(FeedQuery {
+    let kind = |value: i32| {
+        let kind = v1::ChangeKind::try_from(value).map_err(|_| unknown("kind", value))?;
+        let name = kind.as_str_name().trim_start_matches("CHANGE_KIND_");
+        name.to_lowercase().parse::<ChangeKind>().map(Into::into)
+    };
+    let query = WatchQuery {
         patterns: ask.patterns,
-        kinds: convert::change_kinds(&ask.kinds)?,
+        kinds: ask.kinds.into_iter().map(kind).collect::<Result<_>>()?,
         actor: ask.actor,
         session: ask.session,
-        zone: ask.zone,
         start,
         durable: ask.durable,
-    })
+    };
+    let zone = ask.zone;
+    Ok(Watch { query, zone })
 }
-
-#[cfg(test)]
-mod tests;

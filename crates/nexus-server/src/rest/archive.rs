@@ -4,11 +4,11 @@ use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use futures::{StreamExt, TryStreamExt, stream};
 use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
-use nexus_fs::ExportOptions;
+use nexus_dispatch::requests::ExportArchive;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use super::extract::{Files, Query};
+use super::extract::{Query, Zone};
 use super::problem::{self, Answer};
 use crate::door;
 
@@ -35,13 +35,11 @@ pub(super) struct ArchiveQuery {
     ),
 )]
 pub(super) async fn archive(
-    Files(files): Files,
+    Zone(zone): Zone,
     Query(query): Query<ArchiveQuery>,
 ) -> Answer<Response> {
-    let options = ExportOptions {
-        secrets: query.secrets,
-    };
-    let mut blocks = files.export_zone(options).await?;
+    let secrets = query.secrets;
+    let mut blocks = zone.call(ExportArchive::Whole { secrets }).await?;
     // What fails at once is an error and not a body that breaks off.
     let first = blocks.try_next().await?;
     let rest = blocks.inspect_err(door::log);

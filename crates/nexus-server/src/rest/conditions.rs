@@ -4,13 +4,12 @@ use std::time::SystemTime;
 
 use http::header::{IF_MATCH, IF_NONE_MATCH, IF_RANGE, IF_UNMODIFIED_SINCE};
 use http::{HeaderMap, HeaderName};
-use nexus_fs::{Etag, Precondition, Stat};
+use nexus_api::{Precondition, Stat};
+use nexus_app::{expected_etag, unquoted};
 use nexus_kernel::{Error, Result, Timestamp};
 
-use crate::door::{expected_etag, unquoted};
-
 /// What `If-Match` and `If-None-Match` ask of a change.
-pub(crate) fn precondition(headers: &HeaderMap) -> Result<Precondition> {
+pub fn precondition(headers: &HeaderMap) -> Result<Precondition> {
     let (same, other) = (text(headers, &IF_MATCH)?, text(headers, &IF_NONE_MATCH)?);
     if same.is_none() && headers.contains_key(IF_UNMODIFIED_SINCE) {
         return Err(Error::invalid(
@@ -31,7 +30,7 @@ pub(crate) fn precondition(headers: &HeaderMap) -> Result<Precondition> {
 }
 
 /// `*`, or one etag with or without its quotes.
-pub(crate) fn if_match(text: &str) -> Result<Precondition> {
+pub fn if_match(text: &str) -> Result<Precondition> {
     if text == "*" {
         return Ok(Precondition::Exists);
     }
@@ -41,7 +40,7 @@ pub(crate) fn if_match(text: &str) -> Result<Precondition> {
             "a change takes one etag; send the one of the content it was made from",
         ));
     }
-    expected_etag(etag).map(Precondition::Etag)
+    expected_etag(etag).map(|etag| Precondition::Etag(etag.to_string()))
 }
 
 /// Refuses conditions where none is heeded, rather than make a change whatever they say.
@@ -69,13 +68,14 @@ pub(crate) enum Verdict {
 /// Judges a read of what `stat` describes, in the order of RFC 9110, section 13.2.2. `Range`
 /// and `If-Range` come after it.
 pub(crate) fn verdict(headers: &HeaderMap, stat: &Stat) -> Result<Verdict> {
+    let etag = stat.etag.as_deref();
     let expected = match text(headers, &IF_MATCH)? {
-        Some(list) => stat.etag.is_some_and(|etag| lists(&list, &etag, unquoted)),
+        Some(list) => etag.is_some_and(|etag| lists(&list, etag, unquoted)),
         None => !modified_since(headers, stat),
     };
     Ok(match expected {
         false => Verdict::Failed,
-        true if not_modified(headers, stat.etag.as_ref())? => Verdict::NotModified,
+        true if not_modified(headers, etag)? => Verdict::NotModified,
         true => Verdict::Answer,
     })
 }
@@ -99,7 +99,7 @@ pub(crate) fn to_the_second(time: Timestamp) -> SystemTime {
 }
 
 /// Whether a reader that sent this `If-None-Match` has the content already.
-pub(crate) fn not_modified(headers: &HeaderMap, etag: Option<&Etag>) -> Result<bool> {
+pub fn not_modified(headers: &HeaderMap, etag: Option<&str>) -> Result<bool> {
     let (Some(list), Some(etag)) = (text(headers, &IF_NONE_MATCH)?, etag) else {
         return Ok(false);
     };
@@ -109,17 +109,16 @@ pub(crate) fn not_modified(headers: &HeaderMap, etag: Option<&Etag>) -> Result<b
 }
 
 /// Whether `list` is `*` or has `etag`, each of its items as `read` takes it.
-fn lists(list: &str, etag: &Etag, read: impl Fn(&str) -> &str) -> bool {
-    let etag = etag.to_string();
+fn lists(list: &str, etag: &str, read: impl Fn(&str) -> &str) -> bool {
     let mut known = list.split(',').map(str::trim);
     known.any(|known| known == "*" || read(known) == etag)
 }
 
 /// Whether a `Range` still goes for this content.
-pub(crate) fn range_applies(headers: &HeaderMap, etag: Option<&Etag>) -> Result<bool> {
+pub fn range_applies(headers: &HeaderMap, etag: Option<&str>) -> Result<bool> {
     Ok(match text(headers, &IF_RANGE)? {
         None => true,
-        Some(known) => etag.is_some_and(|etag| unquoted(&known) == etag.to_string()),
+        Some(known) => etag.is_some_and(|etag| unquoted(&known) == etag),
     })
 }
 
@@ -134,6 +133,3 @@ fn text(headers: &HeaderMap, name: &HeaderName) -> Result<Option<String>> {
     }
     Ok((!lines.is_empty()).then(|| lines.join(", ")))
 }
-
-#[cfg(test)]
-mod tests;

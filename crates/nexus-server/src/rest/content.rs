@@ -3,7 +3,6 @@
 use axum::body::{Body, HttpBody};
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
-use bytes::Bytes;
 use futures::TryStreamExt;
 use futures::stream::{self, StreamExt};
 use http::header::{
@@ -11,20 +10,23 @@ use http::header::{
     IF_MATCH, IF_NONE_MATCH, LAST_MODIFIED, RANGE, X_CONTENT_TYPE_OPTIONS,
 };
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
-use nexus_api::MergedWrite;
-use nexus_fs::{At, Content, Precondition, RemoveOptions, Session, Stat, WriteOptions};
+use nexus_api::{
+    Append, At, ChangeAttributes, Changed, MergedWrite, Precondition, Remove, Stat, StatPath,
+    WriteBasedOn, WriteOptions, ask,
+};
+use nexus_dispatch::ZoneClient;
+use nexus_dispatch::requests::{self, Content, OpenFile, ReadOptions, WriteFile};
 use nexus_kernel::{ByteStream, Error, Kind, Result};
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 
 use super::conditions::{Verdict, last_modified, precondition, range_applies, verdict};
 use super::description::REVISION;
-use super::extract::{FilePath, Files, FilesOnce, Json, Query, refuse_body, whole_body};
-use super::model::{Durability, Mode, Time, Written, at};
+use super::extract::{FilePath, Json, Query, Zone, refuse_body, whole_body};
+use super::model::{Durability, Mode, Time, Written};
 use super::problem::{Answer, Problem};
 use super::range::{Wanted, wanted};
 use super::source::source;
-use crate::door::expected_etag;
 use crate::shared::Shared;
 
 const VERSION: HeaderName = HeaderName::from_static("x-nexus-version");
@@ -45,15 +47,18 @@ pub(super) struct ReadQuery {
 }
 
 impl ReadQuery {
-    /// The version asked for, which is then all that says what to read.
-    fn whole_version(&self, headers: &HeaderMap) -> Result<Option<u64>> {
-        let more = self.at.is_some() || headers.contains_key(RANGE);
-        if self.version.is_some() && more {
+    /// What to read, without a range.
+    fn options(self, headers: &HeaderMap) -> Result<ReadOptions> {
+        if self.version.is_some() && (self.at.is_some() || headers.contains_key(RANGE)) {
             return Err(Error::invalid(
                 "a version is read whole, and as it was; leave at and the range out",
             ));
         }
-        Ok(self.version)
+        Ok(ReadOptions {
+            at: self.at.unwrap_or_default().into(),
+            version: self.version,
+            ..ReadOptions::default()
+        })
     }
 }
 
@@ -74,27 +79,18 @@ impl ReadQuery {
     ),
 )]
 pub(super) async fn read(
-    Files(files): Files,
+    Zone(zone): Zone,
     FilePath(path): FilePath,
     Query(query): Query<ReadQuery>,
     headers: HeaderMap,
 ) -> Answer<Response> {
-    read_in(files, path, query, headers).await
-}
-
-/// The answer to a read in these files.
-pub(super) async fn read_in(
-    files: Session,
-    path: String,
-    query: ReadQuery,
-    headers: HeaderMap,
-) -> Answer<Response> {
-    let opened = open(&files, &path, &query, &headers).await?;
+    let opened = open(&zone, &path, query.options(&headers)?, &headers).await?;
     if let Some(response) = judged(&headers, opened.stat(), &path)? {
         return Ok(response);
     }
     let (content, partial) = match opened {
-        Opened::Content { content, partial } => (content, partial),
+        Opened::Whole(content) => (content, false),
+        Opened::Part(content) => (content, true),
         Opened::Beyond(stat) => return Ok(beyond(stat.size, &path)),
     };
     let answer = file_headers(&content.stat, &path);
@@ -127,77 +123,60 @@ fn judged(headers: &HeaderMap, stat: &Stat, path: &str) -> Result<Option<Respons
 }
 
 enum Opened {
-    Content { content: Content, partial: bool },
+    Whole(Content),
+    Part(Content),
     Beyond(Stat),
 }
 
 impl Opened {
-    fn whole(content: Content) -> Self {
-        Self::Content {
-            content,
-            partial: false,
-        }
-    }
-
     fn stat(&self) -> &Stat {
         match self {
-            Self::Content { content, .. } => &content.stat,
+            Self::Whole(content) | Self::Part(content) => &content.stat,
             Self::Beyond(stat) => stat,
         }
     }
 }
 
 async fn open(
-    files: &Session,
+    zone: &ZoneClient,
     path: &str,
-    query: &ReadQuery,
+    whole: ReadOptions,
     headers: &HeaderMap,
 ) -> Result<Opened> {
-    if let Some(version) = query.whole_version(headers)? {
-        return files.open_version(path, version).await.map(Opened::whole);
-    }
-    let at = at(query.at.as_deref())?;
     if headers.contains_key(RANGE) {
         for _ in 0..PART_TRIES_MAX {
-            if let Some(opened) = open_part(files, path, at.clone(), headers).await? {
-                return Ok(opened);
+            // The range and `If-Range` are held against this content, so only this content may be sent.
+            let stat = stat(zone, path, &whole.at).await?;
+            let applies = !stat.is_dir() && range_applies(headers, stat.etag.as_deref())?;
+            let range = match wanted(headers, stat.size) {
+                Wanted::Part(range) if applies => range,
+                Wanted::Beyond if applies => return Ok(Opened::Beyond(stat)),
+                _ => break,
+            };
+            let part = ReadOptions {
+                offset: range.start,
+                length: Some(range.end - range.start),
+                ..whole.clone()
+            };
+            match content(zone, path, part).await {
+                Ok(content) if content.stat.etag == stat.etag => return Ok(Opened::Part(content)),
+                // `InvalidArgument` says that the file has become shorter than the range.
+                Err(error) if error.kind() != Kind::InvalidArgument => return Err(error),
+                _ => {}
             }
         }
     }
-    files.open(path, at, None).await.map(Opened::whole)
+    content(zone, path, whole).await.map(Opened::Whole)
 }
 
-/// Opens what `Range` asks for of the content that it, and `If-Range`, were held against; none
-/// if the file was changed between the two.
-async fn open_part(
-    files: &Session,
-    path: &str,
-    at: At,
-    headers: &HeaderMap,
-) -> Result<Option<Opened>> {
-    let stat = files.stat(path, at.clone()).await?;
-    let whole = stat.is_dir() || !range_applies(headers, stat.etag.as_ref())?;
-    let range = match wanted(headers, stat.size) {
-        Wanted::Part(range) if !whole => range,
-        Wanted::Beyond if !whole => return Ok(Some(Opened::Beyond(stat))),
-        _ => {
-            return files
-                .open(path, at, None)
-                .await
-                .map(Opened::whole)
-                .map(Some);
-        }
-    };
-    match files.open(path, at, Some(range)).await {
-        Ok(content) if content.stat.etag == stat.etag => Ok(Some(Opened::Content {
-            content,
-            partial: true,
-        })),
-        Ok(_) => Ok(None),
-        // The file has become shorter than the range.
-        Err(error) if error.kind() == Kind::InvalidArgument => Ok(None),
-        Err(error) => Err(error),
-    }
+async fn content(zone: &ZoneClient, path: &str, options: ReadOptions) -> Result<Content> {
+    let path = path.to_owned();
+    zone.call(OpenFile { path, options }).await
+}
+
+async fn stat(zone: &ZoneClient, path: &str, at: &At) -> Result<Stat> {
+    let (path, at) = (path.to_owned(), at.clone());
+    zone.call(ask!(StatPath { path, at })).await
 }
 
 fn beyond(size: u64, path: &str) -> Response {
@@ -242,7 +221,7 @@ fn file_headers(stat: &Stat, path: &str) -> HeaderMap {
     headers
 }
 
-fn quoted(etag: &nexus_fs::Etag) -> HeaderValue {
+fn quoted(etag: &str) -> HeaderValue {
     ascii(format!("\"{etag}\""))
 }
 
@@ -261,14 +240,20 @@ fn ascii(text: String) -> HeaderValue {
     responses((status = 200), (status = 304), (status = 412), (status = "default", description = "An error, without its body")),
 )]
 pub(super) async fn head(
-    Files(files): Files,
+    Zone(zone): Zone,
     FilePath(path): FilePath,
     Query(query): Query<ReadQuery>,
     headers: HeaderMap,
 ) -> Answer<Response> {
-    let stat = match query.whole_version(&headers)? {
-        Some(version) => files.open_version(&path, version).await?.stat,
-        None => stat_of_file(&files, &path, at(query.at.as_deref())?).await?,
+    let options = query.options(&headers)?;
+    let found = match options.version {
+        Some(_) => None,
+        None => Some(stat(&zone, &path, &options.at).await?),
+    };
+    // A directory is opened too, so that it is refused as in a read.
+    let stat = match found.filter(|stat| !stat.is_dir()) {
+        Some(stat) => stat,
+        None => content(&zone, &path, options).await?.stat,
     };
     if let Some(response) = judged(&headers, &stat, &path)? {
         return Ok(response);
@@ -276,15 +261,6 @@ pub(super) async fn head(
     let mut answer = file_headers(&stat, &path);
     answer.insert(CONTENT_LENGTH, stat.size.into());
     Ok((answer, Body::empty()).into_response())
-}
-
-/// The attributes of what can be read; the rest is refused as a read is.
-async fn stat_of_file(files: &Session, path: &str, at: At) -> Result<Stat> {
-    let stat = files.stat(path, at.clone()).await?;
-    match stat.is_dir() {
-        true => Ok(files.open(path, at, None).await?.stat),
-        false => Ok(stat),
-    }
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -336,49 +312,40 @@ impl WriteQuery {
     ),
 )]
 pub(super) async fn write(
-    FilesOnce(files): FilesOnce,
+    Zone(zone): Zone,
     FilePath(path): FilePath,
     Query(query): Query<WriteQuery>,
     State(shared): State<Shared>,
     request: Request,
 ) -> Answer<Response> {
-    if let Some(base) = &query.based_on {
-        let (base, options) = (expected_etag(base)?, query.options(request.headers())?);
-        let content = whole_body(request, &shared).await?;
-        let written = files.write_based_on(&path, content, base, options).await?;
+    let options = query.options(request.headers());
+    if let Some(based_on) = query.based_on {
+        let (options, content) = (options?, whole_body(request, &shared).await?);
+        let write = ask!(WriteBasedOn {
+            path,
+            content,
+            based_on,
+            options
+        });
+        let written = zone.call(write).await?;
         if !written.merged {
             return Ok(changed(Ok(written.changed), false));
         }
         // Without its etag as a header, which would say that the file is what was sent (RFC 9110,
         // section 9.3.4).
-        let written = MergedWrite::new(written.changed.into(), written.merged);
         return Ok(Written(written).into_response());
     }
     let conditional = is_conditional(request.headers());
-    Ok(changed(
-        put(&files, &path, &query, request).await,
-        conditional,
-    ))
-}
-
-async fn put(
-    files: &Session,
-    path: &str,
-    query: &WriteQuery,
-    request: Request,
-) -> Result<nexus_fs::Changed> {
-    let options = query.options(request.headers())?;
-    match request.body().size_hint().exact() {
-        Some(bytes) if bytes <= SMALL_BYTES_MAX => {
-            let content = collect(request.into_body()).await?;
-            files.write(path, content, options).await
-        }
-        _ => {
-            files
-                .write_stream(path, incoming(request.into_body()), options)
-                .await
-        }
-    }
+    let written = async {
+        let (options, body) = (options?, incoming(request.into_body()).await?);
+        zone.call(WriteFile {
+            path,
+            body,
+            options,
+        })
+        .await
+    };
+    Ok(changed(written.await, conditional))
 }
 
 /// Append to a file.
@@ -391,7 +358,7 @@ async fn put(
     responses((status = 200, body = ref("#/components/schemas/Changed")), (status = "default", body = super::problem::Body)),
 )]
 pub(super) async fn append(
-    FilesOnce(files): FilesOnce,
+    Zone(zone): Zone,
     FilePath(path): FilePath,
     Query(query): Query<WriteQuery>,
     State(shared): State<Shared>,
@@ -406,7 +373,12 @@ pub(super) async fn append(
         }
         let options = query.options(request.headers())?;
         let content = whole_body(request, &shared).await?;
-        files.append(&path, content, options).await
+        zone.call(ask!(Append {
+            path,
+            content,
+            options
+        }))
+        .await
     };
     Ok(changed(appended.await, conditional))
 }
@@ -416,7 +388,7 @@ fn is_conditional(headers: &HeaderMap) -> bool {
 }
 
 /// The answer to a write; a condition that does not hold has a status of its own.
-pub(super) fn changed(result: Result<nexus_fs::Changed>, conditional: bool) -> Response {
+pub(super) fn changed(result: Result<Changed>, conditional: bool) -> Response {
     let changed = match result {
         Ok(changed) => changed,
         Err(error)
@@ -426,11 +398,12 @@ pub(super) fn changed(result: Result<nexus_fs::Changed>, conditional: bool) -> R
         }
         Err(error) => return Problem(error).into_response(),
     };
-    (state_headers(&changed), Written::from(changed)).into_response()
+    let headers = state_headers(&changed);
+    (headers, Written(MergedWrite::new(changed, false))).into_response()
 }
 
 /// What the answer to a write says of the file in its headers.
-pub(super) fn state_headers(changed: &nexus_fs::Changed) -> HeaderMap {
+pub(super) fn state_headers(changed: &Changed) -> HeaderMap {
     let mut headers = HeaderMap::with_capacity(4);
     headers.insert(REVISION, changed.revision.0.into());
     if let Some(stat) = &changed.stat {
@@ -440,15 +413,14 @@ pub(super) fn state_headers(changed: &nexus_fs::Changed) -> HeaderMap {
     headers
 }
 
-async fn collect(body: Body) -> Result<Bytes> {
-    let collected = http_body_util::BodyExt::collect(body)
-        .await
-        .map_err(broken_off)?;
-    Ok(collected.to_bytes())
-}
-
-fn incoming(body: Body) -> ByteStream {
-    Box::pin(body.into_data_stream().map_err(broken_off))
+async fn incoming(body: Body) -> Result<requests::Body> {
+    Ok(match body.size_hint().exact() {
+        Some(bytes) if bytes <= SMALL_BYTES_MAX => {
+            let collected = http_body_util::BodyExt::collect(body).await;
+            requests::Body::Whole(collected.map_err(broken_off)?.to_bytes())
+        }
+        _ => requests::Body::Streamed(Box::pin(body.into_data_stream().map_err(broken_off))),
+    })
 }
 
 fn broken_off(source: axum::Error) -> Error {
@@ -469,7 +441,7 @@ pub(super) struct RemoveQuery {
 }
 
 impl RemoveQuery {
-    fn options(&self, headers: &HeaderMap) -> Result<RemoveOptions> {
+    fn request(&self, path: String, headers: &HeaderMap) -> Result<Remove> {
         let if_match = match precondition(headers)? {
             Precondition::Etag(etag) => Some(etag),
             Precondition::None | Precondition::Exists => None,
@@ -479,11 +451,12 @@ impl RemoveQuery {
                 ));
             }
         };
-        Ok(RemoveOptions {
+        Ok(ask!(Remove {
+            path,
             recursive: self.recursive,
             if_match,
             durability: self.durability.into(),
-        })
+        }))
     }
 }
 
@@ -500,7 +473,7 @@ impl RemoveQuery {
     ),
 )]
 pub(super) async fn remove(
-    FilesOnce(files): FilesOnce,
+    Zone(zone): Zone,
     FilePath(path): FilePath,
     Query(query): Query<RemoveQuery>,
     State(shared): State<Shared>,
@@ -508,9 +481,9 @@ pub(super) async fn remove(
 ) -> Answer<Response> {
     let conditional = is_conditional(request.headers());
     let removed = async {
-        let options = query.options(request.headers())?;
+        let remove = query.request(path, request.headers())?;
         refuse_body(request, &shared).await?;
-        files.remove(&path, options).await
+        zone.call(remove).await
     };
     Ok(changed(removed.await, conditional))
 }
@@ -537,22 +510,18 @@ pub(super) struct SetAttributes {
     responses((status = 200, body = ref("#/components/schemas/Changed")), (status = "default", body = super::problem::Body)),
 )]
 pub(super) async fn set_attributes(
-    FilesOnce(files): FilesOnce,
+    Zone(zone): Zone,
     FilePath(path): FilePath,
     Json(set): Json<SetAttributes>,
 ) -> Answer<Response> {
-    let attributes = nexus_fs::SetAttributes {
+    let attributes = ask!(ChangeAttributes {
+        path,
         mode: set.mode.map(|mode| mode.0),
         uid: set.uid,
         gid: set.gid,
         modified: set.modified.map(|time| time.0),
         size: set.size,
-        ..nexus_fs::SetAttributes::default()
-    };
-    Ok(changed(
-        files
-            .set_attributes(&path, attributes, set.durability.into())
-            .await,
-        false,
-    ))
+        durability: set.durability.into(),
+    });
+    Ok(changed(zone.call(attributes).await, false))
 }

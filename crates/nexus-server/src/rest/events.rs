@@ -5,15 +5,18 @@ use std::time::Duration;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use http::HeaderMap;
-use nexus_fs::{Feed, FeedPosition, FeedQuery, FeedStart, Session};
+use nexus_api::FeedPosition;
+use nexus_app::page_limit;
+use nexus_dispatch::ZoneClient;
+use nexus_dispatch::requests::{Feed, Watch, WatchQuery, WatchStart};
+use nexus_fs::ChangeKind;
 use nexus_kernel::{Error, Result};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use super::extract::{Files, Query, accepts};
+use super::extract::{Query, Zone, accepts};
 use super::problem::{self, Answer};
 use crate::shared::Shared;
-use nexus_app::page_limit;
 
 mod event;
 mod stream;
@@ -74,14 +77,14 @@ pub(super) struct EventsParams {
     responses((status = 200, body = event::PageBody<'static>), (status = "default", body = problem::Body)),
 )]
 pub(super) async fn events(
-    Files(files): Files,
+    Zone(zone): Zone,
     State(shared): State<Shared>,
     Query(params): Query<EventsParams>,
     headers: HeaderMap,
 ) -> Answer<Response> {
     let wait = params.wait.as_deref().map(parse_wait).transpose()?;
     let limit = page_limit(params.limit)?;
-    let feed = open(&files, params, &headers).await?;
+    let feed = open(&zone, params, &headers).await?;
     if accepts(&headers, "text/event-stream") {
         return Ok(stream::server_sent(feed, &shared));
     }
@@ -93,7 +96,12 @@ pub(super) async fn events(
 }
 
 /// The next events, or none when none came in time or the node ends.
-async fn page(mut feed: Feed, wait: Duration, limit: usize, shared: &Shared) -> Result<Page> {
+async fn page(
+    mut feed: Box<dyn Feed>,
+    wait: Duration,
+    limit: usize,
+    shared: &Shared,
+) -> Result<Page> {
     crate::audit::note_wait(!wait.is_zero());
     let next = feed.next_within(wait);
     let batch = match shared.app.closing.run_until_cancelled(next).await {
@@ -107,29 +115,37 @@ async fn page(mut feed: Feed, wait: Duration, limit: usize, shared: &Shared) -> 
     })
 }
 
-async fn open(files: &Session, params: EventsParams, headers: &HeaderMap) -> Result<Feed> {
+async fn open(
+    zone: &ZoneClient,
+    params: EventsParams,
+    headers: &HeaderMap,
+) -> Result<Box<dyn Feed>> {
     let start = match (last_seen(headers)?, params.after, params.cursor) {
-        (Some(seen), _, _) => FeedStart::After(seen),
+        (Some(seen), _, _) => WatchStart::After(seen),
         (None, Some(_), Some(_)) => {
             return Err(Error::invalid(
                 "events begin after a position or at a cursor; leave one of them out",
             ));
         }
-        (None, Some(after), None) => FeedStart::After(after.parse()?),
-        (None, None, Some(cursor)) => FeedStart::Cursor(cursor.parse()?),
-        (None, None, None) => FeedStart::Now,
+        (None, Some(after), None) => WatchStart::After(after.parse()?),
+        (None, None, Some(cursor)) => WatchStart::Cursor(cursor),
+        (None, None, None) => WatchStart::Now,
     };
     let kinds = params.kind.iter().flat_map(|kinds| kinds.split(','));
-    let query = FeedQuery {
+    let kind = |name: &str| name.parse::<ChangeKind>().map(Into::into);
+    let query = WatchQuery {
         patterns: params.pattern.into_iter().collect(),
-        kinds: kinds.map(str::parse).collect::<Result<_>>()?,
+        kinds: kinds.map(kind).collect::<Result<_>>()?,
         actor: params.actor,
         session: params.session,
-        zone: params.zone,
         start,
         durable: params.durable,
     };
-    files.feed(query).await
+    let watch = Watch {
+        query,
+        zone: params.zone,
+    };
+    zone.call(watch).await
 }
 
 /// Where a reader of events was; an empty `Last-Event-ID` says that it has seen none.
@@ -143,7 +159,8 @@ fn last_seen(headers: &HeaderMap) -> Result<Option<FeedPosition>> {
         .map_err(|error: Error| error.with("header", "last-event-id"))
 }
 
-fn parse_wait(text: &str) -> Result<Duration> {
+/// Parses the parameter `wait`.
+pub fn parse_wait(text: &str) -> Result<Duration> {
     let (digits, millis) = match text.strip_suffix("ms") {
         Some(digits) => (digits, 1),
         None => (text.strip_suffix('s').unwrap_or(text), 1000),
@@ -157,6 +174,3 @@ fn parse_wait(text: &str) -> Result<Duration> {
                 .with("wait", text.escape_debug())
         })
 }
-
-#[cfg(test)]
-mod tests;

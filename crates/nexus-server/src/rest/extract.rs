@@ -9,7 +9,8 @@ use axum::response::{IntoResponse, Response};
 use futures::StreamExt;
 use http::request::Parts;
 use http::{HeaderMap, Uri, header};
-use nexus_fs::Session;
+use nexus_app::encoded::wrong;
+use nexus_dispatch::ZoneClient;
 use nexus_kernel::{Error, Result};
 use nexus_service_api::Context;
 use percent_encoding::percent_decode_str;
@@ -19,10 +20,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::conditions::refuse_conditions;
 use super::problem::Problem;
-use crate::once::Once;
 use crate::shared::Shared;
 use crate::wrong_json::in_words;
-use nexus_app::encoded::wrong;
 
 /// The prefix of addresses that are files.
 const FILES: &str = "/api/v2/files";
@@ -41,27 +40,14 @@ impl FromRequestParts<Shared> for Caller {
     }
 }
 
-/// The files as the caller sees them.
-pub(crate) struct Files(pub(crate) Session);
+/// The zone as the caller reaches it.
+pub(crate) struct Zone(pub(crate) ZoneClient);
 
-impl FromRequestParts<Shared> for Files {
+impl FromRequestParts<Shared> for Zone {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, shared: &Shared) -> Result<Self, Problem> {
-        let Caller(context) = Caller::from_request_parts(parts, shared).await?;
-        Ok(Self(shared.files(context)))
-    }
-}
-
-/// The same for one change, which the request may name by an idempotency key.
-pub(crate) struct FilesOnce(pub(crate) Session);
-
-impl FromRequestParts<Shared> for FilesOnce {
-    type Rejection = Problem;
-
-    async fn from_request_parts(parts: &mut Parts, shared: &Shared) -> Result<Self, Problem> {
-        let Files(files) = Files::from_request_parts(parts, shared).await?;
-        Ok(Self(Once::apply(Once::of(&parts.extensions), files)))
+        Ok(Self(shared.client_of(&parts.extensions, None)?))
     }
 }
 

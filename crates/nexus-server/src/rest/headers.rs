@@ -25,7 +25,7 @@ const HEADERS: [(&str, &str); 7] = [
          to 8 times.",
     ),
     (
-        crate::once::KEY,
+        crate::auth::IDEMPOTENCY_KEY,
         "Names a change of files or a batch, so that it is made once however often it is sent. Up to \
          128 ASCII characters.",
     ),

@@ -10,14 +10,14 @@ use http::header::{
     CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_SECURITY_POLICY, REFERRER_POLICY, WWW_AUTHENTICATE,
 };
 use http::{HeaderMap, HeaderValue, Uri};
-use nexus_fs::{At, FileKind, ListOptions, Session};
-use nexus_kernel::{Error, Kind, Result};
-use nexus_services::links::Links;
+use nexus_api::{EntryPage, FileKind};
+use nexus_dispatch::requests::ListLinked;
+use nexus_kernel::{Error, Kind};
 use percent_encoding::{NON_ALPHANUMERIC, PercentEncode, percent_decode_str, utf8_percent_encode};
 use serde::Deserialize;
 
 use super::content::{self, ReadQuery};
-use super::extract::Query;
+use super::extract::{FilePath, Query, Zone};
 use super::problem::{Answer, Problem};
 use crate::credential::{LINKS, authorization};
 use crate::door::Door;
@@ -56,58 +56,34 @@ async fn follow(
 async fn show(shared: &Shared, address: &str, page: Page, headers: HeaderMap) -> Answer<Response> {
     let asked = &address[LINKS.len()..];
     let (token, below) = asked.split_once('/').unwrap_or((asked, ""));
-    let links = shared.services.links()?;
-    let (top, reader) = links.follow(token, password(&headers)).await?;
+    let (top, zone) = shared.follow_link(token, password(&headers)).await?;
     let path = match percent_decode_str(below.trim_end_matches('/')).decode_utf8_lossy() {
         below if below.is_empty() => top,
         below => format!("{}/{below}", top.trim_end_matches('/')),
     };
-    shared.app.keys.admit(&reader.principal)?;
-    shared.admit()?;
-    let files = shared.files(reader);
-    let (_, inodes) = files.locate(&path, At::Latest).await?;
-    if !links.may_show(&inodes).await? {
-        return Err(Error::not_found("no such file").with("path", path).into());
-    }
-    if !files.stat(&path, At::Latest).await?.is_dir() {
+    let list = ListLinked {
+        path: path.clone(),
+        cursor: page.cursor.filter(|_| address.ends_with('/')),
+    };
+    let Some(entries) = zone.call(list).await? else {
         let name = format!("inline; filename*=UTF-8''{}", encoded(last_name(&path)));
-        let read = content::read_in(files, path, ReadQuery::default(), headers);
+        let whole = Query(ReadQuery::default());
+        let read = content::read(Zone(zone), FilePath(path), whole, headers);
         return Ok(([(CONTENT_DISPOSITION, name)], read.await?).into_response());
-    }
+    };
     if !address.ends_with('/') {
         return Ok(Redirect::to(&format!("./{}/", last_name(address))).into_response());
     }
-    let page = listing(links, &files, &path, page.cursor).await?;
-    Ok((
-        [(CONTENT_SECURITY_POLICY, "default-src 'none'")],
-        Html(page),
-    )
-        .into_response())
+    let policy = [(CONTENT_SECURITY_POLICY, "default-src 'none'")];
+    Ok((policy, Html(listing(&path, &entries))).into_response())
 }
 
-async fn listing(
-    links: &Links,
-    files: &Session,
-    path: &str,
-    cursor: Option<String>,
-) -> Result<String> {
-    let page = files
-        .list(
-            path,
-            ListOptions {
-                cursor,
-                ..ListOptions::default()
-            },
-        )
-        .await?;
+fn listing(path: &str, page: &EntryPage) -> String {
     let title = as_text(last_name(path));
     let mut html = format!(
         "<!doctype html>\n<meta name=viewport content=\"width=device-width\">\n<title>{title}</title>\n<h1>{title}</h1>\n<ul>\n"
     );
     for entry in &page.entries {
-        if !links.may_show(&[entry.ino.0]).await? {
-            continue;
-        }
         let name = last_name(&entry.path);
         let slash = if entry.kind == FileKind::Directory {
             "/"
@@ -125,7 +101,7 @@ async fn listing(
     if let Some(next) = &page.next {
         _ = writeln!(html, "<a href=\"?cursor={}\">More</a>", encoded(next));
     }
-    Ok(html)
+    html
 }
 
 /// RFC 7617.

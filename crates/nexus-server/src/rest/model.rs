@@ -4,8 +4,8 @@ use axum::Json;
 use axum::response::{IntoResponse, Response};
 use http::HeaderValue;
 use nexus_api::MergedWrite;
-use nexus_fs::time::{format_rfc3339, parse_rfc3339};
-use nexus_kernel::{Error, Result, Timestamp};
+use nexus_api::time::{format_rfc3339, parse_rfc3339};
+use nexus_kernel::{Result, Timestamp};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use utoipa::ToSchema;
 
@@ -77,22 +77,10 @@ impl From<Durability> for nexus_kernel::Durability {
 /// What a change of a file answers.
 pub(super) struct Written(pub(super) MergedWrite);
 
-impl From<nexus_fs::Changed> for Written {
-    fn from(changed: nexus_fs::Changed) -> Self {
-        Self(MergedWrite::new(changed.into(), false))
-    }
-}
-
 impl IntoResponse for Written {
     /// The revision is also a header, for clients that do not look into bodies.
     fn into_response(self) -> Response {
         let revision = HeaderValue::from(self.0.changed.revision.0);
         ([(REVISION, revision)], Json(self.0)).into_response()
     }
-}
-
-/// Which state a read sees, as text: none for the newest.
-pub(crate) fn at(text: Option<&str>) -> Result<nexus_fs::At, Error> {
-    text.filter(|text| !text.is_empty())
-        .map_or(Ok(nexus_fs::At::Latest), str::parse)
 }

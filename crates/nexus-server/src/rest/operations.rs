@@ -16,11 +16,10 @@ use nexus_kernel::{Error, Result};
 
 use super::conditions::refuse_conditions;
 use super::description::REVISION;
-use super::extract::{Caller, accepts, json_object, query, refuse_body, wrong_parameters};
+use super::extract::{accepts, json_object, query, refuse_body, wrong_parameters};
 use super::ndjson::{NDJSON, ndjson};
 use super::parameters::Parameters;
 use super::problem::Problem;
-use crate::once::Once;
 use crate::shared::Shared;
 use nexus_app::encoded::schemas::schema_of_request;
 use nexus_app::encoded::{Answer, Served, WRONG_JSON};
@@ -63,9 +62,8 @@ fn filter(verb: Verb) -> MethodFilter {
 impl Place {
     async fn serve(&self, shared: Shared, request: Request) -> Result<Response, Problem> {
         let (mut parts, body) = request.into_parts();
-        let Caller(context) = Caller::from_request_parts(&mut parts, &shared).await?;
-        let once = Once::of(&parts.extensions);
         let named = self.named(&mut parts, &shared).await?;
+        let extensions = std::mem::take(&mut parts.extensions);
         let lines = accepts(&parts.headers, NDJSON);
         let asked = match self.served.row.asks {
             Asks::Query => {
@@ -82,8 +80,7 @@ impl Place {
                 self.parameters.beside(named, body)?
             }
         };
-        let once = once.map(|once| once.asking(&asked).into_idempotency());
-        let zone = shared.client(context).with_idempotency(once);
+        let zone = shared.client_of(&extensions, Some(&asked))?;
         let answer = self.answer(&zone, asked, lines).await;
         answer.map_err(|error| match self.served.row.asks {
             Asks::Query => in_address(error).into(),

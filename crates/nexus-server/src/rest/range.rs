@@ -7,7 +7,7 @@ use http::header::RANGE;
 
 /// What a `Range` header asks for of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Wanted {
+pub enum Wanted {
     /// No range, or one in a form that a server may ignore: several ranges, other units.
     Whole,
     /// These bytes.
@@ -17,7 +17,7 @@ pub(crate) enum Wanted {
 }
 
 /// Reads the header for a file of `size` bytes.
-pub(crate) fn wanted(headers: &HeaderMap, size: u64) -> Wanted {
+pub fn wanted(headers: &HeaderMap, size: u64) -> Wanted {
     let spec = headers.get(RANGE).and_then(|value| value.to_str().ok());
     let Some(spec) = spec.and_then(|text| text.trim().strip_prefix("bytes=")) else {
         return Wanted::Whole;
@@ -55,6 +55,3 @@ fn number(text: &str) -> Option<u64> {
         None
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -4,10 +4,11 @@ use axum::extract::{Path, Request, State};
 use axum::routing::post;
 use axum::{Json, Router};
 use http::StatusCode;
+use nexus_dispatch::requests::TriggerWorkflow;
 use nexus_kernel::Error;
 use serde_json::{Value, json};
 
-use super::extract::whole_body;
+use super::extract::{Zone, whole_body};
 use super::problem::Answer;
 use crate::auth::named;
 use crate::shared::Shared;
@@ -21,6 +22,7 @@ pub(crate) fn router() -> Router<Shared> {
 
 async fn trigger(
     State(shared): State<Shared>,
+    Zone(zone): Zone,
     Path(secret): Path<String>,
     request: Request,
 ) -> Answer<(StatusCode, Json<Value>)> {
@@ -36,9 +38,6 @@ async fn trigger(
     };
     let body = whole_body(request, &shared).await.map_err(too_long)?;
     shared.admit()?;
-    let workflows = &shared.services.automation()?.workflows;
-    let run = shared
-        .until_closing(workflows.trigger(&secret, &body, key.as_deref()))
-        .await?;
+    let run = zone.call(TriggerWorkflow { secret, body, key }).await?;
     Ok((StatusCode::ACCEPTED, Json(json!({ "run": run }))))
 }

@@ -7,12 +7,15 @@ use axum::response::{IntoResponse, Response};
 use futures::TryStreamExt;
 use http::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE, LOCATION};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
-use nexus_fs::{CONTENT_BYTES_MAX, Changed, Session, Upload};
+use nexus_api::Changed;
+use nexus_dispatch::ZoneClient;
+use nexus_dispatch::requests::{BeginUpload, ContinueUpload, DeleteUpload, GetUpload, Upload};
+use nexus_fs::CONTENT_BYTES_MAX;
 use nexus_kernel::{ByteStream, Error, Result};
 
 use super::conditions::to_the_second;
 use super::content::{changed, state_headers};
-use super::extract::{Files, Name};
+use super::extract::{Name, Zone};
 use super::problem::{Answer, Problem};
 use crate::checksums::{ALGORITHMS, UPLOAD_CHECKSUM, Verification};
 use target::Target;
@@ -86,7 +89,7 @@ pub(super) async fn options() -> Response {
         (status = "default", body = super::problem::Body),
     ),
 )]
-pub(super) async fn create(Files(files): Files, request: Request) -> Answer<Response> {
+pub(super) async fn create(Zone(zone): Zone, request: Request) -> Answer<Response> {
     let headers = request.headers();
     let size = number(headers, &UPLOAD_LENGTH)?;
     let about = headers.get(UPLOAD_METADATA).map(HeaderValue::to_str);
@@ -104,17 +107,23 @@ pub(super) async fn create(Files(files): Files, request: Request) -> Answer<Resp
             .into());
     }
     headers::refuse_other_than(headers, &UPLOAD_OFFSET, "0")?;
-    let begun = files.begin_upload(&target.path, &target.options, size, about);
+    let Target { path, options } = target.clone();
+    let begun = zone.call(BeginUpload {
+        path,
+        options,
+        size,
+        about,
+    });
     let upload = match begun.await {
         Ok(upload) => upload,
         Err(error) => return Ok(changed(Err(error), target.is_conditional())),
     };
-    let id = upload.id();
+    let id = upload.id;
     let mut response = if has_content || size == 0 {
-        let response = add(upload, target, request).await;
+        let response = add(&zone, id, 0, target, request).await;
         if !response.status().is_success() {
             // Its address is told to nobody.
-            files.upload(id).await?.remove().await?;
+            zone.call(DeleteUpload(id)).await?;
             return Ok(response);
         }
         response
@@ -140,15 +149,15 @@ pub(super) async fn create(Files(files): Files, request: Request) -> Answer<Resp
         (status = 404, description = "There is none, or it has expired: begin another one"),
     ),
 )]
-pub(super) async fn head(Files(files): Files, Name(id): Name) -> Answer<Response> {
-    let upload = find(&files, &id).await?;
+pub(super) async fn head(Zone(zone): Zone, Name(id): Name) -> Answer<Response> {
+    let upload = zone.call(GetUpload(upload_id(&id)?)).await?;
     let mut response = progress(&upload, None);
     *response.status_mut() = StatusCode::OK;
     let headers = response.headers_mut();
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    headers.insert(UPLOAD_LENGTH, upload.size().into());
-    if !upload.about().is_empty() {
-        let about = HeaderValue::from_str(upload.about());
+    headers.insert(UPLOAD_LENGTH, upload.size.into());
+    if !upload.about.is_empty() {
+        let about = HeaderValue::from_str(&upload.about);
         headers.insert(UPLOAD_METADATA, about.expect("it came as a header"));
     }
     Ok(response)
@@ -176,29 +185,17 @@ pub(super) async fn head(Files(files): Files, Name(id): Name) -> Answer<Response
         (status = "default", body = super::problem::Body),
     ),
 )]
-pub(super) async fn go_on(
-    Files(files): Files,
-    Name(id): Name,
-    request: Request,
-) -> Answer<Response> {
+pub(super) async fn go_on(Zone(zone): Zone, Name(id): Name, request: Request) -> Answer<Response> {
     if !is_offset_stream(request.headers()) {
         return Ok(wrong_type());
     }
     let offset = number(request.headers(), &UPLOAD_OFFSET)?;
-    let upload = find(&files, &id).await?;
+    let upload = zone.call(GetUpload(upload_id(&id)?)).await?;
     let headers = request.headers();
-    headers::refuse_other_than(headers, &UPLOAD_LENGTH, &upload.size().to_string())?;
-    headers::refuse_other_than(headers, &UPLOAD_METADATA, upload.about())?;
-    if offset != upload.received() {
-        let error = Error::conflict("this is not what follows; ask with HEAD how much has come");
-        let mut refused = Problem(error.with("upload_offset", upload.received())).into_response();
-        refused
-            .headers_mut()
-            .insert(UPLOAD_OFFSET, upload.received().into());
-        return Ok(refused);
-    }
-    let target = Target::parse(upload.about())?;
-    Ok(add(upload, target, request).await)
+    headers::refuse_other_than(headers, &UPLOAD_LENGTH, &upload.size.to_string())?;
+    headers::refuse_other_than(headers, &UPLOAD_METADATA, &upload.about)?;
+    let target = Target::parse(&upload.about)?;
+    Ok(add(&zone, upload.id, offset, target, request).await)
 }
 
 /// End an upload; a file that was written stays.
@@ -210,8 +207,8 @@ pub(super) async fn go_on(
     ),
     responses((status = 204), (status = "default", body = super::problem::Body)),
 )]
-pub(super) async fn end(Files(files): Files, Name(id): Name) -> Answer<StatusCode> {
-    find(&files, &id).await?.remove().await?;
+pub(super) async fn end(Zone(zone): Zone, Name(id): Name) -> Answer<StatusCode> {
+    zone.call(DeleteUpload(upload_id(&id)?)).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -227,12 +224,12 @@ pub(super) async fn end(Files(files): Files, Name(id): Name) -> Answer<StatusCod
     ),
     responses((status = 204), (status = "default", body = super::problem::Body)),
 )]
-pub(super) async fn instead(files: Files, id: Name, request: Request) -> Answer<Response> {
+pub(super) async fn instead(zone: Zone, id: Name, request: Request) -> Answer<Response> {
     let method = request.headers().get(METHOD_OVERRIDE);
     match method.map(HeaderValue::as_bytes) {
-        Some(b"PATCH") => go_on(files, id, request).await,
-        Some(b"DELETE") => Ok(end(files, id).await?.into_response()),
-        Some(b"HEAD") => head(files, id).await,
+        Some(b"PATCH") => go_on(zone, id, request).await,
+        Some(b"DELETE") => Ok(end(zone, id).await?.into_response()),
+        Some(b"HEAD") => head(zone, id).await,
         _ => Err(Error::invalid(
             "an upload is gone on with by PATCH; name that in X-HTTP-Method-Override if you must POST",
         )
@@ -240,29 +237,37 @@ pub(super) async fn instead(files: Files, id: Name, request: Request) -> Answer<
     }
 }
 
-async fn find(files: &Session, id: &str) -> Result<Upload> {
-    let id = id.parse().map_err(|_| {
-        Error::not_found("an upload has a number; take the address from `Location`")
-    })?;
-    files.upload(id).await
+fn upload_id(text: &str) -> Result<u64> {
+    let error = |_| Error::not_found("an upload has a number; take the address from `Location`");
+    text.parse().map_err(error)
 }
 
-async fn add(upload: Upload, target: Target, request: Request) -> Response {
+async fn add(
+    zone: &ZoneClient,
+    id: u64,
+    offset: u64,
+    target: Target,
+    request: Request,
+) -> Response {
     let conditional = target.is_conditional();
-    let has_checksum = request.extensions().get::<Verification>().is_some();
-    let (body, Target { path, options }) = (incoming(request), target);
-    let added = match has_checksum {
-        true => upload.add_atomically(body, path, options).await,
-        false => upload.add(body, path, options).await,
+    let added = zone.call(ContinueUpload {
+        id,
+        offset,
+        atomic: request.extensions().get::<Verification>().is_some(),
+        body: incoming(request),
+        path: target.path,
+        options: target.options,
+    });
+    let error = match added.await {
+        Ok((upload, written)) => return progress(&upload, written.as_ref()),
+        Err(error) => error,
     };
-    match added {
-        Ok((upload, written)) => progress(&upload, written.as_ref()),
-        Err(error) => {
-            // That another request goes on is nothing that the client has asked for.
-            let conditional = conditional && error.fact("upload").is_none();
-            changed(Err(error), conditional)
-        }
+    if let Some(received) = error.fact("upload_offset").map(str::to_owned) {
+        return ([(UPLOAD_OFFSET, received)], Problem(error)).into_response();
     }
+    // That another request goes on is nothing that the client has asked for.
+    let conditional = conditional && error.fact("upload").is_none();
+    changed(Err(error), conditional)
 }
 
 fn incoming(request: Request) -> ByteStream {
@@ -276,9 +281,9 @@ fn incoming(request: Request) -> ByteStream {
 /// How far an upload is, and what its end has written.
 fn progress(upload: &Upload, written: Option<&Changed>) -> Response {
     let mut headers = written.map(state_headers).unwrap_or_default();
-    headers.insert(UPLOAD_OFFSET, upload.received().into());
-    if upload.received() < upload.size() {
-        let expires = httpdate::fmt_http_date(to_the_second(upload.expires()));
+    headers.insert(UPLOAD_OFFSET, upload.received.into());
+    if upload.received < upload.size {
+        let expires = httpdate::fmt_http_date(to_the_second(upload.expires));
         let expires = HeaderValue::try_from(expires).expect("made of printable ASCII");
         headers.insert(UPLOAD_EXPIRES, expires);
     }

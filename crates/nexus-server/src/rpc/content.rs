@@ -54,11 +54,13 @@ async fn known_already(call: &Call, path: &str, at: At) -> Result<Option<Etag>, 
         return Ok(None);
     }
     let etag = call.files.stat(path, at).await?.etag;
-    Ok(if not_modified(&call.headers, etag.as_ref())? {
-        etag
-    } else {
-        None
-    })
+    Ok(
+        if not_modified(&call.headers, etag.map(|etag| etag.to_string()).as_deref())? {
+            etag
+        } else {
+            None
+        },
+    )
 }
 
 /// A file with its content.

@@ -14,7 +14,7 @@ use nexus_fs::{Stores, Zone, ZoneConfig};
 use nexus_kernel::Result;
 use nexus_proto::v1::admin_client::AdminClient;
 use nexus_proto::v1::files_client::FilesClient;
-use nexus_server::{App, Figure, Gauges, Limits, Sample};
+use nexus_server::{App, Figure, Gauges, Limits, Sample, Services, SystemFiles};
 use nexus_service_api::{
     Authorizer, Context, CreatedKey, KeyInfo, KeyPage, KeyService, KeyUpdate, NewKey, Principal,
     PrincipalKind, Rate, Rights, SystemClock, SystemEntropy,
@@ -82,7 +82,7 @@ impl Server {
 
     pub(crate) async fn guarded_by(authorizer: Arc<dyn Authorizer>, limits: Limits) -> Self {
         let (app, keys, admin) = app(authorizer, limits).await;
-        Self::serving(app, keys, admin).await
+        Self::serving(app, Services::default(), keys, admin).await
     }
 
     /// One on which each key may ask only so often.
@@ -91,15 +91,24 @@ impl Server {
         let (mut app, keys, admin) = app(authorizer, Limits::default()).await;
         let rates = Rates::new(Some(rate), Arc::new(MemoryCacheStore::new(1 << 20)));
         app.keys = Arc::new(keys.clone().limited_by(Arc::new(rates)));
-        Self::serving(app, keys, admin).await
+        Self::serving(app, Services::default(), keys, admin).await
     }
 
-    async fn serving(app: App, keys: Keys, admin: String) -> Self {
+    /// One that shows `/__sys__/version`.
+    pub(crate) async fn with_system_files() -> Self {
+        let (app, keys, admin) = app(Arc::new(KeyAuthorizer::new("root")), Limits::default()).await;
+        let lines = vec![("version".into(), "1.2".into())];
+        let mut services = Services::default();
+        services.system_files = Some(Arc::new(SystemFiles::new(stores(), lines)));
+        Self::serving(app, services, keys, admin).await
+    }
+
+    async fn serving(app: App, services: Services, keys: Keys, admin: String) -> Self {
         let (zone, closing) = (app.zone.clone(), app.closing.clone());
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let (stop, stopped) = oneshot::channel();
-        let serving = tokio::spawn(nexus_server::serve(listener, app, async {
+        let serving = tokio::spawn(nexus_server::serve_with(listener, app, services, async {
             let _ = stopped.await;
         }));
         let client = Client::builder(TokioExecutor::new()).build_http();
@@ -279,12 +288,15 @@ pub(crate) async fn app(authorizer: Arc<dyn Authorizer>, limits: Limits) -> (App
     (app, keys, admin)
 }
 
-async fn zone(authorizer: Arc<dyn Authorizer>) -> Zone {
-    let stores = Stores {
+fn stores() -> Stores {
+    Stores {
         metastore: Arc::new(MemoryMetastore::default()),
         objects: Arc::new(MemoryObjectStore::new(Arc::new(SystemClock))),
-    };
-    Zone::open(stores, authorizer, ZoneConfig::default())
+    }
+}
+
+async fn zone(authorizer: Arc<dyn Authorizer>) -> Zone {
+    Zone::open(stores(), authorizer, ZoneConfig::default())
         .await
         .unwrap()
 }

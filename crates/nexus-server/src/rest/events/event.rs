@@ -3,7 +3,8 @@
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
-use nexus_fs::{Change, FeedBatch, FeedPosition, Record};
+use nexus_api::{Change, FeedPosition, Record};
+use nexus_dispatch::requests::FeedBatch;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -28,7 +29,7 @@ pub(in crate::rest) struct Event<'a> {
     sequence: u32,
     /// The content after it.
     #[serde(skip_serializing_if = "Option::is_none")]
-    etag: Option<String>,
+    etag: Option<&'a str>,
     size: u64,
     version: u64,
     /// What it is about besides the path: the name of the snapshot or workspace, the pattern of the
@@ -53,7 +54,7 @@ impl<'a> Event<'a> {
             zone,
             revision: record.revision.0,
             sequence: change.sequence,
-            etag: change.etag.map(|etag| etag.to_string()),
+            etag: change.etag.as_deref(),
             size: change.size,
             version: change.version,
             subject: change.subject.as_deref(),
@@ -92,9 +93,9 @@ fn buffer(records: &[Record]) -> Vec<u8> {
 /// The events of a batch as one piece of a stream of server-sent events.
 pub(super) fn server_sent(batch: &FeedBatch, zone: &str) -> Bytes {
     struct ServerSent(Bytes);
-    let make = |records: &[Record]| {
-        let mut out = buffer(records);
-        for event in events(records, zone) {
+    let make = |records: Vec<Record>| {
+        let mut out = buffer(&records);
+        for event in events(&records, zone) {
             out.extend_from_slice(format!("id: {}\ndata: ", event.id()).as_bytes());
             event.write_to(&mut out);
             out.extend_from_slice(b"\n\n");
@@ -107,9 +108,9 @@ pub(super) fn server_sent(batch: &FeedBatch, zone: &str) -> Bytes {
 /// The events of a batch, one a line.
 pub(super) fn lines(batch: &FeedBatch, zone: &str) -> Bytes {
     struct Lines(Bytes);
-    let make = |records: &[Record]| {
-        let mut out = buffer(records);
-        for event in events(records, zone) {
+    let make = |records: Vec<Record>| {
+        let mut out = buffer(&records);
+        for event in events(&records, zone) {
             event.write_to(&mut out);
             out.push(b'\n');
         }
@@ -135,18 +136,20 @@ pub(super) struct Page(Bytes);
 impl Page {
     /// The first events of a batch.
     pub(super) fn of(batch: &FeedBatch, limit: usize, zone: &str) -> Self {
-        if count(batch.records()) <= limit {
+        struct Count(usize);
+        if batch.derived(|records| Count(count(&records))).0 <= limit {
             return Self::whole(batch, zone);
         }
-        let events: Vec<_> = events(batch.records(), zone).take(limit).collect();
+        let records = (batch.records)();
+        let events: Vec<_> = events(&records, zone).take(limit).collect();
         let next = events.last().expect("a limit is not 0").id();
         Self::written(events, next)
     }
 
     /// All events of a batch.
     pub(super) fn whole(batch: &FeedBatch, zone: &str) -> Self {
-        let next = batch.position();
-        let make = |records: &[Record]| Self::written(events(records, zone).collect(), next);
+        let next = batch.position;
+        let make = |records: Vec<Record>| Self::written(events(&records, zone).collect(), next);
         (*batch.derived(make)).clone()
     }
 

@@ -9,7 +9,8 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
-use nexus_fs::{Feed, FeedBatch, FeedPosition};
+use nexus_api::FeedPosition;
+use nexus_dispatch::requests::{Feed, FeedBatch};
 use nexus_kernel::Error;
 
 use super::event;
@@ -81,16 +82,21 @@ fn error_json(error: &Error) -> String {
 }
 
 /// Server-sent events.
-pub(super) fn server_sent(feed: Feed, shared: &Shared) -> Response {
+pub(super) fn server_sent(feed: Box<dyn Feed>, shared: &Shared) -> Response {
     answer(feed, shared, ServerSent, "text/event-stream")
 }
 
 /// One event a line.
-pub(super) fn lines(feed: Feed, shared: &Shared) -> Response {
+pub(super) fn lines(feed: Box<dyn Feed>, shared: &Shared) -> Response {
     answer(feed, shared, Lines, "application/x-ndjson")
 }
 
-fn answer(feed: Feed, shared: &Shared, form: impl Form, content_type: &'static str) -> Response {
+fn answer(
+    feed: Box<dyn Feed>,
+    shared: &Shared,
+    form: impl Form,
+    content_type: &'static str,
+) -> Response {
     let closing = shared.app.closing.clone().cancelled_owned();
     let zone = shared.app.zone_id.clone();
     let pieces = pieces(feed, zone, form).take_until(closing);
@@ -100,7 +106,11 @@ fn answer(feed: Feed, shared: &Shared, form: impl Form, content_type: &'static s
 }
 
 /// Each piece is made when the one before it has been sent, so a slow reader holds one in memory.
-fn pieces(mut feed: Feed, zone: String, form: impl Form) -> impl Stream<Item = Bytes> + Send {
+fn pieces(
+    mut feed: Box<dyn Feed>,
+    zone: String,
+    form: impl Form,
+) -> impl Stream<Item = Bytes> + Send {
     stream! {
         let opening = form.opening(feed.position());
         if !opening.is_empty() {
@@ -119,6 +129,3 @@ fn pieces(mut feed: Feed, zone: String, form: impl Form) -> impl Stream<Item = B
         }
     }
 }
-
-#[cfg(test)]
-mod tests;

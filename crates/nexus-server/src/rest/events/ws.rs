@@ -8,14 +8,14 @@ use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{CloseFrame, Message, Utf8Bytes, WebSocket, WebSocketUpgrade, close_code};
 use axum::response::Response;
 use http::HeaderMap;
-use nexus_fs::{Feed, FeedBatch};
+use nexus_dispatch::requests::{Feed, FeedBatch};
 use nexus_kernel::{Error, Kind, Result};
 use tokio::time::{Instant, timeout};
 
 use super::event::Page;
 use super::{EventsParams, open};
 use crate::door;
-use crate::rest::extract::{Files, Query};
+use crate::rest::extract::{Query, Zone};
 use crate::rest::problem::{self, Answer};
 use crate::shared::Shared;
 
@@ -45,7 +45,7 @@ const REASON_BYTES_MAX: usize = 123;
     responses((status = 101), (status = "default", body = problem::Body)),
 )]
 pub(in crate::rest) async fn events_ws(
-    Files(files): Files,
+    Zone(zone): Zone,
     State(shared): State<Shared>,
     Query(params): Query<EventsParams>,
     headers: HeaderMap,
@@ -58,7 +58,7 @@ pub(in crate::rest) async fn events_ws(
     if params.wait.is_some() || params.limit.is_some() {
         return Err(Error::invalid("wait and limit are for pages; leave them out").into());
     }
-    let feed = open(&files, params, &headers).await?;
+    let feed = open(&zone, params, &headers).await?;
     let upgrade = upgrade
         .max_message_size(INCOMING_BYTES_MAX)
         .max_write_buffer_size(OUTGOING_BYTES_MAX);
@@ -74,7 +74,7 @@ enum End {
     Failed(Error),
 }
 
-async fn serve(mut socket: WebSocket, feed: Feed, shared: Shared) {
+async fn serve(mut socket: WebSocket, feed: Box<dyn Feed>, shared: Shared) {
     let end = converse(&mut socket, feed, &shared).await;
     if let Some(frame) = goodbye(&end) {
         // Who does not take it is cut off.
@@ -82,7 +82,7 @@ async fn serve(mut socket: WebSocket, feed: Feed, shared: Shared) {
     }
 }
 
-async fn converse(socket: &mut WebSocket, mut feed: Feed, shared: &Shared) -> End {
+async fn converse(socket: &mut WebSocket, mut feed: Box<dyn Feed>, shared: &Shared) -> End {
     let mut heard = Instant::now();
     let mut ping = tokio::time::interval(PING_EVERY);
     loop {

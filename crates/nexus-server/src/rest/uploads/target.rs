@@ -4,13 +4,14 @@ use std::collections::HashSet;
 
 use http::header::{IF_MATCH, IF_NONE_MATCH};
 use http::{HeaderMap, HeaderValue};
-use nexus_fs::{Precondition, WriteOptions};
+use nexus_api::{Precondition, WriteOptions};
 use nexus_kernel::{Error, Result};
 
 use crate::base64;
 use crate::rest::conditions::precondition;
 
 /// The file that an upload becomes, and how it is written.
+#[derive(Clone)]
 pub(super) struct Target {
     pub(super) path: String,
     pub(super) options: WriteOptions,

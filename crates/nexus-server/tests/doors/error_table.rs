@@ -1,4 +1,9 @@
-use super::*;
+//! What each kind of error is called in each protocol.
+
+use http::StatusCode;
+use nexus_kernel::{Error, Kind};
+use nexus_server::error_table::{codes, json_rpc_code};
+use tonic::Code;
 
 const ALL: [Kind; 12] = [
     Kind::NotFound,

@@ -1,14 +1,33 @@
 //! Between the filesystem's types and the messages of `Inodes`.
 
-use nexus_fs::{NewInode, NewKind, SetAttributes};
+use nexus_api as api;
+use nexus_fs::{At, NewInode, NewKind, SetAttributes};
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_proto::Field;
 use nexus_proto::v1::{
     DirectoryEntry, FileKind, FileLock, FileLockKind, Finish, KeyPresence, MakeRequest,
-    SetInodeAttributesRequest,
+    SetInodeAttributesRequest, Stat,
 };
 
-use crate::grpc::convert::{self, unknown};
+use crate::encoded::unknown;
+
+pub(super) fn at(text: &str) -> Result<At> {
+    At::try_from(&api::At::from(text))
+}
+
+/// The past state that is asked for; none for the present.
+pub(super) fn past(text: &str) -> Result<Option<At>> {
+    Ok(Some(at(text)?).filter(|at| *at != At::Latest))
+}
+
+/// A value of an enumeration; `name` is its field.
+pub(super) fn value<T: Field<i32>>(name: &'static str, value: i32) -> Result<T> {
+    T::take(value).map_err(|error| error.with("field", name))
+}
+
+pub(super) fn stat(stat: nexus_fs::Stat) -> Stat {
+    api::Stat::from(stat).give()
+}
 
 pub(super) fn attributes(ask: &SetInodeAttributesRequest) -> SetAttributes {
     SetAttributes {
@@ -47,7 +66,7 @@ pub(super) fn entry(entry: nexus_fs::DirEntry) -> DirectoryEntry {
         name: entry.name().to_owned(),
         ino: entry.ino.0,
         kind: entry.kind.give(),
-        stat: entry.stat.map(convert::stat),
+        stat: entry.stat.map(stat),
     }
 }
 

@@ -1,4 +1,8 @@
-use super::*;
+//! Credentials, names and timeouts in headers.
+
+use http::HeaderMap;
+use nexus_kernel::Timestamp;
+use nexus_server::for_tests::{bearer, deadline, named};
 
 fn headers(name: &'static str, value: &str) -> HeaderMap {
     let mut headers = HeaderMap::new();

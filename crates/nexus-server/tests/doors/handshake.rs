@@ -1,6 +1,10 @@
-use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
+//! A connection must show its protocol in time.
 
-use super::*;
+use std::io;
+use std::time::Duration;
+
+use nexus_server::for_tests::{PREFACE, Prompt};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 
 const WITHIN: Duration = Duration::from_secs(60);
 

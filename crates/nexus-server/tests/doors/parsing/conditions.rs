@@ -1,9 +1,12 @@
-use http::{HeaderName, HeaderValue};
-use nexus_fs::HashAlgorithm;
-use nexus_kernel::Kind;
-use proptest::prelude::*;
+//! Conditional requests.
 
-use super::*;
+use http::header::{IF_MATCH, IF_NONE_MATCH, IF_RANGE, IF_UNMODIFIED_SINCE};
+use http::{HeaderMap, HeaderName, HeaderValue};
+use nexus_api::Precondition;
+use nexus_fs::{Etag, HashAlgorithm};
+use nexus_kernel::Kind;
+use nexus_server::for_tests::{if_match, not_modified, precondition, range_applies};
+use proptest::prelude::*;
 
 fn headers(pairs: &[(HeaderName, &str)]) -> HeaderMap {
     let value = |text: &str| HeaderValue::from_bytes(text.as_bytes()).expect("a header");
@@ -14,8 +17,8 @@ fn headers(pairs: &[(HeaderName, &str)]) -> HeaderMap {
     headers
 }
 
-fn etag() -> Etag {
-    Etag::of(HashAlgorithm::Blake3, b"content")
+fn etag() -> String {
+    Etag::of(HashAlgorithm::Blake3, b"content").to_string()
 }
 
 #[test]
@@ -56,9 +59,9 @@ proptest! {
     #[test]
     fn an_etag_is_known_again_with_quotes_or_without(content in any::<Vec<u8>>(), sha in any::<bool>()) {
         let algorithm = if sha { HashAlgorithm::Sha256 } else { HashAlgorithm::Blake3 };
-        let etag = Etag::of(algorithm, &content);
-        for text in [etag.to_string(), format!("\"{etag}\"")] {
-            prop_assert_eq!(if_match(&text).ok(), Some(Precondition::Etag(etag)));
+        let etag = Etag::of(algorithm, &content).to_string();
+        for text in [etag.clone(), format!("\"{etag}\"")] {
+            prop_assert_eq!(if_match(&text).ok(), Some(Precondition::Etag(etag.clone())));
             prop_assert!(not_modified(&headers(&[(IF_NONE_MATCH, &text)]), Some(&etag)).unwrap());
             prop_assert!(range_applies(&headers(&[(IF_RANGE, &text)]), Some(&etag)).unwrap());
         }

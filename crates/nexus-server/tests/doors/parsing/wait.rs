@@ -1,4 +1,8 @@
-use super::*;
+//! The parameter `wait` of the change feed.
+
+use std::time::Duration;
+
+use nexus_server::for_tests::parse_wait;
 
 /// Times to wait for are seconds or milliseconds, up to a minute.
 #[test]

@@ -1,7 +1,9 @@
-use http::HeaderValue;
-use proptest::prelude::*;
+//! The `Range` header.
 
-use super::*;
+use http::header::RANGE;
+use http::{HeaderMap, HeaderValue};
+use nexus_server::for_tests::{Wanted, wanted};
+use proptest::prelude::*;
 
 fn check(header: &'static str, size: u64, expected: Wanted) {
     let mut headers = HeaderMap::new();

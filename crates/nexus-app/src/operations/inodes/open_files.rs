@@ -1,0 +1,157 @@
+//! Reading, writing and locking through the handles of mounts.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use nexus_dispatch::requests::Raw;
+use nexus_fs::{Ino, OpenMode};
+use nexus_kernel::{Error, Result};
+use nexus_proto::v1::*;
+
+use super::messages::{self, at};
+use super::{Call, Table};
+use crate::handles::written;
+
+/// Most bytes that are answered when a file is opened.
+const HEAD_BYTES_MAX: u32 = 64 << 10;
+const READ_BYTES_MAX: u32 = 2 << 20;
+/// Longest wait for a lock of a program in one call.
+const LOCK_WAIT_MS_MAX: u32 = 60_000;
+/// Most handles named in one call.
+const NAMED_MAX: usize = 16_384;
+
+pub(super) fn serve(table: &mut Table) {
+    table.serve_message(|call, Raw(ask): Raw<ReadPastRequest>| async move {
+        check_length(ask.length)?;
+        let then = call.files.as_of(at(&ask.at)?).await?;
+        let file = then.open(Ino(ask.ino)).await?;
+        let data = file.read(ask.offset, ask.length as usize).await?;
+        Ok(Raw(ReadHandleResponse { data }))
+    });
+    table.serve_message(|call, Raw(ask): Raw<OpenRequest>| async move {
+        let mode = match ask.write {
+            true => OpenMode::ReadWrite,
+            false => OpenMode::Read,
+        };
+        let mut opened = open(&call, Ino(ask.ino), mode).await?;
+        if let Some(number) = opened.handle.filter(|_| ask.head > 0) {
+            let open = call.zone()?.handles.get(&call.files, number)?;
+            let length = ask.head.min(HEAD_BYTES_MAX);
+            opened.head = open.handle.read(0, length as usize).await?;
+        }
+        Ok(Raw(opened))
+    });
+    table.serve_message(|call, Raw(ask): Raw<ReadHandleRequest>| async move {
+        check_length(ask.length)?;
+        let open = call.zone()?.handles.get(&call.files, ask.handle)?;
+        let data = open.handle.read(ask.offset, ask.length as usize).await?;
+        Ok(Raw(ReadHandleResponse { data }))
+    });
+    table.serve_message(write);
+    table.serve_message(|call, Raw(ask): Raw<CloseRequest>| async move {
+        check_named(&ask.handles)?;
+        let mut closed = Ok(());
+        for number in ask.handles {
+            closed = closed.and(call.zone()?.handles.close(&call.files, number).await);
+        }
+        closed.map(|()| Raw(CloseResponse {}))
+    });
+    table.serve_message(|call, Raw(ask): Raw<KeepAliveRequest>| async move {
+        check_named(&ask.handles)?;
+        let (handles, mut unknown) = (&call.zone()?.handles, ask.handles);
+        unknown.retain(|number| handles.get(&call.files, *number).is_err());
+        Ok(Raw(KeepAliveResponse { unknown }))
+    });
+    locks(table);
+}
+
+fn locks(table: &mut Table) {
+    table.serve_message(|call, _: Raw<OpenLockerRequest>| async move {
+        let locker = call.zone()?.handles.lockers.open(&call.files)?;
+        Ok(Raw(OpenLockerResponse { locker }))
+    });
+    table.serve_message(|call, Raw(ask): Raw<KeepLockerAliveRequest>| async move {
+        let found = call.zone()?.handles.lockers.get(&call.files, ask.locker);
+        let ended = found.is_err();
+        Ok(Raw(KeepLockerAliveResponse { ended }))
+    });
+    table.serve_message(|call, Raw(ask): Raw<WriteUnderLocksRequest>| async move {
+        call.zone()?.handles.lockers.get(&call.files, ask.locker)?;
+        write(call, Raw(ask.write.unwrap_or_default())).await
+    });
+    table.serve_message(|call, Raw(ask): Raw<SetFileLockRequest>| async move {
+        let open = call.zone()?.handles.get(&call.files, ask.handle)?;
+        let locker = call.zone()?.handles.lockers.get(&call.files, ask.locker)?;
+        let lock = messages::lock(ask.lock)?;
+        let (changed_until, holds) = match ask.unlock {
+            true => (0, open.handle.unlock(&locker, &lock)?),
+            false => (open.handle.lock(&locker, &lock).await?.0, true),
+        };
+        Ok(Raw(SetFileLockResponse {
+            changed_until,
+            holds,
+        }))
+    });
+    table.serve_message(|call, Raw(ask): Raw<TestFileLockRequest>| async move {
+        let open = call.zone()?.handles.get(&call.files, ask.handle)?;
+        let locker = call.zone()?.handles.lockers.get(&call.files, ask.locker)?;
+        let (lock, wait) = (messages::lock(ask.lock)?, lock_wait(ask.wait_ms)?);
+        crate::audit::note_wait(!wait.is_zero());
+        let found = open.handle.lock_in_the_way(&locker, &lock, wait);
+        let found = call.zone()?.until_closing(found).await?;
+        let in_the_way = found.map(messages::lock_to_wire);
+        Ok(Raw(TestFileLockResponse { in_the_way }))
+    });
+}
+
+pub(super) async fn open(call: &Call, ino: Ino, mode: OpenMode) -> Result<Opened> {
+    let mut context = call.context.clone();
+    // A handle outlives the call that opened it.
+    context.deadline = None;
+    let session = call.zone()?.files(context);
+    let handle = Arc::new(session.open_handle(ino, mode).await?);
+    let (stat, size_max) = (handle.stat().await?, handle.size_max().await?);
+    Ok(Opened {
+        stat: Some(messages::stat(stat)),
+        handle: Some(call.zone()?.handles.insert(&call.files, handle)?),
+        head: Bytes::new(),
+        size_max,
+    })
+}
+
+async fn write(call: Call, Raw(ask): Raw<WriteHandleRequest>) -> Result<Raw<WriteHandleResponse>> {
+    let open = call.zone()?.handles.get(&call.files, ask.handle)?;
+    let finish = messages::finish(ask.finish)?;
+    let written = written(&open, ask.sequence, ask.pieces).await?;
+    match finish {
+        Finish::Unspecified => {}
+        Finish::Flush => open.handle.flush().await?,
+        Finish::Fsync => open.handle.fsync().await?,
+    }
+    Ok(Raw(written))
+}
+
+fn check_length(length: u32) -> Result<()> {
+    if length <= READ_BYTES_MAX {
+        return Ok(());
+    }
+    Err(Error::limit("at most 2 MiB can be read in one call").with("limit", READ_BYTES_MAX))
+}
+
+fn lock_wait(wait_ms: u32) -> Result<Duration> {
+    if wait_ms <= LOCK_WAIT_MS_MAX {
+        return Ok(Duration::from_millis(wait_ms.into()));
+    }
+    Err(
+        Error::limit("wait for a lock for up to a minute, and then ask again")
+            .with("limit", LOCK_WAIT_MS_MAX),
+    )
+}
+
+fn check_named(handles: &[u64]) -> Result<()> {
+    if handles.len() <= NAMED_MAX {
+        return Ok(());
+    }
+    Err(Error::limit("name at most 16,384 handles in one call").with("limit", NAMED_MAX))
+}

@@ -1,0 +1,48 @@
+//! The operations behind the routes that need no key: readiness, public links and triggers.
+
+use nexus_api::EntryPage;
+use nexus_dispatch::requests::{CheckReady, ListLinked, TriggerWorkflow};
+use nexus_fs::{At, ListOptions};
+use nexus_kernel::{Error, Result};
+
+use super::{Call, Table};
+
+pub(super) fn serve(table: &mut Table) {
+    table.handle(|call, _: CheckReady| async move {
+        if let Some(backups) = &call.zone()?.services.backups {
+            backups.check_not_superseded().await?;
+        }
+        call.files.revision().await
+    });
+    table.handle(list_linked);
+    table.handle(|call, ask: TriggerWorkflow| async move {
+        let workflows = &call.zone()?.services.automation()?.workflows;
+        let run = workflows.trigger(&ask.secret, &ask.body, ask.key.as_deref());
+        call.zone()?.until_closing(run).await
+    });
+}
+
+async fn list_linked(
+    call: Call,
+    ListLinked { path, cursor }: ListLinked,
+) -> Result<Option<EntryPage>> {
+    let links = call.zone()?.services.links()?;
+    let (_, inodes) = call.files.locate(&path, At::Latest).await?;
+    if !links.may_show(&inodes).await? {
+        return Err(Error::not_found("no such file").with("path", path));
+    }
+    if !call.files.stat(&path, At::Latest).await?.is_dir() {
+        return Ok(None);
+    }
+    let options = ListOptions {
+        cursor,
+        ..ListOptions::default()
+    };
+    let mut page = EntryPage::from(call.files.list(&path, options).await?);
+    for entry in std::mem::take(&mut page.entries) {
+        if links.may_show(&[entry.ino]).await? {
+            page.entries.push(entry);
+        }
+    }
+    Ok(Some(page))
+}

@@ -1,0 +1,70 @@
+//! The gRPC service `Inodes`, which mounts use. Its requests are its messages, documented in `inodes.proto`.
+
+use nexus_api::{Changed, Operation, Right, Row, Stat, Verb};
+use nexus_kernel::Result;
+use nexus_proto::Wire;
+use nexus_proto::v1::*;
+
+use crate::SYSTEM_DIRECTORY;
+
+/// A gRPC message as a request or an answer.
+pub struct Raw<M>(pub M);
+
+impl<M: prost::Message + Default> Wire for Raw<M> {
+    type Message = M;
+
+    fn into_message(self) -> M {
+        self.0
+    }
+
+    fn from_message(message: M) -> Result<Self> {
+        Ok(Self(message))
+    }
+}
+
+/// A row has the message, its answer, the method, the right, and the fields of a directory entry that the method makes.
+macro_rules! methods {
+    ($($request:ident => $answer:ty: $method:literal, $right:ident $(, makes($parent:ident, $name:ident))?;)*) => {$(
+        impl Operation for Raw<$request> {
+            type Answer = $answer;
+            const ROW: Row = Row {
+                right: Right::$right,
+                ..Row::new($method, Verb::Post, "", $method, "internal")
+            };
+
+            // Only this path matters for routing, and it is known without a lookup: inode 1 is the root.
+            $(fn paths(&self) -> Vec<&str> {
+                let is_system = self.0.$parent == 1 && self.0.$name == SYSTEM_DIRECTORY[1..];
+                is_system.then_some(SYSTEM_DIRECTORY).into_iter().collect()
+            })?
+        }
+    )*};
+}
+
+methods! {
+    LookupRequest => Stat: "Inodes/Lookup", Read;
+    GetAttributesRequest => Stat: "Inodes/GetAttributes", Read;
+    SetInodeAttributesRequest => Stat: "Inodes/SetAttributes", Change;
+    MakeRequest => Raw<Opened>: "Inodes/Make", Change, makes(parent, name);
+    RemoveNameRequest => Changed: "Inodes/Remove", Change;
+    RenameNameRequest => Changed: "Inodes/Rename", Change, makes(to_parent, to_name);
+    LinkNameRequest => Stat: "Inodes/Link", Change, makes(parent, name);
+    ReadDirectoryRequest => Raw<DirectoryPage>: "Inodes/ReadDirectory", Read;
+    ParentOfRequest => Raw<ParentOfResponse>: "Inodes/ParentOf", Read;
+    GetMetadataValueRequest => Raw<MetadataValue>: "Inodes/GetMetadataValue", Read;
+    ListMetadataKeysRequest => Raw<MetadataKeys>: "Inodes/ListMetadataKeys", Read;
+    SetMetadataValueRequest => Changed: "Inodes/SetMetadataValue", Change;
+    InodeVersionsRequest => Raw<InodeVersionsResponse>: "Inodes/Versions", Read;
+    AsOfRequest => Raw<AsOfResponse>: "Inodes/AsOf", Read;
+    ReadPastRequest => Raw<ReadHandleResponse>: "Inodes/ReadPast", Read;
+    OpenRequest => Raw<Opened>: "Inodes/Open", Change;
+    ReadHandleRequest => Raw<ReadHandleResponse>: "Inodes/Read", Read;
+    WriteHandleRequest => Raw<WriteHandleResponse>: "Inodes/Write", Change;
+    CloseRequest => Raw<CloseResponse>: "Inodes/Close", Change;
+    KeepAliveRequest => Raw<KeepAliveResponse>: "Inodes/KeepAlive", Read;
+    OpenLockerRequest => Raw<OpenLockerResponse>: "Inodes/OpenLocker", Change;
+    KeepLockerAliveRequest => Raw<KeepLockerAliveResponse>: "Inodes/KeepLockerAlive", Read;
+    WriteUnderLocksRequest => Raw<WriteHandleResponse>: "Inodes/WriteUnderLocks", Change;
+    SetFileLockRequest => Raw<SetFileLockResponse>: "Inodes/SetFileLock", Change;
+    TestFileLockRequest => Raw<TestFileLockResponse>: "Inodes/TestFileLock", Read;
+}

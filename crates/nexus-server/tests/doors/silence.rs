@@ -1,0 +1,54 @@
+//! What streams of events send while nothing happens. The clock is paused, so no socket is used.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::{Body, BodyDataStream};
+use futures::{FutureExt, StreamExt};
+use nexus_fs::{MkdirOptions, Session};
+use nexus_server::Limits;
+use nexus_service_api::Context;
+use nexus_services::authorizer::KeyAuthorizer;
+use tokio::time::Instant;
+use tower::ServiceExt;
+
+use crate::support::app;
+
+async fn follow(query: &str, accept: &str) -> (Session, BodyDataStream) {
+    let (app, _, admin) = app(Arc::new(KeyAuthorizer::new("root")), Limits::default()).await;
+    let files = app.zone.session(Context::system());
+    let request = http::Request::get(format!("/api/v2/events{query}"))
+        .header("authorization", format!("Bearer {admin}"))
+        .header("accept", accept);
+    let answer = nexus_server::router(app).oneshot(request.body(Body::empty()).unwrap());
+    (files, answer.await.unwrap().into_body().into_data_stream())
+}
+
+/// A silent stream is filled every ten seconds.
+#[tokio::test(start_paused = true)]
+async fn a_silence_is_filled_and_says_where_the_reader_is() {
+    let (files, mut events) = follow("?pattern=/asked-for", "text/event-stream").await;
+    let begin = files.revision().await.unwrap();
+    let opening = events.next().await.unwrap().unwrap();
+    assert_eq!(opening, format!("retry: 1000\nid: {begin}\n\n"));
+    assert!(events.next().now_or_never().is_none());
+    let made = files
+        .mkdir("/other", MkdirOptions::default())
+        .await
+        .unwrap();
+    let start = Instant::now();
+    let pulse = events.next().await.unwrap().unwrap();
+    assert_eq!(pulse, format!(":\nid: {}\n\n", made.revision));
+    assert!(start.elapsed() < Duration::from_secs(15));
+}
+
+#[tokio::test(start_paused = true)]
+async fn silent_lines_are_empty() {
+    let (files, mut lines) = follow("", "application/x-ndjson").await;
+    assert_eq!(lines.next().await.unwrap().unwrap(), "\n");
+    files.mkdir("/d", MkdirOptions::default()).await.unwrap();
+    let line = lines.next().await.unwrap().unwrap();
+    assert!(
+        line.starts_with(b"{\"type\":\"dir_create\",\"path\":\"/d\"") && line.ends_with(b"}\n")
+    );
+}
