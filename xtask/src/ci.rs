@@ -48,7 +48,7 @@ pub(crate) fn wide(cargo: Cargo, times: u32) -> Result<()> {
          while_nodes_come_and_go what_a_cluster_of as_the_leader_after_every_change every_tree_agree with_forks_agrees \
          power_loss:: a_large_directory_is_listed_whole killed_at_every_commit doubles_no_step runs_go_on_where";
     let line = format!(
-        "NEXUS_WIDE={times} cargo test --workspace --lib --test main --test model --test crash --test automation {BY_CLIPPY} -- {tests}"
+        "NEXUS_WIDE={times} cargo test --workspace --lib --test main --test fs --test stores --test automation {BY_CLIPPY} -- {tests}"
     );
     steps.step("wide", || crate::shell::run("env", line.split(' ')));
     steps.finish()

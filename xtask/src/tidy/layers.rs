@@ -19,6 +19,7 @@ const KNOWLEDGE: &str = "nexus-knowledge";
 const SERVICES: &str = "nexus-services";
 const TESTKIT: &str = "nexus-testkit";
 const TEST_S3: &str = "nexus-test-s3";
+const TEST_MODEL: &str = "nexus-test-model";
 const DRIVER: &str = "nexus-driver-";
 pub(super) const REFERENCE_DRIVER: &str = "nexus-driver-memory";
 
@@ -54,7 +55,9 @@ const BELOW_CLI: &[&str] = &[
 /// The crates of this workspace that a crate may build on. `None`: all of them.
 fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
     Ok(Some(match package {
-        "nexus-node" | "nexus-tests" | TEST_S3 | "nexus-bench" | "xtask" => return Ok(None),
+        "nexus-node" | "nexus-tests" | TEST_S3 | TEST_MODEL | "nexus-bench" | "xtask" => {
+            return Ok(None);
+        }
         KERNEL | MACROS | TEXT | RANKING | "nexus-nemesis" => &[],
         "nexus-run" => &[KERNEL, TEXT],
         API | ARCHIVE | DOCUMENTS | STORE_API | "nexus-relations" => &[KERNEL],
@@ -180,7 +183,7 @@ fn may_test_with(package: &str, name: &str) -> bool {
     // A driver's tests compare it with the reference.
     let is_compared = package.starts_with(DRIVER) && name == REFERENCE_DRIVER;
     let stands_on_it = name.starts_with(DRIVER) && TESTED_ON_DRIVERS.contains(&package);
-    name == TESTKIT || name == TEST_S3 || is_compared || stands_on_it
+    [TESTKIT, TEST_S3, TEST_MODEL].contains(&name) || is_compared || stands_on_it
 }
 
 fn reason(package: &str, dependency: &str) -> &'static str {

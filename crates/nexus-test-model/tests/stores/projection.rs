@@ -1,0 +1,240 @@
+//! The tables of a store of records beside a walk of the zone, after random work.
+
+use std::time::Duration;
+
+use futures::TryStreamExt;
+use nexus_driver_sql::{SqlRecordStore, SqliteConfig};
+use nexus_fs::{
+    At, ListOptions, LogQuery, NewSnapshot, RetentionLimits, Session, SnapshotQuery, UndoOptions,
+    UndoWhat,
+};
+use nexus_kernel::{Durability, Revision};
+use nexus_store_api::{Cell, Fit, QueryLimits, RecordStore, tables};
+use nexus_test_model::ops::{Draw, Mix};
+use nexus_test_model::subject::{Subject, memory_stores};
+use nexus_test_model::tree::Tree;
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+
+const SECOND: i64 = 1_000_000_000;
+
+type Rows = Vec<Vec<Cell>>;
+
+/// Whatever is done, undone, forked or collected, and however far the tables fall behind: when they have
+/// caught up they say what the zone says, row by row, and the same as tables that are made anew.
+#[tokio::test]
+async fn the_tables_say_what_a_walk_of_the_zone_says() {
+    for seed in 0..30 {
+        let folder = tempfile::tempdir().unwrap();
+        let store = |name| SqlRecordStore::sqlite(SqliteConfig::new(folder.path().join(name)));
+        let (following, anew) = (store("following"), store("anew"));
+        let mut subject = Subject::new(memory_stores(), 1 << 20).await;
+        let mut draw = Draw {
+            random: StdRng::seed_from_u64(seed),
+            mix: Mix {
+                forks: true,
+                ..Mix::default()
+            },
+        };
+        let mut tree = Tree::new(0);
+        for step in 1..150 {
+            subject.clock.set(step * 10 * SECOND);
+            let op = draw.op(&tree);
+            _ = tree.apply(&op, step);
+            _ = subject.apply(&op).await;
+            besides(&subject.session, &mut draw.random, step).await;
+            if draw.random.random_ratio(1, 4) {
+                catch_up(&subject, &following).await;
+                compare(
+                    &subject.session,
+                    &following,
+                    &format!("seed {seed}, step {step}"),
+                )
+                .await;
+            }
+        }
+        catch_up(&subject, &following).await;
+        catch_up(&subject, &anew).await;
+        for table in tables::ALL {
+            let all = format!("select * from {}", table.name);
+            assert_eq!(
+                rows(&following, &all).await,
+                rows(&anew, &all).await,
+                "seed {seed}: {all}"
+            );
+        }
+    }
+}
+
+/// Tables that show what a crash has taken from the zone are not gone on with, nor are those of another.
+#[tokio::test]
+async fn tables_of_another_history_are_told_from_ours() {
+    let mut sources = Vec::new();
+    for (time, writes) in [(1, 2), (1, 1), (2, 3)] {
+        let subject = Subject::new(memory_stores(), 1 << 20).await;
+        subject.clock.set(time * SECOND);
+        for _ in 0..writes {
+            subject
+                .session
+                .create_snapshot("/", NewSnapshot::default())
+                .await
+                .unwrap();
+        }
+        sources.push(subject.zone.record_source(&[]));
+    }
+    let mut mark = sources[0].update(None).await.unwrap().mark;
+    for (source, fit) in sources.iter().zip([Fit::Follows, Fit::Astray, Fit::Astray]) {
+        assert_eq!(source.fit(mark).await.unwrap(), fit);
+    }
+    mark.zone.0 += 1;
+    assert_eq!(sources[0].fit(mark).await.unwrap(), Fit::Foreign);
+}
+
+/// What the model of the tree does not do. Much of it is refused, which is as good.
+async fn besides(files: &Session, random: &mut StdRng, step: i64) {
+    let newest = files.revision().await.unwrap();
+    let name = format!("s{}", random.random_range(0..3));
+    match random.random_range(0..40) {
+        0..4 if step > 80 => {
+            let from = Revision(newest.0.saturating_sub(random.random_range(0..8)));
+            _ = files
+                .undo(UndoOptions::new(UndoWhat::Range { from, to: newest }))
+                .await;
+        }
+        4 => {
+            _ = files
+                .create_snapshot(
+                    "/",
+                    NewSnapshot {
+                        name: Some(name),
+                        ..NewSnapshot::default()
+                    },
+                )
+                .await;
+        }
+        5 => _ = files.delete_snapshot(&name).await,
+        6 => {
+            _ = files
+                .set_tags("/", &[name], &[], Durability::Sync)
+                .await
+                .unwrap();
+        }
+        7 => {
+            let limits = RetentionLimits {
+                max_age: Some(Duration::from_secs(120)),
+                ..RetentionLimits::default()
+            };
+            files.set_retention("/**", limits).await.unwrap();
+            files.compact(files.now(), false).await.unwrap();
+        }
+        _ => {}
+    }
+}
+
+async fn catch_up(subject: &Subject, store: &SqlRecordStore) {
+    let source = subject.zone.record_source(&[]);
+    let mark = store.claim().await.unwrap().mark;
+    store
+        .apply(mark, source.update(mark).await.unwrap())
+        .await
+        .unwrap();
+}
+
+async fn rows(store: &SqlRecordStore, sql: &str) -> Rows {
+    let limits = QueryLimits {
+        rows: usize::MAX,
+        bytes: usize::MAX,
+        time: Duration::from_secs(60),
+    };
+    sorted(store.query(sql, limits).await.unwrap().rows)
+}
+
+fn sorted(mut rows: Rows) -> Rows {
+    rows.sort_by_cached_key(|row| format!("{row:?}"));
+    rows
+}
+
+/// Files, metadata and tags.
+async fn walk(zone: &Session) -> [Rows; 3] {
+    let all = ListOptions {
+        recursive: true,
+        details: true,
+        limit: ListOptions::LIMIT_MAX,
+        ..ListOptions::default()
+    };
+    let below = zone.list("/", all).await.unwrap().entries.into_iter();
+    let root = ("/".to_owned(), zone.stat("/", At::Latest).await.unwrap());
+    let (mut files, mut metadata, mut tags) = (Rows::new(), Rows::new(), Rows::new());
+    for (path, stat) in below
+        .map(|entry| (entry.path, entry.stat.unwrap()))
+        .chain([root])
+    {
+        let at = Cell::from(path.as_str());
+        if stat.target.is_none() {
+            for (key, value) in zone.metadata(&path, At::Latest).await.unwrap() {
+                metadata.push(vec![at.clone(), key.into(), hex::encode(value).into()]);
+            }
+            let found = zone.tags(&path, At::Latest).await.unwrap();
+            tags.extend(found.into_iter().map(|tag| vec![at.clone(), tag.into()]));
+        }
+        files.push(vec![
+            at,
+            stat.kind.as_str().into(),
+            stat.size.into(),
+            stat.etag.map(|etag| etag.to_string()).into(),
+            stat.version.into(),
+            format!("{:04o}", stat.mode).into(),
+            stat.created.into(),
+            Some(stat.modified).filter(|_| !stat.is_dir()).into(),
+            stat.ino.0.into(),
+            stat.owner.into(),
+            stat.target.into(),
+        ]);
+    }
+    [files, metadata, tags]
+}
+
+async fn compare(zone: &Session, store: &SqlRecordStore, when: &str) {
+    let [files, metadata, tags] = walk(zone).await;
+    let log: Vec<_> = zone
+        .log_stream(LogQuery::default())
+        .try_collect()
+        .await
+        .unwrap();
+    let operations = log.into_iter().flat_map(|record| {
+        let changes = record.changes.into_iter();
+        changes.map(move |change| {
+            vec![
+                record.revision.0.into(),
+                change.kind.as_str().into(),
+                change.path.into(),
+            ]
+        })
+    });
+    let snapshots = zone
+        .snapshots(SnapshotQuery::default())
+        .await
+        .unwrap()
+        .snapshots
+        .into_iter();
+    let snapshots =
+        snapshots.map(|snapshot| vec![snapshot.name.into(), snapshot.revision.0.into()]);
+    for (sql, walked) in [
+        (
+            "select path, kind, size, etag, version, mode, created, modified, inode, owner, target from files",
+            files,
+        ),
+        (
+            "select path, key, coalesce(value_hex, lower(hex(value))) from metadata",
+            metadata,
+        ),
+        ("select path, tag from tags", tags),
+        (
+            "select revision, kind, path from operations",
+            operations.collect(),
+        ),
+        ("select name, revision from snapshots", snapshots.collect()),
+    ] {
+        assert_eq!(rows(store, sql).await, sorted(walked), "{when}: {sql}");
+    }
+}
