@@ -18,7 +18,7 @@ pub fn binary(name: &str) -> PathBuf {
     let binary = profile.join(name);
     assert!(
         binary.exists(),
-        "{} is missing: run `cargo build --workspace --bins` first, or `cargo xtask test`",
+        "{} is missing: run the test with `cargo xtask test FILTER`, which builds it",
         binary.display()
     );
     binary

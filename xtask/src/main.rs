@@ -11,12 +11,18 @@ mod ci;
 mod conformance;
 mod dist;
 mod nemesis;
+mod privileges;
 mod promises;
 mod relations;
 mod rivals;
+mod select;
 mod setup;
 mod shell;
+mod slowest;
+mod sources;
+mod subset;
 mod tidy;
+mod workspace;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -38,8 +44,15 @@ struct Arguments {
 enum Command {
     /// Everything a change has to pass: formatting, lints, tidy, bans, tests. Writes no source file.
     Ci,
-    /// Install what the tests need, then run every test.
-    Test,
+    /// Install what the tests need, then build and run every test, or only those that a filter selects.
+    Test {
+        /// A crate (`nexus-fs`), a test target (`doors`), a part of a test's name (`backup::`), or
+        /// such a part within a crate or target (`nexus-fs/snapshots::`). A test runs if any filter selects it.
+        filters: Vec<String>,
+        /// Options for nextest, such as `--no-capture`.
+        #[arg(last = true)]
+        options: Vec<String>,
+    },
     /// The rules of the tree that no compiler checks.
     Tidy,
     /// What is promised, each with the test that proves it; with words, those that have them.
@@ -115,18 +128,10 @@ fn run(arguments: Arguments) -> anyhow::Result<()> {
     };
     match arguments.command {
         Command::Ci => ci::everything(cargo),
-        Command::Test => ci::test(cargo),
-        Command::Sim { seeds } => {
-            let test =
-                "cargo test -p nexus-driver-raft --lib -- --nocapture nothing_acknowledged_is_lost";
-            shell::run(
-                "env",
-                [&*format!("NEXUS_SIM_SEEDS={seeds}")]
-                    .into_iter()
-                    .chain(test.split(' ')),
-            )
-        }
-        Command::Wide { times } => ci::wide(cargo, times),
+        Command::Test { filters, options } if filters.is_empty() => ci::test(cargo, &options),
+        Command::Test { filters, options } => subset::test(cargo, &filters, &options),
+        Command::Sim { seeds } => subset::simulation(cargo, &seeds),
+        Command::Wide { times } => subset::wide(cargo, times),
         Command::Plugins => ci::plugins(cargo),
         Command::Cluster { arguments } => nemesis::run(cargo, "cluster", &arguments),
         Command::Nemesis { arguments } => nemesis::run(cargo, "nemesis", &arguments),

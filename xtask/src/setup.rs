@@ -1,11 +1,14 @@
 //! What the tests need beside cargo, installed into `.tools/`.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
-use crate::ci::can_mount;
-use crate::shell::{output, root, run, succeeds};
+use crate::privileges::can_mount;
+use crate::shell::{Steps, output, root, run, succeeds};
+
+/// The test runner. A version on the `PATH` is used if it can read `.config/nextest.toml`.
+const NEXTEST: &str = "cargo-nextest@0.9.143";
 
 /// The client that the JSON-RPC door has to satisfy as it is.
 const PYTHON_CLIENT: &str = "nexus-fs-python==0.1.4";
@@ -36,10 +39,24 @@ const SUITES: [(&str, &str); 2] = [("pjdfstest", "0.2.2"), ("fsx", "0.3.2")];
 /// Programs that the tests of the mount put to work, called as their Debian packages are.
 const PROGRAMS: [&str; 4] = ["make", "npm", "rsync", "strace"];
 
+/// Runs `work` and the step "setup" at the same time, since much of setup is waiting for downloads.
+pub(crate) fn beside(steps: &mut Steps, work: impl FnOnce(&mut Steps)) {
+    std::thread::scope(|scope| {
+        let setup = scope.spawn(install);
+        work(steps);
+        steps.step("setup", || {
+            setup
+                .join()
+                .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        });
+    });
+}
+
 /// Installs what is missing; what is there already costs one call each.
 pub(crate) fn install() -> Result<()> {
     let tools = root().join(".tools");
     std::fs::create_dir_all(&tools).context("could not create .tools")?;
+    nextest()?;
     python_package(&tools.join("python"), PYTHON_CLIENT)
         .with_context(|| format!("{PYTHON_CLIENT} is missing: the JSON-RPC test drives it"))?;
     ripgrep(&tools).context("ripgrep is missing: the tests of grep compare with it")?;
@@ -67,6 +84,24 @@ pub(crate) fn install() -> Result<()> {
         mount_tools(&tools).context("the tests of the mount need it")?;
     }
     Ok(())
+}
+
+/// The path of nextest, which is installed into `.tools` first if it is missing or too old.
+pub(crate) fn nextest() -> Result<PathBuf> {
+    let tools = root().join(".tools");
+    let ours = tools.join("bin/cargo-nextest");
+    let usable = |program: &&Path| succeeds(program, ["nextest", "show-config", "version"]);
+    if let Some(program) = [&*ours, Path::new("cargo-nextest")]
+        .into_iter()
+        .find(usable)
+    {
+        return Ok(program.to_owned());
+    }
+    println!("{NEXTEST}: installing into .tools");
+    // It mostly waits for tests, and an optimised build would take much longer.
+    cargo_install(&tools, &["--debug", "--no-default-features", NEXTEST])
+        .with_context(|| format!("cargo could not install {NEXTEST}, which runs the tests"))?;
+    Ok(ours)
 }
 
 /// Into `.tools/models`.

@@ -7,6 +7,10 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, bail};
 
+/// Clippy is a compiler with more lints. `cargo clippy` would go through all code and its dependencies once more.
+/// Cargo shares a build only between commands that name the same wrapper.
+pub(crate) const BY_CLIPPY: &str = "--config build.rustc-workspace-wrapper='clippy-driver'";
+
 /// The root of the checkout.
 pub(crate) fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -24,11 +28,13 @@ pub(crate) struct Cargo {
 impl Cargo {
     /// `cargo <arguments>`, with `--locked` where that was asked for. `arguments` has no `--`.
     pub(crate) fn run(self, arguments: &str) -> Result<()> {
-        let mut words: Vec<&str> = arguments.split_whitespace().collect();
-        if self.locked {
-            words.push("--locked");
-        }
-        run("cargo", words)
+        run("cargo", self.words(arguments))
+    }
+
+    /// The words of `arguments`, and `--locked` where that was asked for.
+    pub(crate) fn words(self, arguments: &str) -> impl Iterator<Item = &str> {
+        let locked = self.locked.then_some("--locked");
+        arguments.split_whitespace().chain(locked)
     }
 }
 
@@ -83,6 +89,14 @@ fn command<A: AsRef<OsStr>>(
 ) -> (Command, String) {
     let mut command = Command::new(program);
     command.args(arguments).current_dir(root());
+    // `cargo run` describes xtask's own package in these variables. Build scripts such as ring's
+    // track them, so a child cargo that inherited them would rebuild what `cargo build` has built.
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+            command.env_remove(&name);
+        }
+    }
     let words = std::iter::once(command.get_program()).chain(command.get_args());
     let line: Vec<_> = words.map(OsStr::to_string_lossy).collect();
     let line = format!("`{}`", line.join(" "));
@@ -112,6 +126,11 @@ impl Steps {
             "{name:<10} {verdict:<6} {:>7.1} s",
             started.elapsed().as_secs_f64()
         ));
+    }
+
+    /// Whether every step so far has succeeded.
+    pub(crate) fn all_passed(&self) -> bool {
+        self.failed.is_empty()
     }
 
     /// Says in the report that something is not checked on this machine.

@@ -2,6 +2,7 @@
 
 mod circles;
 mod crates;
+mod harnesses;
 mod imports;
 mod insides;
 mod layers;
@@ -15,14 +16,12 @@ use std::path::Path;
 use anyhow::{Context, Result, bail};
 
 use crate::shell::{output, root};
-
-/// Where programs are that were written against earlier releases.
-const RELEASED: &str = "tests/released/";
+use crate::workspace::Workspace;
 
 /// Checks the whole tree and prints what it finds.
 pub(crate) fn check() -> Result<()> {
     let tree = Tree::read(&root())?;
-    let packages = crates::workspace_packages()?;
+    let packages = Workspace::read()?.packages;
     let mut findings: Vec<Finding> = Vec::new();
     for file in &tree.files {
         findings.extend(text::findings(file));
@@ -31,9 +30,9 @@ pub(crate) fn check() -> Result<()> {
     findings.extend(circles::findings(&tree));
     findings.extend(insides::findings(&tree));
     // What users of a release wrote stays as they wrote it.
-    let is_ours = |package: &&crates::Package| !package.manifest_path.starts_with(RELEASED);
-    for package in packages.iter().filter(is_ours) {
+    for package in packages.iter().filter(|package| !package.is_released()) {
         findings.extend(crates::findings(package, &tree));
+        findings.extend(harnesses::findings(package, &tree));
         findings.extend(layers::findings(package));
     }
     for finding in &findings {

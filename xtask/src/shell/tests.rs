@@ -24,3 +24,15 @@ fn a_program_that_fails_is_an_error_that_names_it() {
 fn a_program_that_is_not_there_does_not_succeed() {
     assert!(!succeeds("no-such-program-anywhere", ["--version"]));
 }
+
+#[test]
+fn a_child_does_not_inherit_the_description_of_our_package() {
+    assert!(std::env::var_os("CARGO_PKG_NAME").is_some());
+    let variables = output("env", ["--"]).expect("env prints the environment");
+    let names: Vec<_> = variables
+        .lines()
+        .filter_map(|line| line.split('=').next())
+        .collect();
+    assert!(names.contains(&"PATH"));
+    assert!(!names.contains(&"CARGO_PKG_NAME") && !names.contains(&"CARGO_MANIFEST_DIR"));
+}

@@ -1,65 +1,8 @@
 //! Rules about the shape of a crate.
 
-use anyhow::{Context, Result};
-use serde::Deserialize;
-
 use super::layers::REFERENCE_DRIVER;
 use super::{Finding, Tree};
-use crate::shell::{output, root};
-
-/// One package of the workspace, as `cargo metadata` tells it.
-#[derive(Deserialize)]
-pub(super) struct Package {
-    pub(super) name: String,
-    /// From the root, once [`workspace_packages`] has read it.
-    pub(super) manifest_path: String,
-    pub(super) dependencies: Vec<Dependency>,
-}
-
-#[derive(Deserialize)]
-pub(super) struct Dependency {
-    pub(super) name: String,
-    #[serde(default)]
-    pub(super) kind: Kind,
-}
-
-/// What a dependency is for; `cargo metadata` writes a normal one as null.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Kind {
-    #[default]
-    Normal,
-    Dev,
-    Build,
-}
-
-impl<'de> Deserialize<'de> for Kind {
-    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        match Option::<&str>::deserialize(deserializer)? {
-            None => Ok(Self::Normal),
-            Some("dev") => Ok(Self::Dev),
-            Some("build") => Ok(Self::Build),
-            Some(other) => Err(serde::de::Error::unknown_variant(other, &["dev", "build"])),
-        }
-    }
-}
-
-/// The packages of this workspace.
-pub(super) fn workspace_packages() -> Result<Vec<Package>> {
-    #[derive(Deserialize)]
-    struct Metadata {
-        packages: Vec<Package>,
-    }
-    let json = output("cargo", ["metadata", "--no-deps", "--format-version", "1"])?;
-    let metadata: Metadata =
-        serde_json::from_str(&json).context("could not read what cargo metadata says")?;
-    let root = root();
-    let relative = |mut package: Package| -> Result<Package> {
-        let path = std::path::Path::new(&package.manifest_path).strip_prefix(&root)?;
-        package.manifest_path = path.to_str().context("a path is not UTF-8")?.to_owned();
-        Ok(package)
-    };
-    metadata.packages.into_iter().map(relative).collect()
-}
+use crate::workspace::Package;
 
 /// What is wrong with the shape of this package.
 pub(super) fn findings(package: &Package, tree: &Tree) -> Vec<Finding> {
@@ -76,6 +19,7 @@ fn folder(package: &Package) -> Option<Finding> {
         "nexus-tests" => "tests/Cargo.toml".to_owned(),
         "nexus-bench" => "tests/bench/Cargo.toml".to_owned(),
         "nexus-nemesis" => "tests/nemesis/Cargo.toml".to_owned(),
+        "nexus-features" => "tests/features/Cargo.toml".to_owned(),
         name => format!("crates/{name}/Cargo.toml"),
     };
     (package.manifest_path != expected).then(|| {

@@ -1,7 +1,7 @@
 //! Which crate may depend on which: the arrows point one way.
 
 use super::Finding;
-use super::crates::{Dependency, Kind, Package};
+use crate::workspace::{Dependency, Kind, Package};
 
 const KERNEL: &str = "nexus-kernel";
 const SERVICE_API: &str = "nexus-service-api";
@@ -55,9 +55,8 @@ const BELOW_CLI: &[&str] = &[
 /// The crates of this workspace that a crate may build on. `None`: all of them.
 fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
     Ok(Some(match package {
-        "nexus-node" | "nexus-tests" | TEST_S3 | TEST_MODEL | "nexus-bench" | "xtask" => {
-            return Ok(None);
-        }
+        "nexus-node" | "nexus-tests" | "nexus-bench" | "xtask" => return Ok(None),
+        TEST_S3 | TEST_MODEL | "nexus-features" => return Ok(None),
         KERNEL | MACROS | TEXT | RANKING | "nexus-nemesis" => &[],
         "nexus-run" => &[KERNEL, TEXT],
         API | ARCHIVE | DOCUMENTS | STORE_API | "nexus-relations" => &[KERNEL],

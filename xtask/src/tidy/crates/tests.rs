@@ -6,6 +6,7 @@ fn package(name: &str, manifest_path: &str) -> Package {
         name: name.to_owned(),
         manifest_path: manifest_path.to_owned(),
         dependencies: Vec::new(),
+        targets: Vec::new(),
     }
 }
 
@@ -65,36 +66,5 @@ fn a_driver_that_lacks_one_of_its_files_is_found() {
     assert!(
         found.contains("crates/nexus-driver-x/src/error.rs is missing"),
         "{found}"
-    );
-}
-
-#[test]
-fn what_cargo_says_of_a_dependency_is_understood() {
-    let kinds: Vec<Dependency> = serde_json::from_str(
-        r#"[{"name":"a","kind":null},{"name":"b","kind":"dev"},{"name":"c","kind":"build"}]"#,
-    )
-    .expect("three kinds");
-    assert!(
-        kinds
-            .iter()
-            .map(|one| one.kind)
-            .eq([Kind::Normal, Kind::Dev, Kind::Build])
-    );
-    assert!(serde_json::from_str::<Dependency>(r#"{"name":"a","kind":"odd"}"#).is_err());
-}
-
-#[test]
-fn this_package_is_in_this_workspace() {
-    let packages = workspace_packages().expect("cargo metadata works here");
-    let xtask = packages
-        .iter()
-        .find(|package| package.name == "xtask")
-        .expect("it is a member");
-    assert_eq!(xtask.manifest_path, "xtask/Cargo.toml");
-    assert!(
-        xtask
-            .dependencies
-            .iter()
-            .any(|dependency| dependency.name == "clap")
     );
 }

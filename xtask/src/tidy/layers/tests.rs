@@ -9,6 +9,7 @@ fn said_of(package: &str, dependency: &str, kind: Kind) -> String {
             name: dependency.to_owned(),
             kind,
         }],
+        targets: Vec::new(),
     }))
 }
 

@@ -1,0 +1,157 @@
+//! Builds and runs some of the tests. The build is a part of the one that `ci` makes.
+
+use std::path::Path;
+
+use anyhow::{Context, Result};
+use serde_json::Value;
+
+use crate::select::Selection;
+use crate::shell::{BY_CLIPPY, Cargo, Steps, output, root, run};
+use crate::workspace::Workspace;
+use crate::{privileges, setup};
+
+/// The tests that do more work when `NEXUS_WIDE` is set.
+const WIDE: [&str; 12] = [
+    "a_file_holds_what_random_operations_left_in_it",
+    "after_kills_and_restarts_under_load",
+    "while_nodes_come_and_go",
+    "what_a_cluster_of",
+    "as_the_leader_after_every_change",
+    "every_tree_agree",
+    "with_forks_agrees",
+    "power_loss::",
+    "a_large_directory_is_listed_whole",
+    "killed_at_every_commit",
+    "doubles_no_step",
+    "runs_go_on_where",
+];
+
+const SIMULATION: &str = "nexus-driver-raft/nothing_acknowledged_is_lost";
+
+/// The tests that the filters select. `options` go to nextest.
+pub(crate) fn test(cargo: Cargo, filters: &[String], options: &[String]) -> Result<()> {
+    let filters: Vec<_> = filters.iter().map(String::as_str).collect();
+    let options: Vec<_> = options.iter().map(String::as_str).collect();
+    build_and_run(cargo, &filters, None, &options)
+}
+
+/// The randomised tests, with `times` as much work and no time limit.
+pub(crate) fn wide(cargo: Cargo, times: u32) -> Result<()> {
+    let variable = format!("NEXUS_WIDE={times}");
+    build_and_run(cargo, &WIDE, Some(&variable), &["--profile", "long"])
+}
+
+/// The simulation of clusters with these seeds, and no time limit.
+pub(crate) fn simulation(cargo: Cargo, seeds: &str) -> Result<()> {
+    let variable = format!("NEXUS_SIM_SEEDS={seeds}");
+    let options = ["--profile", "long", "--no-capture"];
+    build_and_run(cargo, &[SIMULATION], Some(&variable), &options)
+}
+
+/// `variable` is a `NAME=value` for the environment of the tests.
+fn build_and_run(
+    cargo: Cargo,
+    filters: &[&str],
+    variable: Option<&str>,
+    options: &[&str],
+) -> Result<()> {
+    let workspace = Workspace::read()?;
+    let selection = Selection::new(filters, &workspace, &read)?;
+    let nextest = setup::nextest()?;
+    let name = format!("test-binaries-{}.json", std::process::id());
+    let binaries = workspace.target_directory.join(name);
+    let mut steps = Steps::default();
+    if !selection.builds().is_empty() {
+        setup::beside(&mut steps, |steps| {
+            steps.step("build", || build(cargo, &nextest, &selection, &binaries));
+        });
+    }
+    let is_built = steps.all_passed();
+    if is_built && !selection.builds().is_empty() {
+        let runnable = privileges::runnable_tests(&mut steps);
+        let filter = format!("({}) & {runnable}", selection.filter());
+        let (nextest, binaries) = (nextest.to_string_lossy(), binaries.to_string_lossy());
+        let words = [
+            &*nextest,
+            "nextest",
+            "run",
+            "--binaries-metadata",
+            &*binaries,
+            "-E",
+            &filter,
+        ];
+        let words = variable.iter().chain(&words).chain(options);
+        steps.step("tests", || run("env", words));
+    }
+    if binaries.exists() {
+        std::fs::remove_file(&binaries)?;
+    }
+    if let Some(doctests) = selection.doctests().filter(|_| is_built) {
+        steps.step("doctests", || {
+            cargo.run(&format!("test {doctests} --quiet {BY_CLIPPY}"))
+        });
+    }
+    steps.finish()
+}
+
+fn read(path: &str) -> Option<String> {
+    std::fs::read_to_string(root().join(path)).ok()
+}
+
+/// Builds the selection, and lists its test programs in the file `binaries`, so that one run of
+/// nextest covers several calls of cargo.
+fn build(cargo: Cargo, nextest: &Path, selection: &Selection, binaries: &Path) -> Result<()> {
+    if let Some(programs) = selection.programs() {
+        cargo.run(&format!("build {programs} {BY_CLIPPY}"))?;
+    }
+    let mut all = Value::Null;
+    for targets in selection.builds() {
+        let list = format!(
+            "nextest list --list-type binaries-only --message-format json {targets} {BY_CLIPPY}"
+        );
+        let listed = output(nextest, cargo.words(&list))?;
+        let listed = serde_json::from_str(&listed).context("could not read nextest's list")?;
+        merge(&mut all, listed);
+    }
+    std::fs::write(binaries, all.to_string())
+        .with_context(|| format!("could not write {}", binaries.display()))
+}
+
+/// Objects and arrays are united. Any other value is replaced.
+fn merge(all: &mut Value, more: Value) {
+    match (all, more) {
+        (Value::Object(all), Value::Object(more)) => {
+            for (key, value) in more {
+                merge(all.entry(key).or_insert(Value::Null), value);
+            }
+        }
+        (Value::Array(all), Value::Array(mut more)) => {
+            more.retain(|value| !all.contains(value));
+            all.append(&mut more);
+        }
+        (all, more) => *all = more,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn two_lists_of_test_programs_become_one() {
+        let mut all = Value::Null;
+        merge(&mut all, json!({"binaries": {"a": 1}, "paths": ["x", "y"]}));
+        merge(&mut all, json!({"binaries": {"b": 2}, "paths": ["y", "z"]}));
+        let expected = json!({"binaries": {"a": 1, "b": 2}, "paths": ["x", "y", "z"]});
+        assert_eq!(all, expected);
+    }
+
+    #[test]
+    fn the_tests_that_wide_and_sim_name_exist() {
+        let workspace = Workspace::read().unwrap();
+        Selection::new(&WIDE, &workspace, &read).unwrap();
+        Selection::new(&[SIMULATION], &workspace, &read).unwrap();
+    }
+}
