@@ -196,6 +196,12 @@ macro_rules! ask {
         $($crate::ask!(@set ask $field $($value)?);)*
         ask
     }};
+    // `..source.{a, b}` is short for `a: source.a, b: source.b`.
+    ($request:ident {
+        $($field:ident $(: $value:expr)?,)* ..$source:ident.{ $($same:ident),* $(,)? }
+    }) => {
+        $crate::ask!($request { $($field $(: $value)?,)* $($same: $source.$same,)* })
+    };
     (@set $ask:ident $field:ident) => {
         $ask.$field = $field
     };

@@ -232,3 +232,14 @@ pub struct Restore {
     #[serde(default)]
     pub durability: Durability,
 }
+
+/// How something is restored.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RestoreOptions {
+    /// Only tell what would happen.
+    pub dry_run: bool,
+    /// Only these paths at or below the one that is restored; all of it if empty.
+    pub paths: Vec<String>,
+    /// When it is acknowledged.
+    pub durability: Durability,
+}

@@ -125,3 +125,11 @@ pub fn split_zone(path: &str) -> Option<(&str, &str)> {
             .map_or((named, "/"), |end| named.split_at(end)),
     )
 }
+
+/// What an archive has.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ExportOptions {
+    /// With the settings of the zone, among them the hashes of its keys: a zone that is restored
+    /// from it takes the same keys.
+    pub secrets: bool,
+}

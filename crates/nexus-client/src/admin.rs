@@ -10,7 +10,7 @@ use nexus_macros::compile_once;
 
 use crate::connection::Client;
 use crate::options::{KeyUpdate, NewKeyOptions};
-use crate::reads::{Page, pages};
+use crate::paging::all_pages;
 
 #[compile_once]
 impl Client {
@@ -30,13 +30,7 @@ impl Client {
     /// `PermissionDenied`, `InvalidArgument`.
     pub async fn create_key(&self, options: NewKeyOptions) -> Result<NewKey> {
         let ask = ask!(CreateKey {
-            name: options.name,
-            kind: options.kind,
-            id: options.id,
-            zone: options.zone,
-            rights: options.rights,
-            prefix: options.prefix,
-            expires: options.expires,
+            ..options.{name, kind, id, zone, rights, prefix, expires}
         });
         self.call(ask).await
     }
@@ -44,18 +38,7 @@ impl Client {
     /// Every key, revoked ones included. Needs a key with admin rights.
     #[must_use]
     pub fn keys(&self) -> BoxStream<'static, Result<Key>> {
-        let client = self.clone();
-        pages(None, move |cursor| {
-            let client = client.clone();
-            async move {
-                let page = client.call(ask!(ListKeys {
-                    limit: None,
-                    cursor,
-                }));
-                let page = page.await?;
-                Ok(Page::new(page.keys, page.next))
-            }
-        })
+        all_pages!(self, ListKeys::default(), keys)
     }
 
     /// What is known of one key. Needs a key with admin rights.
@@ -78,9 +61,7 @@ impl Client {
     pub async fn update_key(&self, key_id: &str, update: KeyUpdate) -> Result<Key> {
         let ask = ask!(UpdateKey {
             key_id: key_id.to_owned(),
-            name: update.name,
-            rights: update.rights,
-            expires: update.expires,
+            ..update.{name, rights, expires}
         });
         self.call(ask).await
     }

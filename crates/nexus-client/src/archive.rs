@@ -5,6 +5,7 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, Stream, StreamExt, TryStreamExt};
+pub use nexus_api::ExportOptions;
 use nexus_archive::{BlobName, Progress};
 use nexus_kernel::{ByteStream, Result};
 use nexus_macros::compile_once;
@@ -16,14 +17,6 @@ use crate::error::from_status;
 
 /// Blobs that one message names.
 const NAMES_PER_MESSAGE: usize = 1000;
-
-/// What an archive has.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ExportOptions {
-    /// With the settings of the zone, among them the hashes of its keys: a zone that is restored
-    /// from it takes the same keys.
-    pub secrets: bool,
-}
 
 #[compile_once]
 impl Client {

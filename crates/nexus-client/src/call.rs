@@ -84,6 +84,11 @@ impl Client {
     }
 }
 
+/// Converts a message of the node, for calls that are not in the table of operations.
+pub(crate) fn received<T: Wire>(message: T::Message) -> Result<T> {
+    understood(T::from_message(message))
+}
+
 fn decoded<T: Wire>(answer: Bytes) -> Result<T> {
     understood(T::decode(answer))
 }

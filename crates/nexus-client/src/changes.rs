@@ -13,8 +13,8 @@ use nexus_macros::compile_once;
 use nexus_proto::Wire;
 use nexus_proto::v1::{self, write_request::Part};
 
+use crate::call::received;
 use crate::connection::Client;
-use crate::convert;
 use crate::error::from_status_of_change;
 use crate::options::{EditOptions, RemoveOptions, SetAttributes};
 use crate::replay::Replay;
@@ -70,7 +70,7 @@ impl Client {
             biased;
             Ok(error) = failure => Err(error),
             answer = call => {
-                convert::changed(answer.map_err(from_status_of_change)?.into_inner())
+                received(answer.map_err(from_status_of_change)?.into_inner())
             }
         }
     }
@@ -126,12 +126,7 @@ impl Client {
     pub async fn set_attributes(&self, path: &str, set: SetAttributes) -> Result<Changed> {
         let ask = ask!(ChangeAttributes {
             path: path.to_owned(),
-            mode: set.mode,
-            uid: set.uid,
-            gid: set.gid,
-            modified: set.modified,
-            size: set.size,
-            durability: set.durability,
+            ..set.{mode, uid, gid, modified, size, durability}
         });
         self.call(ask).await
     }
@@ -144,10 +139,7 @@ impl Client {
     pub async fn mkdir(&self, path: &str, options: MkdirOptions) -> Result<Changed> {
         let ask = ask!(MakeDirectory {
             path: path.to_owned(),
-            parents: options.parents,
-            exist_ok: options.exist_ok,
-            mode: options.mode,
-            durability: options.durability,
+            ..options.{parents, exist_ok, mode, durability}
         });
         self.call(ask).await
     }
@@ -160,9 +152,7 @@ impl Client {
     pub async fn remove(&self, path: &str, options: RemoveOptions) -> Result<Changed> {
         let ask = ask!(Remove {
             path: path.to_owned(),
-            recursive: options.recursive,
-            if_match: options.if_match,
-            durability: options.durability,
+            ..options.{recursive, if_match, durability}
         });
         self.call(ask).await
     }
@@ -177,9 +167,7 @@ impl Client {
         let ask = ask!(Rename {
             from: from.to_owned(),
             to: to.to_owned(),
-            replace: options.replace,
-            parents: options.parents,
-            durability: options.durability,
+            ..options.{replace, parents, durability}
         });
         self.call(ask).await
     }
@@ -193,9 +181,7 @@ impl Client {
         let ask = ask!(Copy {
             from: from.to_owned(),
             to: to.to_owned(),
-            replace: options.replace,
-            parents: options.parents,
-            durability: options.durability,
+            ..options.{replace, parents, durability}
         });
         self.call(ask).await
     }
@@ -261,10 +247,7 @@ impl Client {
         let ask = ask!(EditFile {
             path: path.to_owned(),
             edits,
-            if_match: options.if_match,
-            fuzzy_threshold: options.fuzzy_threshold,
-            preview: options.preview,
-            durability: options.durability,
+            ..options.{if_match, fuzzy_threshold, preview, durability}
         });
         self.call(ask).await
     }

@@ -10,7 +10,7 @@ use nexus_macros::compile_once;
 
 use crate::connection::Client;
 use crate::options::{LineageQuery, TreeDiffQuery};
-use crate::reads::{Page, page_size, pages};
+use crate::paging::{all_pages, page_size};
 
 #[compile_once]
 impl Client {
@@ -54,33 +54,13 @@ impl Client {
     ///
     /// `NotFound` if nothing is there at either point, `LimitExceeded` if too much differs.
     pub async fn diff_tree(&self, query: TreeDiffQuery) -> Result<TreeDiffPage> {
-        let ask = ask!(DiffTrees {
-            path: query.path,
-            from: query.from,
-            to: query.to,
-            to_path: query.to_path,
-            expand: query.expand,
-            limit: page_size(query.limit),
-            cursor: query.cursor,
-        });
-        self.call(ask).await
+        self.call(diff_tree_request(query)).await
     }
 
     /// How a directory differs, asked for page by page as it is consumed.
     #[must_use]
     pub fn diff_tree_all(&self, query: TreeDiffQuery) -> BoxStream<'static, Result<TreeChange>> {
-        let client = self.clone();
-        pages(query.cursor.clone(), move |cursor| {
-            let client = client.clone();
-            let query = TreeDiffQuery {
-                cursor,
-                ..query.clone()
-            };
-            async move {
-                let page = client.diff_tree(query).await?;
-                Ok(Page::new(page.changes, page.next))
-            }
-        })
+        all_pages!(self, diff_tree_request(query), changes)
     }
 
     /// One page of where a file comes from and what was made of it, across its names.
@@ -91,12 +71,18 @@ impl Client {
     pub async fn lineage(&self, path: &str, query: LineageQuery) -> Result<LineagePage> {
         let ask = ask!(TraceLineage {
             path: path.to_owned(),
-            at: query.at,
             direction: query.direction.map(|way| way.as_str().to_owned()),
             depth: page_size(query.depth),
             limit: page_size(query.limit),
-            cursor: query.cursor,
+            ..query.{at, cursor}
         });
         self.call(ask).await
     }
+}
+
+fn diff_tree_request(query: TreeDiffQuery) -> DiffTrees {
+    ask!(DiffTrees {
+        limit: page_size(query.limit),
+        ..query.{path, from, to, to_path, expand, cursor}
+    })
 }

@@ -1,6 +1,6 @@
 //! What happens, as it happens.
 
-use futures::stream::BoxStream;
+use futures::stream::{BoxStream, StreamExt};
 use nexus_api::{
     AcknowledgeCursor, CreateCursor, Cursor, CursorOwner, DeleteCursor, FeedPosition, GetCursor,
     ListCursors, Record, Retry, RewindCursor, ask,
@@ -9,11 +9,11 @@ use nexus_kernel::{Durability, Result};
 use nexus_macros::compile_once;
 use nexus_proto::{Field, v1};
 
+use crate::call::received;
 use crate::connection::Client;
-use crate::convert;
 use crate::error::from_status;
 use crate::options::{WatchQuery, WatchStart};
-use crate::reads::{Page, items, pages};
+use crate::paging::all_pages;
 
 /// Cursors asked for at once.
 const CURSORS_PAGE: usize = 500;
@@ -56,7 +56,10 @@ impl Client {
                 .map_err(from_status)
         };
         let answer = Box::pin(self.retrying(Retry::Always, || true, begin)).await?;
-        Ok(items(answer.into_inner(), convert::record))
+        let records = answer.into_inner();
+        Ok(Box::pin(
+            records.map(|record| received(record.map_err(from_status)?)),
+        ))
     }
 
     /// Makes a cursor at a position, or where the feed is now. It is named `NAME`, or
@@ -86,25 +89,13 @@ impl Client {
     /// Cursors, by owner and name.
     #[must_use]
     pub fn cursors(&self, of: CursorOwner) -> BoxStream<'static, Result<Cursor>> {
-        let client = self.clone();
         let (owner, all) = match of {
             CursorOwner::Caller => (None, false),
             CursorOwner::Principal(owner) => (Some(owner), false),
             CursorOwner::Anyone => (None, true),
         };
-        pages(None, move |after: Option<String>| {
-            let client = client.clone();
-            let ask = ask!(ListCursors {
-                owner: owner.clone(),
-                all,
-                limit: Some(CURSORS_PAGE),
-                cursor: after,
-            });
-            async move {
-                let page = client.call(ask).await?;
-                Ok(Page::new(page.cursors, page.next))
-            }
-        })
+        let limit = Some(CURSORS_PAGE);
+        all_pages!(self, ask!(ListCursors { owner, all, limit }), cursors)
     }
 
     /// Notes that everything up to a position has been handled.

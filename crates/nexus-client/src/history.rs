@@ -7,7 +7,7 @@ use nexus_macros::compile_once;
 
 use crate::connection::Client;
 use crate::options::LogQuery;
-use crate::reads::{Page, page_size, pages};
+use crate::paging::{all_pages, page_size};
 
 #[compile_once]
 impl Client {
@@ -56,39 +56,22 @@ impl Client {
     ///
     /// `InvalidArgument` for an unknown cursor.
     pub async fn log(&self, query: LogQuery) -> Result<LogPage> {
-        let ask = ask!(ReadLog {
-            path_prefix: query.path_prefix,
-            actor: query.actor,
-            kinds: query.kinds,
-            on_behalf_of: query.on_behalf_of,
-            key_id: query.key_id,
-            program: query.program,
-            session: query.session,
-            request_id: query.request_id,
-            operation: query.operation,
-            since: query.since,
-            until: query.until,
-            newest_first: query.newest_first,
-            limit: page_size(query.limit),
-            cursor: query.cursor,
-        });
-        self.call(ask).await
+        self.call(log_request(query)).await
     }
 
     /// The zone's commits, asked for page by page as they are consumed.
     #[must_use]
     pub fn log_all(&self, query: LogQuery) -> BoxStream<'static, Result<Record>> {
-        let client = self.clone();
-        pages(query.cursor.clone(), move |cursor| {
-            let client = client.clone();
-            let query = LogQuery {
-                cursor,
-                ..query.clone()
-            };
-            async move {
-                let page = client.log(query).await?;
-                Ok(Page::new(page.records, page.next))
-            }
-        })
+        all_pages!(self, log_request(query), records)
     }
+}
+
+fn log_request(query: LogQuery) -> ReadLog {
+    ask!(ReadLog {
+        limit: page_size(query.limit),
+        ..query.{
+            path_prefix, actor, kinds, on_behalf_of, key_id, program, session, request_id,
+            operation, since, until, newest_first, cursor,
+        }
+    })
 }

@@ -3,23 +3,21 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use nexus_api::{At, FileKind, Replace, Stat, Version};
+use nexus_api::{At, Replace, Stat, Version};
 use nexus_kernel::{Durability, Result, Revision};
 use nexus_macros::compile_once;
-use nexus_proto::Field;
 use nexus_proto::v1::inodes_client::InodesClient;
 use nexus_proto::v1::{self, write_piece::What};
+use nexus_proto::{Field, Wire};
 
+use crate::call::received;
 use crate::connection::{Authenticated, Client};
-use crate::convert;
 use crate::error::{from_status, from_status_of_change, misunderstood, understood};
 
 mod types;
 
-pub use types::{
-    DirectoryEntry, FileLock, FileLockKind, Finish, InodeAttributes, KeyPresence, NewInode, Opened,
-    Piece, Written,
-};
+pub use nexus_api::{FileLock, FileLockKind, InodeAttributes, KeyPresence};
+pub use types::{DirectoryEntry, Finish, NewInode, Opened, Piece, Written};
 
 /// Most bytes that one [`Inodes::read`] answers.
 pub const READ_AT_BYTES_MAX: usize = 2 << 20;
@@ -89,9 +87,9 @@ impl Inodes {
         let request = v1::LookupRequest {
             parent,
             name: name.to_owned(),
-            at: at.clone().as_str().to_owned(),
+            at: at.as_str().to_owned(),
         };
-        convert::stat(ask!(self.lookup, request)?)
+        received(ask!(self.lookup, request)?)
     }
 
     /// The attributes of an inode, with what is written to it and not flushed.
@@ -100,9 +98,9 @@ impl Inodes {
     ///
     /// As [`lookup`](Self::lookup).
     pub async fn attributes(&self, ino: u64, at: &At) -> Result<Stat> {
-        let at = at.clone().as_str().to_owned();
+        let at = at.as_str().to_owned();
         let request = v1::GetAttributesRequest { ino, at };
-        convert::stat(ask!(self.get_attributes, request)?)
+        received(ask!(self.get_attributes, request)?)
     }
 
     /// Changes attributes.
@@ -121,7 +119,7 @@ impl Inodes {
             size: set.size,
             durability: self.durability,
         };
-        convert::stat(change!(self.set_attributes, request)?)
+        received(change!(self.set_attributes, request)?)
     }
 
     /// Makes a file, a directory or a link under a name that is free; opens a file to read and
@@ -131,15 +129,10 @@ impl Inodes {
     ///
     /// `AlreadyExists`; as [`lookup`](Self::lookup).
     pub async fn make(&self, parent: u64, name: &str, new: NewInode, open: bool) -> Result<Opened> {
-        let kind = match new.kind {
-            FileKind::File => v1::FileKind::File,
-            FileKind::Directory => v1::FileKind::Directory,
-            FileKind::Symlink => v1::FileKind::Symlink,
-        };
         let request = v1::MakeRequest {
             parent,
             name: name.to_owned(),
-            kind: kind.into(),
+            kind: new.kind.give(),
             mode: new.mode,
             uid: new.uid,
             gid: new.gid,
@@ -194,7 +187,7 @@ impl Inodes {
             name: name.to_owned(),
             durability: self.durability,
         };
-        convert::stat(change!(self.link, request)?)
+        received(change!(self.link, request)?)
     }
 
     /// Up to `limit` entries of a directory after a name, and no more than
@@ -216,7 +209,7 @@ impl Inodes {
             after: after.unwrap_or_default().to_owned(),
             limit: limit.min(DIRECTORY_PAGE_MAX) as u32,
             details,
-            at: at.clone().as_str().to_owned(),
+            at: at.as_str().to_owned(),
         };
         let page = ask!(self.read_directory, request)?;
         page.entries.into_iter().map(entry).collect()
@@ -228,7 +221,7 @@ impl Inodes {
     ///
     /// As [`lookup`](Self::lookup).
     pub async fn parent_of(&self, ino: u64, at: &At) -> Result<u64> {
-        let at = at.clone().as_str().to_owned();
+        let at = at.as_str().to_owned();
         let answer = ask!(self.parent_of, v1::ParentOfRequest { ino, at })?;
         Ok(answer.ino)
     }
@@ -242,7 +235,7 @@ impl Inodes {
         let request = v1::GetMetadataValueRequest {
             ino,
             key: key.to_owned(),
-            at: at.clone().as_str().to_owned(),
+            at: at.as_str().to_owned(),
         };
         Ok(ask!(self.get_metadata_value, request)?.value)
     }
@@ -253,7 +246,7 @@ impl Inodes {
     ///
     /// As [`lookup`](Self::lookup).
     pub async fn metadata_keys(&self, ino: u64, at: &At) -> Result<Vec<String>> {
-        let at = at.clone().as_str().to_owned();
+        let at = at.as_str().to_owned();
         let request = v1::ListMetadataKeysRequest { ino, at };
         Ok(ask!(self.list_metadata_keys, request)?.keys)
     }
@@ -291,10 +284,10 @@ impl Inodes {
     ///
     /// `WrongType` for a directory; as [`lookup`](Self::lookup).
     pub async fn versions(&self, ino: u64, limit: u32, at: &At) -> Result<Vec<Version>> {
-        let at = at.clone().as_str().to_owned();
+        let at = at.as_str().to_owned();
         let request = v1::InodeVersionsRequest { ino, limit, at };
         let versions = ask!(self.versions, request)?.versions;
-        versions.into_iter().map(convert::version).collect()
+        versions.into_iter().map(received).collect()
     }
 
     /// The revision that a point names.
@@ -303,7 +296,7 @@ impl Inodes {
     ///
     /// `NotFound` for a point before there was anything, `InvalidArgument` for one to come.
     pub async fn as_of(&self, at: &At) -> Result<Revision> {
-        let at = at.clone().as_str().to_owned();
+        let at = at.as_str().to_owned();
         let request = v1::AsOfRequest { at };
         Ok(Revision(ask!(self.as_of, request)?.revision))
     }
@@ -316,7 +309,7 @@ impl Inodes {
     pub async fn read_past(&self, ino: u64, offset: u64, length: usize, at: &At) -> Result<Bytes> {
         let request = v1::ReadPastRequest {
             ino,
-            at: at.clone().as_str().to_owned(),
+            at: at.as_str().to_owned(),
             offset,
             length: length.min(READ_AT_BYTES_MAX) as u32,
         };
@@ -471,7 +464,7 @@ impl Inodes {
         let request = v1::SetFileLockRequest {
             handle,
             locker,
-            lock: Some(lock_to_wire(lock)),
+            lock: Some(lock.clone().into_message()),
             unlock,
         };
         change!(self.set_file_lock, request)
@@ -494,42 +487,12 @@ impl Inodes {
         let request = v1::TestFileLockRequest {
             handle,
             locker,
-            lock: Some(lock_to_wire(lock)),
+            lock: Some(lock.clone().into_message()),
             wait_ms: wait.min(LOCK_WAIT_MAX).as_millis() as u32,
         };
         let found = ask!(self.test_file_lock, request)?.in_the_way;
-        found.map(lock_from_wire).transpose()
+        found.map(received).transpose()
     }
-}
-
-fn lock_to_wire(lock: &FileLock) -> v1::FileLock {
-    let kind = match lock.kind {
-        FileLockKind::Flock => v1::FileLockKind::Flock,
-        FileLockKind::Fcntl => v1::FileLockKind::Fcntl,
-    };
-    v1::FileLock {
-        kind: kind.into(),
-        owner: lock.owner,
-        start: lock.range.start,
-        end: lock.range.end,
-        exclusive: lock.exclusive,
-        process: lock.process,
-    }
-}
-
-fn lock_from_wire(wire: v1::FileLock) -> Result<FileLock> {
-    let kind = match wire.kind() {
-        v1::FileLockKind::Flock => FileLockKind::Flock,
-        v1::FileLockKind::Fcntl => FileLockKind::Fcntl,
-        v1::FileLockKind::Unspecified => return Err(misunderstood("a kind of lock")),
-    };
-    Ok(FileLock {
-        kind,
-        owner: wire.owner,
-        range: wire.start..wire.end,
-        exclusive: wire.exclusive,
-        process: wire.process,
-    })
 }
 
 fn opened(wire: v1::Opened) -> Result<Opened> {
@@ -537,7 +500,7 @@ fn opened(wire: v1::Opened) -> Result<Opened> {
         .stat
         .ok_or_else(|| misunderstood("an open file without attributes"))?;
     Ok(Opened {
-        stat: convert::stat(stat)?,
+        stat: received(stat)?,
         handle: wire.handle,
         head: wire.head,
         size_max: wire.size_max,
@@ -549,7 +512,7 @@ fn entry(wire: v1::DirectoryEntry) -> Result<DirectoryEntry> {
         kind: understood(Field::take(wire.kind))?,
         name: wire.name,
         ino: wire.ino,
-        stat: wire.stat.map(convert::stat).transpose()?,
+        stat: wire.stat.map(received).transpose()?,
     })
 }
 

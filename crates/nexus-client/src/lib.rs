@@ -37,7 +37,6 @@ mod call;
 mod changes;
 mod compare;
 mod connection;
-mod convert;
 mod dialing;
 mod error;
 mod feed;
@@ -46,6 +45,7 @@ mod import;
 mod inodes;
 mod locks;
 mod options;
+mod paging;
 mod reads;
 mod replay;
 mod retention;
@@ -62,6 +62,7 @@ pub use inodes::{
     DIRECTORY_PAGE_MAX, DirectoryEntry, FileLock, FileLockKind, Finish, InodeAttributes, Inodes,
     KeyPresence, NewInode, Opened, Piece, READ_AT_BYTES_MAX, Written,
 };
+pub use nexus_api::page::Page;
 pub use nexus_api::{
     AcquireOptions, At, BatchStep, BinaryDiff, Change, ChangeKind, Changed, CompactReport, Cursor,
     CursorOwner, DiffMode, DirEntry, Duplicates, Edit, EditDifference, EditMatch, Edited,
@@ -70,15 +71,15 @@ pub use nexus_api::{
     LineageSource, LockMode, LockState, LockWaiter, LogPage, MergeChange, MergeConflict,
     MergeOptions, MergeReport, MergeStrategy, MergedWrite, MkdirOptions, MoveOptions, NewKey,
     NewSnapshot, NewWorkspace, OnConflict, Precondition, PrincipalKind, Rate, Record, Replace,
-    RetentionLimits, RetentionPolicy, Rights, Snapshot, Stat, TreeChange, TreeChangeKind,
-    TreeDiffPage, UndoConflict, UndoEffect, UndoKind, UndoLines, UndoMerged, UndoReport, Usage,
-    VerifyProgress, Version, VersionAt, Workspace, WriteOptions,
+    RestoreOptions, RetentionLimits, RetentionPolicy, Rights, Snapshot, Stat, TreeChange,
+    TreeChangeKind, TreeDiffPage, UndoConflict, UndoEffect, UndoKind, UndoLines, UndoMerged,
+    UndoReport, Usage, VerifyProgress, Version, VersionAt, Workspace, WriteOptions,
 };
 pub use nexus_kernel::{ByteStream, Durability, Error, Kind, Outcome, Result, Revision, Timestamp};
 pub use options::{
     EditOptions, GlobQuery, GrepQuery, KeyUpdate, LineageQuery, ListOptions, LockQuery, LogQuery,
-    NewKeyOptions, ReadOptions, RemoveOptions, RestoreOptions, SetAttributes, SnapshotQuery,
-    SnapshotUpdate, TreeDiffQuery, UndoOptions, UndoWhat, WatchQuery, WatchStart,
+    NewKeyOptions, ReadOptions, RemoveOptions, SetAttributes, SnapshotQuery, SnapshotUpdate,
+    TreeDiffQuery, UndoOptions, UndoWhat, WatchQuery, WatchStart,
 };
-pub use reads::{Content, FileBytes, Page};
+pub use reads::{Content, FileBytes};
 pub use trust::{Fingerprint, Trust};

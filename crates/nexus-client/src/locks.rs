@@ -12,7 +12,7 @@ use nexus_macros::compile_once;
 
 use crate::connection::Client;
 use crate::options::{LockQuery, millis};
-use crate::reads::{Page, pages};
+use crate::paging::all_pages;
 
 #[compile_once]
 impl Client {
@@ -83,20 +83,8 @@ impl Client {
     /// The locks that somebody holds or waits for.
     #[must_use]
     pub fn list_locks(&self, query: LockQuery) -> BoxStream<'static, Result<LockState>> {
-        let client = self.clone();
-        pages(None, move |cursor| {
-            let client = client.clone();
-            let ask = ask!(ListLocks {
-                path_prefix: query.path_prefix.clone(),
-                holder: query.holder.clone(),
-                limit: None,
-                cursor,
-            });
-            async move {
-                let page = client.call(ask).await?;
-                Ok(Page::new(page.locks, page.next))
-            }
-        })
+        let ask = ask!(ListLocks { ..query.{path_prefix, holder} });
+        all_pages!(self, ask, locks)
     }
 
     /// Ends leases whoever holds them: one, or all. Those of others take admin rights, unless they

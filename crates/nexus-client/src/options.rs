@@ -228,17 +228,6 @@ pub struct UndoOptions {
     pub durability: Durability,
 }
 
-/// How something is restored.
-#[derive(Clone, Debug, Default)]
-pub struct RestoreOptions {
-    /// Only tell what would happen.
-    pub dry_run: bool,
-    /// Only these paths at or below the one that is restored; all of it if empty.
-    pub paths: Vec<String>,
-    /// When it is acknowledged.
-    pub durability: Durability,
-}
-
 /// Which changes to tell, and from where on. What is not given narrows nothing.
 #[derive(Clone, Debug, Default)]
 pub struct WatchQuery {

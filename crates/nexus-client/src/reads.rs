@@ -3,7 +3,8 @@
 use std::ops::Range;
 
 use bytes::{Bytes, BytesMut};
-use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
+use futures::stream::{self, BoxStream, TryStreamExt};
+use nexus_api::page::Page;
 use nexus_api::{
     At, DirEntry, Duplicates, FindDuplicates, GetMetadata, GetRevision, GetTags, ListDirectory,
     MeasureUsage, Retry, Stat, StatPath, Usage, ask,
@@ -13,22 +14,14 @@ use nexus_macros::compile_once;
 use nexus_proto::v1::{self, read_response::Part};
 use tonic::Streaming;
 
+use crate::call::received;
 use crate::connection::Client;
-use crate::convert;
 use crate::error::{from_status, misunderstood};
 use crate::options::{ListOptions, ReadOptions};
+use crate::paging::{all_pages, page_size};
 
 /// Most bytes that [`Client::read`] holds in memory.
 const READ_BYTES_MAX: u64 = 64 << 20;
-
-/// A part of a longer answer.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Page<T> {
-    /// What is in it.
-    pub items: Vec<T>,
-    /// The cursor of the next part; none after the last.
-    pub next: Option<String>,
-}
 
 /// An open file: its attributes, and the bytes asked for.
 pub struct Content {
@@ -47,17 +40,6 @@ pub struct FileBytes {
     pub stat: Stat,
     /// The bytes.
     pub bytes: Bytes,
-}
-
-impl<T> Page<T> {
-    pub(crate) const fn new(items: Vec<T>, next: Option<String>) -> Self {
-        Self { items, next }
-    }
-}
-
-/// A number that stands for the node's default if it is 0.
-pub(crate) fn page_size(limit: u32) -> Option<usize> {
-    Some(limit as usize).filter(|limit| *limit > 0)
 }
 
 #[compile_once]
@@ -95,16 +77,11 @@ impl Client {
     ///
     /// `NotFound`, `WrongType` if it is not a directory.
     pub async fn list(&self, path: &str, options: ListOptions) -> Result<Page<DirEntry>> {
-        let ask = ask!(ListDirectory {
-            path: path.to_owned(),
-            at: options.at,
-            recursive: options.recursive,
-            details: options.details,
-            limit: page_size(options.limit),
-            cursor: options.cursor,
-        });
-        let page = self.call(ask).await?;
-        Ok(Page::new(page.entries, page.next))
+        let page = self.call(list_request(path, options)).await?;
+        Ok(Page {
+            items: page.entries,
+            next: page.next,
+        })
     }
 
     /// Every entry of a directory, or of all below it, asked for page by page as it is
@@ -115,15 +92,7 @@ impl Client {
         path: &str,
         options: ListOptions,
     ) -> BoxStream<'static, Result<DirEntry>> {
-        let (client, path) = (self.clone(), path.to_owned());
-        pages(options.cursor.clone(), move |cursor| {
-            let (client, path) = (client.clone(), path.clone());
-            let options = ListOptions {
-                cursor,
-                ..options.clone()
-            };
-            async move { client.list(&path, options).await }
-        })
+        all_pages!(self, list_request(path, options), entries)
     }
 
     /// Opens a file, or a range or a version of it.
@@ -155,7 +124,7 @@ impl Client {
             return Err(misunderstood("a read without a header"));
         };
         let range = header.offset..header.offset + header.length;
-        let stat = convert::stat(header.stat.unwrap_or_default())?;
+        let stat = received(header.stat.unwrap_or_default())?;
         Ok(Content {
             stat,
             body: body(parts, header.length),
@@ -276,35 +245,10 @@ fn body(parts: Streaming<v1::ReadResponse>, length: u64) -> ByteStream {
     ))
 }
 
-/// All items of a paged call.
-pub(crate) fn pages<T, F>(
-    cursor: Option<String>,
-    page: impl Fn(Option<String>) -> F + Send + 'static,
-) -> BoxStream<'static, Result<T>>
-where
-    T: Send + 'static,
-    F: Future<Output = Result<Page<T>>> + Send + 'static,
-{
-    let items = stream::try_unfold(Some((cursor, page)), |state| async move {
-        let Some((cursor, page)) = state else {
-            return Ok::<_, Error>(None);
-        };
-        let Page { items, next } = page(cursor).await?;
-        let rest = next.map(|next| (Some(next), page));
-        Ok(Some((stream::iter(items.into_iter().map(Ok)), rest)))
-    });
-    items.try_flatten().boxed()
-}
-
-/// The items of a streaming call.
-pub(crate) fn items<W, T>(
-    wire: Streaming<W>,
-    convert: impl Fn(W) -> Result<T> + Send + 'static,
-) -> BoxStream<'static, Result<T>>
-where
-    W: Send + 'static,
-    T: Send + 'static,
-{
-    wire.map(move |item| item.map_err(from_status).and_then(&convert))
-        .boxed()
+fn list_request(path: &str, options: ListOptions) -> ListDirectory {
+    ask!(ListDirectory {
+        path: path.to_owned(),
+        limit: page_size(options.limit),
+        ..options.{at, recursive, details, cursor}
+    })
 }

@@ -8,7 +8,7 @@ use nexus_macros::compile_once;
 
 use crate::connection::Client;
 use crate::options::{GlobQuery, GrepQuery};
-use crate::reads::{Page, pages};
+use crate::paging::all_pages;
 
 #[compile_once]
 impl Client {
@@ -19,10 +19,7 @@ impl Client {
     /// `InvalidArgument` for a pattern that is none, `NotFound` if the path is missing.
     pub async fn glob(&self, query: GlobQuery) -> Result<BoxStream<'static, Result<DirEntry>>> {
         let ask = ask!(Glob {
-            pattern: query.pattern,
-            path: query.path,
-            at: query.at,
-            ignore: query.ignore,
+            ..query.{pattern, path, at, ignore}
         });
         self.stream(ask).await
     }
@@ -59,20 +56,13 @@ impl Client {
         text: bool,
     ) -> Result<BoxStream<'static, Result<GrepMatch>>> {
         let ask = ask!(Grep {
-            pattern: query.pattern,
-            path: query.path,
-            at: query.at,
-            file_pattern: query.file_pattern,
-            ignore_case: query.ignore_case,
-            literal: query.literal,
-            multi_line: query.multi_line,
             before: query.before as usize,
             after: query.after as usize,
-            max_per_file: query.max_per_file,
-            ignore: query.ignore,
-            file_bytes_max: query.file_bytes_max,
-            max_results: query.max_results,
             text,
+            ..query.{
+                pattern, path, at, file_pattern, ignore_case, literal, multi_line, max_per_file,
+                ignore, file_bytes_max, max_results,
+            }
         });
         self.stream(ask).await
     }
@@ -80,19 +70,8 @@ impl Client {
     /// Everything with this tag.
     #[must_use]
     pub fn find_by_tag(&self, tag: &str) -> BoxStream<'static, Result<DirEntry>> {
-        let (client, tag) = (self.clone(), tag.to_owned());
-        pages(None, move |cursor| {
-            let client = client.clone();
-            let ask = ask!(FindByTag {
-                tag: tag.clone(),
-                limit: None,
-                cursor,
-            });
-            async move {
-                let page = client.call(ask).await?;
-                Ok(Page::new(page.entries, page.next))
-            }
-        })
+        let tag = tag.to_owned();
+        all_pages!(self, ask!(FindByTag { tag }), entries)
     }
 
     /// Everything with this metadata key, and this value if one is given.
@@ -102,19 +81,7 @@ impl Client {
         key: &str,
         value: Option<Bytes>,
     ) -> BoxStream<'static, Result<DirEntry>> {
-        let (client, key) = (self.clone(), key.to_owned());
-        pages(None, move |cursor| {
-            let client = client.clone();
-            let ask = ask!(FindByMetadata {
-                key: key.clone(),
-                value: value.clone(),
-                limit: None,
-                cursor,
-            });
-            async move {
-                let page = client.call(ask).await?;
-                Ok(Page::new(page.entries, page.next))
-            }
-        })
+        let key = key.to_owned();
+        all_pages!(self, ask!(FindByMetadata { key, value }), entries)
     }
 }

@@ -10,7 +10,7 @@ use nexus_macros::compile_once;
 
 use crate::connection::Client;
 use crate::options::{SnapshotQuery, SnapshotUpdate};
-use crate::reads::{Page, pages};
+use crate::paging::all_pages;
 
 #[compile_once]
 impl Client {
@@ -24,11 +24,7 @@ impl Client {
     pub async fn create_snapshot(&self, path: &str, new: NewSnapshot) -> Result<Snapshot> {
         let ask = ask!(CreateSnapshot {
             path: path.to_owned(),
-            name: new.name,
-            description: new.description,
-            tags: new.tags,
-            pinned: new.pinned,
-            expires: new.expires,
+            ..new.{name, description, tags, pinned, expires}
         });
         self.call(ask).await
     }
@@ -46,20 +42,8 @@ impl Client {
     /// The snapshots whose directories may be read, by name.
     #[must_use]
     pub fn snapshots(&self, query: SnapshotQuery) -> BoxStream<'static, Result<Snapshot>> {
-        let client = self.clone();
-        pages(None, move |cursor| {
-            let client = client.clone();
-            let ask = ask!(ListSnapshots {
-                path: query.path.clone(),
-                tag: query.tag.clone(),
-                limit: None,
-                cursor,
-            });
-            async move {
-                let page = client.call(ask).await?;
-                Ok(Page::new(page.snapshots, page.next))
-            }
-        })
+        let SnapshotQuery { path, tag } = query;
+        all_pages!(self, ask!(ListSnapshots { path, tag }), snapshots)
     }
 
     /// Changes what is said of a snapshot; the state that it names stays.
@@ -70,10 +54,7 @@ impl Client {
     pub async fn update_snapshot(&self, name: &str, update: SnapshotUpdate) -> Result<Snapshot> {
         let ask = ask!(UpdateSnapshot {
             name: name.to_owned(),
-            description: update.description,
-            tags: update.tags,
-            pinned: update.pinned,
-            expires: update.expires,
+            ..update.{description, tags, pinned, expires}
         });
         self.call(ask).await
     }

@@ -1,11 +1,11 @@
 //! Undo and restore.
 
-use nexus_api::{At, Restore, Undo, UndoReport, ask};
+use nexus_api::{At, Restore, RestoreOptions, Undo, UndoReport, ask};
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
 
 use crate::connection::Client;
-use crate::options::{RestoreOptions, UndoOptions, UndoWhat};
+use crate::options::{UndoOptions, UndoWhat};
 
 #[compile_once]
 impl Client {
@@ -32,11 +32,8 @@ impl Client {
         discard: Vec<String>,
     ) -> Result<UndoReport> {
         let mut ask = ask!(Undo {
-            dry_run: options.dry_run,
-            on_conflict: options.on_conflict,
-            path_prefix: options.path_prefix,
-            durability: options.durability,
             discard,
+            ..options.{dry_run, on_conflict, path_prefix, durability}
         });
         match options.what {
             UndoWhat::Operation(revision) => ask.operation = Some(revision.0),
@@ -62,9 +59,7 @@ impl Client {
         let ask = ask!(Restore {
             path: path.to_owned(),
             at,
-            dry_run: options.dry_run,
-            paths: options.paths,
-            durability: options.durability,
+            ..options.{dry_run, paths, durability}
         });
         self.call(ask).await
     }

@@ -11,7 +11,7 @@ use nexus_macros::compile_once;
 
 use crate::connection::Client;
 use crate::options::millis;
-use crate::reads::{Page, pages};
+use crate::paging::all_pages;
 
 #[compile_once]
 impl Client {
@@ -23,12 +23,8 @@ impl Client {
     pub async fn register_workspace(&self, path: &str, new: NewWorkspace) -> Result<Workspace> {
         let ask = ask!(RegisterWorkspace {
             path: path.to_owned(),
-            name: new.name,
-            description: new.description,
-            tags: new.tags,
-            metadata: new.metadata,
-            session: new.session,
             ttl_ms: new.ttl.map(millis),
+            ..new.{name, description, tags, metadata, session}
         });
         self.call(ask).await
     }
@@ -56,18 +52,7 @@ impl Client {
     /// The workspaces that the caller may see.
     #[must_use]
     pub fn workspaces(&self) -> BoxStream<'static, Result<Workspace>> {
-        let client = self.clone();
-        pages(None, move |cursor| {
-            let client = client.clone();
-            async move {
-                let page = client.call(ask!(ListWorkspaces {
-                    limit: None,
-                    cursor,
-                }));
-                let page = page.await?;
-                Ok(Page::new(page.workspaces, page.next))
-            }
-        })
+        all_pages!(self, ListWorkspaces::default(), workspaces)
     }
 
     /// Makes `to` a fork of the directory `from`. Content is not copied, and the size of the
@@ -80,8 +65,7 @@ impl Client {
         let ask = ask!(MakeFork {
             from: from.to_owned(),
             to: to.to_owned(),
-            parents: options.parents,
-            durability: options.durability,
+            ..options.{parents, durability}
         });
         self.call(ask).await
     }
@@ -89,19 +73,7 @@ impl Client {
     /// The forks that the caller may see: of one directory, or all.
     #[must_use]
     pub fn forks(&self, of: Option<String>) -> BoxStream<'static, Result<Fork>> {
-        let client = self.clone();
-        pages(None, move |cursor| {
-            let client = client.clone();
-            let ask = ask!(ListForks {
-                of: of.clone(),
-                limit: None,
-                cursor,
-            });
-            async move {
-                let page = client.call(ask).await?;
-                Ok(Page::new(page.forks, page.next))
-            }
-        })
+        all_pages!(self, ask!(ListForks { of }), forks)
     }
 
     /// Merges what changed in a fork into the directory that it is of, in one commit or not at
@@ -113,10 +85,7 @@ impl Client {
     pub async fn merge(&self, fork: &str, options: MergeOptions) -> Result<MergeReport> {
         let ask = ask!(Merge {
             fork: fork.to_owned(),
-            into: options.into,
-            strategy: options.strategy,
-            dry_run: options.dry_run,
-            durability: options.durability,
+            ..options.{into, strategy, dry_run, durability}
         });
         self.call(ask).await
     }

@@ -25,7 +25,7 @@ use likeness::begins_a_line;
 use place::{Candidates, Place};
 use work::{WORK_MAX, Work, cost};
 
-pub use nexus_api::Edit;
+pub use nexus_api::{Edit, EditDifference as Difference};
 
 pub(crate) use diff::LineDiff;
 pub use diff::{unified_diff, unified_diff_around};
@@ -105,17 +105,6 @@ impl EditMatch {
     pub fn problem(&self) -> Option<String> {
         self.problem.clone()
     }
-}
-
-/// Where a passage isn't as it was quoted.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Difference {
-    /// The line in the text, from 1.
-    pub line: u64,
-    /// What the old text has; empty for nothing.
-    pub quoted: String,
-    /// What stands there instead; empty for nothing.
-    pub found: String,
 }
 
 /// How a list of edits went.

@@ -22,34 +22,11 @@ use crate::types::Ino;
 mod ranges;
 pub(crate) mod table;
 
+pub use nexus_api::{FileLock, FileLockKind};
 use table::{News, Refused};
 
 /// Most locks of one mount.
 pub const FILE_LOCKS_MAX: usize = 65_536;
-
-/// Which call takes a lock. Those of one kind mean nothing to those of the other, as on Linux.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum FileLockKind {
-    /// `flock(2)`: of an open file, on all of it.
-    Flock,
-    /// `fcntl(2)`: of a process, on a range of bytes.
-    Fcntl,
-}
-
-/// A lock of a program on a file.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FileLock {
-    /// Which call takes it.
-    pub kind: FileLockKind,
-    /// The process that holds it, or the open file, by a number that its mount gives it.
-    pub owner: u64,
-    /// Which bytes, there or not.
-    pub range: Range<u64>,
-    /// Whether nobody else may hold one on the same bytes.
-    pub exclusive: bool,
-    /// The process that took it, for who asks what is in the way; 0 if it uses another mount.
-    pub process: u32,
-}
 
 /// What holds the locks of one mount. They go with it.
 pub struct Locker {

@@ -37,6 +37,7 @@ use crate::session::Session;
 use crate::steps::{ByInode, Step, TORN_MAX, clear_metadata};
 use crate::tree::Tree;
 use crate::tx::Tx;
+pub use crate::types::OpenMode;
 use crate::types::{At, DirEntry, Ino, SetAttributes, Stat};
 use crate::view::{Child, next_key};
 
@@ -45,18 +46,6 @@ use file_state::{OpenFile, Writing};
 use open_file::in_background;
 use open_inodes::{Closed, OpenInodes};
 pub use past::{PastFile, PastZone};
-
-/// What a handle may do.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum OpenMode {
-    /// Read.
-    #[default]
-    Read,
-    /// Read and write.
-    ReadWrite,
-    /// Read, and write at the end wherever it is.
-    Append,
-}
 
 /// An open file. Handles of one inode see each other's writes at once.
 ///

@@ -5,6 +5,7 @@
 //! nobody any right, and takes none.
 
 use nexus_macros::compile_once;
+pub use nexus_api::page::Page as WorkspacePage;
 use nexus_tree::Compiled;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -71,15 +72,6 @@ pub struct Workspace {
     pub created: Timestamp,
     /// When the registration ends by itself, if ever.
     pub expires: Option<Timestamp>,
-}
-
-/// A page of something.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct WorkspacePage<T> {
-    /// By the number of the directory, or of the fork.
-    pub items: Vec<T>,
-    /// Where the next page begins; none after the last.
-    pub next: Option<String>,
 }
 
 /// A fork that is in the tree.

@@ -1,55 +1,13 @@
-//! A zone mounted as a directory.
+//! A zone mounted as a directory. This crate is meant for users.
 //!
-//! The kernel's requests come in on a few threads of the `fuser` crate. Each becomes one call
-//! of a [`Volume`], which is tried at once on that thread: what is in
-//! memory is answered without a detour. What has to wait goes on as a task of the runtime
-//! that the mount was started in, and is answered from there. A thread that has answered
-//! stays awake for a moment: the next request is often on its way.
-//!
-//! | file | what |
-//! | --- | --- |
-//! | `mount` | mounting, unmounting |
-//! | `options` | how a zone is mounted |
-//! | `volume` | what is mounted: a zone in this process, or elsewhere |
-//! | `filesystem`, `replies` | the kernel's requests, one method each |
-//! | `agreement` | what is agreed with the kernel at the beginning |
-//! | `mounted` | what they work on |
-//! | `bridge`, `lookout` | from a request to an answer: tasks, limits, deadlines; waiting for the next |
-//! | `names`, `files`, `attributes`, `listing`, `xattrs`, `facts`, `allocate` | what the requests do |
-//! | `locks`, `mappings` | `flock` and `fcntl`, among all mounts of a zone |
-//! | `second_look` | files that are replaced while somebody opens them |
-//! | `history` | past states in the mount: `.nexus/at` |
-//! | `callers` | which program asks |
-//! | `coherence` | what others change, told to the kernel |
-//! | `errno` | what an error is called: the one table |
+//! A [`Mount`] serves a [`Volume`]: a [`LocalVolume`] for a zone in this process, or the volume of
+//! `nexus-remote` for a zone on another node.
 #![deny(missing_docs)]
 
-mod agreement;
-mod allocate;
-mod attributes;
-mod bridge;
-mod callers;
-mod coherence;
-mod errno;
-mod facts;
-mod files;
-mod filesystem;
-mod history;
-mod listing;
-mod locks;
-mod lookout;
-mod mappings;
-mod mount;
-mod mounted;
-mod names;
-mod options;
-mod replies;
-mod second_look;
-mod volume;
-mod xattrs;
+mod local;
+mod local_past;
 
-pub use mount::Mount;
-pub use options::{Locks, Options};
-pub use volume::{
-    Caller, LocalVolume, Name, PastContent, PastState, PastVolume, Volume, VolumeFile,
+pub use local::LocalVolume;
+pub use nexus_fuse_engine::{
+    Caller, Locks, Mount, Name, Options, PastContent, PastState, PastVolume, Volume, VolumeFile,
 };

@@ -5,10 +5,8 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use nexus_client::{At, Client, LogQuery, WatchQuery};
-use nexus_fs::Record;
 use nexus_kernel::{Kind, Result, Revision};
-
-use crate::convert;
+use nexus_types::Record;
 
 /// How long it rests after a connection was lost.
 const REST: Duration = Duration::from_millis(200);
@@ -38,7 +36,7 @@ pub(crate) fn changes_until(
     };
     let records = client.log_all(query);
     records
-        .map(|record| record.and_then(convert::record))
+        .map(|record| record.and_then(Record::try_from))
         .boxed()
 }
 
@@ -89,7 +87,7 @@ impl Feed {
             return Ok(None);
         };
         self.after = record.revision;
-        convert::record(record).map(Some)
+        Record::try_from(record).map(Some)
     }
 
     fn lost(&mut self) {

@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use nexus_client::{Finish, Inodes, Opened, READ_AT_BYTES_MAX, Stat};
-use nexus_fs::CONTENT_BYTES_MAX;
+use nexus_client::{Finish, Inodes, Opened, Piece, READ_AT_BYTES_MAX, Stat};
 use nexus_kernel::{Durability, Error, Kind, Result};
+use nexus_types::CONTENT_BYTES_MAX;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
@@ -69,13 +69,6 @@ struct Head {
     writes: u64,
     /// From when on they may be others.
     ends: Instant,
-}
-
-/// Something written.
-pub(crate) enum Write {
-    Put(u64, Bytes),
-    Append(Bytes),
-    Truncate(u64),
 }
 
 impl OpenFile {
@@ -213,18 +206,18 @@ impl OpenFile {
 
     /// Cuts or extends it, as part of what is written.
     pub(crate) async fn resize(&self, size: u64) -> Result<()> {
-        self.write(Write::Truncate(size)).await
+        self.write(Piece::Truncate(size)).await
     }
 
-    pub(crate) async fn write(&self, write: Write) -> Result<()> {
+    pub(crate) async fn write(&self, write: Piece) -> Result<()> {
         if !self.writes {
             return Err(Error::denied(
                 "this file was opened to read; open it to write",
             ));
         }
-        if let Write::Put(offset, bytes) = &write {
+        if let Piece::Put(offset, bytes) = &write {
             check_size(offset.saturating_add(bytes.len() as u64))?;
-        } else if let Write::Truncate(size) = &write {
+        } else if let Piece::Truncate(size) = &write {
             check_size(*size)?;
         }
         self.shared.open.make_room().await?;
@@ -233,14 +226,14 @@ impl OpenFile {
         self.make_room(&mut state).await?;
         self.admit(&mut state, &write).await?;
         match write {
-            Write::Put(offset, bytes) => put(&mut state.journal, offset, bytes),
-            Write::Append(mut bytes) => {
+            Piece::Put(offset, bytes) => put(&mut state.journal, offset, bytes),
+            Piece::Append(mut bytes) => {
                 while !bytes.is_empty() {
                     let call = bytes.split_to(bytes.len().min(CALL_BYTES_MAX));
                     state.journal.append(call);
                 }
             }
-            Write::Truncate(size) => state.journal.truncate(size),
+            Piece::Truncate(size) => state.journal.truncate(size),
         }
         self.note(&state);
         self.shared.open.count_write();

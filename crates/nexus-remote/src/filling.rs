@@ -8,8 +8,8 @@
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
-use nexus_fs::{Ino, Record, Stat};
-use nexus_fuse::Name;
+use nexus_fuse_engine::Name;
+use nexus_types::{Ino, Record, Stat};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 

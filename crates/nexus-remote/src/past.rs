@@ -6,9 +6,9 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use nexus_client::Inodes;
-use nexus_fs::{At, DirEntry, Ino, Stat, Version};
-use nexus_fuse::{Name, PastContent, PastState};
+use nexus_fuse_engine::{Name, PastContent, PastState};
 use nexus_kernel::{Result, Revision, Timestamp};
+use nexus_types::{At, DirEntry, Ino, Stat, Version};
 
 use crate::convert;
 use crate::patience::patiently;
@@ -65,12 +65,12 @@ impl PastState for RemotePast {
 
     async fn lookup(&self, (parent, name): Name<'_>) -> Result<Stat> {
         let found = self.ask(|| self.inodes.lookup(parent.0, name, &self.at));
-        convert::stat(found.await?)
+        Stat::try_from(found.await?)
     }
 
     async fn getattr(&self, ino: Ino) -> Result<Stat> {
         let found = self.ask(|| self.inodes.attributes(ino.0, &self.at));
-        convert::stat(found.await?)
+        Stat::try_from(found.await?)
     }
 
     async fn readdir(
@@ -106,7 +106,7 @@ impl PastState for RemotePast {
     async fn versions(&self, ino: Ino, limit: usize) -> Result<Vec<Version>> {
         let limit = convert::page(limit);
         let versions = self.ask(|| self.inodes.versions(ino.0, limit, &self.at));
-        let versions = versions.await?.into_iter().map(convert::version);
+        let versions = versions.await?.into_iter().map(Version::try_from);
         versions.collect()
     }
 

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use nexus_fs::{FileLock, Ino};
-use nexus_fuse::VolumeFile;
+use nexus_client::Piece;
+use nexus_fuse_engine::VolumeFile;
 use nexus_kernel::{Error, Result, Revision};
+use nexus_types::{FileLock, Ino};
 
-use crate::convert;
-use crate::file::{OpenFile, Write};
+use crate::file::OpenFile;
 
 /// A file as the kernel has it open. Dropped without being closed, it closes itself.
 pub(crate) struct RemoteFile {
@@ -52,8 +52,8 @@ impl VolumeFile for RemoteFile {
 
     async fn write(&self, offset: Option<u64>, bytes: Bytes) -> Result<()> {
         let write = match offset {
-            Some(offset) => Write::Put(offset, bytes),
-            None => Write::Append(bytes),
+            Some(offset) => Piece::Put(offset, bytes),
+            None => Piece::Append(bytes),
         };
         self.file.write(write).await
     }
@@ -71,19 +71,15 @@ impl VolumeFile for RemoteFile {
     }
 
     async fn lock(&self, lock: &FileLock) -> Result<Revision> {
-        let lock = convert::lock_to_wire(lock);
-        self.file.locks()?.lock(&self.file, &lock).await
+        self.file.locks()?.lock(&self.file, lock).await
     }
 
     async fn unlock(&self, lock: &FileLock) -> Result<bool> {
-        let lock = convert::lock_to_wire(lock);
-        self.file.locks()?.unlock(&self.file, &lock).await
+        self.file.locks()?.unlock(&self.file, lock).await
     }
 
     async fn lock_in_the_way(&self, lock: &FileLock, wait: Duration) -> Result<Option<FileLock>> {
-        let (locks, lock) = (self.file.locks()?, convert::lock_to_wire(lock));
-        let found = locks.in_the_way(&self.file, &lock, wait).await?;
-        Ok(found.map(convert::lock))
+        self.file.locks()?.in_the_way(&self.file, lock, wait).await
     }
 
     /// # Cancel safety

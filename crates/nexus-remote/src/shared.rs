@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_client::Client;
-use nexus_fs::Record;
 use nexus_kernel::{Durability, Result};
 use nexus_service_api::Clock;
+use nexus_types::Record;
 
 use crate::filling::Filling;
 use crate::locks::Locks;

@@ -8,14 +8,14 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use nexus_client::{Client, Inodes, KeyPresence as Presence, LogQuery, Opened};
-use nexus_fs::{
+use nexus_client::{Client, Inodes, LogQuery, Opened};
+use nexus_fuse_engine::{Caller, Name, PastVolume, Volume, VolumeFile};
+use nexus_kernel::{Durability, Error, Kind, Result, Revision, Timestamp};
+use nexus_service_api::Clock;
+use nexus_types::{
     At, DirEntry, Ino, KeyPresence, NewInode, NewKind, OpenMode, Record, Replace, SetAttributes,
     Stat, Version,
 };
-use nexus_fuse::{Caller, Name, PastVolume, Volume, VolumeFile};
-use nexus_kernel::{Durability, Error, Kind, Result, Revision, Timestamp};
-use nexus_service_api::Clock;
 
 use crate::convert;
 use crate::feed;
@@ -138,7 +138,7 @@ impl RemoteVolume {
         if self.shared.open.is_unsettled(stat.ino) {
             return self.getattr(Ino(stat.ino)).await;
         }
-        convert::stat(stat)
+        Stat::try_from(stat)
     }
 
     /// Whether a name that is taken was made by an earlier try of the same call.
@@ -266,7 +266,7 @@ impl Volume for RemoteVolume {
         }
         self.shared.open.settle(ino.0).await?;
         let (at, since) = (latest(), self.shared.filling.now());
-        let stat = convert::stat(self.ask(|| self.inodes.attributes(ino.0, &at)).await?)?;
+        let stat = Stat::try_from(self.ask(|| self.inodes.attributes(ino.0, &at)).await?)?;
         self.shared.filling.told(&stat, since);
         Ok(stat)
     }
@@ -278,11 +278,10 @@ impl Volume for RemoteVolume {
             set.size = None;
         }
         self.shared.open.settle(ino.0).await?;
-        let set = convert::attributes(set);
         let stat = self.ask(|| self.inodes.set_attributes(ino.0, set)).await;
         self.shared.filling.changed();
         self.shared.open.count_write();
-        convert::stat(stat?)
+        Stat::try_from(stat?)
     }
 
     async fn make(&self, at: Name<'_>, new: NewInode) -> Result<Stat> {
@@ -291,7 +290,7 @@ impl Volume for RemoteVolume {
         filling.expect(at);
         let opened = patiently(self.shared.patience, make).await;
         let opened = opened.inspect_err(|_| filling.changed())?;
-        let stat = convert::stat(opened.stat.clone())?;
+        let stat = Stat::try_from(opened.stat.clone())?;
         filling.made(at.0, &stat, since);
         self.shared.open.keep_made(opened);
         Ok(stat)
@@ -393,11 +392,7 @@ impl Volume for RemoteVolume {
     ) -> Result<()> {
         let set = |again| {
             // Of a call made again, an earlier try may have made it untrue.
-            let must = if again {
-                Presence::Any
-            } else {
-                convert::presence(must)
-            };
+            let must = if again { KeyPresence::Any } else { must };
             self.inodes
                 .set_metadata_value(ino.0, key, value.clone(), must)
         };
@@ -409,7 +404,7 @@ impl Volume for RemoteVolume {
     async fn versions(&self, ino: Ino, limit: usize) -> Result<Vec<Version>> {
         let (at, limit) = (latest(), convert::page(limit));
         let versions = self.ask(|| self.inodes.versions(ino.0, limit, &at));
-        let versions = versions.await?.into_iter().map(convert::version);
+        let versions = versions.await?.into_iter().map(Version::try_from);
         versions.collect()
     }
 

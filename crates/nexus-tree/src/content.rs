@@ -15,6 +15,7 @@ use nexus_kernel::{
     Blob, Durability, Error, FlushBarrier, Kind, Metastore, ObjectKey, ObjectStore, PutMode,
     PutOptions, Result,
 };
+pub use nexus_types::CONTENT_BYTES_MAX;
 use parking_lot::Mutex;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
@@ -42,8 +43,6 @@ pub use upload::{Placement, Stored, Upload};
 
 /// A content up to this many bytes is one blob.
 pub const WHOLE_BYTES_MAX: usize = 1 << 20;
-/// The largest content.
-pub const CONTENT_BYTES_MAX: u64 = 64 << 30;
 /// Key prefix of all blobs in the object store.
 pub const BLOB_PREFIX: &str = "b/";
 

@@ -1,6 +1,7 @@
 //! Errors that several parts of the tree answer with.
 
 use nexus_kernel::{Error, Revision};
+pub use nexus_types::unreadable;
 
 pub fn not_found(path: &str) -> Error {
     Error::not_found("no such file or directory").with("path", path)
@@ -30,11 +31,6 @@ pub fn exists(path: &str) -> Error {
 
 pub fn gone(ino: u64) -> Error {
     Error::not_found("the inode does not exist any more").with("ino", ino)
-}
-
-pub fn unreadable(what: &'static str) -> Error {
-    Error::corrupt("stored metadata cannot be read; run `nexus verify` and restore from a backup")
-        .with("what", what)
 }
 
 /// The answer to who reads what has been collected; `oldest` is the oldest that can be read there.

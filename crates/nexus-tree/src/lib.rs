@@ -11,14 +11,12 @@
 //!
 //! This crate is the inside of `nexus-fs`: programs use that one.
 
-mod answers;
 pub mod cache;
 pub mod caller;
 pub mod compute;
 pub mod content;
 pub mod endings;
 pub mod errors;
-pub mod etag;
 pub mod external;
 pub mod floor;
 pub mod forks;
@@ -44,10 +42,10 @@ pub mod source;
 pub mod steps;
 pub mod tree;
 pub mod tx;
-pub mod types;
 pub mod view;
 
 pub use nexus_api::time;
+pub use nexus_types::{self as types, etag};
 
 /// What a function answers that much work hangs on. It is compiled in its own crate; the body of an `async fn` is
 /// compiled anew in each that awaits it, with all that it awaits itself.

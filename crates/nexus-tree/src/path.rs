@@ -1,11 +1,10 @@
 //! Paths: absolute, `/`-separated, UTF-8.
 
 use nexus_kernel::{Error, Result};
+pub use nexus_types::NAME_BYTES_MAX;
 
 /// Most bytes in a path.
 pub const PATH_BYTES_MAX: usize = 4096;
-/// Most bytes in one name.
-pub const NAME_BYTES_MAX: usize = 255;
 /// Most components in a path.
 pub const DEPTH_MAX: usize = 1000;
 

@@ -309,29 +309,6 @@ pub fn encode(record: &impl Message) -> Bytes {
     record.encode_to_vec().into()
 }
 
-impl Etag {
-    pub fn to_bytes(self) -> [u8; 33] {
-        let mut bytes = [0; 33];
-        bytes[0] = match self.algorithm {
-            HashAlgorithm::Blake3 => 1,
-            HashAlgorithm::Sha256 => 2,
-        };
-        bytes[1..].copy_from_slice(&self.hash);
-        bytes
-    }
-
-    pub fn from_bytes(bytes: &[u8]) -> Result<Self> {
-        let (tag, hash) = bytes.split_first().ok_or_else(|| unreadable("etag"))?;
-        let algorithm = match tag {
-            1 => HashAlgorithm::Blake3,
-            2 => HashAlgorithm::Sha256,
-            _ => return Err(unreadable("etag")),
-        };
-        let hash = hash.try_into().map_err(|_| unreadable("etag"))?;
-        Ok(Self { algorithm, hash })
-    }
-}
-
 impl Replaced {
     pub fn new(ino: u64, was: &InodeRecord, since: Revision) -> Self {
         Self {

@@ -14,6 +14,8 @@ const DOCUMENTS: &str = "nexus-documents";
 const RANKING: &str = "nexus-ranking";
 const APP: &str = "nexus-app";
 const DISPATCH: &str = "nexus-dispatch";
+const TYPES: &str = "nexus-types";
+const FUSE_ENGINE: &str = "nexus-fuse-engine";
 const FS: &str = "nexus-fs";
 const KNOWLEDGE: &str = "nexus-knowledge";
 const SERVICES: &str = "nexus-services";
@@ -46,7 +48,8 @@ const BELOW_CLI: &[&str] = &[
     "nexus-backup",
     "nexus-proto",
     "nexus-client",
-    "nexus-fuse",
+    TYPES,
+    FUSE_ENGINE,
     "nexus-remote",
     "nexus-run",
     TEXT,
@@ -60,10 +63,10 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
         KERNEL | MACROS | TEXT | RANKING | "nexus-nemesis" => &[],
         "nexus-run" => &[KERNEL, TEXT],
         API | ARCHIVE | DOCUMENTS | STORE_API | "nexus-relations" => &[KERNEL],
-        SERVICE_API => &[KERNEL, API],
+        SERVICE_API | TYPES => &[KERNEL, API],
         "nexus-proto" => &[KERNEL, API],
         "nexus-backup" => &[KERNEL, API, ARCHIVE],
-        "nexus-tree" => &[KERNEL, API, SERVICE_API],
+        "nexus-tree" => &[KERNEL, API, SERVICE_API, TYPES],
         FS => &[
             KERNEL,
             API,
@@ -77,7 +80,9 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
         KNOWLEDGE => &[KERNEL, API, SERVICE_API, STORE_API, DOCUMENTS, RANKING, FS],
         "nexus-automation" => &[KERNEL, API, SERVICE_API, TEXT, FS, KNOWLEDGE, SERVICES],
         TESTKIT => &[KERNEL, SERVICE_API, STORE_API, FS],
-        "nexus-fuse" | "nexus-mcp" => &[KERNEL, SERVICE_API, FS],
+        FUSE_ENGINE => &[KERNEL, TYPES],
+        "nexus-fuse" => &[KERNEL, SERVICE_API, FS, FUSE_ENGINE],
+        "nexus-mcp" => &[KERNEL, SERVICE_API, FS],
         DISPATCH => &[
             KERNEL,
             API,
@@ -115,7 +120,7 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
         "nexus-platform" => &[KERNEL, STORE_API],
         "nexus-host" => BELOW_HOST,
         "nexus-client" => &[KERNEL, API, ARCHIVE, "nexus-proto"],
-        "nexus-remote" => &[KERNEL, SERVICE_API, FS, "nexus-fuse", "nexus-client"],
+        "nexus-remote" => &[KERNEL, SERVICE_API, TYPES, FUSE_ENGINE, "nexus-client"],
         "nexus-cli" => BELOW_CLI,
         name if name.starts_with(DRIVER) => &[KERNEL, SERVICE_API, STORE_API],
         _ => return Err(Unplaced),

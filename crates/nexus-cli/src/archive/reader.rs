@@ -10,7 +10,7 @@ use super::{
     BLOCK, Entry, EntryKind, RECORD_BYTES, RECORD_ENTRIES, RECORD_TOTAL, RECORD_VERSION,
     RECORDS_BYTES_MAX, Total, VERSION, damaged, header, padding, pax,
 };
-use crate::etag::EtagHasher;
+use crate::etag::hasher_like;
 use crate::io::io_error;
 
 /// Reads an archive from `R`, entry by entry.
@@ -30,7 +30,7 @@ struct OpenFile {
     left: u64,
     padding: usize,
     etag: String,
-    hasher: EtagHasher,
+    hasher: nexus_types::Hasher,
 }
 
 /// Reads a whole archive and checks all of it.
@@ -155,7 +155,7 @@ impl<R: Read> Reader<R> {
                 left: *size,
                 padding: padding(*size),
                 etag: etag.clone(),
-                hasher: EtagHasher::like(etag)?,
+                hasher: hasher_like(etag)?,
             });
         }
         Ok(entry)
@@ -218,7 +218,7 @@ impl<R: Read> Reader<R> {
         let Some(open) = self.open.take() else {
             return Ok(());
         };
-        if open.hasher.finish() != open.etag {
+        if open.hasher.finish().to_string() != open.etag {
             return Err(damaged(
                 "a file's content does not match its hash; copy or export it again",
             )

@@ -11,7 +11,7 @@ use super::{
     BLOCK, Entry, EntryKind, RECORD_BYTES, RECORD_ENTRIES, RECORD_TOTAL, RECORD_VERSION, Total,
     VERSION, header, padding,
 };
-use crate::etag::EtagHasher;
+use crate::etag::hasher_like;
 use crate::io::io_error;
 
 /// Writes an archive into `W`, entry by entry.
@@ -30,7 +30,7 @@ struct OpenFile {
     left: u64,
     padding: usize,
     etag: String,
-    hasher: EtagHasher,
+    hasher: nexus_types::Hasher,
 }
 
 impl<W: Write> Writer<W> {
@@ -75,7 +75,7 @@ impl<W: Write> Writer<W> {
                 left: *size,
                 padding: padding(*size),
                 etag: etag.clone(),
-                hasher: EtagHasher::like(etag)?,
+                hasher: hasher_like(etag)?,
             });
         }
         Ok(())
@@ -128,7 +128,7 @@ impl<W: Write> Writer<W> {
         let Some(open) = self.open.take() else {
             return Ok(());
         };
-        if open.left != 0 || open.hasher.finish() != open.etag {
+        if open.left != 0 || open.hasher.finish().to_string() != open.etag {
             return Err(mismatch(&open.path));
         }
         self.put(&[0; BLOCK][..open.padding])

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use nexus_client::{Client, Error, Kind, Result};
-use nexus_fuse::{Locks, Options, Volume};
+use nexus_fuse_engine::{Locks, Options, Volume};
 use nexus_remote::RemoteVolume;
 use nexus_service_api::{Clock, Entropy, SystemClock, SystemEntropy};
 use serde_json::json;
@@ -187,7 +187,7 @@ impl Mount {
             Among::Mount => Locks::Mount,
         };
         options.request_deadline = Duration::from_secs(self.timeout) + SLACK;
-        let mut mount = nexus_fuse::Mount::start(volume, &self.directory, options).await?;
+        let mut mount = nexus_fuse_engine::Mount::start(volume, &self.directory, options).await?;
         say_mounted(app, mount.directory())?;
         notify::ready()?;
         tokio::select! {

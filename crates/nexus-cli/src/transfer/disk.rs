@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use nexus_client::{Error, Result, Timestamp};
 
-use crate::etag::EtagHasher;
+use crate::etag::hasher_like;
 use crate::io::io_error;
 
 /// What the walk came upon.
@@ -194,11 +194,11 @@ pub(super) fn modified(metadata: &Metadata) -> Timestamp {
 pub(super) fn has_etag(path: &Path, etag: &str) -> Result<bool> {
     let failed = |error| cannot_read(path, &error);
     let mut file = std::fs::File::open(path).map_err(failed)?;
-    let mut hasher = EtagHasher::like(etag)?;
+    let mut hasher = hasher_like(etag)?;
     let mut buffer = vec![0; 64 * 1024];
     loop {
         match file.read(&mut buffer).map_err(failed)? {
-            0 => return Ok(hasher.finish() == etag),
+            0 => return Ok(hasher.finish().to_string() == etag),
             count => hasher.update(&buffer[..count]),
         }
     }

@@ -17,7 +17,7 @@ use super::disk::cannot_write;
 use super::progress::Progress;
 use super::tasks::{Tasks, blocking};
 use crate::archive::check_path;
-use crate::etag::EtagHasher;
+use crate::etag::hasher_like;
 use crate::location::below;
 
 mod place;
@@ -302,7 +302,7 @@ async fn receive(
     let part = NamedTempFile::with_prefix_in(".nexus-part-", directory.unwrap_or(Path::new(".")));
     let part = part.map_err(failed)?;
     let mut file = tokio::fs::File::from_std(part.reopen().map_err(failed)?);
-    let mut hasher = etag.map(EtagHasher::like).transpose()?;
+    let mut hasher = etag.map(hasher_like).transpose()?;
     while let Some(piece) = body.try_next().await? {
         if let Some(hasher) = &mut hasher {
             hasher.update(&piece);
@@ -311,7 +311,7 @@ async fn receive(
         progress.advance(piece.len() as u64);
     }
     file.flush().await.map_err(failed)?;
-    match (hasher.map(EtagHasher::finish), etag) {
+    match (hasher.map(|hasher| hasher.finish().to_string()), etag) {
         (Some(received), Some(etag)) if received != etag => Err(Error::corrupt(
             "what arrived is not what the node has; run the command again",
         )

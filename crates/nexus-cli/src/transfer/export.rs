@@ -10,7 +10,7 @@ use nexus_client::{At, Client, DirEntry, Error, FileKind, ListOptions, ReadOptio
 use super::basics::{SMALL_BYTES_MAX, pin};
 use super::progress::Progress;
 use crate::archive::{Entry, EntryKind, Total, Writer};
-use crate::etag::EtagHasher;
+use crate::etag::hasher_like;
 use crate::location::below;
 
 /// Entries whose content and metadata are asked for ahead.
@@ -167,7 +167,7 @@ async fn gather(client: &Client, at: &At, named: Result<(Named, EntryKind)>) -> 
     };
     // An archive has the hash before the content, and the node knows none of this.
     if let (EntryKind::File { etag, .. }, true) = (&mut kind, stat.external) {
-        let mut hasher = EtagHasher::like(etag)?;
+        let mut hasher = hasher_like(etag)?;
         let mut body = match content.clone() {
             Some(bytes) => stream::iter([Ok(bytes)]).boxed(),
             None => client.open(&path, options).await?.body,
@@ -175,7 +175,7 @@ async fn gather(client: &Client, at: &At, named: Result<(Named, EntryKind)>) -> 
         while let Some(piece) = body.try_next().await? {
             hasher.update(&piece);
         }
-        *etag = hasher.finish();
+        *etag = hasher.finish().to_string();
     }
     let entry = Entry {
         path: name,

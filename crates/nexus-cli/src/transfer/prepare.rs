@@ -123,9 +123,9 @@ impl Planned {
         ) {
             (Some(etag), Source::Disk(path)) => has_etag(path, etag),
             (Some(etag), Source::Memory(bytes)) => {
-                let mut hasher = crate::etag::EtagHasher::like(etag)?;
+                let mut hasher = crate::etag::hasher_like(etag)?;
                 hasher.update(bytes);
-                Ok(hasher.finish() == etag)
+                Ok(hasher.finish().to_string() == etag)
             }
             _ => Ok(false),
         }

@@ -1,10 +1,7 @@
 //! Files by inode numbers, and open ones.
 
-use std::ops::Range;
-
 use bytes::Bytes;
 use nexus_api::{FileKind, Stat};
-use nexus_kernel::Timestamp;
 
 /// What a new inode is to be.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,35 +16,6 @@ pub struct NewInode {
     pub gid: u32,
     /// Where a symbolic link points.
     pub target: String,
-}
-
-/// Which attributes of an inode to change; what is `None` stays.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct InodeAttributes {
-    /// Permission bits.
-    pub mode: Option<u32>,
-    /// POSIX owner.
-    pub uid: Option<u32>,
-    /// POSIX group.
-    pub gid: Option<u32>,
-    /// Access time.
-    pub accessed: Option<Timestamp>,
-    /// Modification time.
-    pub modified: Option<Timestamp>,
-    /// Truncates, or extends with zeros.
-    pub size: Option<u64>,
-}
-
-/// What must hold of a metadata key for it to be set.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum KeyPresence {
-    /// Nothing.
-    #[default]
-    Any,
-    /// It has no value yet.
-    Absent,
-    /// It has one.
-    Present,
 }
 
 /// A name in a directory.
@@ -106,28 +74,4 @@ pub enum Finish {
     Flush,
     /// The same, and it is durable with all before it.
     Fsync,
-}
-
-/// Which call takes a lock. Those of one kind mean nothing to those of the other.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum FileLockKind {
-    /// `flock(2)`: of an open file, on all of it.
-    Flock,
-    /// `fcntl(2)`: of a process, on a range of bytes.
-    Fcntl,
-}
-
-/// A lock of a program on a file.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FileLock {
-    /// Which call takes it.
-    pub kind: FileLockKind,
-    /// Who has it, by a number that the locker chooses.
-    pub owner: u64,
-    /// Which bytes, there or not.
-    pub range: Range<u64>,
-    /// Whether nobody else may have one on the same bytes.
-    pub exclusive: bool,
-    /// The process; 0 if it is another locker's.
-    pub process: u32,
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
+pub use nexus_api::ExportOptions;
 use nexus_archive::{
     BLOCK_BYTES, BlobName, HashAlgorithm as ArchiveHash, Header, Progress, Writer, blob_named_by,
 };
@@ -30,14 +31,6 @@ pub const EXPORTS_MAX: usize = 2;
 const READY_MAX: usize = 2;
 /// Blobs read ahead.
 const READ_AHEAD: usize = 3;
-
-/// What an archive has.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ExportOptions {
-    /// With the settings of the zone, among them the hashes of its keys: a zone that is restored
-    /// from it takes the same keys.
-    pub secrets: bool,
-}
 
 #[compile_once]
 impl Session {

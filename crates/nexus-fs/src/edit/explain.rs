@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::ops::Range;
 
+use nexus_api::quoting::shown;
 use similar::DiffTag;
 
 use super::diff::compared;
@@ -20,8 +21,6 @@ const LINES_MAX: usize = 20;
 /// How many differences it names, and how many of them in its sentence.
 const DIFFERENCES_MAX: usize = 20;
 const DIFFERENCES_TOLD_MAX: usize = 3;
-/// How much of a text a sentence shows, in characters.
-const SHOWN_CHARS_MAX: usize = 200;
 /// Fewer words and signs than these stand in a text by chance.
 const TOKENS_OF_NEW_MIN: usize = 3;
 
@@ -237,29 +236,5 @@ fn advice(text: &str, edit: &Edit) -> &'static str {
         "the file has zero bytes: it may be UTF-16 without a byte order mark, or no text"
     } else {
         "read the file again and quote it as it is"
-    }
-}
-
-impl std::fmt::Display for Difference {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (quoted, found) = (shown(&self.quoted), shown(&self.found));
-        match (self.quoted.as_str(), self.found.as_str()) {
-            (_, "") => write!(f, "line {} doesn't have {quoted}", self.line),
-            ("", _) => write!(f, "line {} has {found}, which isn't quoted", self.line),
-            _ => write!(f, "line {} has {found} where {quoted} is quoted", self.line),
-        }
-    }
-}
-
-/// A text as a sentence shows it; escaped if it would not be seen as it is.
-fn shown(text: &str) -> String {
-    let mut start: String = text.chars().take(SHOWN_CHARS_MAX).collect();
-    if start.len() < text.len() {
-        start.push('\u{2026}');
-    }
-    let is_seen = |c: char| matches!(c, '"' | '\'' | '\\') || c.escape_debug().len() == 1;
-    match !start.trim().is_empty() && start.chars().all(is_seen) {
-        true => format!("`{start}`"),
-        false => format!("{start:?}"),
     }
 }

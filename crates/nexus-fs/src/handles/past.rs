@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::fs::File;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use nexus_kernel::{Error, Result, Revision};
 use nexus_macros::compile_once;
@@ -20,7 +21,7 @@ use crate::resolve::Asked;
 use crate::resolve::not_found;
 use crate::session::Session;
 use crate::steps::{is_a_directory, no_such_key, not_a_directory};
-use crate::types::{At, DirEntry, Ino, Stat, Version};
+use crate::types::{At, DirEntry, Ino, PastContent, Stat, Version};
 use crate::view::View;
 
 /// Directories whose place is kept in mind: in a past state it never changes.
@@ -362,5 +363,33 @@ impl PastFile {
             .content
             .local_file(&self.inode.record)
             .await
+    }
+}
+
+/// Below, to have the kernel read a file by itself costs more than it saves.
+const BACKED_BYTES_MIN: u64 = 64 << 10;
+
+#[async_trait]
+impl PastContent for PastFile {
+    fn ino(&self) -> Ino {
+        Self::ino(self)
+    }
+
+    fn version(&self) -> u64 {
+        Self::version(self)
+    }
+
+    async fn read(&self, offset: u64, length: usize) -> Result<Bytes> {
+        Self::read(self, offset, length).await
+    }
+
+    async fn backing(&self) -> Result<Option<File>> {
+        if self.size() < BACKED_BYTES_MIN {
+            return Ok(None);
+        }
+        let file = self.local_file().await?;
+        // What was cut short is for the store to report.
+        let is_whole = |file: &File| file.metadata().is_ok_and(|meta| meta.len() == self.size());
+        Ok(file.filter(is_whole))
     }
 }

@@ -6,7 +6,8 @@
 use nexus_tree::Compiled;
 use std::collections::{BTreeMap, BTreeSet};
 
-use nexus_kernel::{Durability, Error, Result, Revision};
+pub use nexus_api::RestoreOptions;
+use nexus_kernel::{Error, Result, Revision};
 use nexus_service_api::Action;
 
 use super::collect::{DeletedTree, Name, Touched};
@@ -26,17 +27,6 @@ use crate::view::View;
 const PAGE: usize = 1_000;
 /// Most paths of a directory that are named.
 const PATHS_MAX: usize = 10_000;
-
-/// How something is restored.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RestoreOptions {
-    /// Only tell what would happen.
-    pub dry_run: bool,
-    /// Only these paths at or below the one that is restored; all of it if empty.
-    pub paths: Vec<String>,
-    /// When it is acknowledged.
-    pub durability: Durability,
-}
 
 impl Session {
     /// Makes a directory with all below it, or a file, what it was at a point: what was added

@@ -1,7 +1,7 @@
 //! Locks.
 
-use nexus_api::{AcquireLock, LockMode, ask};
-use nexus_kernel::Result;
+use nexus_api::{AcquireLock, FileLock, FileLockKind, LockMode, ask, convert};
+use nexus_kernel::{Error, Result};
 
 use super::{Field, Wire, messages, requests, unknown};
 use crate::v1::{self, LockKind};
@@ -87,5 +87,35 @@ impl Wire for AcquireLock {
             wait_ms: message.wait_ms,
             durability: Field::take(message.durability)?,
         }))
+    }
+}
+
+impl Wire for FileLock {
+    type Message = v1::FileLock;
+
+    fn into_message(self) -> Self::Message {
+        let kind = match self.kind {
+            FileLockKind::Flock => v1::FileLockKind::Flock,
+            FileLockKind::Fcntl => v1::FileLockKind::Fcntl,
+        };
+        convert!(v1::FileLock {
+            kind: kind.into(),
+            start: self.range.start,
+            end: self.range.end,
+            ..self.{owner, exclusive, process}
+        })
+    }
+
+    fn from_message(lock: Self::Message) -> Result<Self> {
+        let kind = match lock.kind() {
+            v1::FileLockKind::Flock => FileLockKind::Flock,
+            v1::FileLockKind::Fcntl => FileLockKind::Fcntl,
+            v1::FileLockKind::Unspecified => {
+                return Err(Error::invalid(
+                    "say which lock is meant: a flock or an fcntl",
+                ));
+            }
+        };
+        Ok(convert!(Self { kind, range: lock.start..lock.end, ..lock.{owner, exclusive, process} }))
     }
 }

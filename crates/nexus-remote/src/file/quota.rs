@@ -5,7 +5,7 @@
 use nexus_client::{Finish, Opened};
 use nexus_kernel::{Error, Result};
 
-use super::{OpenFile, State, Write};
+use super::{OpenFile, Piece, State};
 use crate::patience::patiently;
 
 /// How large a file is with what was written here, and how large it could be when the node was asked.
@@ -22,11 +22,11 @@ impl Extent {
         }
     }
 
-    fn take(&mut self, write: &Write) -> Result<()> {
+    fn take(&mut self, write: &Piece) -> Result<()> {
         let size = match write {
-            Write::Put(offset, bytes) => self.size.max(offset.saturating_add(bytes.len() as u64)),
-            Write::Append(bytes) => self.size.saturating_add(bytes.len() as u64),
-            Write::Truncate(size) => *size,
+            Piece::Put(offset, bytes) => self.size.max(offset.saturating_add(bytes.len() as u64)),
+            Piece::Append(bytes) => self.size.saturating_add(bytes.len() as u64),
+            Piece::Truncate(size) => *size,
         };
         if let Some(most) = self.size_max.filter(|most| size > self.size.max(*most)) {
             return Err(Error::limit(
@@ -42,7 +42,7 @@ impl Extent {
 
 impl OpenFile {
     /// Before a refusal the node is asked again: there may be more room by now.
-    pub(super) async fn admit(&self, state: &mut State, write: &Write) -> Result<()> {
+    pub(super) async fn admit(&self, state: &mut State, write: &Piece) -> Result<()> {
         if state.extent.take(write).is_ok() {
             return Ok(());
         }

@@ -53,7 +53,7 @@ pub fn decode(key: &[u8], value: Bytes) -> Result<Head> {
     let record: LogRecord = records::decode(value)?;
     Ok(Head {
         more: record.more_rows,
-        record: Record::new(Revision(keys::last_number(key)), record)?,
+        record: super::record(Revision(keys::last_number(key)), record)?,
         bytes,
     })
 }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use nexus_kernel::{Error, Result};
 use nexus_service_api::Action;
+pub use nexus_types::FACT_KEYS;
 
 use crate::log::ChangeKind;
 pub use crate::metadata::KEYS_MAX;
@@ -13,9 +14,6 @@ use crate::types::SetAttributes;
 
 /// Longest custom metadata key, in bytes.
 pub const KEY_BYTES_MAX: usize = 255;
-/// How metadata keys begin that nobody can set: a mount shows by them what the zone itself knows
-/// of a file.
-pub const FACT_KEYS: &str = "nexus.";
 /// Longest custom metadata value, in bytes.
 pub const VALUE_BYTES_MAX: usize = 64 << 10;
 

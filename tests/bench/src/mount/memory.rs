@@ -24,7 +24,7 @@ const CACHE_FOR: Duration = Duration::from_secs(10);
 const GENERATION: Generation = Generation(0);
 const O_TRUNC: i32 = rustix::fs::OFlags::TRUNC.bits().cast_signed();
 
-/// As crates/nexus-fuse/src/filesystem.rs asks for them.
+/// As crates/nexus-fuse-engine/src/filesystem.rs asks for them.
 const WANTED: [InitFlags; 8] = [
     InitFlags::FUSE_ASYNC_DIO,
     InitFlags::FUSE_ATOMIC_O_TRUNC,
@@ -71,7 +71,7 @@ fn mount(tree: Arc<Mutex<Tree>>, directory: &Path) -> Result<BackgroundSession> 
         .with_context(|| format!("mounting on {}", directory.display()))
 }
 
-/// As crates/nexus-fuse/src/options.rs has them.
+/// As crates/nexus-fuse-engine/src/options.rs has them.
 fn threads() -> usize {
     std::thread::available_parallelism().map_or(1, |count| (count.get() / 2).clamp(1, 4))
 }

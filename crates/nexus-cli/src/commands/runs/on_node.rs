@@ -77,7 +77,9 @@ pub(super) async fn session(
     let place = runs.mount_place(run.name());
     // One that a killed run left cannot be looked at, and mounting clears it away.
     let _ = std::fs::create_dir_all(&place);
-    let mount = nexus_fuse::Mount::start(volume, &place, nexus_fuse::Options::default()).await?;
+    let mount =
+        nexus_fuse_engine::Mount::start(volume, &place, nexus_fuse_engine::Options::default())
+            .await?;
     session.passage = Some(place.join(fork.path.trim_start_matches('/')));
     let ended = tokio::task::block_in_place(|| session.run(run));
     let unmounted = mount.unmount().await;

@@ -1,0 +1,57 @@
+//! Paged operations as streams.
+
+use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
+use nexus_api::Operation;
+use nexus_api::page::Page;
+use nexus_kernel::{Error, Result};
+use nexus_proto::Wire;
+
+use crate::connection::Client;
+
+/// Streams the field `$items` of every page that a request answers, from its `cursor` on.
+macro_rules! all_pages {
+    ($client:ident, $request:expr, $items:ident) => {
+        $client.all_pages(
+            $request,
+            |ask| &mut ask.cursor,
+            |page| nexus_api::page::Page {
+                items: page.$items,
+                next: page.next,
+            },
+        )
+    };
+}
+
+pub(crate) use all_pages;
+
+impl Client {
+    /// Requests each page when the one before has been consumed.
+    pub(crate) fn all_pages<O, T>(
+        &self,
+        first: O,
+        cursor: fn(&mut O) -> &mut Option<String>,
+        split: fn(O::Answer) -> Page<T>,
+    ) -> BoxStream<'static, Result<T>>
+    where
+        O: Operation + Wire + Clone,
+        O::Answer: Wire,
+        T: Send + 'static,
+    {
+        let pages = stream::try_unfold(Some((self.clone(), first)), move |state| async move {
+            let Some((client, mut ask)) = state else {
+                return Ok::<_, Error>(None);
+            };
+            let Page { items, next } = split(client.call(ask.clone()).await?);
+            let more = next.is_some();
+            *cursor(&mut ask) = next;
+            let items = stream::iter(items.into_iter().map(Ok));
+            Ok(Some((items, more.then_some((client, ask)))))
+        });
+        pages.try_flatten().boxed()
+    }
+}
+
+/// A number that stands for the node's default if it is 0.
+pub(crate) fn page_size(limit: u32) -> Option<usize> {
+    Some(limit as usize).filter(|limit| *limit > 0)
+}

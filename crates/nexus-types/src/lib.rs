@@ -1,0 +1,28 @@
+//! The value types of the filesystem, for crates that do not need the filesystem itself, such as
+//! the mount of a remote zone.
+//!
+//! This crate is internal: programs use the re-exports in `nexus-fs` and `nexus-fuse`.
+//!
+//! Several types have a namesake in `nexus-api`. Those hold what travels on the wire (`u64`,
+//! `String`); these hold checked values ([`Ino`], [`Etag`], [`At`]). `convert` translates.
+#![deny(missing_docs)]
+
+use nexus_kernel::Error;
+
+mod convert;
+pub mod etag;
+mod files;
+mod log;
+mod past;
+
+pub use etag::{Etag, HashAlgorithm, Hasher};
+pub use files::*;
+pub use log::{Change, ChangeKind, Record};
+pub use nexus_api::time;
+pub use past::PastContent;
+
+/// The error for stored data that cannot be decoded.
+pub fn unreadable(what: &'static str) -> Error {
+    Error::corrupt("stored metadata cannot be read; run `nexus verify` and restore from a backup")
+        .with("what", what)
+}
