@@ -9,6 +9,7 @@ mod large_directory;
 mod remote;
 mod sandboxes;
 mod suites;
+mod system_files;
 mod together;
 mod trouble;
 mod work;

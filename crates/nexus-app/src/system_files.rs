@@ -1,13 +1,15 @@
 //! `/__sys__`: what the node tells of itself, as files.
 //!
-//! They are a small zone in memory, to which the [`Namespace`](nexus_dispatch::Namespace) routes reads. So pages, ranges and
+//! They are a small zone in memory, to which the [`Namespace`] routes reads. So pages, ranges and
 //! conditions work as everywhere, and nothing of it is in the real zone.
 
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use nexus_api::ROOT_ZONE;
-use nexus_dispatch::{AnyAnswer, AnyRequest, Caller, Dispatcher, SYSTEM_DIRECTORY};
+use nexus_dispatch::{
+    AnyAnswer, AnyRequest, Caller, Dispatcher, Namespace, SYSTEM_DIRECTORY, ZoneClient,
+};
 use nexus_fs::{Stores, WriteOptions, Zone, ZoneConfig};
 use nexus_kernel::Result;
 use nexus_service_api::Context;
@@ -33,6 +35,14 @@ impl SystemFiles {
             lines,
             zone: OnceCell::new(),
         }
+    }
+
+    /// The files of `zone` with these beside them, as `context` sees them. A mount reads them through this.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn beside(self: Arc<Self>, zone: Zone, context: Context) -> ZoneClient {
+        let namespace = Namespace::new(Arc::new(Local::of_files(zone)), self);
+        ZoneClient::new(Arc::new(namespace), context)
     }
 
     async fn make(&self) -> Result<Local> {

@@ -10,6 +10,7 @@
 //! | [`Namespace`] | picks one of the others, by the paths that the request's declaration names |
 #![deny(missing_docs)]
 
+mod mounts;
 mod namespace;
 mod remote;
 mod request;

@@ -4,8 +4,8 @@
 //! A registration is of the directory, not of its path, and follows it where it moves. It gives
 //! nobody any right, and takes none.
 
-use nexus_macros::compile_once;
 pub use nexus_api::page::Page as WorkspacePage;
+use nexus_macros::compile_once;
 use nexus_tree::Compiled;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

@@ -3,6 +3,7 @@
 //! The directory `.nexus` in the root is not listed, but it is there for who asks for it, like
 //! `.zfs` and `.snapshot` elsewhere. The kernel knows what is in it by numbers with the top bit
 //! set ([`numbers`]); behind each point stands a past state of the volume ([`states`]).
+//! `/__sys__` has such numbers too ([`system`]).
 
 use std::fs::File;
 use std::sync::Arc;
@@ -13,37 +14,66 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use nexus_kernel::{Error, Kind, Result, Revision, Timestamp};
 use nexus_types::{
-    At, DirEntry, FileKind, FileLock, Ino, KeyPresence, NewInode, OpenMode, Record, Replace,
+    At, DirEntry, FileKind, Ino, KeyPresence, NewInode, OpenMode, PastContent, Record, Replace,
     SetAttributes, Stat, Version,
 };
 
-use crate::volume::{Caller, Name, Volume, VolumeFile, read_only};
+use crate::volume::{Caller, Name, ReadOnlyFile, Volume, VolumeFile, read_only};
 
 use numbers::{Door, Node};
 pub(crate) use states::States;
+pub(crate) use system::System;
 
 mod numbers;
 mod states;
+mod system;
 
 /// The directory in the root that past states are reached by.
 const NAME: &str = ".nexus";
 /// The directory in it whose entries are points in time.
 const POINTS: &str = "at";
+const SYSTEM_TOP: Name<'static> = (Ino::ROOT, system::NAME);
 /// How long the kernel may go by what it knows of the past, which never changes.
 const KEPT_FOR: Duration = Duration::from_secs(60 * 60);
 /// How long a point stays what it was when it was first looked up: `2h` moves on with the
 /// clock, but not under the feet of a program that reads.
 const POINT_KEPT_FOR: Duration = Duration::from_secs(60);
 
-/// A volume with its past.
+/// A volume with its past, and with `/__sys__` if the mount shows that.
+#[derive(Clone)]
 pub(crate) struct WithPast {
-    present: Arc<dyn Volume>,
-    states: Arc<States>,
+    pub(crate) present: Arc<dyn Volume>,
+    pub(crate) states: Arc<States>,
+    pub(crate) system: Option<Arc<System>>,
 }
 
 impl WithPast {
-    pub(crate) fn new(present: Arc<dyn Volume>, states: Arc<States>) -> Self {
-        Self { present, states }
+    fn system(&self) -> Result<&System> {
+        self.system.as_deref().ok_or_else(|| no_entry(system::NAME))
+    }
+
+    /// What is stored as `/__sys__`, or else the node's subtree.
+    async fn system_top(&self) -> Result<Stat> {
+        match self.present.lookup(SYSTEM_TOP).await {
+            Err(error) if error.kind() == Kind::NotFound => {}
+            stored => return stored,
+        }
+        match self.system()?.stat(&format!("/{}", system::NAME)).await {
+            Err(error) if error.kind() == Kind::PermissionDenied => Err(no_entry(system::NAME)),
+            shown => shown,
+        }
+    }
+
+    /// Refuses to change an entry of a read-only directory, or to replace `/__sys__` while it shows.
+    async fn check_entry(&self, name: Name<'_>) -> Result<()> {
+        self.check_present(name.0)?;
+        if name != SYSTEM_TOP {
+            return Ok(());
+        }
+        match Box::pin(self.system_top()).await {
+            Err(error) if error.kind() == Kind::NotFound => Ok(()),
+            found => self.check_present(found?.ino),
+        }
     }
 
     /// Refuses to change the past, and the way to it.
@@ -54,16 +84,16 @@ impl WithPast {
         }
     }
 
-    fn check_name(&self, name: Name<'_>) -> Result<()> {
-        self.check_present(name.0)?;
+    async fn check_name(&self, name: Name<'_>) -> Result<()> {
+        self.check_entry(name).await?;
         if is_door(name) {
             return Err(read_only());
         }
         Ok(())
     }
 
-    fn check_new_name(&self, name: Name<'_>) -> Result<()> {
-        self.check_present(name.0)?;
+    async fn check_new_name(&self, name: Name<'_>) -> Result<()> {
+        self.check_entry(name).await?;
         if is_door(name) {
             return Err(Error::already_exists(
                 "past states are found under this name; choose another",
@@ -122,9 +152,14 @@ pub(crate) fn is_past(ino: Ino) -> bool {
     matches!(Node::of(ino), Node::Past(..))
 }
 
-/// How long the kernel may keep what it is told of an inode, if longer than of others.
+/// How long the kernel may keep what it is told of an inode, if not as long as of others.
 pub(crate) fn attributes_kept_for(ino: Ino) -> Option<Duration> {
-    (Node::of(ino) != Node::Present).then_some(KEPT_FOR)
+    match Node::of(ino) {
+        Node::Present => None,
+        Node::Door(_) | Node::Past(..) => Some(KEPT_FOR),
+        // No change is announced when the node restarts or the caller loses its rights.
+        Node::System(_) => Some(Duration::ZERO),
+    }
 }
 
 /// How long the kernel may keep what it is told of a name in `parent`, or that there is no
@@ -133,6 +168,7 @@ pub(crate) fn name_kept_for(parent: Ino, found: Option<Ino>) -> Option<Duration>
     match Node::of(parent) {
         Node::Door(Door::Points) => Some(found.map_or(Duration::ZERO, |_| POINT_KEPT_FOR)),
         Node::Door(Door::Top) | Node::Past(..) => Some(KEPT_FOR),
+        Node::System(_) => Some(Duration::ZERO),
         Node::Present => found.and_then(attributes_kept_for),
     }
 }
@@ -155,7 +191,10 @@ fn directory(name: &str) -> Error {
 impl Volume for WithPast {
     fn acting_for(&self, caller: &Caller) -> Arc<dyn Volume> {
         let present = self.present.acting_for(caller);
-        Arc::new(Self::new(present, Arc::clone(&self.states)))
+        Arc::new(Self {
+            present,
+            ..self.clone()
+        })
     }
 
     async fn as_of(&self, at: At) -> Result<Arc<dyn Volume>> {
@@ -184,6 +223,13 @@ impl Volume for WithPast {
                 let found = past.lookup((parent, name)).await?;
                 self.states.shown_stat(state, found)
             }
+            (Node::System(index), name) => {
+                let system = self.system()?;
+                system
+                    .stat(&format!("{}/{name}", system.path(index)?))
+                    .await
+            }
+            (Node::Present, _) if name == SYSTEM_TOP => self.system_top().await,
             (Node::Present, _) if is_door(name) => Ok(self.door(Door::Top)),
             (Node::Present, _) => self.present.lookup(name).await,
         }
@@ -193,6 +239,10 @@ impl Volume for WithPast {
         match Node::of(ino) {
             Node::Present => self.present.getattr(ino).await,
             Node::Door(door) => Ok(self.door(door)),
+            Node::System(index) => {
+                let system = self.system()?;
+                system.stat(&system.path(index)?).await
+            }
             Node::Past(state, ino) => {
                 let (past, ino) = self.states.get(state, ino)?;
                 self.states.shown_stat(state, past.getattr(ino).await?)
@@ -206,29 +256,29 @@ impl Volume for WithPast {
     }
 
     async fn make(&self, name: Name<'_>, new: NewInode) -> Result<Stat> {
-        self.check_new_name(name)?;
+        self.check_new_name(name).await?;
         self.present.make(name, new).await
     }
 
     async fn unlink(&self, name: Name<'_>) -> Result<()> {
-        self.check_name(name)?;
+        self.check_name(name).await?;
         self.present.unlink(name).await
     }
 
     async fn rmdir(&self, name: Name<'_>) -> Result<()> {
-        self.check_name(name)?;
+        self.check_name(name).await?;
         self.present.rmdir(name).await
     }
 
     async fn rename(&self, from: Name<'_>, to: Name<'_>, replace: Replace) -> Result<()> {
-        self.check_name(from)?;
-        self.check_new_name(to)?;
+        self.check_name(from).await?;
+        self.check_new_name(to).await?;
         self.present.rename(from, to, replace).await
     }
 
     async fn link(&self, ino: Ino, to: Name<'_>) -> Result<Stat> {
         self.check_present(ino)?;
-        self.check_new_name(to)?;
+        self.check_new_name(to).await?;
         self.present.link(ino, to).await
     }
 
@@ -255,6 +305,7 @@ impl Volume for WithPast {
             }
             // Any point can be looked up; those that have names are listed, and none has.
             Node::Door(_) => Ok(Vec::new()),
+            Node::System(index) => self.system()?.readdir(index, after, limit).await,
             Node::Past(state, directory) => {
                 let (past, directory) = self.states.get(state, directory)?;
                 let page = past.readdir(directory, after, limit, details).await?;
@@ -269,6 +320,7 @@ impl Volume for WithPast {
             Node::Present => self.present.parent_of(ino).await,
             Node::Door(Door::Top) => Ok(Ino::ROOT),
             Node::Door(Door::Points) => Ok(Door::Top.ino()),
+            Node::System(index) => self.system()?.parent_of(index),
             Node::Past(state, ino) => {
                 let (past, ino) = self.states.get(state, ino)?;
                 if ino == Ino::ROOT {
@@ -282,7 +334,9 @@ impl Volume for WithPast {
     async fn metadata_value(&self, ino: Ino, key: &str) -> Result<Bytes> {
         match Node::of(ino) {
             Node::Present => self.present.metadata_value(ino, key).await,
-            Node::Door(_) => Err(Error::not_found("no such metadata key").with("key", key)),
+            Node::Door(_) | Node::System(_) => {
+                Err(Error::not_found("no such metadata key").with("key", key))
+            }
             Node::Past(state, ino) => {
                 let (past, ino) = self.states.get(state, ino)?;
                 past.metadata_value(ino, key).await
@@ -293,7 +347,7 @@ impl Volume for WithPast {
     async fn metadata_keys(&self, ino: Ino) -> Result<Vec<String>> {
         match Node::of(ino) {
             Node::Present => self.present.metadata_keys(ino).await,
-            Node::Door(_) => Ok(Vec::new()),
+            Node::Door(_) | Node::System(_) => Ok(Vec::new()),
             Node::Past(state, ino) => {
                 let (past, ino) = self.states.get(state, ino)?;
                 past.metadata_keys(ino).await
@@ -316,6 +370,7 @@ impl Volume for WithPast {
     async fn versions(&self, ino: Ino, limit: usize) -> Result<Vec<Version>> {
         match Node::of(ino) {
             Node::Present => self.present.versions(ino, limit).await,
+            Node::System(_) => Ok(Vec::new()),
             Node::Door(_) => Err(directory(NAME)),
             Node::Past(state, ino) => {
                 let (past, ino) = self.states.get(state, ino)?;
@@ -328,11 +383,12 @@ impl Volume for WithPast {
         match Node::of(ino) {
             Node::Present => self.present.open(ino, mode, truncate).await,
             Node::Door(_) => Err(directory(NAME)),
-            Node::Past(..) if mode != OpenMode::Read || truncate => Err(read_only()),
+            _ if mode != OpenMode::Read || truncate => Err(read_only()),
+            Node::System(index) => self.system()?.open(index).await,
             Node::Past(state, in_part) => {
                 let (past, in_state) = self.states.get(state, in_part)?;
                 let file = past.open(in_state, mode, false).await?;
-                Ok(Arc::new(PastFile { ino, file }))
+                Ok(Arc::new(ReadOnlyFile(PastFile { ino, file })))
             }
         }
     }
@@ -390,7 +446,7 @@ struct PastFile {
 }
 
 #[async_trait]
-impl VolumeFile for PastFile {
+impl PastContent for PastFile {
     fn ino(&self) -> Ino {
         self.ino
     }
@@ -405,41 +461,5 @@ impl VolumeFile for PastFile {
 
     async fn backing(&self) -> Result<Option<File>> {
         self.file.backing().await
-    }
-
-    async fn write(&self, _: Option<u64>, _: Bytes) -> Result<()> {
-        Err(read_only())
-    }
-
-    async fn truncate(&self, _: u64) -> Result<()> {
-        Err(read_only())
-    }
-
-    async fn flush(&self) -> Result<()> {
-        Ok(())
-    }
-
-    async fn fsync(&self) -> Result<()> {
-        Ok(())
-    }
-
-    /// What never changes has nobody to be kept from it.
-    async fn lock(&self, _: &FileLock) -> Result<Revision> {
-        Ok(Revision::ZERO)
-    }
-
-    async fn unlock(&self, _: &FileLock) -> Result<bool> {
-        Ok(false)
-    }
-
-    async fn lock_in_the_way(&self, _: &FileLock, _: Duration) -> Result<Option<FileLock>> {
-        Ok(None)
-    }
-
-    async fn close(self: Arc<Self>) -> Result<()> {
-        match Arc::into_inner(self) {
-            Some(only) => only.file.close().await,
-            None => Ok(()),
-        }
     }
 }

@@ -21,7 +21,7 @@
 //! | `names`, `files`, `attributes`, `listing`, `xattrs`, `facts`, `allocate` | what the requests do |
 //! | `locks`, `mappings` | `flock` and `fcntl`, among all mounts of a zone |
 //! | `second_look` | files that are replaced while somebody opens them |
-//! | `history` | past states in the mount: `.nexus/at` |
+//! | `history` | what the root does not list: past states under `.nexus/at`, and `/__sys__` |
 //! | `callers` | which program asks |
 //! | `coherence` | what others change, told to the kernel |
 //! | `errno` | what an error is called: the one table |

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use fuser::{BackgroundSession, Config, MountOption, SessionACL};
 use nexus_kernel::{Error, Result};
+use nexus_types::SystemFiles;
 use rustix::mount::UnmountFlags;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -18,7 +19,7 @@ use tokio::task::{JoinError, spawn_blocking};
 use crate::bridge::Bridge;
 use crate::coherence::Coherence;
 use crate::filesystem::ZoneFilesystem;
-use crate::history::{States, WithPast};
+use crate::history::{States, System, WithPast};
 use crate::mounted::Core;
 use crate::options::Options;
 use crate::volume::Volume;
@@ -57,6 +58,17 @@ impl Mount {
     pub async fn start(
         volume: Arc<dyn Volume>,
         directory: &Path,
+        options: Options,
+    ) -> Result<Self> {
+        Self::start_with_system_files(volume, None, directory, options).await
+    }
+
+    /// As [`start`](Self::start), and shows `/__sys__` unless the volume is a past state.
+    #[doc(hidden)]
+    pub async fn start_with_system_files(
+        volume: Arc<dyn Volume>,
+        system: Option<Arc<dyn SystemFiles>>,
+        directory: &Path,
         mut options: Options,
     ) -> Result<Self> {
         let directory = blocking({
@@ -71,7 +83,11 @@ impl Mount {
             options.read_only = true;
             volume
         } else {
-            Arc::new(WithPast::new(volume, Arc::clone(&states)))
+            Arc::new(WithPast {
+                present: volume,
+                states: Arc::clone(&states),
+                system: system.map(|files| Arc::new(System::new(files))),
+            })
         };
         let bridge = Bridge::new(runtime, options.requests_max, options.request_deadline);
         let (bridge, config) = (Arc::new(bridge), config(&options));

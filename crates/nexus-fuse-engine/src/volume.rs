@@ -21,6 +21,7 @@ use nexus_types::{
 
 mod past;
 
+pub(crate) use past::ReadOnlyFile;
 pub use past::{PastState, PastVolume};
 
 /// A name in a directory.

@@ -6,7 +6,7 @@ use nexus_fs::Zone;
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
 use nexus_platform::data_folder::DataFolder;
-use nexus_server::{App, Services, Zones};
+use nexus_server::{App, Services, SystemFiles, Zones};
 use nexus_services::identity::Keys;
 use nexus_services::rates::Rates;
 use nexus_services::zones::ZoneList;
@@ -55,6 +55,11 @@ impl OpenNode {
     /// The root zone.
     pub fn zone(&self) -> &Zone {
         &self.root.zone
+    }
+
+    /// What the root zone shows under `/__sys__`.
+    pub fn system_files(&self) -> Arc<SystemFiles> {
+        Arc::clone(&self.others.environment.system_files)
     }
 
     /// The keys of the root zone.

@@ -370,13 +370,7 @@ async fn mount_root(zones: &OpenNode, config: &Config, mount: &MountConfig) -> R
         ..Context::system()
     };
     let data = drivers::needs_data_folder(config).then_some(config.data.as_path());
-    doors::mount(
-        zones.zone().session(context),
-        mount,
-        config.mount_shares_locks,
-        data,
-    )
-    .await
+    doors::mount(zones, context, mount, config.mount_shares_locks, data).await
 }
 
 async fn listen(address: SocketAddr) -> Result<(TcpListener, SocketAddr)> {

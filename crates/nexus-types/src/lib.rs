@@ -13,13 +13,13 @@ mod convert;
 pub mod etag;
 mod files;
 mod log;
-mod past;
+mod mounts;
 
 pub use etag::{Etag, HashAlgorithm, Hasher};
 pub use files::*;
 pub use log::{Change, ChangeKind, Record};
+pub use mounts::{PastContent, SystemFiles};
 pub use nexus_api::time;
-pub use past::PastContent;
 
 /// The error for stored data that cannot be decoded.
 pub fn unreadable(what: &'static str) -> Error {

@@ -40,6 +40,15 @@ const BELOW_HOST: &[&str] = &[
     "nexus-platform",
     "nexus-server",
 ];
+const BELOW_DISPATCH: &[&str] = &[
+    KERNEL,
+    API,
+    SERVICE_API,
+    ARCHIVE,
+    TYPES,
+    "nexus-proto",
+    "nexus-client",
+];
 const BELOW_CLI: &[&str] = &[
     KERNEL,
     API,
@@ -49,6 +58,7 @@ const BELOW_CLI: &[&str] = &[
     "nexus-proto",
     "nexus-client",
     TYPES,
+    DISPATCH,
     FUSE_ENGINE,
     "nexus-remote",
     "nexus-run",
@@ -83,14 +93,7 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
         FUSE_ENGINE => &[KERNEL, TYPES],
         "nexus-fuse" => &[KERNEL, SERVICE_API, FS, FUSE_ENGINE],
         "nexus-mcp" => &[KERNEL, SERVICE_API, FS],
-        DISPATCH => &[
-            KERNEL,
-            API,
-            SERVICE_API,
-            ARCHIVE,
-            "nexus-proto",
-            "nexus-client",
-        ],
+        DISPATCH => BELOW_DISPATCH,
         APP => &[
             KERNEL,
             API,

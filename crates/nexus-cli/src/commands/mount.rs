@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use nexus_client::{Client, Error, Kind, Result};
+use nexus_dispatch::{Remote, ZoneClient};
 use nexus_fuse_engine::{Locks, Options, Volume};
 use nexus_remote::RemoteVolume;
-use nexus_service_api::{Clock, Entropy, SystemClock, SystemEntropy};
+use nexus_service_api::{Clock, Context, Entropy, SystemClock, SystemEntropy};
 use serde_json::json;
 
 use crate::app::App;
@@ -129,8 +130,11 @@ impl Mount {
             client => client?,
         };
         self.check_zone(&client).await?;
-        let volume = self.volume(app, client, request_id).await?;
-        self.serve(app, volume).await
+        let volume = self.volume(app, client.clone(), request_id).await?;
+        // The node knows the caller by the client's key, not by this context.
+        let node = Arc::new(Remote::new(move |_| Ok(client.clone())));
+        let zone = ZoneClient::new(node, Context::system());
+        self.serve(app, volume, zone).await
     }
 
     /// What the mount's changes are found by in the log.
@@ -177,7 +181,7 @@ impl Mount {
         }
     }
 
-    async fn serve(&self, app: &mut App, volume: Arc<dyn Volume>) -> Result<()> {
+    async fn serve(&self, app: &mut App, volume: Arc<dyn Volume>, zone: ZoneClient) -> Result<()> {
         log();
         let mut signals = signals::Signals::new()?;
         let mut options = Options::default();
@@ -187,7 +191,8 @@ impl Mount {
             Among::Mount => Locks::Mount,
         };
         options.request_deadline = Duration::from_secs(self.timeout) + SLACK;
-        let mut mount = nexus_fuse_engine::Mount::start(volume, &self.directory, options).await?;
+        let start = nexus_fuse_engine::Mount::start_with_system_files;
+        let mut mount = start(volume, Some(Arc::new(zone)), &self.directory, options).await?;
         say_mounted(app, mount.directory())?;
         notify::ready()?;
         tokio::select! {

@@ -3,7 +3,7 @@
 //! | bits | what |
 //! | --- | --- |
 //! | 63 | set: not of the present |
-//! | 40 to 62 | which state, and which part of it; 0 for the directories that lead to states |
+//! | 40 to 62 | which state, and which part of it; 0 for the directories that lead to states, and for `/__sys__` |
 //! | 0 to 39 | these bits of the inode's number in that state |
 //!
 //! What is in a fork has a number with higher bits too. They name the part, and each part of a
@@ -14,6 +14,8 @@ use nexus_types::Ino;
 const PAST: u64 = 1 << 63;
 const INO_BITS: u32 = 40;
 const INO_MAX: u64 = (1 << INO_BITS) - 1;
+/// The lower bits of the first number in `/__sys__`; the doors have those before it.
+const FIRST_SYSTEM: u64 = 3;
 /// The largest number of a part of a state.
 pub(super) const STATE_MAX: u32 = (1 << (63 - INO_BITS)) - 1;
 
@@ -24,6 +26,8 @@ pub(super) enum Node {
     /// A directory on the way to past states.
     Door(Door),
     Past(StateNumber, Ino),
+    /// `/__sys__` or something below it, by its index among the paths that were looked up.
+    System(usize),
 }
 
 /// From 1 to [`STATE_MAX`].
@@ -46,7 +50,8 @@ impl Node {
         let ino = Ino(ino.0 & INO_MAX);
         match state {
             0 if ino == Ino::ROOT => Self::Door(Door::Top),
-            0 => Self::Door(Door::Points),
+            0 if ino.0 < FIRST_SYSTEM => Self::Door(Door::Points),
+            0 => Self::System((ino.0 - FIRST_SYSTEM) as usize),
             state => Self::Past(state, ino),
         }
     }
@@ -74,6 +79,11 @@ pub(super) fn in_part(part: u32, ino: Ino) -> Ino {
 /// The number that the kernel knows an inode by, of the part of a state with this number.
 pub(super) fn ino_of(state: StateNumber, ino: Ino) -> Ino {
     Ino(PAST | in_part(state, ino).0)
+}
+
+/// The number that the kernel knows [`Node::System`] by.
+pub(super) const fn system_ino(index: usize) -> Ino {
+    Ino(PAST | (FIRST_SYSTEM + index as u64))
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -9,7 +10,7 @@ use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use nexus_kernel::{Result, Revision, Timestamp};
 use nexus_types::{
-    At, DirEntry, Ino, KeyPresence, NewInode, OpenMode, PastContent, Record, Replace,
+    At, DirEntry, FileLock, Ino, KeyPresence, NewInode, OpenMode, PastContent, Record, Replace,
     SetAttributes, Stat, Version,
 };
 
@@ -161,7 +162,7 @@ impl<S: PastState> Volume for PastVolume<S> {
         if mode != OpenMode::Read || truncate {
             return Err(read_only());
         }
-        Ok(Arc::new(Past(self.0.open(ino).await?)))
+        Ok(Arc::new(ReadOnlyFile(self.0.open(ino).await?)))
     }
 
     async fn sync(&self) -> Result<()> {
@@ -177,11 +178,11 @@ impl<S: PastState> Volume for PastVolume<S> {
     }
 }
 
-/// A file of a past state, as one of a volume.
-struct Past<F>(F);
+/// A file that never changes, as one of a volume.
+pub(crate) struct ReadOnlyFile<F>(pub(crate) F);
 
 #[async_trait]
-impl<F: PastContent> VolumeFile for Past<F> {
+impl<F: PastContent> VolumeFile for ReadOnlyFile<F> {
     fn ino(&self) -> Ino {
         self.0.ino()
     }
@@ -212,6 +213,19 @@ impl<F: PastContent> VolumeFile for Past<F> {
 
     async fn fsync(&self) -> Result<()> {
         Ok(())
+    }
+
+    /// What never changes has nobody to be kept from it.
+    async fn lock(&self, _: &FileLock) -> Result<Revision> {
+        Ok(Revision::ZERO)
+    }
+
+    async fn unlock(&self, _: &FileLock) -> Result<bool> {
+        Ok(false)
+    }
+
+    async fn lock_in_the_way(&self, _: &FileLock, _: Duration) -> Result<Option<FileLock>> {
+        Ok(None)
     }
 
     async fn close(self: Arc<Self>) -> Result<()> {

@@ -3,9 +3,10 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use nexus_fs::Session;
 use nexus_fuse::{LocalVolume, Locks, Options};
+use nexus_host::OpenNode;
 use nexus_kernel::Result;
+use nexus_service_api::Context;
 
 use crate::config::MountConfig;
 
@@ -13,12 +14,14 @@ pub(crate) use nexus_fuse::Mount;
 
 /// `data` is where the contents are, so that `df` can report the free space; none in memory.
 pub(crate) async fn mount(
-    session: Session,
+    zones: &OpenNode,
+    context: Context,
     config: &MountConfig,
     shares_locks: bool,
     data: Option<&Path>,
 ) -> Result<Mount> {
-    let volume = Arc::new(LocalVolume::new(session));
+    let volume = Arc::new(LocalVolume::new(zones.zone().session(context.clone())));
+    let system = Arc::new(zones.system_files().beside(zones.zone().clone(), context));
     let mut options = Options::default();
     options.read_only = config.read_only;
     options.write_cache = config.write_cache;
@@ -26,5 +29,5 @@ pub(crate) async fn mount(
         options.locks = Locks::Mount;
     }
     options.space_of = data.map(Path::to_owned);
-    Mount::start(volume, &config.directory, options).await
+    Mount::start_with_system_files(volume, Some(system), &config.directory, options).await
 }

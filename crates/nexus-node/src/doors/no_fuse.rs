@@ -3,15 +3,17 @@
 use std::convert::Infallible;
 use std::path::Path;
 
-use nexus_fs::Session;
+use nexus_host::OpenNode;
 use nexus_kernel::{Error, Result};
+use nexus_service_api::Context;
 
 use crate::config::MountConfig;
 
 pub(crate) struct Mount(Infallible);
 
 pub(crate) async fn mount(
-    _: Session,
+    _: &OpenNode,
+    _: Context,
     config: &MountConfig,
     _: bool,
     _: Option<&Path>,

@@ -1,6 +1,6 @@
 use nexus_types::Ino;
 
-use super::{Door, INO_MAX, Node, STATE_MAX, in_part, ino_of, part_of};
+use super::{Door, INO_MAX, Node, STATE_MAX, in_part, ino_of, part_of, system_ino};
 
 #[test]
 fn a_number_says_what_it_stands_for() {
@@ -9,6 +9,9 @@ fn a_number_says_what_it_stands_for() {
     }
     for door in [Door::Top, Door::Points] {
         assert_eq!(Node::of(door.ino()), Node::Door(door));
+    }
+    for index in [0, 1, 4095] {
+        assert_eq!(Node::of(system_ino(index)), Node::System(index));
     }
     for state in [1, 2, STATE_MAX] {
         for ino in [Ino::ROOT, Ino(INO_MAX)] {
