@@ -18,7 +18,9 @@
 //! sides detect a repeated name, or an entry outside its directory, without remembering
 //! names; nothing here grows with the archive.
 
-use nexus_client::{Error, Timestamp};
+use nexus_client::{Error, Result, Timestamp};
+
+use crate::etag::hasher_like;
 
 mod header;
 mod order;
@@ -109,6 +111,31 @@ fn padding(size: u64) -> usize {
 
 fn damaged(why: &'static str) -> Error {
     Error::corrupt(why)
+}
+
+/// A file whose content has not been read or written to its end.
+struct OpenFile {
+    path: String,
+    left: u64,
+    padding: usize,
+    etag: String,
+    hasher: nexus_types::Hasher,
+}
+
+impl OpenFile {
+    /// None for an entry that is not a file.
+    fn of(entry: &Entry) -> Result<Option<Self>> {
+        let EntryKind::File { size, etag } = &entry.kind else {
+            return Ok(None);
+        };
+        Ok(Some(Self {
+            path: entry.path.clone(),
+            left: *size,
+            padding: padding(*size),
+            etag: etag.clone(),
+            hasher: hasher_like(etag)?,
+        }))
+    }
 }
 
 #[cfg(test)]

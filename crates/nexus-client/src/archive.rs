@@ -6,6 +6,7 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, Stream, StreamExt, TryStreamExt};
 pub use nexus_api::ExportOptions;
+use nexus_api::convert;
 use nexus_archive::{BlobName, Progress};
 use nexus_kernel::{ByteStream, Result};
 use nexus_macros::compile_once;
@@ -45,16 +46,11 @@ impl Client {
         progress: &Progress,
         blobs: BoxStream<'static, BlobName>,
     ) -> Result<ByteStream> {
-        let resume = Part::Resume(ExportResume {
+        let resume = Part::Resume(convert!(ExportResume {
             revision: progress.revision.0,
-            blocks: progress.blocks,
-            bytes: progress.bytes,
             chain: Bytes::copy_from_slice(progress.chain.as_bytes()),
-            rows: progress.rows,
-            blobs_named: progress.blobs_named,
-            blobs: progress.blobs,
-            blob_bytes: progress.blob_bytes,
-        });
+            ..progress.{blocks, bytes, rows, blobs_named, blobs, blob_bytes}
+        }));
         let names = blobs.chunks(NAMES_PER_MESSAGE).map(|names| {
             let name = |name: BlobName| Bytes::copy_from_slice(name.as_bytes());
             request(Part::Blobs(BlobNames {

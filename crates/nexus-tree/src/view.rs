@@ -297,18 +297,8 @@ impl<'a> View<'a> {
         }
         let rows = limit.max(PAST_ROWS_MIN);
         let end = self.merge_past(dir, after, rows, at, &mut names).await?;
-        let mut last = last.into_iter().chain(end).min();
-        let known = |name: &String| last.as_ref().is_none_or(|last| name <= last);
-        let mut children = names
-            .into_iter()
-            .filter(|(name, _)| known(name))
-            .map(|(name, dentry)| Child { name, dentry })
-            .collect::<Vec<_>>();
-        if children.len() > limit {
-            children.truncate(limit);
-            last = children.last().map(|child| child.name.clone());
-        }
-        Ok((children, last))
+        let last = last.into_iter().chain(end).min();
+        Ok(page_up_to(names, last, limit))
     }
 
     /// Adds the names that a page of ended ones tells were there at `at`; and answers the last
@@ -392,18 +382,8 @@ impl<'a> View<'a> {
             .into_iter()
             .filter(|child| !written.contains(&child.name));
         of_rows.extend(unwritten.map(|child| (child.name, child.dentry)));
-        let mut last = [shown_to, rows_to, ended_to].into_iter().flatten().min();
-        let known = |name: &String| last.as_ref().is_none_or(|last| name <= last);
-        let mut children = of_rows
-            .into_iter()
-            .filter(|(name, _)| known(name))
-            .map(|(name, dentry)| Child { name, dentry })
-            .collect::<Vec<_>>();
-        if children.len() > limit {
-            children.truncate(limit);
-            last = children.last().map(|child| child.name.clone());
-        }
-        Ok((children, last))
+        let last = [shown_to, rows_to, ended_to].into_iter().flatten().min();
+        Ok(page_up_to(of_rows, last, limit))
     }
 
     /// Which of a live value and the ended ones in `after_at` held at `at`.
@@ -495,4 +475,23 @@ fn child(key: &[u8], value: Bytes) -> Result<Child> {
         name,
         dentry: records::decode(value)?,
     })
+}
+
+/// At most `limit` of the names up to `last`, and the last name that the page covers if there are more.
+fn page_up_to(
+    names: BTreeMap<String, DentryRecord>,
+    mut last: Option<String>,
+    limit: usize,
+) -> (Vec<Child>, Option<String>) {
+    let known = |name: &String| last.as_ref().is_none_or(|last| name <= last);
+    let mut children = names
+        .into_iter()
+        .filter(|(name, _)| known(name))
+        .map(|(name, dentry)| Child { name, dentry })
+        .collect::<Vec<_>>();
+    if children.len() > limit {
+        children.truncate(limit);
+        last = children.last().map(|child| child.name.clone());
+    }
+    (children, last)
 }

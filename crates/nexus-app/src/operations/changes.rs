@@ -2,7 +2,7 @@
 
 use nexus_api::{
     Append, Batch, BatchChanged, BatchStep, ChangeAttributes, Copy, EditFile, MakeDirectory,
-    MakeHardLink, MakeSymlink, MergedWrite, Remove, Rename, WriteBasedOn,
+    MakeHardLink, MakeSymlink, MergedWrite, Remove, Rename, WriteBasedOn, convert,
 };
 use nexus_fs::{
     EditOptions, MkdirOptions, MoveOptions, Precondition, RemoveOptions, SetAttributes,
@@ -15,29 +15,16 @@ use crate::expected_etag;
 
 pub(super) fn serve(table: &mut Table) {
     table.change(|call, ask: MakeDirectory| async move {
-        let options = MkdirOptions {
-            parents: ask.parents,
-            exist_ok: ask.exist_ok,
-            mode: ask.mode,
-            durability: ask.durability,
-        };
+        let options = convert!(MkdirOptions { ..ask.{parents, exist_ok, mode, durability} });
         call.files.mkdir(&ask.path, options).await.map(Into::into)
     });
     table.change(|call, ask: Rename| async move {
-        let options = MoveOptions {
-            replace: ask.replace,
-            parents: ask.parents,
-            durability: ask.durability,
-        };
+        let options = convert!(MoveOptions { ..ask.{replace, parents, durability} });
         let renamed = call.files.rename(&ask.from, &ask.to, options);
         renamed.await.map(Into::into)
     });
     table.change(|call, ask: Copy| async move {
-        let options = MoveOptions {
-            replace: ask.replace,
-            parents: ask.parents,
-            durability: ask.durability,
-        };
+        let options = convert!(MoveOptions { ..ask.{replace, parents, durability} });
         let copied = call.files.copy(&ask.from, &ask.to, options);
         copied.await.map(Into::into)
     });
@@ -113,19 +100,15 @@ fn contents(table: &mut Table) {
 
 /// Options of a write as the filesystem takes them.
 pub fn write_options(options: nexus_api::WriteOptions) -> Result<WriteOptions> {
-    Ok(WriteOptions {
+    Ok(convert!(WriteOptions {
         precondition: match options.precondition {
             nexus_api::Precondition::None => Precondition::None,
             nexus_api::Precondition::Etag(etag) => Precondition::Etag(expected_etag(&etag)?),
             nexus_api::Precondition::Exists => Precondition::Exists,
             nexus_api::Precondition::Absent => Precondition::Absent,
         },
-        durability: options.durability,
-        parents: options.parents,
-        mode: options.mode,
-        metadata: options.metadata,
-        source: options.source,
-    })
+        ..options.{durability, parents, mode, metadata, source}
+    }))
 }
 
 fn step(step: BatchStep, durability: Durability) -> Result<nexus_fs::BatchStep> {

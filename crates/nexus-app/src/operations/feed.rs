@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use nexus_api::{
     AcknowledgeCursor, CreateCursor, DeleteCursor, FeedPosition, GetCursor, ListCursors,
-    RewindCursor,
+    RewindCursor, convert,
 };
 use nexus_dispatch::requests::{Feed, FeedBatch, Watch, WatchStart};
 use nexus_fs::{CursorOwner, FeedQuery, FeedStart};
@@ -48,19 +48,16 @@ pub(super) fn serve(table: &mut Table) {
 
 async fn watch(call: Call, Watch { query, zone }: Watch) -> Result<Box<dyn Feed>> {
     let kinds = query.kinds.iter().map(|kind| kind.as_str().parse());
-    let query = FeedQuery {
+    let query = convert!(FeedQuery {
         start: match query.start {
             WatchStart::Now => FeedStart::Now,
             WatchStart::After(position) => FeedStart::After(position),
             WatchStart::Cursor(name) => FeedStart::Cursor(name.parse()?),
         },
         kinds: kinds.collect::<Result<_>>()?,
-        patterns: query.patterns,
-        actor: query.actor,
-        session: query.session,
-        durable: query.durable,
         zone,
-    };
+        ..query.{patterns, actor, session, durable}
+    });
     Ok(Box::new(LocalFeed(call.files.feed(query).await?)))
 }
 

@@ -1,7 +1,7 @@
 //! What the tree holds: attributes, listings, searches.
 
 use futures::StreamExt;
-use nexus_api::{FindDuplicates, Glob, Grep, ListDirectory, MeasureUsage, StatPath};
+use nexus_api::{FindDuplicates, Glob, Grep, ListDirectory, MeasureUsage, StatPath, convert};
 use nexus_dispatch::Items;
 use nexus_fs::{At, GlobQuery, GrepQuery, ListOptions};
 
@@ -18,13 +18,11 @@ pub(super) fn serve(table: &mut Table) {
         Ok(stat.into())
     });
     table.serve(|call, ask: ListDirectory| async move {
-        let options = ListOptions {
+        let options = convert!(ListOptions {
             at: At::try_from(&ask.at)?,
-            recursive: ask.recursive,
-            details: ask.details,
             limit: page_limit(ask.limit)?,
-            cursor: ask.cursor,
-        };
+            ..ask.{recursive, details, cursor}
+        });
         call.files.list(&ask.path, options).await.map(Into::into)
     });
     table.serve(|call, ask: MeasureUsage| async move {
@@ -45,20 +43,15 @@ pub(super) fn serve(table: &mut Table) {
         Ok(found.map(|entry| entry.map(Into::into)).boxed())
     });
     table.stream(|call, Items(ask): Items<Grep>| async move {
-        let query = GrepQuery {
+        let query = convert!(GrepQuery {
             at: At::try_from(&ask.at)?,
-            pattern: ask.pattern,
             path: or_root(ask.path),
-            file_pattern: ask.file_pattern,
-            ignore_case: ask.ignore_case,
-            literal: ask.literal,
-            multi_line: ask.multi_line,
-            before: ask.before,
-            after: ask.after,
-            max_per_file: ask.max_per_file,
-            ignore: ask.ignore,
             file_bytes_max: ask.file_bytes_max.unwrap_or(u64::MAX),
-        };
+            ..ask.{
+                pattern, file_pattern, ignore_case, literal, multi_line, before, after,
+                max_per_file, ignore,
+            }
+        });
         let results_max = ask.max_results.unwrap_or(u64::MAX);
         let found = match ask.text {
             true => call.files.grep_text(query),

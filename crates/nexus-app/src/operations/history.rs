@@ -2,7 +2,7 @@
 
 use futures::StreamExt;
 use nexus_api::{
-    DiffFiles, DiffTrees, GetRevision, ListVersions, ReadLog, Rollback, Sync, TraceLineage,
+    DiffFiles, DiffTrees, GetRevision, ListVersions, ReadLog, Rollback, Sync, TraceLineage, convert,
 };
 use nexus_dispatch::Items;
 use nexus_fs::{
@@ -45,15 +45,13 @@ pub(super) fn serve(table: &mut Table) {
         diff.await.map(Into::into)
     });
     table.serve(|call, ask: DiffTrees| async move {
-        let query = TreeDiffQuery {
+        let query = convert!(TreeDiffQuery {
             from: At::try_from(&ask.from)?,
             to: At::try_from(&ask.to)?,
-            path: ask.path,
-            to_path: ask.to_path,
             options: DiffTreeOptions { expand: ask.expand },
             limit: ask.limit.unwrap_or(0),
-            cursor: ask.cursor,
-        };
+            ..ask.{path, to_path, cursor}
+        });
         call.files.diff_tree_page(query).await.map(Into::into)
     });
     table.serve(|call, ask: TraceLineage| async move {
@@ -78,20 +76,14 @@ fn side(side: nexus_api::VersionAt) -> Result<VersionAt> {
 
 fn log_query(ask: ReadLog) -> Result<LogQuery> {
     let kinds = ask.kinds.iter().map(|kind| kind.as_str().parse());
-    Ok(LogQuery {
-        path_prefix: ask.path_prefix,
-        actor: ask.actor,
+    Ok(convert!(LogQuery {
         kinds: kinds.collect::<Result<_>>()?,
-        on_behalf_of: ask.on_behalf_of,
-        key_id: ask.key_id,
-        program: ask.program,
-        session: ask.session,
-        request_id: ask.request_id,
-        operation: ask.operation,
         since: ask.since.as_ref().map(At::try_from).transpose()?,
         until: ask.until.as_ref().map(At::try_from).transpose()?,
-        newest_first: ask.newest_first,
         limit: page_limit(ask.limit)?,
-        cursor: ask.cursor,
-    })
+        ..ask.{
+            path_prefix, actor, on_behalf_of, key_id, program, session, request_id, operation,
+            newest_first, cursor,
+        }
+    }))
 }

@@ -2,7 +2,7 @@
 
 use nexus_api::{
     CreateKey, Delegate, GetKey, Identity, KeyPage, LimitKey, ListDelegations, ListKeys, NewKey,
-    PrincipalKind, RevokeKey, UpdateKey, Whoami,
+    PrincipalKind, RevokeKey, UpdateKey, Whoami, convert,
 };
 use nexus_kernel::Error;
 use nexus_service_api::{CreatedKey, KeyUpdate, join_prefixes};
@@ -30,15 +30,11 @@ pub(super) fn serve(table: &mut Table) {
             return Err(Error::invalid("a key is for a user or an agent").with("kind", "system"));
         }
         let zone = ask.zone.filter(|zone| !zone.is_empty());
-        let new = nexus_service_api::NewKey {
-            name: ask.name,
-            kind: ask.kind,
-            id: ask.id,
+        let new = convert!(nexus_service_api::NewKey {
             zone: zone.unwrap_or_else(|| call.context.principal.zone.clone()),
-            rights: ask.rights,
             prefix: join_prefixes(ask.prefix.iter().chain(&ask.other_prefixes)),
-            expires: ask.expires,
-        };
+            ..ask.{name, kind, id, rights, expires}
+        });
         let created = call.zone()?.app.keys.create(&call.context, new).await?;
         Ok(told(created))
     });
@@ -51,12 +47,10 @@ pub(super) fn serve(table: &mut Table) {
         call.zone()?.app.keys.get(&call.context, &ask.key_id).await
     });
     table.serve(|call, ask: UpdateKey| async move {
-        let update = KeyUpdate {
-            name: ask.name,
-            rights: ask.rights,
+        let update = convert!(KeyUpdate {
             rights_max: None,
-            expires: ask.expires,
-        };
+            ..ask.{name, rights, expires}
+        });
         let keys = &call.zone()?.app.keys;
         keys.update(&call.context, &ask.key_id, update).await
     });

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use nexus_api::{
     CreateSnapshot, DeleteSnapshot, GetSnapshot, ListRetention, ListSnapshots, PoliciesLeft,
-    RemoveRetention, RunRetention, SetRetention, UpdateSnapshot,
+    RemoveRetention, RunRetention, SetRetention, UpdateSnapshot, convert,
 };
 use nexus_fs::{Expiry, NewSnapshot, RetentionLimits, SnapshotQuery, SnapshotUpdate};
 
@@ -13,35 +13,25 @@ use crate::paging::page_limit;
 
 pub(super) fn serve(table: &mut Table) {
     table.serve(|call, ask: CreateSnapshot| async move {
-        let new = NewSnapshot {
-            name: ask.name,
-            description: ask.description,
-            tags: ask.tags,
-            pinned: ask.pinned,
-            expires: ask.expires,
-        };
+        let new = convert!(NewSnapshot { ..ask.{name, description, tags, pinned, expires} });
         let made = call.files.create_snapshot(&ask.path, new);
         made.await.map(Into::into)
     });
     table.serve(|call, ask: ListSnapshots| async move {
-        let query = SnapshotQuery {
-            path: ask.path,
-            tag: ask.tag,
+        let query = convert!(SnapshotQuery {
             limit: page_limit(ask.limit)?,
-            cursor: ask.cursor,
-        };
+            ..ask.{path, tag, cursor}
+        });
         call.files.snapshots(query).await.map(Into::into)
     });
     table.serve(|call, ask: GetSnapshot| async move {
         call.files.snapshot(&ask.name).await.map(Into::into)
     });
     table.serve(|call, ask: UpdateSnapshot| async move {
-        let update = SnapshotUpdate {
-            description: ask.description,
-            tags: ask.tags,
-            pinned: ask.pinned,
+        let update = convert!(SnapshotUpdate {
             expires: ask.expires.map(|end| end.map_or(Expiry::Never, Expiry::At)),
-        };
+            ..ask.{description, tags, pinned}
+        });
         let updated = call.files.update_snapshot(&ask.name, update);
         updated.await.map(Into::into)
     });

@@ -1,6 +1,6 @@
 //! Undo and restore.
 
-use nexus_api::{Restore, Undo};
+use nexus_api::{Restore, Undo, convert};
 use nexus_fs::{At, RestoreOptions, UndoOptions, UndoWhat};
 use nexus_kernel::{Error, Result, Revision};
 use nexus_service_api::check_actor;
@@ -20,11 +20,7 @@ pub(super) fn serve(table: &mut Table) {
         undone.await.map(Into::into)
     });
     table.serve(|call, ask: Restore| async move {
-        let options = RestoreOptions {
-            dry_run: ask.dry_run,
-            paths: ask.paths,
-            durability: ask.durability,
-        };
+        let options = convert!(RestoreOptions { ..ask.{dry_run, paths, durability} });
         let restored = call
             .files
             .restore(&ask.path, At::try_from(&ask.at)?, options);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use nexus_api::{
     GetWorkspace, ListForks, ListWorkspaces, MakeFork, Merge, RegisterWorkspace,
-    UnregisterWorkspace,
+    UnregisterWorkspace, convert,
 };
 use nexus_fs::{ForkOptions, MergeOptions, NewWorkspace};
 
@@ -13,14 +13,10 @@ use crate::paging::page_limit;
 
 pub(super) fn serve(table: &mut Table) {
     table.serve(|call, ask: RegisterWorkspace| async move {
-        let new = NewWorkspace {
-            name: ask.name,
-            description: ask.description,
-            tags: ask.tags,
-            metadata: ask.metadata,
-            session: ask.session,
+        let new = convert!(NewWorkspace {
             ttl: ask.ttl_ms.map(Duration::from_millis),
-        };
+            ..ask.{name, description, tags, metadata, session}
+        });
         let registered = call.files.register_workspace(&ask.path, new);
         registered.await.map(Into::into)
     });
@@ -52,12 +48,7 @@ pub(super) fn serve(table: &mut Table) {
         page.await.map(Into::into)
     });
     table.serve(|call, ask: Merge| async move {
-        let options = MergeOptions {
-            into: ask.into,
-            strategy: ask.strategy,
-            dry_run: ask.dry_run,
-            durability: ask.durability,
-        };
+        let options = convert!(MergeOptions { ..ask.{into, strategy, dry_run, durability} });
         call.files.merge(&ask.fork, options).await.map(Into::into)
     });
 }

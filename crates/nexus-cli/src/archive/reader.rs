@@ -7,10 +7,9 @@ use tar::{EntryType, Header};
 
 use super::order::Order;
 use super::{
-    BLOCK, Entry, EntryKind, RECORD_BYTES, RECORD_ENTRIES, RECORD_TOTAL, RECORD_VERSION,
+    BLOCK, Entry, EntryKind, OpenFile, RECORD_BYTES, RECORD_ENTRIES, RECORD_TOTAL, RECORD_VERSION,
     RECORDS_BYTES_MAX, Total, VERSION, damaged, header, padding, pax,
 };
-use crate::etag::hasher_like;
 use crate::io::io_error;
 
 /// Reads an archive from `R`, entry by entry.
@@ -22,15 +21,6 @@ pub struct Reader<R> {
     entries: u64,
     bytes: u64,
     total: Option<Total>,
-}
-
-/// A file whose content has not been read to its end.
-struct OpenFile {
-    path: String,
-    left: u64,
-    padding: usize,
-    etag: String,
-    hasher: nexus_types::Hasher,
 }
 
 /// Reads a whole archive and checks all of it.
@@ -149,15 +139,7 @@ impl<R: Read> Reader<R> {
         self.order
             .admit(&entry.path, entry.kind == EntryKind::Directory)?;
         self.entries += 1;
-        if let EntryKind::File { size, etag } = &entry.kind {
-            self.open = Some(OpenFile {
-                path: entry.path.clone(),
-                left: *size,
-                padding: padding(*size),
-                etag: etag.clone(),
-                hasher: hasher_like(etag)?,
-            });
-        }
+        self.open = OpenFile::of(&entry)?;
         Ok(entry)
     }
 

@@ -8,10 +8,9 @@ use tar::EntryType;
 use super::order::Order;
 use super::pax::Records;
 use super::{
-    BLOCK, Entry, EntryKind, RECORD_BYTES, RECORD_ENTRIES, RECORD_TOTAL, RECORD_VERSION, Total,
-    VERSION, header, padding,
+    BLOCK, Entry, EntryKind, OpenFile, RECORD_BYTES, RECORD_ENTRIES, RECORD_TOTAL, RECORD_VERSION,
+    Total, VERSION, header, padding,
 };
-use crate::etag::hasher_like;
 use crate::io::io_error;
 
 /// Writes an archive into `W`, entry by entry.
@@ -22,15 +21,6 @@ pub struct Writer<W> {
     open: Option<OpenFile>,
     entries: u64,
     bytes: u64,
-}
-
-/// A file whose content is still coming.
-struct OpenFile {
-    path: String,
-    left: u64,
-    padding: usize,
-    etag: String,
-    hasher: nexus_types::Hasher,
 }
 
 impl<W: Write> Writer<W> {
@@ -69,15 +59,7 @@ impl<W: Write> Writer<W> {
         self.put_records(EntryType::XHeader, header::records(entry))?;
         self.put(header::plain(entry).as_bytes())?;
         self.entries += 1;
-        if let EntryKind::File { size, etag } = &entry.kind {
-            self.open = Some(OpenFile {
-                path: entry.path.clone(),
-                left: *size,
-                padding: padding(*size),
-                etag: etag.clone(),
-                hasher: hasher_like(etag)?,
-            });
-        }
+        self.open = OpenFile::of(entry)?;
         Ok(())
     }
 

@@ -2,7 +2,7 @@
 
 use nexus_api::{
     ChangeKind, DiffMode, LineageDirection, LineageEntry, LineageSource, TraceLineage,
-    TreeChangeKind, VersionAt, ask,
+    TreeChangeKind, VersionAt, ask, convert,
 };
 use nexus_kernel::{Error, Result};
 
@@ -127,16 +127,14 @@ impl Field<v1::LineageEntry> for LineageEntry {
             LineageSource::File(file) => Source::File(file.give()),
             LineageSource::External(name) => Source::External(name),
         };
-        v1::LineageEntry {
+        convert!(v1::LineageEntry {
             direction: self.direction.give(),
-            depth: self.depth,
-            kind: self.kind,
             source: Some(source),
             made: self.file.give(),
             revision: self.revision.give(),
             time_ns: self.time.give(),
-            actor: self.actor,
-        }
+            ..self.{depth, kind, actor}
+        })
     }
 
     fn take(message: v1::LineageEntry) -> Result<Self> {
@@ -145,15 +143,13 @@ impl Field<v1::LineageEntry> for LineageEntry {
             Some(Source::External(name)) => LineageSource::External(name),
             None => return Err(Error::invalid("a lineage without a source")),
         };
-        Ok(Self {
+        Ok(convert!(Self {
             direction: Field::take(message.direction)?,
-            depth: message.depth,
-            kind: message.kind,
             source,
             file: Field::take(message.made)?,
             revision: Field::take(message.revision)?,
             time: Field::take(message.time_ns)?,
-            actor: message.actor,
-        })
+            ..message.{depth, kind, actor}
+        }))
     }
 }

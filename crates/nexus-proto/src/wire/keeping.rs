@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use nexus_api::{
-    FeedPosition, MergeStrategy, NewKey, PoliciesLeft, PrincipalKind, RetentionLimits,
-    RetentionPolicy, Rights, UpdateKey, UpdateSnapshot, ask,
+    FeedPosition, MergeStrategy, PoliciesLeft, PrincipalKind, RetentionLimits, RetentionPolicy,
+    Rights, UpdateKey, UpdateSnapshot, ask,
 };
 use nexus_kernel::{Error, Result, Revision, Timestamp};
 
@@ -50,6 +50,7 @@ messages! {
         key_id, name, kind, id, zone, rights, prefix, created = created_ns, expires = expires_ns,
         revoked = revoked_ns, rate, delegated_by, other_prefixes,
     }
+    NewKey = CreateKeyResponse { key, secret, }
     Rate = Rate { per_second, burst, }
     KeyPage = ListKeysResponse { keys, next, }
     EraseReport = EraseResponse {
@@ -220,24 +221,6 @@ impl Wire for () {
 
     fn from_message((): Self::Message) -> Result<Self> {
         Ok(())
-    }
-}
-
-impl Wire for NewKey {
-    type Message = v1::CreateKeyResponse;
-
-    fn into_message(self) -> Self::Message {
-        v1::CreateKeyResponse {
-            key: self.key.give(),
-            secret: self.secret,
-        }
-    }
-
-    fn from_message(message: Self::Message) -> Result<Self> {
-        Ok(Self {
-            key: Field::take(message.key)?,
-            secret: message.secret,
-        })
     }
 }
 

@@ -1,13 +1,13 @@
 //! Between the filesystem's types and the messages of `Inodes`.
 
-use nexus_api as api;
+use nexus_api::{self as api, convert};
 use nexus_fs::{At, NewInode, NewKind, SetAttributes};
 use nexus_kernel::{Error, Result, Timestamp};
-use nexus_proto::Field;
 use nexus_proto::v1::{
-    DirectoryEntry, FileKind, FileLock, FileLockKind, Finish, KeyPresence, MakeRequest,
+    DirectoryEntry, FileKind, FileLock, Finish, KeyPresence, MakeRequest,
     SetInodeAttributesRequest, Stat,
 };
+use nexus_proto::{Field, Wire};
 
 use crate::encoded::unknown;
 
@@ -30,14 +30,11 @@ pub(super) fn stat(stat: nexus_fs::Stat) -> Stat {
 }
 
 pub(super) fn attributes(ask: &SetInodeAttributesRequest) -> SetAttributes {
-    SetAttributes {
-        mode: ask.mode,
-        uid: ask.uid,
-        gid: ask.gid,
+    convert!(SetAttributes {
         accessed: ask.accessed_ns.map(Timestamp),
         modified: ask.modified_ns.map(Timestamp),
-        size: ask.size,
-    }
+        ..ask.{mode, uid, gid, size}
+    })
 }
 
 /// What is to be made, and its name.
@@ -52,12 +49,10 @@ pub(super) fn new_inode(ask: MakeRequest) -> Result<(String, NewInode)> {
             ));
         }
     };
-    let new = NewInode {
+    let new = convert!(NewInode {
         kind,
-        mode: ask.mode,
-        uid: ask.uid,
-        gid: ask.gid,
-    };
+        ..ask.{mode, uid, gid}
+    });
     Ok((ask.name, new))
 }
 
@@ -71,38 +66,7 @@ pub(super) fn entry(entry: nexus_fs::DirEntry) -> DirectoryEntry {
 }
 
 pub(super) fn lock(wire: Option<FileLock>) -> Result<nexus_fs::FileLock> {
-    let lock = wire.unwrap_or_default();
-    let kind = match lock.kind() {
-        FileLockKind::Flock => nexus_fs::FileLockKind::Flock,
-        FileLockKind::Fcntl => nexus_fs::FileLockKind::Fcntl,
-        FileLockKind::Unspecified => {
-            return Err(Error::invalid(
-                "say which lock is meant: a flock or an fcntl",
-            ));
-        }
-    };
-    Ok(nexus_fs::FileLock {
-        kind,
-        owner: lock.owner,
-        range: lock.start..lock.end,
-        exclusive: lock.exclusive,
-        process: lock.process,
-    })
-}
-
-pub(super) fn lock_to_wire(lock: nexus_fs::FileLock) -> FileLock {
-    let kind = match lock.kind {
-        nexus_fs::FileLockKind::Flock => FileLockKind::Flock,
-        nexus_fs::FileLockKind::Fcntl => FileLockKind::Fcntl,
-    };
-    FileLock {
-        kind: kind.into(),
-        owner: lock.owner,
-        start: lock.range.start,
-        end: lock.range.end,
-        exclusive: lock.exclusive,
-        process: lock.process,
-    }
+    Wire::from_message(wire.unwrap_or_default())
 }
 
 pub(super) fn presence(value: i32) -> Result<nexus_fs::KeyPresence> {

@@ -100,7 +100,7 @@ fn locks(table: &mut Table) {
         crate::audit::note_wait(!wait.is_zero());
         let found = open.handle.lock_in_the_way(&locker, &lock, wait);
         let found = call.zone()?.until_closing(found).await?;
-        let in_the_way = found.map(messages::lock_to_wire);
+        let in_the_way = found.map(nexus_proto::Wire::into_message);
         Ok(Raw(TestFileLockResponse { in_the_way }))
     });
 }
