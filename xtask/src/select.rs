@@ -1,6 +1,6 @@
 //! Turns the filters of `cargo xtask test` into the targets to build and the tests to run.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Result, bail, ensure};
 
@@ -38,13 +38,30 @@ pub(crate) struct Selection {
 impl Selection {
     pub(crate) fn new(filters: &[&str], workspace: &Workspace, read: Read<'_>) -> Result<Self> {
         let mut selection = Self::default();
+        // The names of each target's tests, by its root file. A target is scanned at most once.
+        let mut scanned = BTreeMap::new();
+        let mut tests = |target: &Target, part: &str| -> Vec<String> {
+            let names = scanned.entry(target.src_path.clone());
+            let names = names.or_insert_with(|| sources::tests(&target.src_path, read).names);
+            names
+                .iter()
+                .filter(|name| name.contains(part))
+                .cloned()
+                .collect()
+        };
         for filter in filters {
-            selection.add(filter, workspace, read)?;
+            selection.add(filter, workspace, &mut tests)?;
         }
         Ok(selection)
     }
 
-    fn add(&mut self, filter: &str, workspace: &Workspace, read: Read<'_>) -> Result<()> {
+    /// `tests` returns the names of a target's tests that contain a part.
+    fn add(
+        &mut self,
+        filter: &str,
+        workspace: &Workspace,
+        tests: &mut impl FnMut(&Target, &str) -> Vec<String>,
+    ) -> Result<()> {
         let (scope, part) = parse(filter, workspace)?;
         let mut found = false;
         for (package, target) in workspace.targets() {
@@ -58,8 +75,7 @@ impl Selection {
             if !target.test {
                 continue;
             }
-            let mut names = sources::tests(&target.src_path, read).names;
-            names.retain(|name| name.contains(part));
+            let names = tests(target, part);
             if names.is_empty() {
                 continue;
             }

@@ -1,6 +1,6 @@
 //! Running other programs, and saying how it went.
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Instant;
@@ -89,18 +89,22 @@ fn command<A: AsRef<OsStr>>(
 ) -> (Command, String) {
     let mut command = Command::new(program);
     command.args(arguments).current_dir(root());
-    // `cargo run` describes xtask's own package in these variables. Build scripts such as ring's
-    // track them, so a child cargo that inherited them would rebuild what `cargo build` has built.
-    for (name, _) in std::env::vars_os() {
+    remove_package_variables(&mut command, std::env::vars_os().map(|(name, _)| name));
+    let words = std::iter::once(command.get_program()).chain(command.get_args());
+    let line: Vec<_> = words.map(OsStr::to_string_lossy).collect();
+    let line = format!("`{}`", line.join(" "));
+    (command, line)
+}
+
+/// `cargo run` describes xtask's own package in some variables. Build scripts such as ring's track
+/// them, so a child cargo that inherited them would rebuild what `cargo build` has built.
+fn remove_package_variables(command: &mut Command, inherited: impl Iterator<Item = OsString>) {
+    for name in inherited {
         let text = name.to_string_lossy();
         if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
             command.env_remove(&name);
         }
     }
-    let words = std::iter::once(command.get_program()).chain(command.get_args());
-    let line: Vec<_> = words.map(OsStr::to_string_lossy).collect();
-    let line = format!("`{}`", line.join(" "));
-    (command, line)
 }
 
 /// Runs named steps one after the other, all of them, so that one run shows all that is wrong.

@@ -27,12 +27,10 @@ fn a_program_that_is_not_there_does_not_succeed() {
 
 #[test]
 fn a_child_does_not_inherit_the_description_of_our_package() {
-    assert!(std::env::var_os("CARGO_PKG_NAME").is_some());
-    let variables = output("env", ["--"]).expect("env prints the environment");
-    let names: Vec<_> = variables
-        .lines()
-        .filter_map(|line| line.split('=').next())
-        .collect();
-    assert!(names.contains(&"PATH"));
-    assert!(!names.contains(&"CARGO_PKG_NAME") && !names.contains(&"CARGO_MANIFEST_DIR"));
+    let names = ["CARGO_HOME", "CARGO_MANIFEST_DIR", "CARGO_PKG_NAME"];
+    let mut command = Command::new("/usr/bin/env");
+    command.env_clear().envs(names.map(|name| (name, "x")));
+    remove_package_variables(&mut command, names.into_iter().map(OsString::from));
+    let printed = command.output().expect("env prints the environment").stdout;
+    assert_eq!(String::from_utf8_lossy(&printed), "CARGO_HOME=x\n");
 }
