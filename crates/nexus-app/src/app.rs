@@ -82,24 +82,21 @@ pub struct Services {
 }
 
 impl Services {
-    #[doc(hidden)]
-    pub fn shares(&self) -> Result<&Shares> {
+    pub(crate) fn shares(&self) -> Result<&Shares> {
         offered(
             self.shares.as_deref(),
             "this server goes by keys alone; nothing can be shared",
         )
     }
 
-    #[doc(hidden)]
-    pub fn knowledge(&self) -> Result<&Knowledge> {
+    pub(crate) fn knowledge(&self) -> Result<&Knowledge> {
         offered(
             self.knowledge.as_deref(),
             "this server has no index for search and memories; give it room by its setting `search.memory`",
         )
     }
 
-    #[doc(hidden)]
-    pub fn automation(&self) -> Result<&Automation> {
+    pub(crate) fn automation(&self) -> Result<&Automation> {
         offered(
             self.automation.as_deref(),
             "this server has no workflows, webhooks and hooks; run a node for them",

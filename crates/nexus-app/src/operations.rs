@@ -36,6 +36,7 @@ mod metadata;
 mod people;
 mod public;
 mod records;
+mod sandboxes;
 mod sharing;
 mod snapshots;
 mod stores;
@@ -44,7 +45,7 @@ mod uploads;
 mod workspaces;
 mod zones;
 
-pub use changes::write_options;
+use changes::write_options;
 
 pub(crate) static TABLE: LazyLock<Table> = LazyLock::new(|| {
     let mut table = Table::default();
@@ -73,6 +74,7 @@ pub(crate) static TABLE: LazyLock<Table> = LazyLock::new(|| {
     zones::serve(&mut table);
     backups::serve(&mut table);
     knowledge::serve(&mut table);
+    sandboxes::serve(&mut table);
     table
 });
 

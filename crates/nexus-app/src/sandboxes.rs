@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use nexus_api::run_forks;
+use nexus_dispatch::requests::{Bearer, Code, NewSandbox, Ran, SandboxInfo};
 use nexus_fs::{At, RemoveOptions};
 use nexus_kernel::{Error, Kind, Result, Timestamp};
 use nexus_service_api::{Context, Principal, Rights};
@@ -19,7 +19,6 @@ mod runner;
 mod workflows;
 
 pub use runner::Runner;
-pub use runner::{Bearer, Code, Ran};
 pub(crate) use workflows::ForWorkflows;
 
 const OF_NODE_MAX: usize = 64;
@@ -29,22 +28,15 @@ const OF_CALLER_MAX: usize = 8;
 pub struct Sandboxes {
     runner: Runner,
     /// Who has less has none.
-    pub least: Rights,
+    pub(crate) least: Rights,
     all: Mutex<BTreeMap<String, Arc<Sandbox>>>,
 }
 
-/// What a new sandbox is to be.
-pub struct NewSandbox {
-    pub name: String,
-    pub directory: String,
-    pub ttl: Duration,
-}
-
-pub struct Sandbox {
-    pub id: String,
-    pub asked: NewSandbox,
-    pub owner: Arc<Principal>,
-    pub created: Timestamp,
+pub(crate) struct Sandbox {
+    id: String,
+    asked: NewSandbox,
+    owner: Arc<Principal>,
+    created: Timestamp,
     state: Mutex<State>,
     /// Held while a program works in it.
     busy: Arc<tokio::sync::Mutex<()>>,
@@ -54,11 +46,11 @@ pub struct Sandbox {
 }
 
 #[derive(Clone)]
-pub struct State {
+struct State {
     /// None until it is made.
-    pub fork: Option<String>,
-    pub paused: Option<Timestamp>,
-    pub last_active: Timestamp,
+    fork: Option<String>,
+    paused: Option<Timestamp>,
+    last_active: Timestamp,
     idle_until: Instant,
 }
 
@@ -73,20 +65,20 @@ impl Sandboxes {
         }
     }
 
-    pub fn of(&self, who: &Principal) -> Vec<Arc<Sandbox>> {
+    pub(crate) fn of(&self, who: &Principal) -> Vec<Arc<Sandbox>> {
         let all = self.all.lock();
         let own = all.values().filter(|sandbox| sandbox.is_of(who));
         own.cloned().collect()
     }
 
-    pub fn has_any_in(&self, zone: &str) -> bool {
+    pub(crate) fn has_any_in(&self, zone: &str) -> bool {
         self.all
             .lock()
             .values()
             .any(|sandbox| sandbox.owner.zone == zone)
     }
 
-    pub fn find(&self, who: &Principal, id: &str) -> Result<Arc<Sandbox>> {
+    pub(crate) fn find(&self, who: &Principal, id: &str) -> Result<Arc<Sandbox>> {
         let found = self.of(who).into_iter().find(|sandbox| sandbox.id == id);
         found.ok_or_else(|| {
             Error::not_found(
@@ -95,7 +87,7 @@ impl Sandboxes {
         })
     }
 
-    pub async fn create(
+    pub(crate) async fn create(
         self: &Arc<Self>,
         shared: &ServedZone,
         context: &Context,
@@ -145,7 +137,7 @@ impl Sandboxes {
         Ok(())
     }
 
-    pub async fn run(
+    pub(crate) async fn run(
         self: Arc<Self>,
         shared: &ServedZone,
         sandbox: Arc<Sandbox>,
@@ -187,7 +179,7 @@ impl Sandboxes {
         self.all.lock().remove(&sandbox.id);
     }
 
-    pub async fn close(&self) {
+    pub(crate) async fn close(&self) {
         let all: Vec<_> = self.all.lock().values().cloned().collect();
         futures::future::join_all(all.iter().map(|sandbox| sandbox.stop())).await;
     }
@@ -220,26 +212,35 @@ impl Sandbox {
             == (&who.zone, who.kind, &who.id, &who.key_id)
     }
 
-    pub fn state(&self) -> State {
+    fn state(&self) -> State {
         self.state.lock().clone()
     }
 
-    pub fn is_ending(&self) -> bool {
-        self.ending.is_cancelled()
+    pub(crate) fn info(&self) -> SandboxInfo {
+        let state = self.state();
+        SandboxInfo {
+            id: self.id.clone(),
+            settings: self.asked.clone(),
+            fork: state.fork,
+            created: self.created,
+            last_active: state.last_active,
+            paused: state.paused,
+            stopped: self.ending.is_cancelled(),
+        }
     }
 
     /// Its time to live begins anew.
-    pub fn touch(&self, now: Timestamp) {
+    pub(crate) fn touch(&self, now: Timestamp) {
         let mut state = self.state.lock();
         (state.last_active, state.idle_until) = (now, Instant::now() + self.asked.ttl);
     }
 
-    pub fn set_paused(&self, since: Option<Timestamp>) {
+    pub(crate) fn set_paused(&self, since: Option<Timestamp>) {
         self.state.lock().paused = since;
     }
 
     /// Ends what runs in it, and returns when nothing of it is left.
-    pub async fn stop(&self) {
+    pub(crate) async fn stop(&self) {
         self.ending.cancel();
         self.ended.cancelled().await;
     }

@@ -207,7 +207,7 @@ impl ServedZone {
     }
 
     /// The files, with the user who is behind the caller.
-    pub fn asker(&self, files: &Session) -> Asker {
+    pub(crate) fn asker(&self, files: &Session) -> Asker {
         let people = self.services.people.as_ref();
         Asker {
             files: files.clone(),

@@ -9,7 +9,9 @@ use async_trait::async_trait;
 use nexus_api::{CreateZone, DestroyZone, RestoreReport, UpdateZone, ZoneInfo};
 use nexus_kernel::{ByteStream, Error, Kind, Result, Timestamp};
 use nexus_macros::compile_once;
-use nexus_service_api::{Context, CreatedKey, NewKey, PrincipalKind, RETRY_AFTER_MS, Rate, Rights};
+use nexus_service_api::{
+    Context, CreatedKey, NewKey, Principal, PrincipalKind, RETRY_AFTER_MS, Rate, Rights,
+};
 use nexus_services::rates::Rates;
 use nexus_services::task::to_the_end;
 use nexus_services::zones::{ListedZone, ZoneList};
@@ -25,6 +27,15 @@ mod open_zone;
 mod restoring;
 
 pub use open_zone::OpenZone;
+
+/// The suffix of the id that an administrator of the root zone has in another zone. No key there can have such an id.
+pub const VISITOR: &str = "@root";
+
+/// Whether the caller is an administrator of the root zone in another zone.
+#[must_use]
+pub fn is_visitor(who: &Principal) -> bool {
+    who.id.ends_with(VISITOR)
+}
 
 /// Keeps the stores of zones, and closes those that are open once serving has ended.
 #[async_trait]
@@ -308,7 +319,7 @@ impl Zones {
     }
 
     #[doc(hidden)]
-    pub async fn list(&self, who: &Context) -> Result<Vec<ZoneInfo>> {
+    pub(crate) async fn list(&self, who: &Context) -> Result<Vec<ZoneInfo>> {
         self.list.permit(who).await?;
         let all = self.list.all();
         Ok(all

@@ -10,6 +10,7 @@
 //! | [`Namespace`] | picks one of the others, by the paths that the request's declaration names |
 #![deny(missing_docs)]
 
+mod etags;
 mod mounts;
 mod namespace;
 mod remote;
@@ -21,6 +22,7 @@ use async_trait::async_trait;
 use nexus_kernel::Result;
 use nexus_service_api::Context;
 
+pub use etags::{expected_etag, unquoted};
 pub use namespace::{Namespace, SYSTEM_DIRECTORY};
 pub use remote::Remote;
 pub use request::{AnyAnswer, AnyRequest, Items, Request};

@@ -4,14 +4,22 @@ mod archives;
 mod content;
 mod feed;
 mod inodes;
+mod knowledge;
+mod lookups;
 mod public;
+mod relations;
+mod sandboxes;
 mod uploads;
 
 pub use archives::*;
 pub use content::*;
 pub use feed::*;
 pub use inodes::Raw;
+pub use knowledge::*;
+pub use lookups::*;
 pub use public::*;
+pub use relations::*;
+pub use sandboxes::*;
 pub use uploads::*;
 
 /// Declares operations. A row has the request, its answer, its name, the [`Right`](nexus_api::Right) that it needs, and its
@@ -38,7 +46,20 @@ use requests;
 
 requests! {
     CheckAdministrator => (): "check_administrator", Read [Zone];
+    RemoveDirectory => nexus_api::Changed: "rmdir", Change [Path(path), retry_with_key];
+    ChangeKey => nexus_api::Key: "change_key", Admin [Zone];
 }
 
 /// Fails with `PermissionDenied` unless the caller administers the zone.
 pub struct CheckAdministrator;
+
+/// Updates the key with this id. Unlike [`nexus_api::UpdateKey`], it can also cap the key's rights.
+pub struct ChangeKey(pub String, pub nexus_service_api::KeyUpdate);
+
+/// Like [`nexus_api::Remove`], but fails with `WrongType` unless the path is a directory.
+pub struct RemoveDirectory {
+    /// The directory.
+    pub path: String,
+    /// Also remove everything in it.
+    pub recursive: bool,
+}

@@ -26,11 +26,9 @@ use crate::types::{At, DirEntry};
 use select::Selection;
 
 pub use nexus_api::GrepMatch;
+pub use nexus_service_api::NOT_SEARCHED;
 
 pub use lines::{CONTEXT_LINES_MAX, MATCH_TEXT_BYTES_MAX};
-
-/// The fact of the error that ends a search which had to leave out files: how many.
-pub const NOT_SEARCHED: &str = "not_searched";
 
 /// Which names to find.
 #[derive(Clone, Debug)]

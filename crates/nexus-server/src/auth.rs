@@ -11,7 +11,7 @@ use http::HeaderMap;
 use http::request::Parts;
 use http_body_util::Limited;
 use nexus_api::{AgentState, CALL_HEADER, ROOT_ZONE};
-use nexus_app::zone_of_key;
+use nexus_app::{VISITOR, is_visitor, zone_of_key};
 use nexus_dispatch::Idempotency;
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_service_api::{
@@ -31,8 +31,6 @@ pub(crate) const NAME_BYTES_MAX: usize = 128;
 const STRANGER_BYTES_MAX: usize = 16 << 10;
 /// Names the principal that an administrator's key acts for.
 const ON_BEHALF_OF: &str = "x-nexus-on-behalf-of";
-/// Follows the name of an administrator of the root zone in another, where no key can be called so.
-const VISITOR: &str = "@root";
 /// As in the IETF's draft of that name, but quotes are optional and part of the key.
 pub(crate) const IDEMPOTENCY_KEY: &str = "idempotency-key";
 /// Asks to wait for a rate limit.
@@ -163,11 +161,6 @@ fn visiting(mut who: Principal, shared: &Shared) -> Principal {
         who.zone.clone_from(&shared.app.zone_id);
     }
     who
-}
-
-/// Whether it is an administrator of the root zone in another.
-pub(crate) fn is_visitor(who: &Principal) -> bool {
-    who.id.ends_with(VISITOR)
 }
 
 /// These doors open for credentials of their own zone, and a header can only say the same.

@@ -6,9 +6,10 @@ use axum::Router;
 use axum::extract::State;
 use axum::routing::{get, post};
 use nexus_api::{LookUpRelations, ROOT_ZONE, ask};
+use nexus_dispatch::requests::{Decide, SearchEntities, Triple};
 use nexus_kernel::{Error, Result};
 use nexus_service_api::Context;
-use nexus_services::sharing::Entity;
+use nexus_service_api::entities::Entity;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
@@ -82,7 +83,7 @@ struct Page {
 }
 
 impl Ask {
-    fn question<'a>(&'a self, or: &'a Self) -> Result<(&'a Entity, &'a str, &'a Entity)> {
+    fn question(&self, or: &Self) -> Result<Triple> {
         let subject = self.subject.as_ref().or(or.subject.as_ref());
         let action = self.action.as_ref().or(or.action.as_ref());
         match (
@@ -90,7 +91,9 @@ impl Ask {
             action,
             self.resource.as_ref().or(or.resource.as_ref()),
         ) {
-            (Some(subject), Some(action), Some(resource)) => Ok((subject, &action.name, resource)),
+            (Some(subject), Some(action), Some(resource)) => {
+                Ok((subject.clone(), action.name.clone(), resource.clone()))
+            }
             _ => Err(Error::invalid(
                 "a question has a subject, an action and a resource",
             )),
@@ -114,11 +117,8 @@ impl Ask {
 
     async fn decide(&self, or: &Self, shared: &Shared, who: &Context) -> Result<Value> {
         let facts = self.facts(or)?;
-        let verdict = shared
-            .services
-            .shares()?
-            .decide(who, self.question(or)?, facts)
-            .await?;
+        let question = Decide(self.question(or)?, facts);
+        let verdict = shared.client(who.clone()).call(question).await?;
         Ok(json!({ "decision": verdict.allowed, "context": { "reasons": verdict.reasons } }))
     }
 }
@@ -195,11 +195,8 @@ async fn search(
         limit: Some(page_limit(ask.page.limit)?),
         cursor: ask.page.token.clone().filter(|token| !token.is_empty()),
     });
-    let (results, next) = shared
-        .services
-        .shares()?
-        .search(&who, ask.question(&ask)?, page)
-        .await?;
+    let search = SearchEntities(ask.question(&ask)?, page);
+    let (results, next) = shared.client(who).call(search).await?;
     Ok(Json(
         json!({ "page": { "next_token": next.unwrap_or_default() }, "results": results }),
     ))

@@ -1,7 +1,6 @@
 //! Which door a request came through, and what all doors say alike.
 
 use http::HeaderValue;
-pub(crate) use nexus_app::expected_etag;
 use nexus_kernel::{Error, Kind};
 
 /// Carries the kind of an error in the answer of every door, for clients that do not look

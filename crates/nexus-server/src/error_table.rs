@@ -1,7 +1,9 @@
 //! What an error is called in each protocol: the one table.
 
 use http::StatusCode;
-use nexus_kernel::{Error, Kind};
+use nexus_jsonrpc::error::code_of;
+pub use nexus_jsonrpc::error::{JSON_RPC_INTERNAL, JSON_RPC_INVALID_PATH, json_rpc_code};
+use nexus_kernel::Kind;
 use tonic::Code;
 
 /// What one kind of error is called.
@@ -17,52 +19,28 @@ pub struct Codes {
     pub errno: i32,
 }
 
-/// JSON-RPC: the path itself is at fault.
-pub const JSON_RPC_INVALID_PATH: i32 = -32002;
-/// JSON-RPC: something in the server is at fault.
-pub const JSON_RPC_INTERNAL: i32 = -32603;
-
 /// What `kind` is called.
 #[must_use]
 pub const fn codes(kind: Kind) -> Codes {
     use StatusCode as Http;
-    match kind {
-        Kind::NotFound => row(Code::NotFound, Http::NOT_FOUND, -32000, 2),
-        Kind::AlreadyExists => row(Code::AlreadyExists, Http::CONFLICT, -32001, 17),
-        Kind::WrongType => row(Code::FailedPrecondition, Http::CONFLICT, -32002, 20),
-        Kind::NotEmpty => row(Code::FailedPrecondition, Http::CONFLICT, -32005, 39),
-        Kind::InvalidArgument => row(Code::InvalidArgument, Http::BAD_REQUEST, -32005, 22),
-        Kind::Unauthenticated => row(Code::Unauthenticated, Http::UNAUTHORIZED, -32003, 13),
-        Kind::PermissionDenied => row(Code::PermissionDenied, Http::FORBIDDEN, -32003, 13),
-        Kind::Conflict => row(Code::Aborted, Http::CONFLICT, -32006, 116),
-        Kind::LimitExceeded => row(Code::ResourceExhausted, Http::PAYLOAD_TOO_LARGE, -32005, 27),
-        Kind::Unsupported => row(Code::Unimplemented, Http::NOT_IMPLEMENTED, -32005, 95),
-        Kind::Unavailable => row(Code::Unavailable, Http::SERVICE_UNAVAILABLE, -32603, 5),
-        Kind::Corrupt => row(Code::DataLoss, Http::INTERNAL_SERVER_ERROR, -32603, 5),
-    }
-}
-
-const fn row(grpc: Code, http: StatusCode, json_rpc: i32, errno: i32) -> Codes {
+    let (grpc, http, errno) = match kind {
+        Kind::NotFound => (Code::NotFound, Http::NOT_FOUND, 2),
+        Kind::AlreadyExists => (Code::AlreadyExists, Http::CONFLICT, 17),
+        Kind::WrongType => (Code::FailedPrecondition, Http::CONFLICT, 20),
+        Kind::NotEmpty => (Code::FailedPrecondition, Http::CONFLICT, 39),
+        Kind::InvalidArgument => (Code::InvalidArgument, Http::BAD_REQUEST, 22),
+        Kind::Unauthenticated => (Code::Unauthenticated, Http::UNAUTHORIZED, 13),
+        Kind::PermissionDenied => (Code::PermissionDenied, Http::FORBIDDEN, 13),
+        Kind::Conflict => (Code::Aborted, Http::CONFLICT, 116),
+        Kind::LimitExceeded => (Code::ResourceExhausted, Http::PAYLOAD_TOO_LARGE, 27),
+        Kind::Unsupported => (Code::Unimplemented, Http::NOT_IMPLEMENTED, 95),
+        Kind::Unavailable => (Code::Unavailable, Http::SERVICE_UNAVAILABLE, 5),
+        Kind::Corrupt => (Code::DataLoss, Http::INTERNAL_SERVER_ERROR, 5),
+    };
     Codes {
         grpc,
         http,
-        json_rpc,
+        json_rpc: code_of(kind),
         errno,
     }
-}
-
-/// What `error` is called in JSON-RPC, which tells a bad path from other bad arguments.
-#[must_use]
-pub fn json_rpc_code(error: &Error) -> i32 {
-    match error.kind() {
-        Kind::InvalidArgument if blames_path(error) => JSON_RPC_INVALID_PATH,
-        kind => codes(kind).json_rpc,
-    }
-}
-
-/// Whether the path, or a name in it, is all that the error is about; a step of a batch only
-/// says where it is.
-fn blames_path(error: &Error) -> bool {
-    let mut facts = error.context().iter().map(|(name, _)| *name);
-    error.fact("path").is_some() && facts.all(|fact| matches!(fact, "path" | "name" | "step"))
 }

@@ -1,6 +1,6 @@
-//! JSON-RPC, as clients of the Python Nexus speak it.
+//! JSON-RPC over HTTP: routes, headers and the body. The methods are in `nexus-jsonrpc`.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
@@ -8,42 +8,17 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use http::header::{CONTENT_TYPE, ETAG, IF_NONE_MATCH};
 use http::request::Parts;
-use http::{HeaderValue, StatusCode};
+use http::{HeaderMap, HeaderValue, StatusCode};
 use nexus_dispatch::Idempotency;
+use nexus_jsonrpc::error::RpcError;
+use nexus_jsonrpc::{Call, IsCached, Reply, envelope};
 use nexus_service_api::Rights;
 use serde_json::json;
 
-use crate::door::ERROR_HEADER;
-use crate::rest::{Caller, Name, refuse_conditions, refuse_query, whole_body};
+use crate::credential;
+use crate::door::{self, ERROR_HEADER, INTERNAL, INTERNAL_MESSAGE};
+use crate::rest::{Caller, Name, not_modified, refuse_conditions, refuse_query, whole_body};
 use crate::shared::Shared;
-
-mod agents;
-mod bulk;
-mod call;
-mod consent;
-mod content;
-mod envelope;
-mod error;
-mod history;
-mod keys;
-mod learning;
-mod limited;
-mod memories;
-mod namespaces;
-mod parameters;
-mod relations;
-mod sandboxes;
-mod search;
-mod shares;
-mod skills;
-mod table;
-mod tree;
-mod value;
-mod workspaces;
-mod zone;
-
-use call::Call;
-use error::RpcError;
 
 /// The calls, which need a key.
 pub(crate) fn router() -> Router<Shared> {
@@ -54,25 +29,14 @@ pub(crate) fn router() -> Router<Shared> {
 
 /// What may be called, which needs none.
 pub(crate) fn described() -> Router<Shared> {
+    let status = || async { Json(nexus_jsonrpc::status()) };
     Router::new().route("/api/nfs/status", get(status))
 }
 
 /// The method a path names; `unknown` if there is none.
 pub(crate) fn operation(path: &str) -> &'static str {
-    let method = path.strip_prefix("/api/nfs/").and_then(table::find);
-    method.map_or("unknown", |method| method.name)
-}
-
-async fn status() -> Json<serde_json::Value> {
-    let parameters = table::METHODS.iter();
-    let parameters = parameters.map(|method| (method.name, (method.parameters)()));
-    Json(json!({
-        "status": "running",
-        "service": "nexus",
-        "version": env!("CARGO_PKG_VERSION"),
-        "methods": table::METHODS.iter().map(|method| method.name).collect::<Vec<_>>(),
-        "parameters": parameters.collect::<BTreeMap<_, _>>(),
-    }))
+    let name = path.strip_prefix("/api/nfs/").unwrap_or_default();
+    nexus_jsonrpc::known_method(name).unwrap_or("unknown")
 }
 
 async fn whoami(Caller(context): Caller) -> Json<serde_json::Value> {
@@ -97,10 +61,9 @@ async fn handle(
     request: Request,
 ) -> Response {
     let (parts, body) = request.into_parts();
-    let (headers, once) = (
-        parts.headers.clone(),
-        parts.extensions.get::<Idempotency>().cloned(),
-    );
+    let idempotency = parts.extensions.get::<Idempotency>().cloned();
+    let bearer = credential::bearer(&parts.headers).map(str::to_owned);
+    let is_cached = condition(&parts.headers);
     let head = check_head(&parts, &method);
     let body = match whole_body(Request::from_parts(parts, body), &shared).await {
         Ok(body) => body,
@@ -113,16 +76,30 @@ async fn handle(
     if let Err(error) = head {
         return refusal(request.id, &error.into());
     }
-    let mut call = Call::new(shared, context, headers);
-    if let Some(mut name) = once.filter(|_| table::SINGLE_COMMITS.contains(&method.as_str())) {
-        name.request
-            .extend(blake3::hash(request.params.as_bytes()).as_bytes());
-        call.files = call.files.once(&name.key, &name.request);
+    let mut idempotency = idempotency.filter(|_| nexus_jsonrpc::is_single_commit(&method));
+    if let Some(name) = &mut idempotency {
+        let hash = blake3::hash(request.params.as_bytes());
+        name.request.extend(hash.as_bytes());
     }
-    match dispatch(&call, &request).await {
+    let call = Call {
+        zone: shared.client(context).with_idempotency(idempotency),
+        clock: Arc::clone(&shared.app.clock),
+        entropy: Arc::clone(&shared.app.entropy),
+        entries_max: shared.app.limits.unpaged_entries_max,
+        bytes_max: shared.app.limits.unpaged_bytes_max,
+        bearer,
+        is_cached,
+    };
+    match call.answer(&request).await {
         Ok(reply) => answer(request.id, reply),
         Err(error) => refusal(request.id, &error),
     }
+}
+
+fn condition(headers: &HeaderMap) -> Option<IsCached> {
+    headers.get(IF_NONE_MATCH)?;
+    let headers = headers.clone();
+    Some(Box::new(move |etag| not_modified(&headers, etag)))
 }
 
 /// Refuses parameters in the URL and conditions in headers. Only `read` heeds one, `If-None-Match`.
@@ -136,28 +113,10 @@ fn check_head(parts: &Parts, method: &str) -> nexus_kernel::Result<()> {
     refuse_conditions(&others)
 }
 
-async fn dispatch(call: &Call, request: &envelope::Request<'_>) -> Result<Reply, RpcError> {
-    let method =
-        table::find(&request.method).ok_or_else(|| RpcError::no_method(&request.method))?;
-    if let Some(fields) = (method.parameters)() {
-        parameters::check(call, method.name, fields, request.params)?;
-    }
-    let result = (method.run)(call, request.params).await;
-    result.map_err(|error| error.about(request.params))
-}
-
-/// What a call answers: JSON, and of a read the etag.
-pub(super) struct Reply {
-    json: Vec<u8>,
-    etag: Option<nexus_fs::Etag>,
-    not_modified: bool,
-}
-
 fn answer(id: &str, reply: Reply) -> Response {
-    let mut response = if reply.not_modified {
-        StatusCode::NOT_MODIFIED.into_response()
-    } else {
-        enveloped(envelope::result(id, &reply.json))
+    let mut response = match &reply.json {
+        Some(json) => enveloped(envelope::result(id, json)),
+        None => StatusCode::NOT_MODIFIED.into_response(),
     };
     if let Some(etag) = reply.etag {
         let etag = HeaderValue::try_from(format!("\"{etag}\"")).expect("an etag is ASCII");
@@ -172,13 +131,16 @@ fn enveloped(body: Vec<u8>) -> Response {
 
 /// The answer of a server that failed.
 pub(crate) fn internal() -> Response {
-    refusal("null", &RpcError::internal())
+    refusal("null", &RpcError::internal(INTERNAL, INTERNAL_MESSAGE))
 }
 
 fn refusal(id: &str, error: &RpcError) -> Response {
+    if let Some(cause) = &error.cause {
+        door::log(cause);
+    }
     let mut response = enveloped(envelope::error(id, error));
     response
         .headers_mut()
-        .insert(ERROR_HEADER, HeaderValue::from_static(error.kind()));
+        .insert(ERROR_HEADER, HeaderValue::from_static(error.kind));
     response
 }

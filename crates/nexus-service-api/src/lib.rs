@@ -18,6 +18,8 @@ mod actor;
 mod admission;
 mod authorizer;
 mod context;
+#[doc(hidden)]
+pub mod entities;
 mod env;
 mod fence;
 mod keys;
@@ -48,3 +50,6 @@ pub use prefixes::{join_prefixes, split_prefixes};
 pub use provider::{IdentityProvider, SignInAttempt, Vouched};
 pub use rows::{ROW_CHANGES_MAX, ROW_NAME_BYTES_MAX, RowChange, Service, ServiceRows};
 pub use settings::{Expect, Setting, Settings};
+
+/// The fact of the error that ends a search which had to leave out files: how many.
+pub const NOT_SEARCHED: &str = "not_searched";

@@ -24,7 +24,7 @@ mod table;
 mod ways;
 
 pub use authorizer::SharingAuthorizer;
-pub use entities::{Entity, Relationship};
-pub use namespaces::Namespace;
+#[doc(inline)]
+pub use nexus_service_api::entities::{Entity, Namespace, Relationship};
 pub use shares::Shares;
 pub use table::TABLE;

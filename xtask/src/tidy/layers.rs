@@ -94,6 +94,7 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
         "nexus-fuse" => &[KERNEL, SERVICE_API, FS, FUSE_ENGINE],
         "nexus-mcp" => &[KERNEL, SERVICE_API, FS],
         DISPATCH => BELOW_DISPATCH,
+        "nexus-jsonrpc" => &[KERNEL, API, SERVICE_API, TYPES, DISPATCH],
         APP => &[
             KERNEL,
             API,
@@ -115,8 +116,8 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
             ARCHIVE,
             "nexus-automation",
             FS,
-            KNOWLEDGE,
             SERVICES,
+            "nexus-jsonrpc",
             "nexus-mcp",
             "nexus-proto",
         ],

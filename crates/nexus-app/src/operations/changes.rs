@@ -2,8 +2,9 @@
 
 use nexus_api::{
     Append, Batch, BatchChanged, BatchStep, ChangeAttributes, Copy, EditFile, MakeDirectory,
-    MakeHardLink, MakeSymlink, MergedWrite, Remove, Rename, WriteBasedOn, convert,
+    MakeHardLink, MakeSymlink, MergedWrite, Remove, Rename, WriteBasedOn, ask, convert,
 };
+use nexus_dispatch::requests::RemoveDirectory;
 use nexus_fs::{
     EditOptions, MkdirOptions, MoveOptions, Precondition, RemoveOptions, SetAttributes,
     WriteOptions,
@@ -37,6 +38,10 @@ pub(super) fn serve(table: &mut Table) {
             .files
             .hard_link(&ask.existing, &ask.path, ask.durability);
         made.await.map(Into::into)
+    });
+    table.handle(|call, RemoveDirectory { path, recursive }| async move {
+        let options = ask!(RemoveOptions { recursive });
+        call.files.rmdir(&path, options).await.map(Into::into)
     });
     contents(table);
 }
@@ -99,7 +104,7 @@ fn contents(table: &mut Table) {
 }
 
 /// Options of a write as the filesystem takes them.
-pub fn write_options(options: nexus_api::WriteOptions) -> Result<WriteOptions> {
+pub(super) fn write_options(options: nexus_api::WriteOptions) -> Result<WriteOptions> {
     Ok(convert!(WriteOptions {
         precondition: match options.precondition {
             nexus_api::Precondition::None => Precondition::None,

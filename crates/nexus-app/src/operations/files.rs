@@ -3,7 +3,8 @@
 use futures::StreamExt;
 use nexus_api::{FindDuplicates, Glob, Grep, ListDirectory, MeasureUsage, StatPath, convert};
 use nexus_dispatch::Items;
-use nexus_fs::{At, GlobQuery, GrepQuery, ListOptions};
+use nexus_dispatch::requests::FindMissingGlobBase;
+use nexus_fs::{At, GlobQuery, GrepQuery, ListOptions, PathPattern};
 
 use super::Table;
 use crate::paging::page_limit;
@@ -32,6 +33,19 @@ pub(super) fn serve(table: &mut Table) {
         let limit = page_limit(ask.limit)?;
         let sets = call.files.duplicates(&ask.path, ask.min_bytes, limit);
         Ok(sets.await?.into_iter().map(Into::into).collect())
+    });
+    searches(table);
+}
+
+fn searches(table: &mut Table) {
+    table.handle(|call, ask: FindMissingGlobBase| async move {
+        // A glob that is malformed is taken as a path, which has no such directory.
+        let Ok(pattern) = PathPattern::new(&ask.pattern, &ask.path) else {
+            return Ok(None);
+        };
+        let base = pattern.base_dir();
+        let exists = call.files.exists(&base, At::try_from(&ask.at)?).await?;
+        Ok((!exists).then_some(base))
     });
     table.stream(|call, Items(ask): Items<Glob>| async move {
         let found = call.files.glob(GlobQuery {

@@ -5,6 +5,7 @@ use nexus_api::{
     DiffFiles, DiffTrees, GetRevision, ListVersions, ReadLog, Rollback, Sync, TraceLineage, convert,
 };
 use nexus_dispatch::Items;
+use nexus_dispatch::requests::ListVersionSources;
 use nexus_fs::{
     At, DiffTreeOptions, LineageDirection, LineageQuery, LogQuery, TreeDiffQuery, VersionAt,
 };
@@ -18,6 +19,16 @@ pub(super) fn serve(table: &mut Table) {
         let limit = page_limit(ask.limit)?;
         let versions = call.files.versions(&ask.path, limit, ask.before).await?;
         Ok(versions.into_iter().map(Into::into).collect())
+    });
+    table.handle(|call, ask: ListVersionSources| async move {
+        let (files, path) = (&call.files, &ask.path);
+        let versions = files.versions(path, ask.limit, ask.before).await?;
+        let mut sources = files.version_sources(path, &versions).await?;
+        let paired = versions.into_iter().map(|version| {
+            let source = sources.remove(&version.version);
+            (version.into(), source.map(Into::into))
+        });
+        Ok(paired.collect())
     });
     table.change(|call, ask: Rollback| async move {
         let changed = call.files.rollback(&ask.path, ask.version, ask.durability);

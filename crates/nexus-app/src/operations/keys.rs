@@ -4,6 +4,7 @@ use nexus_api::{
     CreateKey, Delegate, GetKey, Identity, KeyPage, LimitKey, ListDelegations, ListKeys, NewKey,
     PrincipalKind, RevokeKey, UpdateKey, Whoami, convert,
 };
+use nexus_dispatch::requests::ChangeKey;
 use nexus_kernel::Error;
 use nexus_service_api::{CreatedKey, KeyUpdate, join_prefixes};
 
@@ -53,6 +54,10 @@ pub(super) fn serve(table: &mut Table) {
         });
         let keys = &call.zone()?.app.keys;
         keys.update(&call.context, &ask.key_id, update).await
+    });
+    table.handle(|call, ChangeKey(id, update)| async move {
+        let keys = &call.zone()?.app.keys;
+        keys.update(&call.context, &id, update).await
     });
     table.serve(|call, ask: LimitKey| async move {
         let keys = &call.zone()?.app.keys;

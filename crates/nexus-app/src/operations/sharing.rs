@@ -6,9 +6,13 @@ use nexus_api::{
     CurrentRevision, GetRelationSchema, ListGroups, ListPublicLinks, LookUpRelations,
     ReadRelations, RelationChange, RelationChanges, RevokePublicLink, Sharing, WatchRelations,
 };
+use nexus_dispatch::requests::{
+    Decide, ListNamespaces, ListRelationships, Relate, SearchEntities, SetNamespace, Triple,
+    Unrelate,
+};
 use nexus_fs::{At, LogQuery};
 use nexus_kernel::{Result, Revision};
-use nexus_services::sharing::Shares;
+use nexus_services::sharing::{Entity, Shares};
 
 use super::{Call, Table};
 use crate::paging::page_limit;
@@ -59,6 +63,7 @@ pub(super) fn serve(table: &mut Table) {
             .await
     });
     relations(table);
+    entities(table);
 }
 
 fn with_links(call: &Call, mut sharing: Sharing) -> Sharing {
@@ -95,6 +100,40 @@ fn relations(table: &mut Table) {
     });
     table.serve(|call, ask| async move { shares(&call)?.expand(&call.context, ask).await });
     table.serve(watch);
+}
+
+fn entities(table: &mut Table) {
+    table.handle(|call, Relate(triple, expires)| async move {
+        let related = shares(&call)?.relate(&call.context, parts(&triple), expires);
+        related.await
+    });
+    table.handle(
+        |call, Unrelate(id)| async move { shares(&call)?.unrelate(&call.context, &id).await },
+    );
+    table.handle(|call, ask: ListRelationships| async move {
+        let (subject, object) = (ask.subject.as_ref(), ask.object.as_ref());
+        let found = shares(&call)?.relationships(&call.context, subject, object);
+        found.await
+    });
+    table.handle(|call, Decide(question, facts)| async move {
+        let verdict = shares(&call)?.decide(&call.context, parts(&question), facts);
+        verdict.await
+    });
+    table.handle(|call, SearchEntities(question, page)| async move {
+        let found = shares(&call)?.search(&call.context, parts(&question), page);
+        found.await
+    });
+    table.handle(
+        |call, ListNamespaces| async move { shares(&call)?.namespaces(&call.context).await },
+    );
+    table.handle(|call, SetNamespace(kind, config)| async move {
+        let set = shares(&call)?.set_namespace(&call.context, &kind, config);
+        set.await
+    });
+}
+
+fn parts((subject, relation, object): &Triple) -> (&Entity, &str, &Entity) {
+    (subject, relation, object)
 }
 
 async fn watch(call: Call, ask: WatchRelations) -> Result<RelationChanges> {

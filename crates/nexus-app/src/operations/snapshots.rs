@@ -6,6 +6,7 @@ use nexus_api::{
     CreateSnapshot, DeleteSnapshot, GetSnapshot, ListRetention, ListSnapshots, PoliciesLeft,
     RemoveRetention, RunRetention, SetRetention, UpdateSnapshot, convert,
 };
+use nexus_dispatch::requests::GetNumberedSnapshot;
 use nexus_fs::{Expiry, NewSnapshot, RetentionLimits, SnapshotQuery, SnapshotUpdate};
 
 use super::Table;
@@ -26,6 +27,9 @@ pub(super) fn serve(table: &mut Table) {
     });
     table.serve(|call, ask: GetSnapshot| async move {
         call.files.snapshot(&ask.name).await.map(Into::into)
+    });
+    table.handle(|call, GetNumberedSnapshot { path, number }| async move {
+        Ok(call.files.numbered_snapshot(&path, number).await?.into())
     });
     table.serve(|call, ask: UpdateSnapshot| async move {
         let update = convert!(SnapshotUpdate {

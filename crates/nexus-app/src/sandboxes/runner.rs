@@ -14,6 +14,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use nexus_api::ROOT_ZONE;
+use nexus_dispatch::requests::{Bearer, Code, Ran};
 use nexus_kernel::{Error, Result};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
@@ -42,27 +43,6 @@ pub struct Runner {
     program: PathBuf,
     folder: PathBuf,
     url: String,
-}
-
-/// The key of the call that is being answered. It goes to one child, and is kept nowhere.
-pub struct Bearer(pub String);
-
-/// A program to be run.
-pub struct Code {
-    /// Reads the text from standard input.
-    pub interpreter: &'static [&'static str],
-    pub text: String,
-    pub timeout: Duration,
-}
-
-/// What came of one.
-pub struct Ran {
-    pub stdout: String,
-    pub stderr: String,
-    pub truncated: bool,
-    pub timed_out: bool,
-    pub status: i32,
-    pub took: Duration,
 }
 
 impl Runner {

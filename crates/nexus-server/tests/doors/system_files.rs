@@ -4,6 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use nexus_proto::v1::inodes_client::InodesClient;
 use nexus_proto::v1::{FileKind, LinkNameRequest, MakeRequest, RenameNameRequest};
+use serde_json::json;
 use tonic::Code;
 
 use crate::support::{Bearer, Server};
@@ -70,4 +71,59 @@ async fn a_mount_cannot_make_that_name_in_the_root() {
     ] {
         assert_eq!(refused.unwrap().code(), Code::PermissionDenied);
     }
+}
+
+#[tokio::test]
+async fn json_rpc_reads_lists_and_searches_them() {
+    let server = Server::with_system_files().await;
+    let (directory, file) = ("/__sys__", "/__sys__/version");
+    let read = server.rpc_ok("read", json!({ "path": file })).await;
+    assert_eq!(read["data"], STANDARD.encode("1.2\n"));
+    let stat = server.rpc_ok("stat", json!({ "path": file })).await;
+    assert_eq!(stat["size"], 4);
+    let listed = server.rpc_ok("list", json!({ "path": directory })).await;
+    assert_eq!(listed["files"], json!([file]));
+    let glob = json!({ "pattern": "v*", "path": directory });
+    let found = server.rpc_ok("glob", glob).await;
+    assert_eq!(found, json!({ "matches": [file] }));
+    // Without a match there is no note that the directory is missing.
+    let glob = json!({ "pattern": "x*", "path": directory });
+    assert_eq!(server.rpc_ok("glob", glob).await, json!({ "matches": [] }));
+    let grep = json!({ "pattern": "[.]2", "path": directory });
+    assert_eq!(
+        server.rpc_ok("grep", grep).await["results"],
+        json!([{ "file": file, "line": 1, "content": "1.2", "match": ".2" }])
+    );
+}
+
+#[tokio::test]
+async fn json_rpc_refuses_to_change_them() {
+    let server = Server::with_system_files().await;
+    let (directory, file) = ("/__sys__", "/__sys__/version");
+    let stored = json!({ "path": "/a", "content": "x" });
+    server.rpc_ok("write", stored).await;
+    for (method, params) in [
+        ("write", json!({ "path": file, "content": "x" })),
+        ("append", json!({ "path": file, "content": "x" })),
+        ("edit", json!({ "path": file, "edits": [["1.2", "x"]] })),
+        (
+            "write_batch",
+            json!({ "files": [["/b", "x"], [file, "x"]] }),
+        ),
+        ("delete", json!({ "path": file })),
+        ("mkdir", json!({ "path": directory })),
+        ("rmdir", json!({ "path": directory, "recursive": true })),
+        ("rename", json!({ "old_path": "/a", "new_path": directory })),
+        ("copy", json!({ "src_path": "/a", "dst_path": file })),
+        ("register_workspace", json!({ "path": directory })),
+    ] {
+        let error = server.rpc_error(method, params).await;
+        assert_eq!(error["code"], -32003, "{method}: {error}");
+    }
+    let all = server.rpc_ok("list", json!({ "details": true })).await;
+    assert_eq!(all["total_count"], 1);
+    assert_eq!(
+        server.get("/api/v2/files/__sys__/version").await.body,
+        "1.2\n"
+    );
 }

@@ -6,8 +6,8 @@ use nexus_api::{
 use nexus_kernel::{Error, Kind, Result, Revision, Timestamp};
 use nexus_macros::compile_once;
 use nexus_relations::{Change, EVERYONE, Filter, Object, Paging, Subject, Tuple};
+use nexus_service_api::entities::{Entity, Relationship};
 use nexus_service_api::{Action, Context, Place, Rights};
-use serde::{Deserialize, Serialize};
 
 use super::files::{STOP, access_of, file};
 use super::ledger::name_of;
@@ -19,31 +19,14 @@ const FILE: &str = "file";
 /// Most relationships that one question goes through.
 const LISTED_MAX: usize = 10_000;
 
-/// A subject or an object. In JSON it is an object, or a list of its fields.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Entity {
-    /// `file`, `user`, `agent`, `group`, or one of the zone's own types.
-    #[serde(rename = "type")]
-    pub kind: String,
-    /// Of a file, its path. `*` is everyone.
-    #[serde(default)]
-    pub id: String,
-    /// Those are meant who have this relation to it; of a group its members, unless given.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub relation: Option<String>,
+/// Converts between entities and the engine's objects and subjects.
+trait InEngine {
+    fn of(object: &Object) -> Self;
+    fn subject(&self) -> Subject;
+    fn object(&self) -> Object;
 }
 
-impl Entity {
-    /// The one of this type and id.
-    #[must_use]
-    pub fn new(kind: &str, id: &str) -> Self {
-        Self {
-            kind: kind.to_owned(),
-            id: id.to_owned(),
-            relation: None,
-        }
-    }
-
+impl InEngine for Entity {
     fn of(object: &Object) -> Self {
         Self::new(&object.kind, &unescaped(&object.id))
     }
@@ -65,21 +48,6 @@ impl Entity {
     fn object(&self) -> Object {
         self.subject().object
     }
-}
-
-/// A relationship between entities.
-#[derive(Clone, Debug)]
-pub struct Relationship {
-    /// Names it also after its file was renamed.
-    pub id: String,
-    /// Who.
-    pub subject: Entity,
-    /// As what.
-    pub relation: String,
-    /// To what.
-    pub object: Entity,
-    /// When it ends.
-    pub expires: Option<Timestamp>,
 }
 
 /// What is about a file takes what [`share`](Self::share), [`who`](Self::who) and [`why`](Self::why) take. All

@@ -8,7 +8,7 @@ use std::fmt::Write;
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
-use serde::{Deserialize, Serialize};
+use nexus_service_api::entities::Namespace;
 use serde_json::{Map, Value, json};
 
 use super::shares::Shares;
@@ -21,39 +21,29 @@ const SUBJECTS: &str = "user | agent | group#member | user:* | agent:* |
         user with expiration | agent with expiration | group#member with expiration |
         user:* with expiration | agent:* with expiration";
 
-/// A type of things, with its relations and permissions.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Namespace {
-    /// What the type is called.
-    pub object_type: String,
-    /// `relations` and `permissions`, by name. Each is `{}` if it is written; else a list of which one is
-    /// enough, or such a list as `union` or `intersection`.
-    pub config: Map<String, Value>,
-}
-
-impl Namespace {
-    /// As the schema has it.
-    fn text(&self) -> Result<String> {
-        let kind = name(&self.object_type)?;
-        let mut text = format!("use expiration\n{MARK}{}\n", json!(self));
-        _ = writeln!(text, "definition {kind} {{");
-        for (part, members) in &self.config {
-            let members = members.as_object();
-            let members = members.filter(|_| ["relations", "permissions"].contains(&&**part));
-            let members = members.ok_or_else(|| {
-                Error::invalid("a namespace has `relations` and `permissions`, each an object; leave the rest out")
-                    .with("found", shown(part))
-            })?;
-            for (member, rule) in members {
-                let member = name(member)?;
-                _ = match expression(rule).map_err(|error| error.with("name", member))? {
-                    Some(value) => writeln!(text, "    permission {member} = {value}"),
-                    None => writeln!(text, "    relation {member}: {SUBJECTS}"),
-                };
-            }
+/// A namespace as the schema has it.
+fn text_of(namespace: &Namespace) -> Result<String> {
+    let kind = name(&namespace.object_type)?;
+    let mut text = format!("use expiration\n{MARK}{}\n", json!(namespace));
+    _ = writeln!(text, "definition {kind} {{");
+    for (part, members) in &namespace.config {
+        let members = members.as_object();
+        let members = members.filter(|_| ["relations", "permissions"].contains(&&**part));
+        let members = members.ok_or_else(|| {
+            Error::invalid(
+                "a namespace has `relations` and `permissions`, each an object; leave the rest out",
+            )
+            .with("found", shown(part))
+        })?;
+        for (member, rule) in members {
+            let member = name(member)?;
+            _ = match expression(rule).map_err(|error| error.with("name", member))? {
+                Some(value) => writeln!(text, "    permission {member} = {value}"),
+                None => writeln!(text, "    relation {member}: {SUBJECTS}"),
+            };
         }
-        Ok(text + "}\n")
     }
+    Ok(text + "}\n")
 }
 
 /// Both answer `PermissionDenied` to who may not administer the zone.
@@ -90,7 +80,7 @@ impl Shares {
             object_type: object_type.to_owned(),
             config,
         });
-        let text = namespace.as_ref().map(Namespace::text).transpose();
+        let text = namespace.as_ref().map(text_of).transpose();
         let text = text.map_err(of_it)?.unwrap_or_default();
         let before = self.ledger.index()?.definitions().to_owned();
         let old = found_in(&before).find(|(old, _)| old.object_type == object_type);
@@ -115,7 +105,7 @@ impl Shares {
 fn found_in(definitions: &str) -> impl Iterator<Item = (Namespace, String)> {
     definitions.lines().filter_map(|line| {
         let namespace: Namespace = serde_json::from_str(line.strip_prefix(MARK)?).ok()?;
-        let text = namespace.text().ok()?;
+        let text = text_of(&namespace).ok()?;
         definitions.contains(&text).then_some((namespace, text))
     })
 }

@@ -1,0 +1,62 @@
+//! Sandboxes.
+
+use std::sync::Arc;
+
+use nexus_dispatch::requests::{
+    ControlSandbox, CreateSandbox, ListSandboxes, RunInSandbox, SandboxAction,
+};
+use nexus_kernel::{Error, Result};
+use nexus_service_api::Rights;
+
+use super::{Call, Table};
+use crate::{Sandboxes, is_visitor};
+
+pub(super) fn serve(table: &mut Table) {
+    table.handle(|call, ListSandboxes| async move {
+        let own = offered(&call)?.of(&call.context.principal);
+        Ok(own.iter().map(|sandbox| sandbox.info()).collect())
+    });
+    table.handle(|call, CreateSandbox(new, bearer)| async move {
+        let sandboxes = offered(&call)?;
+        let created = sandboxes.create(call.zone()?, &call.context, bearer, new);
+        Ok(created.await?.info())
+    });
+    table.handle(|call, ControlSandbox(id, action)| async move {
+        let sandbox = offered(&call)?.find(&call.context.principal, &id)?;
+        let now = call.zone()?.app.clock.now();
+        match action {
+            SandboxAction::Inspect => {}
+            SandboxAction::Touch => sandbox.touch(now),
+            SandboxAction::Pause => sandbox.set_paused(Some(now)),
+            SandboxAction::Resume => {
+                sandbox.set_paused(None);
+                sandbox.touch(now);
+            }
+            SandboxAction::Stop => sandbox.stop().await,
+        }
+        Ok(sandbox.info())
+    });
+    table.handle(|call, RunInSandbox(id, bearer, code)| async move {
+        let sandboxes = offered(&call)?;
+        let sandbox = sandboxes.find(&call.context.principal, &id)?;
+        sandboxes.run(call.zone()?, sandbox, bearer, code).await
+    });
+}
+
+/// The node's sandboxes, if this caller may have some.
+fn offered(call: &Call) -> Result<Arc<Sandboxes>> {
+    let (zone, who) = (call.zone()?, &call.context.principal);
+    let root = zone.root().unwrap_or_else(|| zone.clone());
+    let sandboxes = crate::app::offered(
+        root.services.sandboxes.clone(),
+        "sandboxes are off, as they run code on the node's machine; its setting `sandboxes.for` switches them on",
+    )?;
+    // The administrator of one zone has no rights on the machine.
+    let is_of_root = zone.root().is_none() || is_visitor(who);
+    if who.rights < sandboxes.least || sandboxes.least == Rights::Admin && !is_of_root {
+        return Err(Error::denied(
+            "this key may not have sandboxes; the node's setting `sandboxes.for` says who may",
+        ));
+    }
+    Ok(sandboxes)
+}

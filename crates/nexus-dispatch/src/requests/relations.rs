@@ -1,0 +1,47 @@
+//! Relationships between entities: files, users, and the zone's own types alike.
+
+use nexus_api::{LookUpRelations, Verdict};
+use nexus_kernel::{Revision, Timestamp};
+use nexus_service_api::entities::{Entity, Namespace, Relationship};
+use serde_json::{Map, Value};
+
+use super::requests;
+
+requests! {
+    Relate => (String, Revision): "relate", Change [Zone];
+    Unrelate => bool: "unrelate", Change [Zone];
+    ListRelationships => Vec<Relationship>: "list_relationships", Read [Zone];
+    Decide => Verdict: "decide", Read [Zone];
+    SearchEntities => (Vec<Entity>, Option<String>): "search_entities", Read [Zone];
+    ListNamespaces => Vec<Namespace>: "list_namespaces", Admin [Zone];
+    SetNamespace => bool: "set_namespace", Admin [Zone];
+}
+
+/// A subject, a relation or permission, and an object.
+pub type Triple = (Entity, String, Entity);
+
+/// Writes a relationship, which may expire. Returns its id and the revision.
+pub struct Relate(pub Triple, pub Option<Timestamp>);
+
+/// Deletes the relationship with this id. Returns whether there was one.
+pub struct Unrelate(pub String);
+
+/// Lists the relationships that the caller may see.
+pub struct ListRelationships {
+    /// Only those of this subject.
+    pub subject: Option<Entity>,
+    /// Only those of this object.
+    pub object: Option<Entity>,
+}
+
+/// Checks a permission. The second field has the facts for caveats, as a JSON object.
+pub struct Decide(pub Triple, pub Option<String>);
+
+/// Finds the entities that fit where an id is empty. Returns a page of them, and the next cursor.
+pub struct SearchEntities(pub Triple, pub LookUpRelations);
+
+/// Lists the built-in namespaces and those that were set.
+pub struct ListNamespaces;
+
+/// Creates or replaces the namespace of a type, or removes it if there is no configuration. Returns whether there was one.
+pub struct SetNamespace(pub String, pub Option<Map<String, Value>>);

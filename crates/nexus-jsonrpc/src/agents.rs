@@ -1,0 +1,78 @@
+//! Agents.
+
+use nexus_api::{Agent, Delegate, ListAgents, RegisterAgent, RemoveAgent, Rights, ask};
+use nexus_kernel::Result;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::call::{Call, NoParameters, Outcome, Reply, if_found};
+use crate::keys::in_days;
+use crate::value::iso8601;
+
+/// How long the key lasts that an agent is registered with; no longer than its user's.
+const KEY_DAYS: f64 = 90.0;
+
+#[derive(Deserialize)]
+pub(crate) struct Register {
+    agent_id: String,
+    name: Option<String>,
+    description: Option<String>,
+    generate_api_key: Option<bool>,
+}
+
+pub(crate) async fn register(call: &Call, ask: Register) -> Outcome {
+    let new = ask!(RegisterAgent {
+        name: ask.agent_id,
+        title: ask.name,
+        description: ask.description
+    });
+    let agent = call.run(new).await?;
+    let mut reply = described(&agent);
+    if ask.generate_api_key == Some(true) {
+        let until = in_days(call, KEY_DAYS)?;
+        let all = ask!(Delegate {
+            agent: agent.name,
+            rights: Rights::ReadWrite,
+            path: "/".into(),
+            until
+        });
+        reply["api_key"] = call.run(all).await?.secret.into();
+    }
+    Reply::of(&reply)
+}
+
+pub(crate) async fn list(call: &Call, _: NoParameters) -> Outcome {
+    let agents = call.run(ListAgents::default()).await?;
+    Reply::of(&agents.iter().map(described).collect::<Vec<_>>())
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Named {
+    agent_id: String,
+}
+
+pub(crate) async fn get(call: &Call, ask: Named) -> Outcome {
+    Reply::of(&find(call, &ask.agent_id).await?.as_ref().map(described))
+}
+
+/// The agent of this name, if the caller may see it.
+pub(crate) async fn find(call: &Call, name: &str) -> Result<Option<Agent>> {
+    let agents = call.run(ListAgents::default()).await?;
+    Ok(agents.into_iter().find(|agent| agent.name == name))
+}
+
+pub(crate) async fn delete(call: &Call, ask: Named) -> Outcome {
+    let removed = call.run(ask!(RemoveAgent { name: ask.agent_id })).await;
+    Reply::of(&if_found(removed)?.is_some())
+}
+
+fn described(agent: &Agent) -> Value {
+    json!({
+        "agent_id": agent.name,
+        "user_id": agent.owner,
+        "name": agent.title,
+        "description": agent.description,
+        "state": agent.state,
+        "created_at": iso8601(agent.created),
+    })
+}

@@ -1,0 +1,134 @@
+//! Many files in one call.
+
+use std::collections::BTreeMap;
+
+use nexus_api::{Batch, BatchStep, Precondition, Remove, ask};
+use nexus_kernel::{Error, Kind};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::call::{Call, Outcome, Reply};
+use crate::content::{Contents, Written, part, read_file, with_parents};
+use crate::tree::{existing, move_to, with_warnings};
+use crate::value::{Content, Point};
+
+#[derive(Deserialize)]
+pub(crate) struct ReadBulk {
+    paths: Vec<String>,
+    return_metadata: Option<bool>,
+    skip_errors: Option<bool>,
+    #[serde(default)]
+    at: Point,
+}
+
+/// The contents by path; null where there is none that the caller may read, unless errors are
+/// asked for.
+pub(crate) async fn read(call: &Call, ask: ReadBulk) -> Outcome {
+    call.check_entries(ask.paths.len())?;
+    let mut files = BTreeMap::new();
+    let mut bytes = 0;
+    for path in ask.paths {
+        let file = match read_file(call, path.clone(), part(ask.at.clone(), 0, None)).await {
+            Ok(file) => Some(file),
+            Err(error) if ask.skip_errors.unwrap_or(true) && is_about_the_path(&error) => None,
+            Err(error) => return Err(error.into()),
+        };
+        bytes += file.as_ref().map_or(0, |file| file.bytes.len());
+        call.check_bytes(bytes)?;
+        files.insert(path, file.map(|it| Contents::of(it, ask.return_metadata)));
+    }
+    Reply::of(&files)
+}
+
+/// Whether the error says only that this path has no content for this caller. A point that is
+/// none is not found either, and is about no path.
+fn is_about_the_path(error: &Error) -> bool {
+    match error.kind() {
+        Kind::NotFound => error.fact("path").is_some(),
+        kind => matches!(kind, Kind::WrongType | Kind::PermissionDenied),
+    }
+}
+
+#[derive(Deserialize)]
+pub(crate) struct WriteBatch {
+    files: Vec<(String, Content)>,
+}
+
+/// All files or none, in one commit.
+pub(crate) async fn write(call: &Call, ask: WriteBatch) -> Outcome {
+    if ask.files.is_empty() {
+        return Reply::of(&json!([]));
+    }
+    let mut steps = Vec::new();
+    for (path, content) in ask.files {
+        steps.push(BatchStep::Write {
+            path,
+            content: content.decode(None)?,
+            options: with_parents(Precondition::None),
+        });
+    }
+    let changes = call.run(ask!(Batch { steps })).await?.changes;
+    let stats = changes.into_iter().filter_map(|changed| changed.stat);
+    Reply::of(&stats.map(Written::from).collect::<Vec<_>>())
+}
+
+#[derive(Deserialize)]
+pub(crate) struct DeleteBulk {
+    paths: Vec<String>,
+    recursive: Option<bool>,
+}
+
+/// Each for itself: one that fails does not hold up the rest.
+pub(crate) async fn delete(call: &Call, ask: DeleteBulk) -> Outcome {
+    call.check_entries(ask.paths.len())?;
+    let recursive = ask.recursive.unwrap_or(false);
+    let mut results = BTreeMap::new();
+    for path in ask.paths {
+        let remove = ask!(Remove {
+            path: path.clone(),
+            recursive
+        });
+        let removed = call.run(remove).await;
+        results.insert(path, outcome(removed.map(|_| json!({ "success": true }))));
+    }
+    Reply::of(&results)
+}
+
+#[derive(Deserialize)]
+pub(crate) struct RenameBulk {
+    renames: Vec<(String, String)>,
+}
+
+/// Each for itself, by the old path.
+pub(crate) async fn rename(call: &Call, ask: RenameBulk) -> Outcome {
+    call.check_entries(ask.renames.len())?;
+    let mut results = BTreeMap::new();
+    for (from, to) in ask.renames {
+        let renamed = move_to(call, from.clone(), to.clone()).await;
+        let renamed = renamed
+            .map(|warnings| with_warnings(json!({ "success": true, "new_path": to }), warnings));
+        results.insert(from, outcome(renamed));
+    }
+    Reply::of(&results)
+}
+
+fn outcome(result: Result<Value, Error>) -> Value {
+    result.unwrap_or_else(|error| json!({ "success": false, "error": error.to_string() }))
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Paths {
+    paths: Vec<String>,
+    #[serde(default)]
+    at: Point,
+}
+
+pub(crate) async fn content_ids(call: &Call, ask: Paths) -> Outcome {
+    call.check_entries(ask.paths.len())?;
+    let mut etags = BTreeMap::new();
+    for path in ask.paths {
+        let stat = existing(call, &path, ask.at.0.clone()).await?;
+        etags.insert(path, stat.and_then(|stat| stat.etag));
+    }
+    Reply::of(&etags)
+}

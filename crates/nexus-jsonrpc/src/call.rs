@@ -1,0 +1,186 @@
+//! One call, and its reply.
+
+use std::sync::Arc;
+
+use nexus_api::{At, Precondition, Stat, StatPath, ask};
+use nexus_dispatch::{Request, ZoneClient, expected_etag};
+use nexus_kernel::{Error, Kind, Result};
+use nexus_service_api::{Clock, Entropy, Principal};
+use serde::{Deserialize, Serialize};
+
+use crate::error::RpcError;
+use crate::{envelope, parameters, table};
+
+/// What a method answers.
+pub(crate) type Outcome = Result<Reply, RpcError>;
+
+/// The parameters of a method that has none.
+#[derive(Deserialize)]
+pub(crate) struct NoParameters {}
+
+/// The parameters of a method that takes only a path.
+#[derive(Deserialize)]
+pub(crate) struct OnlyPath {
+    pub(crate) path: String,
+}
+
+/// Says whether the caller already has the content with this etag.
+pub type IsCached = Box<dyn Fn(Option<&str>) -> Result<bool> + Send + Sync>;
+
+/// What a method works with.
+pub struct Call {
+    /// The zone, as the caller reaches it.
+    pub zone: ZoneClient,
+    /// The node's clock.
+    pub clock: Arc<dyn Clock>,
+    /// Makes names for memories.
+    pub entropy: Arc<dyn Entropy>,
+    /// Most entries in one answer.
+    pub entries_max: usize,
+    /// Most bytes of content in one answer.
+    pub bytes_max: usize,
+    /// The caller's key, which sandboxes need. None if the credential is a cookie.
+    pub bearer: Option<String>,
+    /// The condition of a read that has `If-None-Match`.
+    pub is_cached: Option<IsCached>,
+}
+
+impl Call {
+    /// Runs the method that a request names.
+    pub async fn answer(&self, request: &envelope::Request<'_>) -> Result<Reply, RpcError> {
+        let name = &request.method;
+        let method = table::find(name).ok_or_else(|| RpcError::no_method(name))?;
+        if let Some(fields) = (method.parameters)() {
+            parameters::check(self, method.name, fields, request.params)?;
+        }
+        let result = (method.run)(self, request.params).await;
+        result.map_err(|error| error.about(request.params))
+    }
+
+    pub(crate) fn run<R: Request>(&self, request: R) -> impl Future<Output = Result<R::Answer>> {
+        self.zone.call(request)
+    }
+
+    /// Collects all pages. `request` takes a cursor, and `split` returns a page's items and the next cursor.
+    pub(crate) async fn all_pages<R: Request, T>(
+        &self,
+        request: impl Fn(Option<String>) -> R,
+        split: impl Fn(R::Answer) -> (Vec<T>, Option<String>),
+    ) -> Result<Vec<T>> {
+        let (mut all, mut cursor) = (Vec::new(), None);
+        loop {
+            let (items, next) = split(self.run(request(cursor)).await?);
+            all.extend(items);
+            self.check_entries(all.len())?;
+            if next.is_none() {
+                return Ok(all);
+            }
+            cursor = next;
+        }
+    }
+
+    pub(crate) async fn stat(&self, path: &str, at: At) -> Result<Stat> {
+        let path = path.to_owned();
+        self.run(ask!(StatPath { path, at })).await
+    }
+
+    pub(crate) fn caller(&self) -> &Principal {
+        &self.zone.context().principal
+    }
+
+    /// Whether `name` is the caller, as `ada` or as `user:ada`.
+    pub(crate) fn is_caller(&self, name: &str) -> bool {
+        name == self.caller().id || name == self.caller().actor()
+    }
+
+    /// What the parameters of a write ask of the file. `force` overrides the rest.
+    pub(crate) async fn precondition(
+        &self,
+        path: &str,
+        if_match: Option<String>,
+        create_only: bool,
+        force: bool,
+    ) -> Result<Precondition> {
+        if force {
+            return Ok(Precondition::None);
+        }
+        if create_only && if_match.is_some() {
+            return Err(Error::invalid(
+                "`if_match` and `if_none_match` contradict each other; send one",
+            ));
+        }
+        Ok(match self.if_match(path, if_match).await? {
+            Some(etag) => Precondition::Etag(etag),
+            None if create_only => Precondition::Absent,
+            None => Precondition::None,
+        })
+    }
+
+    /// The etag that a call asks the file to have.
+    ///
+    /// One that no content can have is refused with the current one, which these clients show.
+    pub(crate) async fn if_match(
+        &self,
+        path: &str,
+        etag: Option<String>,
+    ) -> Result<Option<String>> {
+        let expected = match etag {
+            Some(etag) if expected_etag(&etag).is_err() => etag,
+            possible => return Ok(possible),
+        };
+        let stat = self.stat(path, At::latest()).await?;
+        let error = Error::conflict("the file has another etag; read it again and redo the change")
+            .with("path", path)
+            .with("expected_etag", expected);
+        Err(match stat.etag {
+            Some(current) => error.with("current_etag", current),
+            None => error,
+        })
+    }
+
+    /// Refuses an answer with more entries than can go into one.
+    pub(crate) fn check_entries(&self, count: usize) -> Result<()> {
+        if count <= self.entries_max {
+            return Ok(());
+        }
+        let message = "the answer has too many entries; ask for less at a time";
+        Err(Error::limit(message).with("entries_max", self.entries_max))
+    }
+
+    /// Refuses an answer with more content than can go into one.
+    pub(crate) fn check_bytes(&self, bytes: usize) -> Result<()> {
+        let most = self.bytes_max;
+        if bytes <= most {
+            return Ok(());
+        }
+        Err(Error::limit("the answer is too large; read less at a time").with("bytes_max", most))
+    }
+}
+
+/// The result of a call.
+pub struct Reply {
+    /// None if the caller already has the content that it asked for.
+    pub json: Option<Vec<u8>>,
+    /// The etag of the file that was read.
+    pub etag: Option<String>,
+}
+
+impl Reply {
+    pub(crate) fn of(value: &impl Serialize) -> Outcome {
+        let json = Some(serde_json::to_vec(value).map_err(unwritable)?);
+        Ok(Self { json, etag: None })
+    }
+}
+
+fn unwritable(error: serde_json::Error) -> Error {
+    let failed = Error::unavailable("the answer could not be written as JSON");
+    failed.because(error).outcome_unknown()
+}
+
+/// These clients are told `null` or `false` of what is not there.
+pub(crate) fn if_found<T>(found: Result<T>) -> Result<Option<T>> {
+    match found {
+        Err(error) if error.kind() == Kind::NotFound => Ok(None),
+        found => found.map(Some),
+    }
+}

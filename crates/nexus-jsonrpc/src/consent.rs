@@ -1,0 +1,134 @@
+//! Who agrees to be found by whom. It filters `rebac_expand_with_privacy`, and gives no access to anything.
+//!
+//! A consent is a relationship of the namespace `consent`, which the first one makes.
+
+use nexus_dispatch::requests::{
+    Decide, ListNamespaces, ListRelationships, Relate, SetNamespace, Unrelate,
+};
+use nexus_kernel::{Error, Result};
+use nexus_service_api::entities::{Entity, Relationship};
+use serde::Deserialize;
+use serde_json::{Map, json};
+
+use crate::call::{Call, Outcome, Reply};
+use crate::relations::{end, holders, object};
+
+const CONSENT: &str = "consent";
+const FINDER: &str = "finder";
+const EVERYONE: &str = "*";
+
+#[derive(Deserialize)]
+pub(crate) struct Grant {
+    #[serde(deserialize_with = "object")]
+    from_subject: Entity,
+    to_subject: Entity,
+    expires_at: Option<String>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Revoke {
+    #[serde(deserialize_with = "object")]
+    from_subject: Entity,
+    to_subject: Entity,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Public {
+    #[serde(deserialize_with = "object")]
+    resource: Entity,
+}
+
+pub(crate) async fn grant(call: &Call, ask: Grant) -> Outcome {
+    let (object, end) = (consent_of(&ask.from_subject)?, end(ask.expires_at)?);
+    if !is_defined(call).await? {
+        let config = Map::from_iter([("relations".to_owned(), json!({ FINDER: {} }))]);
+        call.run(SetNamespace(CONSENT.into(), Some(config))).await?;
+    }
+    let triple = (ask.to_subject, FINDER.into(), object);
+    Reply::of(&call.run(Relate(triple, end)).await?.0)
+}
+
+pub(crate) async fn revoke(call: &Call, ask: Revoke) -> Outcome {
+    let (object, mut any) = (consent_of(&ask.from_subject)?, false);
+    if is_defined(call).await? {
+        for given in given(call, &ask.to_subject, &object).await? {
+            any |= call.run(Unrelate(given.id)).await?;
+        }
+    }
+    Reply::of(&any)
+}
+
+pub(crate) async fn make_public(call: &Call, ask: Public) -> Outcome {
+    let to_everyone = Grant {
+        from_subject: ask.resource,
+        to_subject: Entity::new(EVERYONE, EVERYONE),
+        expires_at: None,
+    };
+    grant(call, to_everyone).await
+}
+
+pub(crate) async fn make_private(call: &Call, ask: Public) -> Outcome {
+    let from_everyone = Revoke {
+        from_subject: ask.resource,
+        to_subject: Entity::new(EVERYONE, EVERYONE),
+    };
+    revoke(call, from_everyone).await
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Expand {
+    permission: String,
+    #[serde(deserialize_with = "object")]
+    object: Entity,
+    respect_consent: Option<bool>,
+    requester: Option<Entity>,
+}
+
+pub(crate) async fn expand(call: &Call, ask: Expand) -> Outcome {
+    let found = holders(call, &ask.permission, &ask.object).await?;
+    if ask.respect_consent == Some(false) {
+        return Reply::of(&found);
+    }
+    let (caller, requester) = (call.caller(), ask.requester);
+    let requester = requester.unwrap_or_else(|| Entity::new(caller.kind.as_str(), &caller.id));
+    let (is_defined, everyone) = (is_defined(call).await?, Entity::new(EVERYONE, EVERYONE));
+    let mut told = Vec::new();
+    for [kind, id] in found {
+        tokio::task::coop::consume_budget().await;
+        let holder = Entity::new(&kind, &id);
+        let object = consent_of(&holder)?;
+        let question = (requester.clone(), FINDER.into(), object.clone());
+        if id == EVERYONE
+            || holder == requester
+            || is_defined
+                && (!given(call, &everyone, &object).await?.is_empty()
+                    || call.run(Decide(question, None)).await?.allowed)
+        {
+            told.push([kind, id]);
+        }
+    }
+    Reply::of(&told)
+}
+
+/// Refuses who is no administrator.
+async fn is_defined(call: &Call) -> Result<bool> {
+    let all = call.run(ListNamespaces).await?;
+    Ok(all.iter().any(|one| one.object_type == CONSENT))
+}
+
+async fn given(call: &Call, to: &Entity, object: &Entity) -> Result<Vec<Relationship>> {
+    let (subject, object) = (Some(to.clone()), Some(object.clone()));
+    call.run(ListRelationships { subject, object }).await
+}
+
+fn consent_of(giver: &Entity) -> Result<Entity> {
+    if giver.kind == "file" {
+        return Err(Error::invalid(
+            "consent lets somebody be found, and opens no file; share the file with [\"*\", \"*\"], or make a link",
+        ));
+    }
+    Ok(Entity::new(
+        CONSENT,
+        &format!("{}:{}", giver.kind, giver.id),
+    ))
+}

@@ -1,0 +1,142 @@
+//! Versions of a file.
+
+use nexus_api::{
+    DiffFiles, FileKind, LineageEntry, LineageSource, ListVersions, Rollback, Version, VersionAt,
+    ask,
+};
+use nexus_dispatch::requests::{ListVersionSources, ReadOptions};
+use nexus_kernel::Error;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::call::{Call, OnlyPath, Outcome, Reply};
+use crate::content::read_file;
+use crate::error::RpcError;
+use crate::tree::mime_type;
+use crate::value::{TypedBytes, TypedTime};
+
+/// Versions read at a time.
+const PAGE: usize = 10_000;
+
+pub(crate) async fn list_versions(call: &Call, ask: OnlyPath) -> Outcome {
+    let mut all: Vec<(Version, Option<LineageEntry>)> = Vec::new();
+    let mut has_more = true;
+    while has_more {
+        let request = ListVersionSources {
+            path: ask.path.clone(),
+            limit: PAGE,
+            before: all.last().map(|(oldest, _)| oldest.version),
+        };
+        let page = call.run(request).await?;
+        has_more = page.len() == PAGE;
+        all.extend(page);
+        call.check_entries(all.len())?;
+    }
+    let described = all.iter().enumerate().map(|(index, (version, source))| {
+        let older = all.get(index + 1).map(|(older, _)| older);
+        listed(&ask.path, version, older, source.as_ref())
+    });
+    Reply::of(&described.collect::<Vec<_>>())
+}
+
+/// A version; its parent is the version of the same file that it was made of, or the one
+/// before.
+fn listed(
+    path: &str,
+    version: &Version,
+    older: Option<&Version>,
+    source: Option<&LineageEntry>,
+) -> Value {
+    let made_of = source.and_then(|entry| match &entry.source {
+        LineageSource::File(from) if from.ino == entry.file.ino || entry.kind == "rollback" => {
+            Some(from.version)
+        }
+        _ => None,
+    });
+    json!({
+        "version": version.version,
+        "content_hash": version.etag,
+        "size": version.size,
+        "mime_type": mime_type(path, FileKind::File),
+        "created_at": TypedTime(version.created),
+        "created_by": version.author,
+        "change_reason": null,
+        "source_type": source.map(|entry| &entry.kind),
+        "parent_version_id": made_of.or(older.map(|older| older.version)),
+    })
+}
+
+#[derive(Deserialize)]
+pub(crate) struct OfVersion {
+    path: String,
+    version: u64,
+}
+
+pub(crate) async fn get_version(call: &Call, ask: OfVersion) -> Outcome {
+    let version = Some(ask.version);
+    let file = read_file(call, ask.path, ask!(ReadOptions { version })).await?;
+    Reply::of(&TypedBytes(file.bytes))
+}
+
+pub(crate) async fn rollback(call: &Call, ask: OfVersion) -> Outcome {
+    call.run(ask!(Rollback { ..ask.{path, version} })).await?;
+    Reply::of(&Value::Null)
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Diff {
+    path: String,
+    v1: u64,
+    v2: u64,
+    mode: Option<String>,
+}
+
+pub(crate) async fn diff(call: &Call, ask: Diff) -> Outcome {
+    match ask.mode.as_deref() {
+        None | Some("metadata") => {
+            let old = version(call, &ask, ask.v1).await?;
+            let new = version(call, &ask, ask.v2).await?;
+            Reply::of(&compared(&ask.path, &old, &new))
+        }
+        Some("content") => {
+            let (from, to) = (VersionAt::Version(ask.v1), VersionAt::Version(ask.v2));
+            let diff = ask!(DiffFiles { from, to, ..ask.{path} });
+            Reply::of(&call.run(diff).await?.text)
+        }
+        Some(_) => Err(RpcError::bad_params(
+            "a mode is \"metadata\" or \"content\"",
+        )),
+    }
+}
+
+async fn version(call: &Call, ask: &Diff, number: u64) -> Result<Version, Error> {
+    let request = ask!(ListVersions {
+        path: ask.path.clone(),
+        limit: Some(1),
+        before: number.checked_add(1)
+    });
+    let newest = call.run(request).await?.pop();
+    newest
+        .filter(|version| version.version == number)
+        .ok_or_else(|| {
+            Error::not_found("the file has no such version; list its versions")
+                .with("path", &ask.path)
+                .with("version", number)
+        })
+}
+
+fn compared(path: &str, old: &Version, new: &Version) -> Value {
+    json!({
+        "path": path,
+        "v1": old.version,
+        "v2": new.version,
+        "content_hash_v1": old.etag,
+        "content_hash_v2": new.etag,
+        "content_changed": old.etag != new.etag,
+        "size_v1": old.size,
+        "size_v2": new.size,
+        "size_delta": i128::from(new.size) - i128::from(old.size),
+        "created_at_v1": TypedTime(old.created),
+        "created_at_v2": TypedTime(new.created),
+    })
+}

@@ -1,0 +1,33 @@
+//! JSON-RPC, as clients of the Python Nexus speak it. This crate is internal to Nexus.
+//!
+//! Each method parses its parameters, sends typed requests through a [`ZoneClient`](nexus_dispatch::ZoneClient), and encodes
+//! the answer. `nexus-server` handles HTTP: it opens the [`envelope`], and runs it as a [`Call`].
+#![deny(missing_docs)]
+
+mod agents;
+mod bulk;
+mod call;
+mod consent;
+mod content;
+pub mod envelope;
+pub mod error;
+mod history;
+mod keys;
+mod learning;
+mod limited;
+mod memories;
+mod namespaces;
+mod parameters;
+mod relations;
+mod sandboxes;
+mod search;
+mod shares;
+mod skills;
+mod table;
+mod tree;
+mod value;
+mod workspaces;
+mod zone;
+
+pub use call::{Call, IsCached, Reply};
+pub use table::{is_single_commit, known_method, status};

@@ -1,0 +1,136 @@
+//! Parameters of the Python Nexus for which this node has no choice to offer.
+//!
+//! Clients send their defaults with every call. A value that asks for what the node does anyway is
+//! accepted; every other one is refused, with what to do instead.
+
+use nexus_kernel::{Error, Result};
+use serde_json::Value;
+use serde_json::value::RawValue;
+
+use crate::call::Call;
+
+pub(crate) struct Limited {
+    pub(crate) methods: &'static [&'static str],
+    pub(crate) name: &'static str,
+    accepts: Accepts,
+    /// Why other values are refused.
+    reason: &'static str,
+}
+
+enum Accepts {
+    /// These JSON values.
+    Values(&'static [&'static str]),
+    /// The caller's own name.
+    Caller,
+}
+
+macro_rules! limited {
+    ($($($method:ident),+: $name:ident = $accepts:expr, $reason:literal;)*) => {
+        pub(crate) const ALL: &[Limited] = &[$(Limited {
+            methods: &[$(stringify!($method)),+],
+            name: stringify!($name),
+            accepts: $accepts,
+            reason: $reason,
+        },)*];
+    };
+}
+
+use Accepts::{Caller, Values};
+const NOTHING: Accepts = Values(&[]);
+const EMPTY: Accepts = Values(&["{}", "[]"]);
+const EITHER: Accepts = Values(&["true", "false"]);
+
+limited! {
+    read: parsed = Values(&["false"]),
+        "this method returns the stored bytes; `nexus cat --as text` converts a document";
+    list: show_parsed = EITHER,
+        "it is true or false, and there are no parsed copies of files to show";
+    grep: search_mode = Values(&[r#""auto""#, r#""raw""#]),
+        "grep searches the stored bytes; semantic_search finds text in documents";
+    initialize_semantic_search, query_memories: embedding_provider = NOTHING,
+        "the node's setting `search.embedder` chooses the model";
+    initialize_semantic_search: embedding_model = NOTHING,
+        "the node's setting `search.embedder` chooses the model";
+    initialize_semantic_search: api_key = NOTHING,
+        "the node's setting `search.key` has the model's key";
+    initialize_semantic_search: chunk_size = Values(&["1024"]),
+        "the node chooses the size of passages";
+    initialize_semantic_search: chunk_strategy = Values(&[r#""semantic""#]),
+        "the node splits files by their structure";
+    semantic_search: filters = EMPTY,
+        "search takes no filters; name a narrower path";
+    semantic_search_index: recursive = Values(&["true"]),
+        "everything below the path is indexed";
+    workspace_snapshot, workspace_restore, workspace_log, workspace_diff: agent_id = NOTHING,
+        "name the directory as workspace_path";
+    register_workspace, register_memory: created_by = Caller,
+        "the key says who creates it";
+    register_memory: tags = EMPTY,
+        "a directory of memories has no tags; give them to each memory";
+    register_memory: metadata = EMPTY,
+        "a directory of memories has only a name and a description";
+    register_memory: session_id = NOTHING,
+        "a directory of memories belongs to no session";
+    register_memory: ttl = NOTHING,
+        "a directory of memories has no time to live; give one to each memory";
+    ace_create_playbook, ace_query_playbooks, query_playbooks: scope = Values(&[r#""agent""#]),
+        "playbooks are in the key's own directory; share that to let others use them";
+    query_playbooks: agent_id = Caller,
+        "playbooks are in the key's own directory; ask with that agent's key";
+    curate_playbook: merge_threshold = Values(&["0.7"]),
+        "entries are merged when they have the same words";
+    rebac_create, share_with_user: conditions = EMPTY,
+        "a grant would hold without them; use expires_at, or a caveat in the zone's schema";
+    rebac_create: column_config = NOTHING,
+        "a file is shared whole; put the columns into a file of their own";
+    rebac_check, rebac_check_batch, rebac_explain, rebac_expand, rebac_list_objects: consistency_mode =
+        Values(&[r#""minimize_latency""#, r#""at_least_as_fresh""#, r#""fully_consistent""#]),
+        "every answer goes by the newest relationships";
+    sandbox_list, sandbox_get_or_create: verify_status = EITHER,
+        "it is true or false, and the status is always current";
+    sandbox_run: nexus_url = NOTHING,
+        "the code has its files in its working directory, and is told no address";
+    sandbox_run: nexus_api_key = NOTHING,
+        "no key is handed to the code; leave nexus_api_key out, the files are in its working directory";
+    skills_create: template = Values(&[r#""basic""#]),
+        "there are no other templates; give the text to skills_create_from_content";
+    skills_list: include_metadata = Values(&["true"]),
+        "skills are always listed with their metadata";
+    skills_fork: author = NOTHING,
+        "a fork keeps the author of its source; edit its SKILL.md afterwards";
+    skills_submit_approval: reviewers = EMPTY,
+        "a proposal is not assigned; the permissions say who may decide on it";
+    skills_export: format = Values(&[r#""generic""#]),
+        "there is one format, a zip file of the skill's directory";
+}
+
+pub(crate) fn find(method: &str, name: &str) -> Option<&'static Limited> {
+    ALL.iter()
+        .find(|one| one.name == name && one.methods.contains(&method))
+}
+
+impl Limited {
+    /// The error does not repeat the value, which may be a secret.
+    pub(crate) fn check(&self, call: &Call, value: &RawValue) -> Result<()> {
+        let value = serde_json::from_str::<Value>(value.get()).ok();
+        let (is_accepted, accepted) = match self.accepts {
+            Values(values) => {
+                let text = value.map(|value| value.to_string());
+                let is_accepted = text.is_some_and(|text| values.contains(&text.as_str()));
+                (is_accepted, values.join(" or "))
+            }
+            Caller => {
+                let name = value.as_ref().and_then(Value::as_str);
+                let is_accepted = name.is_some_and(|name| call.is_caller(name));
+                (is_accepted, "the caller's own name".to_owned())
+            }
+        };
+        let name = self.name;
+        let refusal = match accepted.as_str() {
+            _ if is_accepted => return Ok(()),
+            "" => format!("`{name}` is not supported: {}", self.reason),
+            _ => format!("`{name}` can only be {accepted}: {}", self.reason),
+        };
+        Err(Error::unsupported(refusal))
+    }
+}

@@ -1,0 +1,300 @@
+//! Memories. The id of one is its path; its namespace and key are its name.
+
+use nexus_api::{
+    Forget, ListMemoryDirectories, Memory, MemoryDirectory, MemoryScope, MemoryState, Recall,
+    RegisterMemories, Remember, StatPath, UnregisterMemories, UpdateMemory, ask,
+};
+use nexus_dispatch::requests::{GetMemory, LocateMemory};
+use nexus_kernel::{Error, Kind};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::call::{Call, NoParameters, OnlyPath, Outcome, Reply, if_found};
+use crate::search::{Mode, mode};
+use crate::value::iso8601;
+
+const LIMIT: usize = 50;
+const LIMIT_MAX: usize = 1_000;
+/// These clients know no budget.
+const TOKENS: usize = 2_000_000;
+const SCOPES: [MemoryScope; 4] = [
+    MemoryScope::Agent,
+    MemoryScope::User,
+    MemoryScope::Zone,
+    MemoryScope::Global,
+];
+
+fn scope(given: Option<&str>) -> Result<MemoryScope, Error> {
+    match given {
+        None => Ok(MemoryScope::Mine),
+        Some("tenant") => Ok(MemoryScope::Zone),
+        Some(other) => serde_json::from_value(other.into()).map_err(|_| {
+            Error::invalid("a scope is agent, user, tenant, zone or global")
+                .with("scope", other.escape_debug())
+        }),
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum State {
+    Active,
+    Inactive,
+    All,
+}
+
+/// The namespace and the key.
+fn name_of(memory: &Memory) -> (Option<&str>, &str) {
+    let (mark, owners) = match memory.scope {
+        MemoryScope::Agent => ("/agents/", 1),
+        MemoryScope::User => ("/users/", 1),
+        MemoryScope::Global => ("/global/", 0),
+        _ => ("/zone/", 0),
+    };
+    // The directory of a key may have such a name too.
+    let root = memory.path.find("/memories/").unwrap_or_default();
+    let name = memory.path[root..]
+        .split_once(mark)
+        .and_then(|(_, rest)| rest.splitn(owners + 1, '/').last());
+    let name = name
+        .unwrap_or(memory.path.rsplit('/').next().unwrap_or_default())
+        .trim_end_matches(".md");
+    name.rsplit_once('/')
+        .map_or((None, name), |(namespace, key)| (Some(namespace), key))
+}
+
+fn described(memory: &Memory) -> Value {
+    let (namespace, key) = name_of(memory);
+    json!({
+        "memory_id": memory.path, "content": memory.text, "memory_type": memory.kind, "scope": memory.scope,
+        "state": if memory.state == MemoryState::Active { "active" } else { "inactive" },
+        "importance": memory.importance, "tags": memory.tags, "namespace": namespace, "path_key": key,
+        "created_at": iso8601(memory.valid_from), "score": memory.score,
+    })
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Store {
+    content: Value,
+    memory_type: Option<String>,
+    scope: Option<String>,
+    importance: Option<f64>,
+    namespace: Option<String>,
+    path_key: Option<String>,
+    state: Option<State>,
+    tags: Option<Vec<String>>,
+}
+
+pub(crate) async fn store(call: &Call, ask: Store) -> Outcome {
+    let text = match ask.content {
+        Value::String(text) => text,
+        other => format!("{other:#}"),
+    };
+    let name = match (ask.namespace, ask.path_key) {
+        (Some(namespace), key) => Some(format!(
+            "{}/{}",
+            namespace.trim_matches('/'),
+            key.unwrap_or_else(|| format!("{:012x}", call.entropy.id() >> 80))
+        )),
+        (None, key) => key,
+    };
+    if ask.state == Some(State::All) {
+        return Err(Error::invalid("the `state` of a new memory is active or inactive").into());
+    }
+    let new = ask!(Remember {
+        text,
+        name,
+        scope: scope(ask.scope.as_deref())?,
+        pending: ask.state == Some(State::Inactive),
+        tags: ask.tags.unwrap_or_default(),
+        kind: ask.memory_type,
+        importance: ask.importance
+    });
+    Reply::of(&json!({"memory_id": call.run(new).await?.memory.path}))
+}
+
+#[derive(Default, PartialEq, Deserialize)]
+pub(crate) struct Query {
+    query: Option<String>,
+    scope: Option<String>,
+    memory_type: Option<String>,
+    namespace: Option<String>,
+    namespace_prefix: Option<String>,
+    state: Option<State>,
+    limit: Option<usize>,
+    search_mode: Option<Mode>,
+}
+
+/// Without any parameter it is the older method of this name.
+pub(crate) async fn list(call: &Call, ask: Query) -> Outcome {
+    match ask == Query::default() {
+        true => registered(call, NoParameters {}).await,
+        false => query(call, ask).await,
+    }
+}
+
+pub(crate) async fn query(call: &Call, ask: Query) -> Outcome {
+    if ask.namespace.is_some() && ask.namespace_prefix.is_some() {
+        let message = "`namespace` and `namespace_prefix` exclude each other; send one";
+        return Err(Error::invalid(message).into());
+    }
+    let scope = scope(ask.scope.as_deref())?;
+    let limit = ask.limit.unwrap_or(LIMIT).min(LIMIT_MAX);
+    let states: &[_] = match ask.state {
+        None | Some(State::Active) => &[MemoryState::Active],
+        Some(State::Inactive) => &[MemoryState::Pending],
+        Some(State::All) => &[MemoryState::Active, MemoryState::Pending],
+    };
+    // A namespace is a directory in each scope.
+    let namespace = ask.namespace.as_ref().or(ask.namespace_prefix.as_ref());
+    let namespace = namespace.map(|namespace| namespace.trim_matches('/'));
+    let directories: Vec<_> = match namespace {
+        None => vec![None],
+        Some(namespace) => {
+            let mut scopes = SCOPES.to_vec();
+            scopes.retain(|one| [*one, MemoryScope::Mine].contains(&scope));
+            let paths = call.run(LocateMemory(namespace.into(), scopes)).await?;
+            let directory = |path: String| path.strip_suffix(".md").map(str::to_owned);
+            paths.into_iter().map(directory).collect()
+        }
+    };
+    let mut memories = Vec::new();
+    for state in states {
+        for directory in &directories {
+            let recall = ask!(Recall {
+                query: ask.query.clone(),
+                kind: ask.memory_type.clone(),
+                mode: mode(ask.search_mode),
+                scope,
+                state: *state,
+                directory: directory.clone(),
+                limit: Some(limit),
+                tokens: Some(TOKENS)
+            });
+            memories.extend(call.run(recall).await?.memories);
+        }
+    }
+    memories.retain(|memory| ask.namespace.is_none() || name_of(memory).0 == namespace);
+    Reply::of(&json!({"memories": memories.iter().take(limit).map(described).collect::<Vec<_>>()}))
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Retrieve {
+    namespace: Option<String>,
+    path_key: Option<String>,
+    path: Option<String>,
+}
+
+pub(crate) async fn retrieve(call: &Call, ask: Retrieve) -> Outcome {
+    if ask.path.is_some() && (ask.namespace.is_some() || ask.path_key.is_some()) {
+        let message = "`path` is the whole name; leave `namespace` and `path_key` out";
+        return Err(Error::invalid(message).into());
+    }
+    let parts = [ask.path, ask.namespace, ask.path_key];
+    let name = parts.into_iter().flatten().collect::<Vec<_>>().join("/");
+    let locate = LocateMemory(name.trim_matches('/').into(), SCOPES.into());
+    let mut paths = call.run(locate).await?;
+    paths.extend(name.starts_with('/').then_some(name));
+    for path in paths {
+        if let Some(memory) = if_found(call.run(GetMemory { path }).await)? {
+            return Reply::of(&json!({"memory": described(&memory)}));
+        }
+    }
+    Reply::of(&json!({"memory": null}))
+}
+
+#[derive(Deserialize)]
+pub(crate) struct One {
+    memory_id: String,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Several {
+    memory_ids: Vec<String>,
+}
+
+/// Without a state it is forgotten. False if it is no memory, or not the caller's to change.
+async fn change(call: &Call, path: &str, state: Option<MemoryState>) -> Result<bool, Error> {
+    let path = path.to_owned();
+    let done = if state.is_some() {
+        call.run(ask!(UpdateMemory { path, state })).await.map(drop)
+    } else {
+        let stat = ask!(StatPath {
+            path: path.clone(),
+            no_follow: true
+        });
+        match call.run(stat).await {
+            Ok(_) => call.run(ask!(Forget { path })).await.map(drop),
+            Err(missing) => Err(missing),
+        }
+    };
+    match done.as_ref().map_err(Error::kind) {
+        Err(Kind::NotFound | Kind::PermissionDenied | Kind::InvalidArgument) => Ok(false),
+        _ => done.map(|()| true),
+    }
+}
+
+async fn change_all(call: &Call, ask: Several, state: Option<MemoryState>, word: &str) -> Outcome {
+    call.check_entries(ask.memory_ids.len())?;
+    let (mut done, mut failed) = (Vec::new(), Vec::new());
+    for id in ask.memory_ids {
+        match change(call, &id, state).await? {
+            true => done.push(id),
+            false => failed.push(id),
+        }
+    }
+    Reply::of(
+        &json!({word: done.len(), "failed": failed.len(), format!("{word}_ids"): done, "failed_ids": failed}),
+    )
+}
+
+macro_rules! changes {
+    ($($one:ident, $all:ident: $state:expr, $word:literal;)*) => {$(
+        pub(crate) async fn $one(call: &Call, ask: One) -> Outcome {
+            Reply::of(&json!({$word: change(call, &ask.memory_id, $state).await?}))
+        }
+
+        pub(crate) async fn $all(call: &Call, ask: Several) -> Outcome {
+            change_all(call, ask, $state, $word).await
+        }
+    )*};
+}
+
+changes! {
+    approve, approve_all: Some(MemoryState::Active), "approved";
+    deactivate, deactivate_all: Some(MemoryState::Pending), "deactivated";
+    delete, delete_all: None, "deleted";
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Directory {
+    path: String,
+    name: Option<String>,
+    description: Option<String>,
+}
+
+async fn directories(call: &Call) -> Result<Vec<MemoryDirectory>, Error> {
+    let listed = call.run(ListMemoryDirectories::default()).await?;
+    Ok(listed.directories)
+}
+
+pub(crate) async fn register(call: &Call, ask: Directory) -> Outcome {
+    let path = ask.path.clone();
+    let new = ask!(RegisterMemories { ..ask.{path, name, description} });
+    call.run(new).await?;
+    info(call, OnlyPath { path }).await
+}
+
+pub(crate) async fn unregister(call: &Call, OnlyPath { path }: OnlyPath) -> Outcome {
+    let ended = call.run(ask!(UnregisterMemories { path })).await;
+    Reply::of(&if_found(ended)?.is_some())
+}
+
+pub(crate) async fn registered(call: &Call, _: NoParameters) -> Outcome {
+    Reply::of(&directories(call).await?)
+}
+
+pub(crate) async fn info(call: &Call, ask: OnlyPath) -> Outcome {
+    let (all, path) = (directories(call).await?, ask.path.trim_end_matches('/'));
+    Reply::of(&all.iter().find(|one| one.path == path))
+}

@@ -1,0 +1,52 @@
+//! Namespaces: the zone's own types of things.
+
+use nexus_dispatch::requests::{ListNamespaces, SetNamespace};
+use nexus_kernel::{Error, Kind};
+use nexus_service_api::entities::Namespace;
+use serde::Deserialize;
+
+use crate::call::{Call, NoParameters, Outcome, Reply};
+
+#[derive(Deserialize)]
+pub(crate) struct Register {
+    namespace: Namespace,
+}
+
+pub(crate) async fn register(call: &Call, ask: Register) -> Outcome {
+    create(call, ask.namespace).await
+}
+
+pub(crate) async fn create(call: &Call, ask: Namespace) -> Outcome {
+    let set = call.run(SetNamespace(ask.object_type, Some(ask.config)));
+    set.await.map_err(as_invalid)?;
+    Reply::of(&())
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Named {
+    object_type: String,
+}
+
+pub(crate) async fn get(call: &Call, ask: Named) -> Outcome {
+    let all = call.run(ListNamespaces).await?;
+    Reply::of(&all.iter().find(|one| one.object_type == ask.object_type))
+}
+
+pub(crate) async fn delete(call: &Call, ask: Named) -> Outcome {
+    let removed = call.run(SetNamespace(ask.object_type, None));
+    Reply::of(&removed.await.map_err(as_invalid)?)
+}
+
+pub(crate) async fn list(call: &Call, _: NoParameters) -> Outcome {
+    Reply::of(&call.run(ListNamespaces).await?)
+}
+
+/// Of a conflict these clients show two etags, and not the message.
+fn as_invalid(error: Error) -> Error {
+    if error.kind() != Kind::Conflict {
+        return error;
+    }
+    let told = Error::invalid(error.message().to_owned());
+    let facts = error.context().iter();
+    facts.fold(told, |told, (fact, value)| told.with(fact, value))
+}

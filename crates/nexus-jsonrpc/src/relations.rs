@@ -1,0 +1,274 @@
+//! Relationships. Every answer goes by the newest of them, whatever consistency is asked for.
+
+use nexus_api::time::parse_rfc3339;
+use nexus_api::{At, LookUpRelations, Verdict, ask};
+use nexus_dispatch::requests::{
+    Decide, ListRelationships, Relate, SearchEntities, Triple, Unrelate,
+};
+use nexus_kernel::{Error, Result, Revision, Timestamp};
+use nexus_service_api::entities::Entity;
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer};
+use serde_json::json;
+
+use crate::call::{Call, Outcome, Reply};
+use crate::value::iso8601;
+use crate::zone;
+
+const CHECKS_MAX: usize = 1_000;
+
+#[derive(Deserialize)]
+pub(crate) struct Create {
+    subject: Entity,
+    relation: String,
+    #[serde(deserialize_with = "object")]
+    object: Entity,
+    expires_at: Option<String>,
+}
+
+pub(crate) async fn create(call: &Call, ask: Create) -> Outcome {
+    let triple = triple(ask.subject, &ask.relation, ask.object);
+    let (id, revision) = call.run(Relate(triple, end(ask.expires_at)?)).await?;
+    Reply::of(
+        &json!({ "tuple_id": id, "revision": revision.0, "consistency_token": format!("v{}", revision.0) }),
+    )
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Delete {
+    #[serde(alias = "share_id")]
+    tuple_id: Id,
+}
+
+/// Some clients hand back all that `rebac_create` answered.
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum Id {
+    Bare(String),
+    Created { tuple_id: String },
+}
+
+pub(crate) async fn delete(call: &Call, ask: Delete) -> Outcome {
+    let (Id::Bare(id) | Id::Created { tuple_id: id }) = ask.tuple_id;
+    Reply::of(&call.run(Unrelate(id)).await?)
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Check {
+    subject: Entity,
+    permission: String,
+    #[serde(deserialize_with = "object")]
+    object: Entity,
+    min_revision: Option<u64>,
+}
+
+/// Refuses to answer from a state older than the revision that the caller names.
+async fn reach(call: &Call, min_revision: Option<u64>) -> Result<()> {
+    let Some(least) = min_revision else {
+        return Ok(());
+    };
+    let reached = call.stat("/", At::at_least(Revision(least))).await;
+    reached
+        .map(drop)
+        .map_err(|error| error.with("min_revision", least))
+}
+
+async fn verdict(
+    call: &Call,
+    subject: Entity,
+    permission: &str,
+    object: Entity,
+) -> Result<Verdict> {
+    let relation = subject.relation.as_deref();
+    if object.kind == "file" && relation.is_some_and(|relation| relation != "member") {
+        return Err(Error::invalid(
+            "files are shared with users, agents and the members of groups; leave the relation out of `subject`",
+        ));
+    }
+    let question = triple(subject, permission, object);
+    call.run(Decide(question, None)).await
+}
+
+pub(crate) async fn check(call: &Call, ask: Check) -> Outcome {
+    reach(call, ask.min_revision).await?;
+    let verdict = verdict(call, ask.subject, &ask.permission, ask.object).await?;
+    Reply::of(&verdict.allowed)
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Checks {
+    checks: Vec<BatchedCheck>,
+    min_revision: Option<u64>,
+}
+
+/// An object, or a list of its first fields.
+#[derive(Deserialize)]
+struct BatchedCheck {
+    subject: Entity,
+    permission: String,
+    #[serde(deserialize_with = "object")]
+    object: Entity,
+    #[serde(default, alias = "zone_id")]
+    tenant_id: Option<String>,
+}
+
+pub(crate) async fn check_batch(call: &Call, ask: Checks) -> Outcome {
+    if ask.checks.len() > CHECKS_MAX {
+        return Err(Error::limit("too many checks at once; ask in parts")
+            .with("most", CHECKS_MAX)
+            .into());
+    }
+    reach(call, ask.min_revision).await?;
+    let mut answers = Vec::new();
+    for check in ask.checks {
+        tokio::task::coop::consume_budget().await;
+        if let Some(named) = &check.tenant_id {
+            zone::check(call, "zone_id", named)?;
+        }
+        let verdict = verdict(call, check.subject, &check.permission, check.object).await?;
+        answers.push(verdict.allowed);
+    }
+    Reply::of(&answers)
+}
+
+pub(crate) async fn explain(call: &Call, ask: Check) -> Outcome {
+    reach(call, ask.min_revision).await?;
+    let verdict = verdict(call, ask.subject, &ask.permission, ask.object);
+    let Verdict { allowed, reasons } = verdict.await?;
+    let path = json!({ "granted": allowed, "steps": reasons });
+    Reply::of(&json!({
+        "result": allowed,
+        "cached": false,
+        "reason": reasons.join("; "),
+        "successful_path": allowed.then_some(&path),
+        "paths": [path],
+    }))
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Expand {
+    permission: String,
+    #[serde(deserialize_with = "object")]
+    object: Entity,
+}
+
+pub(crate) async fn expand(call: &Call, ask: Expand) -> Outcome {
+    Reply::of(&holders(call, &ask.permission, &ask.object).await?)
+}
+
+/// The agents and users who have a permission.
+pub(crate) async fn holders(
+    call: &Call,
+    permission: &str,
+    object: &Entity,
+) -> Result<Vec<[String; 2]>> {
+    let mut found = Vec::new();
+    for kind in ["agent", "user"] {
+        let question = triple(Entity::new(kind, ""), permission, object.clone());
+        found.extend(search(call, question).await?);
+    }
+    Ok(found)
+}
+
+#[derive(Deserialize)]
+pub(crate) struct ListObjects {
+    subject: Entity,
+    permission: String,
+    object_type: Option<String>,
+}
+
+pub(crate) async fn list_objects(call: &Call, ask: ListObjects) -> Outcome {
+    let sought = Entity::new(ask.object_type.as_deref().unwrap_or("file"), "");
+    Reply::of(&search(call, triple(ask.subject, &ask.permission, sought)).await?)
+}
+
+async fn search(call: &Call, question: Triple) -> Result<Vec<[String; 2]>> {
+    let request = |cursor| SearchEntities(question.clone(), ask!(LookUpRelations { cursor }));
+    let found = call.all_pages(request, |page| page).await?;
+    Ok(found.into_iter().map(|one| [one.kind, one.id]).collect())
+}
+
+#[derive(Deserialize)]
+pub(crate) struct ListTuples {
+    subject: Option<Entity>,
+    relation: Option<String>,
+    #[serde(default, deserialize_with = "optional_object")]
+    object: Option<Entity>,
+}
+
+pub(crate) async fn list_tuples(call: &Call, ask: ListTuples) -> Outcome {
+    let (subject, object) = (ask.subject.clone(), ask.object);
+    let mut found = call.run(ListRelationships { subject, object }).await?;
+    if let Some(relation) = ask.subject.and_then(|subject| subject.relation) {
+        found.retain(|one| one.subject.relation.as_ref() == Some(&relation));
+    }
+    found.retain(|one| {
+        ask.relation
+            .as_ref()
+            .is_none_or(|asked| ours(&one.object, asked) == one.relation)
+    });
+    let told = found.iter().map(|one| {
+        let direct = if one.object.kind == "file" && one.relation != "denied" {
+            "direct_"
+        } else {
+            ""
+        };
+        json!({
+            "tuple_id": one.id,
+            "subject_type": one.subject.kind,
+            "subject_id": one.subject.id,
+            "subject_relation": one.subject.relation,
+            "relation": format!("{direct}{}", one.relation),
+            "object_type": one.object.kind,
+            "object_id": one.object.id,
+            "created_at": null,
+            "expires_at": one.expires.map(iso8601),
+        })
+    });
+    Reply::of(&told.collect::<Vec<_>>())
+}
+
+pub(crate) fn triple(subject: Entity, relation: &str, object: Entity) -> Triple {
+    (subject, ours(&object, relation).to_owned(), object)
+}
+
+/// What these clients call the relations of files and groups.
+fn ours<'a>(object: &Entity, relation: &'a str) -> &'a str {
+    match (object.kind.as_str(), relation) {
+        ("file", _) => relation
+            .trim_start_matches("direct_")
+            .trim_start_matches("shared-"),
+        ("group", "member-of") => "member",
+        _ => relation,
+    }
+}
+
+/// Python writes a time without an offset where it has none; that is taken as UTC.
+pub(crate) fn end(text: Option<String>) -> Result<Option<Timestamp>> {
+    let read = |text: String| {
+        let time = parse_rfc3339(&text).or_else(|| parse_rfc3339(&format!("{text}Z")));
+        time.ok_or_else(|| Error::invalid("write expires_at like 2030-01-31T12:00:00+00:00"))
+    };
+    text.map(read).transpose()
+}
+
+/// Reads an object. Unlike a subject, it has no relation.
+pub(crate) fn object<'de, D: Deserializer<'de>>(from: D) -> Result<Entity, D::Error> {
+    without_relation::<D>(Entity::deserialize(from)?)
+}
+
+pub(crate) fn optional_object<'de, D: Deserializer<'de>>(
+    from: D,
+) -> Result<Option<Entity>, D::Error> {
+    let entity = Option::<Entity>::deserialize(from)?;
+    entity.map(without_relation::<D>).transpose()
+}
+
+fn without_relation<'de, D: Deserializer<'de>>(entity: Entity) -> Result<Entity, D::Error> {
+    match entity.relation {
+        None => Ok(entity),
+        Some(_) => Err(D::Error::custom(
+            "an object is a type and an id; only a subject has a `relation`",
+        )),
+    }
+}

@@ -1,0 +1,75 @@
+//! Search.
+
+use nexus_api::{GetSearchStatus, SearchMode, SearchPassages, SearchStatus, ask};
+use nexus_kernel::Error;
+use serde::Deserialize;
+use serde_json::json;
+
+use crate::call::{Call, NoParameters, Outcome, Reply};
+
+/// Shorter than these clients wait for an answer.
+const INDEXED_WITHIN_MS: u64 = 25_000;
+
+/// `semantic` is what these clients ask for unless told, so it is whatever the node does best.
+#[derive(Clone, Copy, PartialEq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Mode {
+    Keyword,
+    Semantic,
+    Hybrid,
+}
+
+pub(crate) fn mode(given: Option<Mode>) -> SearchMode {
+    match given {
+        Some(Mode::Keyword) => SearchMode::Words,
+        Some(Mode::Semantic | Mode::Hybrid) | None => SearchMode::Both,
+    }
+}
+
+pub(crate) async fn initialize(call: &Call, _: NoParameters) -> Outcome {
+    status(call, None, 0).await?;
+    Reply::of(&())
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Search {
+    query: String,
+    path: Option<String>,
+    limit: Option<usize>,
+    search_mode: Option<Mode>,
+}
+
+pub(crate) async fn search(call: &Call, ask: Search) -> Outcome {
+    let search = ask!(SearchPassages { mode: mode(ask.search_mode), ..ask.{query, path, limit} });
+    let hits = call.run(search).await?.hits.into_iter().map(|hit| {
+        json!({
+            "path": hit.path, "chunk_text": hit.text, "score": hit.score, "vector_score": hit.similarity,
+            "line_start": hit.first_line, "line_end": hit.last_line, "heading": hit.heading, "page": hit.page,
+        })
+    });
+    Reply::of(&hits.collect::<Vec<_>>())
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Index {
+    path: Option<String>,
+}
+
+/// All is indexed anyway: this waits for it.
+pub(crate) async fn index(call: &Call, ask: Index) -> Outcome {
+    let path = ask.path.unwrap_or_else(|| "/".to_owned());
+    let status = status(call, Some(path.clone()), INDEXED_WITHIN_MS).await?;
+    Reply::of(&json!({ path: status.passages }))
+}
+
+pub(crate) async fn stats(call: &Call, _: NoParameters) -> Outcome {
+    let status = status(call, None, 1_000).await?;
+    Reply::of(
+        &json!({"indexed_files": status.files, "total_chunks": status.passages, "waiting_files": status.waiting, "embedding_model": status.model}),
+    )
+}
+
+async fn status(call: &Call, path: Option<String>, wait_ms: u64) -> Result<SearchStatus, Error> {
+    let wait_ms = Some(wait_ms);
+    call.run(ask!(GetSearchStatus { path, wait_ms })).await
+}

@@ -1,0 +1,94 @@
+//! Sharing with users.
+
+use nexus_dispatch::requests::{ListRelationships, Relate, Unrelate};
+use nexus_service_api::entities::{Entity, Relationship};
+use serde::Deserialize;
+use serde_json::json;
+
+use crate::call::{Call, Outcome, Reply};
+use crate::relations::{end, object, optional_object, triple};
+use crate::value::iso8601;
+use crate::zone;
+
+const USER: &str = "user";
+
+#[derive(Deserialize)]
+pub(crate) struct Share {
+    #[serde(deserialize_with = "object")]
+    resource: Entity,
+    user_id: String,
+    relation: Option<String>,
+    #[serde(alias = "user_zone_id")]
+    user_tenant_id: Option<String>,
+    expires_at: Option<String>,
+}
+
+pub(crate) async fn share(call: &Call, ask: Share) -> Outcome {
+    if let Some(named) = &ask.user_tenant_id
+        && !zone::is_current(call, named)
+    {
+        let message = "`user_tenant_id` names another zone; share with other zones by a link";
+        return Err(nexus_kernel::Error::unsupported(message).into());
+    }
+    let relation = ask.relation.as_deref().unwrap_or("viewer");
+    let triple = triple(Entity::new(USER, &ask.user_id), relation, ask.resource);
+    Reply::of(&call.run(Relate(triple, end(ask.expires_at)?)).await?.0)
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Revoke {
+    #[serde(deserialize_with = "object")]
+    resource: Entity,
+    user_id: String,
+}
+
+pub(crate) async fn revoke(call: &Call, ask: Revoke) -> Outcome {
+    let mut any = false;
+    for share in shares(call, Some(ask.user_id), Some(ask.resource)).await? {
+        any |= call.run(Unrelate(share.id)).await?;
+    }
+    Reply::of(&any)
+}
+
+#[derive(Deserialize)]
+pub(crate) struct List {
+    user_id: Option<String>,
+    #[serde(default, deserialize_with = "optional_object")]
+    resource: Option<Entity>,
+    limit: Option<usize>,
+    offset: Option<usize>,
+}
+
+pub(crate) async fn list(call: &Call, ask: List) -> Outcome {
+    let all = shares(call, ask.user_id, ask.resource).await?;
+    let page = all
+        .iter()
+        .skip(ask.offset.unwrap_or(0))
+        .take(ask.limit.unwrap_or(100));
+    let told = page.map(|share| {
+        json!({
+            "share_id": share.id,
+            "resource_type": share.object.kind,
+            "resource_id": share.object.id,
+            "recipient_id": share.subject.id,
+            "owner_tenant_id": call.caller().zone,
+            "permission_level": share.relation,
+            "expires_at": share.expires.map(iso8601),
+        })
+    });
+    Reply::of(&told.collect::<Vec<_>>())
+}
+
+/// A denial is no share, and revoking one does not lift it.
+async fn shares(
+    call: &Call,
+    user: Option<String>,
+    object: Option<Entity>,
+) -> nexus_kernel::Result<Vec<Relationship>> {
+    let subject = user.map(|id| Entity::new(USER, &id));
+    let mut found = call.run(ListRelationships { subject, object }).await?;
+    found.retain(|one| {
+        one.subject.kind == USER && ["viewer", "editor", "owner"].contains(&&*one.relation)
+    });
+    Ok(found)
+}

@@ -1,0 +1,398 @@
+//! Names, attributes, listings and searches.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use futures::TryStreamExt;
+use nexus_api::{
+    At, Copy, DirEntry, EntryPage, FileKind, GetMetadata, Glob, Grep, GrepMatch, ListDirectory,
+    MakeDirectory, Remove, Rename, Replace, Stat, ask,
+};
+use nexus_dispatch::requests::{FindMissingGlobBase, RemoveDirectory};
+use nexus_kernel::{Error, Kind, Result};
+use nexus_service_api::NOT_SEARCHED;
+use nexus_types::ListOptions;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::call::{Call, NoParameters, Outcome, Reply};
+use crate::value::{Point, TypedBytes, TypedTime, iso8601};
+
+#[derive(Deserialize)]
+pub(crate) struct OfPath {
+    path: String,
+    #[serde(default)]
+    at: Point,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Delete {
+    path: String,
+    if_match: Option<String>,
+}
+
+pub(crate) async fn delete(call: &Call, ask: Delete) -> Outcome {
+    let if_match = call.if_match(&ask.path, ask.if_match).await?;
+    call.run(ask!(Remove { if_match, ..ask.{path} })).await?;
+    Reply::of(&json!({ "deleted": true }))
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Move {
+    old_path: String,
+    new_path: String,
+}
+
+pub(crate) async fn rename(call: &Call, ask: Move) -> Outcome {
+    let warnings = move_to(call, ask.old_path, ask.new_path).await?;
+    Reply::of(&with_warnings(json!({ "renamed": true }), warnings))
+}
+
+pub(crate) fn with_warnings(mut answer: Value, warnings: Vec<String>) -> Value {
+    if !warnings.is_empty() {
+        answer["warnings"] = warnings.into();
+    }
+    answer
+}
+
+/// Renames as these clients expect it: nothing is replaced, missing parents are made. Returns the warnings.
+pub(crate) async fn move_to(call: &Call, from: String, to: String) -> Result<Vec<String>> {
+    let rename = ask!(Rename {
+        from,
+        to,
+        replace: Replace::Refuse,
+        parents: true
+    });
+    Ok(call.run(rename).await?.warnings)
+}
+
+#[derive(Deserialize)]
+pub(crate) struct CopyTo {
+    src_path: String,
+    dst_path: String,
+}
+
+pub(crate) async fn copy(call: &Call, ask: CopyTo) -> Outcome {
+    let copy = ask!(Copy {
+        from: ask.src_path,
+        to: ask.dst_path,
+        parents: true
+    });
+    let warnings = call.run(copy).await?.warnings;
+    Reply::of(&with_warnings(json!({ "copied": true }), warnings))
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Mkdir {
+    path: String,
+    parents: Option<bool>,
+    exist_ok: Option<bool>,
+}
+
+pub(crate) async fn mkdir(call: &Call, ask: Mkdir) -> Outcome {
+    let (parents, exist_ok) = (ask.parents == Some(true), ask.exist_ok == Some(true));
+    let mkdir = ask!(MakeDirectory { parents, exist_ok, ..ask.{path} });
+    call.run(mkdir).await?;
+    Reply::of(&json!({ "created": true }))
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Rmdir {
+    path: String,
+    recursive: Option<bool>,
+}
+
+pub(crate) async fn rmdir(call: &Call, ask: Rmdir) -> Outcome {
+    let (path, recursive) = (ask.path, ask.recursive.unwrap_or(false));
+    call.run(RemoveDirectory { path, recursive }).await?;
+    Reply::of(&json!({ "removed": true }))
+}
+
+pub(crate) async fn exists(call: &Call, ask: OfPath) -> Outcome {
+    Reply::of(&json!({ "exists": existing(call, &ask.path, ask.at.0).await?.is_some() }))
+}
+
+pub(crate) async fn is_directory(call: &Call, ask: OfPath) -> Outcome {
+    let stat = existing(call, &ask.path, ask.at.0).await?;
+    Reply::of(&json!({ "is_directory": stat.is_some_and(|stat| stat.is_dir()) }))
+}
+
+/// The attributes of a path, none where there is nothing.
+pub(crate) async fn existing(call: &Call, path: &str, at: At) -> Result<Option<Stat>> {
+    match call.stat(path, at).await {
+        Ok(stat) => Ok(Some(stat)),
+        Err(error) if is_missing(&error) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// Whether a path leads nowhere; not whether there is such a point.
+fn is_missing(error: &Error) -> bool {
+    matches!(error.kind(), Kind::NotFound | Kind::WrongType) && error.fact("path").is_some()
+}
+
+pub(crate) async fn stat(call: &Call, ask: OfPath) -> Outcome {
+    let stat = call.stat(&ask.path, ask.at.0).await?;
+    Reply::of(&json!({
+        "size": stat.size,
+        "etag": stat.etag,
+        "version": stat.version,
+        "modified_at": iso8601(stat.modified),
+        "is_directory": stat.is_dir(),
+    }))
+}
+
+pub(crate) async fn get_etag(call: &Call, ask: OfPath) -> Outcome {
+    let stat = existing(call, &ask.path, ask.at.0).await?;
+    Reply::of(&json!({ "etag": stat.and_then(|stat| stat.etag) }))
+}
+
+pub(crate) async fn get_metadata(call: &Call, ask: OfPath) -> Outcome {
+    let Some(stat) = existing(call, &ask.path, ask.at.0.clone()).await? else {
+        return Reply::of(&json!({ "metadata": null }));
+    };
+    let (path, at) = (ask.path.clone(), ask.at.0);
+    let pairs = call.run(ask!(GetMetadata { path, at })).await?.metadata;
+    let pairs = pairs.into_iter().map(|(key, value)| (key, shown(value)));
+    Reply::of(&json!({ "metadata": {
+        "path": ask.path,
+        "size": stat.size,
+        "mime_type": mime_type(&ask.path, stat.kind),
+        "etag": stat.etag,
+        "version": stat.version,
+        "created_at": TypedTime(stat.created),
+        "modified_at": TypedTime(stat.modified),
+        "is_directory": stat.is_dir(),
+        "owner": stat.owner,
+        "group": stat.gid.to_string(),
+        "mode": stat.mode,
+        "metadata": pairs.collect::<BTreeMap<_, _>>(),
+    }}))
+}
+
+/// A value of custom metadata: text where it is some.
+fn shown(value: Bytes) -> Value {
+    match std::str::from_utf8(&value) {
+        Ok(text) => text.into(),
+        Err(_) => json!(TypedBytes(value)),
+    }
+}
+
+pub(crate) fn mime_type(path: &str, kind: FileKind) -> &'static str {
+    match kind {
+        FileKind::Directory => "inode/directory",
+        FileKind::Symlink => "inode/symlink",
+        FileKind::File => mime_guess::from_path(path)
+            .first_raw()
+            .unwrap_or("application/octet-stream"),
+    }
+}
+
+#[derive(Deserialize)]
+pub(crate) struct List {
+    path: Option<String>,
+    recursive: Option<bool>,
+    details: Option<bool>,
+    prefix: Option<String>,
+    limit: Option<usize>,
+    cursor: Option<String>,
+    #[serde(default)]
+    at: Point,
+}
+
+/// A listing with a limit is one page; without, it is everything or an error. Only where
+/// entries say what they are does a recursive one show directories too.
+pub(crate) async fn list(call: &Call, ask: List) -> Outcome {
+    let (path, at) = (ask.path.unwrap_or_else(|| "/".into()), ask.at.0);
+    let (recursive, details) = (ask.recursive.unwrap_or(true), ask.details.unwrap_or(false));
+    let listing = ask!(ListDirectory { path, at, recursive, details, ..ask.{limit, cursor} });
+    let page = listed(call, listing).await?;
+    let shown = |entry: &&DirEntry| {
+        let named = ask
+            .prefix
+            .as_ref()
+            .is_none_or(|prefix| entry.path.starts_with(prefix));
+        named && (details || !recursive || entry.kind != FileKind::Directory)
+    };
+    let entries = page.entries.iter().filter(shown);
+    let files: Vec<Value> = match details {
+        true => entries.map(detailed).collect(),
+        false => entries.map(|entry| json!(entry.path)).collect(),
+    };
+    let complete = page.next.is_none() && ask.limit.is_none();
+    Reply::of(&json!({
+        "total_count": complete.then_some(files.len()),
+        "files": files,
+        "has_more": page.next.is_some(),
+        "next_cursor": page.next,
+    }))
+}
+
+/// One page if the request has a limit, else all entries. A missing directory is empty.
+async fn listed(call: &Call, first: ListDirectory) -> Result<EntryPage> {
+    let whole = |entries| EntryPage {
+        entries,
+        next: None,
+    };
+    let page = match first.limit {
+        Some(1..=ListOptions::LIMIT_MAX) => call.run(first).await,
+        Some(limit) => {
+            Err(Error::limit("a page of a listing has 1 to 10000 entries").with("limit", limit))
+        }
+        None => {
+            let request = |cursor: Option<String>| {
+                let mut next = first.clone();
+                (next.limit, next.cursor) = (Some(ListOptions::LIMIT_MAX), cursor.or(next.cursor));
+                next
+            };
+            let entries = call.all_pages(request, |page| (page.entries, page.next));
+            entries.await.map(whole)
+        }
+    };
+    match page {
+        Err(error) if error.kind() == Kind::NotFound && is_missing(&error) => Ok(whole(Vec::new())),
+        page => page,
+    }
+}
+
+fn detailed(entry: &DirEntry) -> Value {
+    let stat = entry.stat.as_ref();
+    json!({
+        "path": entry.path,
+        "size": stat.map(|stat| stat.size),
+        "is_directory": entry.kind == FileKind::Directory,
+        "entry_type": entry_type(entry.kind),
+        "etag": stat.map(|stat| &stat.etag),
+        "modified_at": stat.map(|stat| iso8601(stat.modified)),
+        "created_at": stat.map(|stat| iso8601(stat.created)),
+        "mime_type": mime_type(&entry.path, entry.kind),
+    })
+}
+
+/// The numbers by which these clients know the sorts of entries.
+const fn entry_type(kind: FileKind) -> u8 {
+    match kind {
+        FileKind::File => 0,
+        FileKind::Directory => 1,
+        FileKind::Symlink => 10,
+    }
+}
+
+#[derive(Deserialize)]
+pub(crate) struct FindPaths {
+    pattern: String,
+    path: Option<String>,
+    /// Hidden names, and what `.gitignore` files say, are left out.
+    ignore: Option<bool>,
+    #[serde(default)]
+    at: Point,
+}
+
+/// Files and links that match, newest first. Where none can, it is said why.
+pub(crate) async fn glob(call: &Call, ask: FindPaths) -> Outcome {
+    let (pattern, path, at) = (ask.pattern, start_of_search(ask.path)?, ask.at.0);
+    let glob = ask!(Glob {
+        pattern,
+        path,
+        at,
+        ignore: ask.ignore.unwrap_or(false)
+    });
+    let mut found = call.zone.stream(glob.clone()).await?;
+    let mut matches = Vec::new();
+    while let Some(entry) = found.try_next().await? {
+        if entry.kind != FileKind::Directory {
+            matches.push(entry);
+            call.check_entries(matches.len())?;
+        }
+    }
+    matches.sort_by_key(|entry| std::cmp::Reverse(entry.stat.as_ref().map(|stat| stat.modified)));
+    let paths: Vec<_> = matches.into_iter().map(|entry| entry.path).collect();
+    let mut answer = json!({ "matches": paths });
+    let Glob {
+        pattern, path, at, ..
+    } = glob;
+    if paths.is_empty()
+        && let Some(base) = call.run(FindMissingGlobBase { pattern, path, at }).await?
+    {
+        answer["note"] = format!("nothing can match: there is no directory {base}").into();
+    }
+    Reply::of(&answer)
+}
+
+/// The root unless a path is given. An empty one is refused, which the operations would take for the root.
+fn start_of_search(path: Option<String>) -> Result<String> {
+    match path.unwrap_or_else(|| "/".into()) {
+        path if path.is_empty() => Err(Error::invalid("a path begins with /").with("path", path)),
+        path => Ok(path),
+    }
+}
+
+#[derive(Deserialize)]
+pub(crate) struct FindLines {
+    pattern: String,
+    path: Option<String>,
+    file_pattern: Option<String>,
+    ignore_case: Option<bool>,
+    max_results: Option<usize>,
+    /// Zero bytes are characters as any other.
+    text: Option<bool>,
+    /// Hidden names, and what `.gitignore` files say, are left out.
+    ignore: Option<bool>,
+    #[serde(default)]
+    at: Point,
+}
+
+/// Lines that match. Where files could not be searched, the answer says so besides.
+pub(crate) async fn grep(call: &Call, ask: FindLines) -> Outcome {
+    let grep = ask!(Grep {
+        path: start_of_search(ask.path)?,
+        ignore_case: ask.ignore_case.unwrap_or(false),
+        ignore: ask.ignore.unwrap_or(false),
+        text: ask.text.unwrap_or(false),
+        at: ask.at.0,
+        ..ask.{pattern, file_pattern}
+    });
+    let mut found = call.zone.stream(grep).await?;
+    let mut results = Vec::new();
+    let mut bytes = 0;
+    while results.len() < ask.max_results.unwrap_or(usize::MAX) {
+        let found = match found.try_next().await {
+            Ok(Some(found)) => found,
+            Ok(None) => break,
+            Err(error) if error.fact(NOT_SEARCHED).is_some() => {
+                let why = error.to_string();
+                return Reply::of(&json!({ "results": results, "not_searched": why }));
+            }
+            Err(error) => return Err(error.into()),
+        };
+        bytes += found.path.len() + found.content.len() + found.matched.len();
+        call.check_bytes(bytes)?;
+        results.push(line(found));
+        call.check_entries(results.len())?;
+    }
+    Reply::of(&json!({ "results": results }))
+}
+
+fn line(found: GrepMatch) -> Value {
+    let mut line = json!({
+        "file": found.path,
+        "line": found.line,
+        "content": found.content,
+        "match": found.matched,
+    });
+    if found.binary {
+        line["binary"] = true.into();
+    }
+    line
+}
+
+/// The directories at the top.
+pub(crate) async fn namespaces(call: &Call, _: NoParameters) -> Outcome {
+    let top = listed(call, ask!(ListDirectory { path: "/".into() })).await?;
+    let directories = top
+        .entries
+        .iter()
+        .filter(|entry| entry.kind == FileKind::Directory);
+    let names: Vec<_> = directories.map(DirEntry::name).collect();
+    Reply::of(&json!({ "namespaces": names }))
+}
