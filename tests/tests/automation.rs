@@ -249,6 +249,14 @@ outputs: {{said: '{{{{ steps.mcp.text }}}}'}}",
         ),
         (&json!("workflow_note"), &json!("string"))
     );
+    // A node that forwards MCP asks for the same tools over gRPC.
+    let forwarded = tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let client = nexus_client::Client::connect(node.url(), node.key()).await?;
+        client.call(nexus_api::ListWorkflowTools::default()).await
+    });
+    let forwarded = forwarded.unwrap().pop().unwrap();
+    assert_eq!(forwarded.name, "workflow_note");
+    assert_eq!(forwarded.inputs["properties"]["word"]["type"], "string");
     let answer = agent.ask(
         "tools/call",
         &json!({ "name": "workflow_note", "arguments": { "word": "called" } }),

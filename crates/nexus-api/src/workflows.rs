@@ -12,6 +12,7 @@ use crate::operation::operations;
 operations! { "workflows":
     ListWorkflows => Vec<Workflow>:
         "list_workflows", Get "/api/v2/workflows", "Workflows/List" [Below(path)];
+    ListWorkflowTools => Vec<WorkflowTool>: "list_workflow_tools", Get "", "WorkflowTools/List" [Zone];
     EnableWorkflow => Workflow:
         "enable_workflow", Post "/api/v2/workflows/enable", "Workflows/Enable" [Path(path)];
     DisableWorkflow => Workflow:
@@ -205,6 +206,24 @@ pub struct CommandDirectories {
 pub struct ListWorkflows {
     /// The directory; the root if none.
     pub path: Option<String>,
+}
+
+/// The workflows that MCP offers you as tools.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct ListWorkflowTools {}
+
+/// A workflow that an agent may start as a tool of MCP.
+#[derive(Clone, Debug)]
+pub struct WorkflowTool {
+    /// What the tool is called, like `workflow_publish`.
+    pub name: String,
+    /// The path of the workflow.
+    pub workflow: String,
+    /// What it is for.
+    pub description: String,
+    /// The JSON Schema of its inputs.
+    pub inputs: serde_json::Map<String, Value>,
 }
 
 /// Let a workflow run, as its file is now, with the rights of your key.

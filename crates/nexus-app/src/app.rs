@@ -79,6 +79,9 @@ pub struct Services {
     pub sandboxes: Option<Arc<Sandboxes>>,
     /// Of a root zone, what each request has to pass first.
     pub gate: Option<Arc<dyn crate::Gate>>,
+    /// Answers all operations in place of this zone, which is then on another node.
+    #[doc(hidden)]
+    pub remote: Option<Arc<nexus_dispatch::Remote>>,
 }
 
 impl Services {

@@ -64,9 +64,10 @@ impl ServedZone {
     #[must_use]
     pub fn dispatcher(&self) -> Arc<dyn Dispatcher> {
         let local = Arc::new(Local::of_served(self.clone()));
-        match self.services.system_files.clone() {
-            Some(system) => Arc::new(Namespace::new(local, system)),
-            None => local,
+        match (&self.services.remote, &self.services.system_files) {
+            (Some(remote), _) => remote.clone(),
+            (None, Some(system)) => Arc::new(Namespace::new(local, system.clone())),
+            (None, None) => local,
         }
     }
 

@@ -26,8 +26,9 @@ mod yaml;
 pub use exporters::Exporters;
 pub use ground::{Counts, Ground, Means};
 pub use hooks::Hooks;
+pub use nexus_api::WorkflowTool;
 pub use webhooks::Webhooks;
-pub use workflows::{Ran, Sandbox, WorkflowTool, Workflows};
+pub use workflows::{Ran, Sandbox, Workflows};
 
 /// The automation of one zone.
 pub struct Automation {

@@ -42,7 +42,6 @@ mod trying;
 
 pub use command::{Ran, Sandbox};
 pub(crate) use run::causes_of;
-pub use runs::WorkflowTool;
 
 use catalog::{Catalog, CommandsAllowed, Enabling};
 use definition::{Definition, FOLDER, is_named, parts_of};

@@ -11,6 +11,7 @@ use nexus_proto::v1::archive_client::ArchiveClient;
 use nexus_proto::v1::files_client::FilesClient;
 use nexus_proto::v1::inodes_client::InodesClient;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
+use tokio::time::Instant;
 use tonic::client::Grpc;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::service::Interceptor;
@@ -41,7 +42,7 @@ const KEEP_ALIVE: Duration = Duration::from_secs(20);
 #[derive(Clone, Debug)]
 pub struct Client {
     channel: Channel,
-    credentials: Credentials,
+    pub(crate) credentials: Credentials,
     pub(crate) calls: Arc<Calls>,
 }
 
@@ -123,7 +124,7 @@ impl Client {
         let (url, zone) = url.split_at(zone_at(url).unwrap_or(url.len()));
         if let Some((zone, _)) = nexus_api::split_zone(zone) {
             let zone = zone.parse().map_err(|_| not_ascii(ZONE))?;
-            credentials.0.push((ZONE, zone));
+            credentials.headers.push((ZONE, zone));
         }
         let channel = match trust {
             _ if url.starts_with(dialing::TLS) => dialing::channel(url, trust).await?,
@@ -153,10 +154,8 @@ impl Client {
     /// and of a program. A name that no header can carry is left out.
     #[must_use]
     pub fn acting_for(&self, session: Option<&str>, program: Option<&str>) -> Self {
-        let mut client = self.clone();
-        client.credentials.name("x-nexus-session", session);
-        client.credentials.name("x-nexus-program", program);
-        client
+        let client = self.clone().naming("x-nexus-session", session);
+        client.naming("x-nexus-program", program)
     }
 
     /// The same connection, with changes that are committed only while these leases are held,
@@ -174,35 +173,50 @@ impl Client {
     ///
     /// `InvalidArgument` for a name that no zone can have.
     pub fn in_zone(&self, zone: &str) -> Result<Self> {
-        let name = zone.parse().map_err(|_| not_ascii(ZONE))?;
-        let mut client = self.clone();
-        client.credentials.0.retain(|(header, _)| *header != ZONE);
-        client.credentials.0.push((ZONE, name));
-        Ok(client)
+        self.clone().with_header(ZONE, zone)
+    }
+
+    /// The same, with a header of a request that a node forwards.
+    ///
+    /// # Errors
+    ///
+    /// `InvalidArgument` for a value that no header can carry.
+    #[doc(hidden)]
+    pub fn with_header(self, header: &'static str, value: &str) -> Result<Self> {
+        let checked = value.parse::<MetadataValue<Ascii>>();
+        checked.map_err(|_| not_ascii(header))?;
+        Ok(self.naming(header, Some(value)))
+    }
+
+    /// The same, with calls that end when this much time has passed from now, retries included.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn ending_in(mut self, time: Duration) -> Self {
+        self.credentials.deadline = Some(Instant::now() + time);
+        self
     }
 
     /// The same connection, with calls that wait their turn where a rate limit would refuse them.
     #[must_use]
     pub fn patient(&self) -> Self {
-        let mut client = self.clone();
-        client.credentials.name("x-nexus-patient", Some("true"));
-        client
+        self.clone().naming("x-nexus-patient", Some("true"))
     }
 
     /// The same connection, with reads that may miss the changes of the last `age`, its own too. A member of a cluster answers
     /// them without asking the others, also for so long after it was cut off. See [`STALE_MAX`](nexus_api::STALE_MAX).
     #[must_use]
     pub fn stale_by(&self, age: Duration) -> Self {
-        let (mut client, age) = (self.clone(), age.as_millis().to_string());
-        client.credentials.name(nexus_api::STALE_HEADER, Some(&age));
-        client
+        let age = age.as_millis().to_string();
+        self.clone().naming(nexus_api::STALE_HEADER, Some(&age))
     }
 
-    /// The same connection, for one change that a cluster is to recognise.
-    pub(crate) fn naming_call(&self, name: &str) -> Self {
-        let mut client = self.clone();
-        client.credentials.name(nexus_api::CALL_HEADER, Some(name));
-        client
+    /// Replaces a header, unless there is no value that it can carry.
+    pub(crate) fn naming(mut self, header: &'static str, value: Option<&str>) -> Self {
+        if let Some(value) = value.and_then(|value| value.parse().ok()) {
+            self.credentials.headers.retain(|(name, _)| *name != header);
+            self.credentials.headers.push((header, value));
+        }
+        self
     }
 
     /// For calls whose messages are encoded already.
@@ -230,7 +244,10 @@ const NOT_IN_A_HEADER: &AsciiSet = &CONTROLS.add(b' ').add(b'%');
 
 /// The metadata of every call.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Credentials(Vec<(&'static str, MetadataValue<Ascii>)>);
+pub(crate) struct Credentials {
+    headers: Vec<(&'static str, MetadataValue<Ascii>)>,
+    pub(crate) deadline: Option<Instant>,
+}
 
 impl Credentials {
     fn new(options: &Options) -> Result<Self> {
@@ -245,14 +262,13 @@ impl Credentials {
             ("x-agent-id", &options.agent),
             ("x-nexus-on-behalf-of", &options.on_behalf_of),
         ];
-        let mut headers = Vec::new();
+        let mut credentials = Self::default();
         for (name, value) in named {
             let Some(value) = value else { continue };
             let mut parsed: MetadataValue<Ascii> = value.parse().map_err(|_| not_ascii(name))?;
             parsed.set_sensitive(name == "authorization");
-            headers.push((name, parsed));
+            credentials.headers.push((name, parsed));
         }
-        let mut credentials = Self(headers);
         credentials.stand_on(&options.fences);
         Ok(credentials)
     }
@@ -266,23 +282,17 @@ impl Credentials {
                 value.expect("what is left is printable ASCII"),
             )
         });
-        self.0.extend(values);
-    }
-
-    /// Names something else by this header from now on.
-    fn name(&mut self, header: &'static str, value: Option<&str>) {
-        let Some(value) = value.and_then(|value| value.parse().ok()) else {
-            return;
-        };
-        self.0.retain(|(name, _)| *name != header);
-        self.0.push((header, value));
+        self.headers.extend(values);
     }
 }
 
 impl Interceptor for Credentials {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
-        for (name, value) in &self.0 {
+        for (name, value) in &self.headers {
             request.metadata_mut().append(*name, value.clone());
+        }
+        if let Some(deadline) = self.deadline {
+            request.set_timeout(deadline.saturating_duration_since(Instant::now()));
         }
         Ok(request)
     }

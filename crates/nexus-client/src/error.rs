@@ -54,7 +54,7 @@ fn from_detail(detail: &ErrorDetail) -> Error {
     // What the node calls internal, or what only a newer one knows: it failed, not the caller.
     let mut error = Error::new(kind.unwrap_or(Kind::Unavailable), detail.message.clone());
     for fact in &detail.context {
-        error = match known_fact(&fact.name) {
+        error = match FACTS.iter().copied().find(|name| *name == fact.name) {
             Some(name) => error.with(name, &fact.value),
             None => error.with("detail", format_args!("{} {}", fact.name, fact.value)),
         };
@@ -183,6 +183,7 @@ const FACTS: &[&str] = &[
     "include",
     "ino",
     "key",
+    "key's zone",
     "key_id",
     "levels",
     "limit",
@@ -242,6 +243,7 @@ const FACTS: &[&str] = &[
     "tag",
     "tags",
     "tags_max",
+    "this zone",
     "to",
     "token",
     "tokens",
@@ -251,10 +253,6 @@ const FACTS: &[&str] = &[
     "waiters",
     "zone",
 ];
-
-fn known_fact(name: &str) -> Option<&'static str> {
-    FACTS.iter().copied().find(|fact| *fact == name)
-}
 
 /// The error for an answer that does not hold together.
 pub(crate) fn misunderstood(what: &'static str) -> Error {

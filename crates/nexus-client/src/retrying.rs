@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use nexus_api::{MEMBER_HEADER, Operation, Retry, Whoami};
+use nexus_api::{CALL_HEADER, MEMBER_HEADER, Operation, Retry, Whoami};
 use nexus_kernel::{Error, Kind, Outcome, Result};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -65,10 +65,8 @@ impl Client {
     where
         F: Future<Output = Result<T>>,
     {
-        let client = match retry {
-            Retry::WithKey => self.naming_call(&self.calls.next_name()),
-            _ => self.clone(),
-        };
+        let name = (retry == Retry::WithKey).then(|| self.calls.next_name());
+        let client = self.clone().naming(CALL_HEADER, name.as_deref());
         let (mut tries, mut until, mut is_in_doubt) = (0, None, false);
         loop {
             let error = match call(client.clone()).await {
@@ -94,6 +92,7 @@ impl Client {
 
     /// Waits until a cluster does. False at once where there is none, since a node by itself would make a change twice.
     async fn cluster_serves(&self, until: Instant) -> bool {
+        let until = until.min(self.credentials.deadline.unwrap_or(until));
         let (mut pause, mut losses) = (FIRST_PAUSE, 0);
         while Instant::now() < until {
             // So that the clients of a lost leader do not all come at once.

@@ -2,13 +2,15 @@
 
 use std::any::{Any, TypeId};
 
-use futures::FutureExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
+use futures::{FutureExt, StreamExt, TryStreamExt};
 use nexus_api::{Operation, Policy, Row, Streamed};
 use nexus_client::Client;
 use nexus_kernel::{Error, Result};
 use nexus_proto::Wire;
+
+use crate::remote::with_all_facts;
 
 /// An operation that can be dispatched.
 pub trait Request: Operation {
@@ -43,7 +45,10 @@ impl<O: Streamed> Operation for Items<O> {
 
 impl<O: Streamed<Item: Wire> + Wire> Request for Items<O> {
     fn send(self, client: Client) -> BoxFuture<'static, Result<Self::Answer>> {
-        Box::pin(async move { client.stream(self.0).await })
+        if O::ROW.method.is_empty() {
+            return futures::future::err(local_only(&O::ROW)).boxed();
+        }
+        Box::pin(async move { Ok(client.stream(self.0).await?.map_err(with_all_facts).boxed()) })
     }
 }
 

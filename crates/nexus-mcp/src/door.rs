@@ -1,9 +1,10 @@
 //! The server's side of the protocol.
 
+use std::io;
 use std::sync::Arc;
 
 use http::request::Parts;
-use nexus_fs::{Session, Zone};
+use nexus_dispatch::{Dispatcher, ZoneClient};
 use nexus_service_api::Context;
 use rmcp::model::{
     CallToolRequestParams, CallToolResponse, GetPromptRequestParams, GetPromptResponse,
@@ -17,16 +18,18 @@ use rmcp::{ErrorData, RoleServer, ServerHandler};
 
 use crate::answer::refusal;
 use crate::conversations::Conversations;
+use crate::files::Files;
 use crate::operations::Operations;
 use crate::profile::Profile;
+use crate::resources::told;
 use crate::seen::Seen;
 use crate::tools::Call;
 use crate::watching::{self, WATCHED_MAX, Watched};
-use crate::{WorkflowTool, lookalike, prompts, resources, schema, skills};
+use crate::{WorkflowTool, lookalike, prompts, resources, schema, skills, workflows};
 
 /// One session of a client; of a protocol without sessions, one request.
 pub struct Door {
-    zone: Zone,
+    dispatcher: Arc<dyn Dispatcher>,
     profile: Profile,
     operations: Option<Arc<dyn Operations>>,
     seen: Arc<Seen>,
@@ -35,19 +38,28 @@ pub struct Door {
 }
 
 impl Door {
-    pub(crate) fn new(
-        zone: Zone,
+    /// Opens a door for each session, up to `sessions_max` at a time.
+    pub(crate) fn opener(
+        dispatcher: Arc<dyn Dispatcher>,
         profile: Profile,
         operations: Option<Arc<dyn Operations>>,
-        conversations: Arc<Conversations>,
-    ) -> Self {
-        Self {
-            zone,
-            profile,
-            operations,
-            seen: Arc::default(),
-            watched: Watched::default(),
-            conversations,
+        sessions_max: usize,
+    ) -> impl Fn() -> io::Result<Self> + Clone {
+        let conversations = Arc::<Conversations>::default();
+        move || {
+            // Each open door holds one reference.
+            if Arc::strong_count(&conversations) > sessions_max {
+                let message = "too many sessions are open; end some, or try later";
+                return Err(io::Error::other(message));
+            }
+            Ok(Self {
+                dispatcher: Arc::clone(&dispatcher),
+                profile,
+                operations: operations.clone(),
+                seen: Arc::default(),
+                watched: Watched::default(),
+                conversations: Arc::clone(&conversations),
+            })
         }
     }
 
@@ -55,10 +67,10 @@ impl Door {
         let (parts, context) = caller(request)?;
         let seen = self
             .conversations
-            .of(context, &parts.headers, self.profile, &self.seen);
-        let seen = seen.map_err(resources::told)?;
+            .of(context, &parts.headers, self.profile, &self.seen)
+            .map_err(told)?;
         Ok(Call {
-            files: self.zone.session(context.clone()),
+            files: self.files(request)?,
             has_session: seen.is_some(),
             seen: seen.unwrap_or_else(|| Arc::clone(&self.seen)),
             paths: Default::default(),
@@ -70,22 +82,16 @@ impl Door {
         &self,
         request: &RequestContext<RoleServer>,
     ) -> Result<Vec<WorkflowTool>, ErrorData> {
-        Ok(
-            match self
-                .operations
-                .as_ref()
-                .filter(|_| self.profile == Profile::Files)
-            {
-                Some(operations) => operations.workflows(self.files(request)?.context()).await,
-                None => Vec::new(),
-            },
-        )
+        Ok(match (&self.operations, self.profile) {
+            (Some(operations), Profile::Files) => operations.workflows(caller(request)?.1).await,
+            _ => Vec::new(),
+        })
     }
 
     /// The files as the caller of this request sees them.
-    fn files(&self, request: &RequestContext<RoleServer>) -> Result<Session, ErrorData> {
-        let (_, context) = caller(request)?;
-        Ok(self.zone.session(context.clone()))
+    fn files(&self, request: &RequestContext<RoleServer>) -> Result<Files, ErrorData> {
+        let (dispatcher, context) = (Arc::clone(&self.dispatcher), caller(request)?.1);
+        Ok(Files(ZoneClient::new(dispatcher, context.clone())))
     }
 }
 
@@ -124,8 +130,8 @@ impl ServerHandler for Door {
         _: Option<PaginatedRequestParams>,
         context: RequestContext<RoleServer>,
     ) -> Result<ListToolsResult, ErrorData> {
-        let (mut tools, workflows) = (self.profile.tools(), self.workflows(&context).await?);
-        tools.extend(workflows.into_iter().map(WorkflowTool::described));
+        let (mut tools, offered) = (self.profile.tools(), self.workflows(&context).await?);
+        tools.extend(offered.into_iter().map(workflows::described));
         for tool in &mut tools {
             schema::make_portable(Arc::make_mut(&mut tool.input_schema));
         }
@@ -142,21 +148,16 @@ impl ServerHandler for Door {
         request: CallToolRequestParams,
         context: RequestContext<RoleServer>,
     ) -> Result<CallToolResponse, ErrorData> {
-        let (call, workflow);
+        let (call, name) = (self.call(&context)?, &request.name);
         let arguments = request.arguments.unwrap_or_default();
-        let work = if let Some(run) = self.profile.find(&request.name) {
-            call = self.call(&context)?;
+        let work = if let Some(run) = self.profile.find(name) {
             run(&call, arguments)
         } else {
-            let mut workflows = self.workflows(&context).await?.into_iter();
-            workflow = workflows
-                .find(|tool| tool.name == request.name)
-                .ok_or_else(|| {
-                    let message = format!("there is no tool {}; see tools/list", request.name);
-                    ErrorData::invalid_params(message, None)
-                })?;
-            call = self.call(&context)?;
-            Box::pin(async { workflow.run(&call, arguments).await.map(Into::into) })
+            let mut offered = self.workflows(&context).await?.into_iter();
+            let workflow = offered.find(|tool| tool.name == *name).ok_or_else(|| {
+                ErrorData::invalid_params(format!("there is no tool {name}; see tools/list"), None)
+            })?;
+            Box::pin(workflows::run(&call, workflow, arguments))
         };
         // Who cancels a call, or goes away, wants no more done for it.
         let answer = context.ct.run_until_cancelled(work);
@@ -164,7 +165,7 @@ impl ServerHandler for Door {
             return Err(ErrorData::internal_error("the call was cancelled", None));
         };
         if let (Err(error), Some(operations)) = (&answer, call.operations) {
-            operations.failed(call.files.context(), &request.name, error);
+            operations.failed(call.files.context(), name, error);
         }
         let answer = match answer {
             Ok(answer) => answer,
@@ -202,7 +203,7 @@ impl ServerHandler for Door {
             let message = format!("there is no prompt {}; see prompts/list", request.name);
             ErrorData::invalid_params(message, None)
         })?;
-        question.map(Into::into).map_err(resources::told)
+        question.map(Into::into).map_err(told)
     }
 
     async fn list_resource_templates(
@@ -210,9 +211,8 @@ impl ServerHandler for Door {
         _: Option<PaginatedRequestParams>,
         _: RequestContext<RoleServer>,
     ) -> Result<ListResourceTemplatesResult, ErrorData> {
-        Ok(ListResourceTemplatesResult::with_all_items(vec![
-            resources::files(),
-        ]))
+        let templates = vec![resources::files()];
+        Ok(ListResourceTemplatesResult::with_all_items(templates))
     }
 
     async fn read_resource(
@@ -226,9 +226,9 @@ impl ServerHandler for Door {
             true => (skills::path(&call, uri).await, u64::MAX),
             false => (resources::path(uri), resources::BYTES_MAX),
         };
-        resources::read(&call.files, uri, &path.map_err(resources::told)?, bytes_max)
-            .await
-            .map(Into::into)
+        let path = path.map_err(told)?;
+        let contents = resources::read(&call.files, uri, &path, bytes_max).await;
+        contents.map(Into::into).map_err(told)
     }
 
     async fn list_skills(
@@ -237,9 +237,8 @@ impl ServerHandler for Door {
         context: RequestContext<RoleServer>,
     ) -> Result<ListSkillsResult, ErrorData> {
         let after = page.and_then(|page| page.cursor).unwrap_or_default();
-        skills::list(&self.call(&context)?, &after)
-            .await
-            .map_err(resources::told)
+        let call = self.call(&context)?;
+        skills::list(&call, &after).await.map_err(told)
     }
 
     async fn get_skill(
@@ -247,9 +246,8 @@ impl ServerHandler for Door {
         request: GetSkillRequestParams,
         context: RequestContext<RoleServer>,
     ) -> Result<GetSkillResult, ErrorData> {
-        skills::get(&self.call(&context)?, &request.uri)
-            .await
-            .map_err(resources::told)
+        let call = self.call(&context)?;
+        skills::get(&call, &request.uri).await.map_err(told)
     }
 
     async fn subscribe(
@@ -259,7 +257,7 @@ impl ServerHandler for Door {
     ) -> Result<(), ErrorData> {
         let files = self.files(&context)?;
         let watched = self.watched.add(&files, request.uri, context.peer);
-        watched.await.map_err(resources::told)
+        watched.await.map_err(told)
     }
 
     async fn unsubscribe(
@@ -277,18 +275,12 @@ impl ServerHandler for Door {
     ) -> Option<SubscriptionFilter> {
         let uris = requested.resource_subscriptions.iter().flatten();
         let uris = uris.filter(|uri| resources::path(uri).is_ok()).cloned();
-        let accepted = SubscriptionFilter::builder();
-        Some(
-            accepted
-                .resource_subscriptions(uris.take(WATCHED_MAX))
-                .build(),
-        )
+        let accepted = SubscriptionFilter::builder().resource_subscriptions(uris.take(WATCHED_MAX));
+        Some(accepted.build())
     }
 
     async fn listen(&self, call: SubscriptionContext) -> Result<(), ErrorData> {
         let files = self.files(call.request_context())?;
-        watching::listen(&files, &call)
-            .await
-            .map_err(resources::told)
+        watching::listen(&files, &call).await.map_err(told)
     }
 }

@@ -7,6 +7,8 @@ use bytes::Bytes;
 use http::{HeaderMap, Method, Request, Response, StatusCode};
 use http_body_util::combinators::BoxBody;
 use http_body_util::{BodyExt, Full};
+use nexus_app::Local;
+use nexus_dispatch::Dispatcher;
 use nexus_fs::Zone;
 use nexus_service_api::Context;
 use parking_lot::Mutex;
@@ -38,16 +40,21 @@ impl Endpoint {
         operations: Option<Arc<dyn Operations>>,
         closing: CancellationToken,
     ) -> Self {
-        let (manager, conversations) = (session_manager(), Arc::default());
-        let door = move || {
-            let conversations = Arc::clone(&conversations);
-            Ok(Door::new(
-                zone.clone(),
-                profile,
-                operations.clone(),
-                conversations,
-            ))
-        };
+        let dispatcher = Arc::new(Local::of_files(zone));
+        Self::with_dispatcher(dispatcher, profile, operations, closing)
+    }
+
+    /// The same, for the zone that `dispatcher` answers for.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_dispatcher(
+        dispatcher: Arc<dyn Dispatcher>,
+        profile: Profile,
+        operations: Option<Arc<dyn Operations>>,
+        closing: CancellationToken,
+    ) -> Self {
+        let manager = session_manager();
+        let door = Door::opener(dispatcher, profile, operations, usize::MAX);
         Self {
             service: Service::new(door, Arc::clone(&manager), config(closing)),
             manager,

@@ -8,6 +8,7 @@ use std::sync::LazyLock;
 
 use nexus_kernel::{Error, Kind, Result};
 use rmcp::model::{CallToolResult, ContentBlock, Tool};
+use serde::Deserialize;
 use serde_json::json;
 
 use crate::place;
@@ -45,6 +46,12 @@ pub(crate) fn find(name: &str) -> Option<Run> {
         "list_allowed_directories" => run!(listing::allowed),
         _ => return None,
     })
+}
+
+/// The arguments of a tool that takes nothing but a path.
+#[derive(Deserialize)]
+struct OnePath {
+    path: String,
 }
 
 /// An answer in both forms, text and JSON.

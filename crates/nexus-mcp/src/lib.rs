@@ -2,7 +2,8 @@
 //!
 //! There are few tools, and they take what an agent's own file tools take. Each is a row of the table in
 //! [`tools`]; `tools/list` and `tools/call` both go by it. Who calls is told by the request's
-//! [`Context`](nexus_service_api::Context), which the server in front puts among its extensions.
+//! [`Context`](nexus_service_api::Context), which the server in front puts among its extensions. The tools reach the zone
+//! only through its dispatcher, so the zone may be on another node.
 //!
 //! A whole file is written only over what the caller has read: see [`seen`].
 #![deny(missing_docs)]
@@ -11,6 +12,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use nexus_app::Local;
 use nexus_fs::Zone;
 use rmcp::transport::streamable_http_server::session::local::{LocalSessionManager, SessionConfig};
 use rmcp::transport::streamable_http_server::{StreamableHttpServerConfig, StreamableHttpService};
@@ -20,6 +22,7 @@ mod answer;
 mod conversations;
 mod door;
 mod endpoint;
+mod files;
 mod filesystem;
 mod guard;
 mod line_ends;
@@ -42,9 +45,9 @@ mod workflows;
 
 pub use door::Door;
 pub use endpoint::Endpoint;
+pub use nexus_api::WorkflowTool;
 pub use operations::{Offered, Operations};
 pub use profile::Profile;
-pub use workflows::WorkflowTool;
 
 /// Most sessions at a time; versions of the protocol from 2026-07-28 on have none.
 pub const SESSIONS_MAX: usize = 1_000;
@@ -63,11 +66,8 @@ pub fn service(
     operations: Option<Arc<dyn Operations>>,
     closing: CancellationToken,
 ) -> Service {
-    StreamableHttpService::new(
-        doors(zone, profile, operations),
-        session_manager(),
-        config(closing),
-    )
+    let doors = doors(zone, profile, operations);
+    Service::new(doors, session_manager(), config(closing))
 }
 
 fn session_manager() -> Arc<LocalSessionManager> {
@@ -84,17 +84,8 @@ pub fn doors(
     profile: Profile,
     operations: Option<Arc<dyn Operations>>,
 ) -> impl Fn() -> io::Result<Door> + Clone {
-    let conversations = Arc::default();
-    move || {
-        // Each open door holds one reference.
-        if Arc::strong_count(&conversations) > SESSIONS_MAX {
-            return Err(io::Error::other(
-                "too many sessions are open; end some, or try later",
-            ));
-        }
-        let (operations, conversations) = (operations.clone(), Arc::clone(&conversations));
-        Ok(Door::new(zone.clone(), profile, operations, conversations))
-    }
+    let dispatcher = Arc::new(Local::of_files(zone));
+    Door::opener(dispatcher, profile, operations, SESSIONS_MAX)
 }
 
 /// How the protocol is served.

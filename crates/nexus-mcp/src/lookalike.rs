@@ -3,15 +3,18 @@
 
 use std::fmt::Write as _;
 
-use nexus_fs::{At, ListOptions, Session};
+use futures::{StreamExt, TryStreamExt};
+use nexus_api::{ListDirectory, ask};
 use nexus_kernel::{Error, Kind, Result};
 use unicode_normalization::UnicodeNormalization;
 
-/// Most pages of one directory that are searched.
-const PAGES_MAX: usize = 10;
+use crate::files::Files;
+
+/// Most entries of one directory that are searched.
+const ENTRIES_MAX: usize = 100_000;
 
 /// Adds a hint to a `NotFound` error if one of the call's `paths` has a lookalike.
-pub(crate) async fn with_hint(files: &Session, paths: &[String], error: Error) -> Error {
+pub(crate) async fn with_hint(files: &Files, paths: &[String], error: Error) -> Error {
     for path in paths.iter().filter(|_| error.kind() == Kind::NotFound) {
         if let Some(hint) = hint(files, path).await {
             return error.with("hint", hint);
@@ -21,7 +24,7 @@ pub(crate) async fn with_hint(files: &Session, paths: &[String], error: Error) -
 }
 
 /// Refuses to create a file or directory beside one whose name looks the same.
-pub(crate) async fn check_new(files: &Session, path: &str) -> Result<()> {
+pub(crate) async fn check_new(files: &Files, path: &str) -> Result<()> {
     // Most new names are plain, and are not worth listing a directory for.
     if path.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Ok(());
@@ -35,7 +38,7 @@ pub(crate) async fn check_new(files: &Session, path: &str) -> Result<()> {
 }
 
 /// Names the path that was probably meant, also with escapes that a model can copy.
-pub(crate) async fn hint(files: &Session, path: &str) -> Option<String> {
+pub(crate) async fn hint(files: &Files, path: &str) -> Option<String> {
     let meant = meant(files, path).await;
     (meant != path.trim_end_matches('/')).then(|| {
         let mut escaped = String::new();
@@ -52,12 +55,12 @@ pub(crate) async fn hint(files: &Session, path: &str) -> Option<String> {
 }
 
 /// The path with each missing name replaced by an existing one that looks the same.
-async fn meant(files: &Session, path: &str) -> String {
+async fn meant(files: &Files, path: &str) -> String {
     let (mut meant, mut exists) = (String::new(), true);
     for name in path.split('/').filter(|name| !name.is_empty()) {
         let mut next = format!("{meant}/{name}");
         if exists
-            && let Err(error) = files.lstat(&next, At::Latest).await
+            && let Err(error) = files.lstat(&next).await
             && error.kind() == Kind::NotFound
         {
             let directory = if meant.is_empty() { "/" } else { &meant };
@@ -72,22 +75,16 @@ async fn meant(files: &Session, path: &str) -> String {
 }
 
 /// A listing shows only what the caller may see, so a hint reveals nothing.
-async fn entry_like(files: &Session, directory: &str, name: &str) -> Option<String> {
-    let (wanted, mut cursor) = (folded(name), None);
-    for _ in 0..PAGES_MAX {
-        let options = ListOptions {
-            limit: ListOptions::LIMIT_MAX,
-            cursor,
-            ..ListOptions::default()
-        };
-        let page = files.list(directory, options).await.ok()?;
-        let mut entries = page.entries.into_iter();
-        if let Some(entry) = entries.find(|entry| folded(entry.name()) == wanted) {
+async fn entry_like(files: &Files, directory: &str, name: &str) -> Option<String> {
+    let (wanted, path) = (folded(name), directory.into());
+    let listing = ask!(ListDirectory { path });
+    let mut entries = files.entries(listing).take(ENTRIES_MAX);
+    loop {
+        let entry = entries.try_next().await.ok()??;
+        if folded(entry.name()) == wanted {
             return Some(entry.path);
         }
-        cursor = Some(page.next?);
     }
-    None
 }
 
 fn folded(name: &str) -> String {

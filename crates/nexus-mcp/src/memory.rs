@@ -5,23 +5,19 @@
 //! own have memories of their own.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use nexus_fs::{
-    At, FileKind, ListOptions, MoveOptions, Precondition, RemoveOptions, Replace, WriteOptions,
-};
+use futures::TryStreamExt;
+use nexus_api::{FileKind, ListDirectory, ask};
 use nexus_kernel::{Error, Kind, Result};
-use rmcp::handler::server::common::schema_for_type;
-use rmcp::model::{Tool, ToolAnnotations};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::answer::{Answer, Lines};
 use crate::rewrite::{rewrite, whole};
 use crate::text_file::BYTE_ORDER_MARK;
+use crate::tools::Call;
 use crate::tools::read::image;
-use crate::tools::{Call, Run, run};
-use crate::{line_ends, lookalike, place};
+use crate::{line_ends, place};
 
 const ROOT: &str = "/memories";
 /// Levels that a listing shows.
@@ -29,21 +25,6 @@ const LEVELS: usize = 2;
 const LINES_MAX: usize = 999_999;
 /// Most entries that are looked at for the sizes of directories.
 const ENTRIES_MAX: usize = 100_000;
-
-pub(crate) fn described() -> Vec<Tool> {
-    let help = "Keep notes that outlast this conversation, as files below /memories. Look what is there before \
-                you begin a task, and write down what you will need again.";
-    let hints = ToolAnnotations::new()
-        .read_only(false)
-        .destructive(true)
-        .open_world(false);
-    let schema: Arc<_> = schema_for_type::<Ask>();
-    vec![Tool::new("memory", help, schema).with_annotations(hints)]
-}
-
-pub(crate) fn find(name: &str) -> Option<Run> {
-    (name == "memory").then_some(run!(memory))
-}
 
 #[derive(Clone, Copy, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
@@ -59,7 +40,7 @@ enum Command {
 
 /// One object for all commands, as not every program takes a choice of several.
 #[derive(Deserialize, JsonSchema)]
-struct Ask {
+pub(crate) struct Ask {
     command: Command,
     /// The file or directory, for all commands but `rename`: /memories or below it.
     path: Option<String>,
@@ -81,7 +62,7 @@ struct Ask {
     new_path: Option<String>,
 }
 
-async fn memory(call: &Call<'_>, ask: Ask) -> Result<Answer> {
+pub(crate) async fn memory(call: &Call<'_>, ask: Ask) -> Result<Answer> {
     if let Command::Rename = ask.command {
         let old = Place::new(call, given(ask.old_path, "old_path")?)?;
         let new = Place::new(call, given(ask.new_path, "new_path")?)?;
@@ -149,7 +130,7 @@ fn no_valid_path(path: &str) -> String {
 }
 
 async fn view(call: &Call<'_>, place: &Place, range: Option<[i64; 2]>) -> Result<Answer> {
-    match call.files.stat(&place.path, At::Latest).await {
+    match call.files.stat(&place.path).await {
         Ok(stat) if stat.is_dir() => return directory(call, place).await,
         // Nothing was written down yet.
         Err(error) if error.kind() == Kind::NotFound && place.is_root() => {
@@ -192,45 +173,34 @@ fn numbered(number: usize, line: &str) -> String {
 }
 
 async fn directory(call: &Call<'_>, place: &Place) -> Result<Answer> {
-    let (mut sizes, mut cursor, mut seen) = (BTreeMap::new(), None, 0);
-    loop {
-        let options = ListOptions {
-            recursive: true,
-            details: true,
-            limit: ListOptions::LIMIT_MAX,
-            cursor,
-            ..ListOptions::default()
-        };
-        let page = call.files.list(&place.path, options).await?;
-        seen += page.entries.len();
+    let (mut sizes, mut seen) = (BTreeMap::new(), 0);
+    let mut entries = call.files.entries(ask!(ListDirectory {
+        path: place.path.clone(),
+        recursive: true,
+        details: true,
+    }));
+    while let Some(entry) = entries.try_next().await? {
+        seen += 1;
         if seen > ENTRIES_MAX {
-            return Err(Error::limit(
-                "too much is in there to list; view a directory below it",
-            ));
+            let message = "too much is in there to list; view a directory below it";
+            return Err(Error::limit(message));
         }
-        for entry in &page.entries {
-            let below = entry.path[place.path.len()..].trim_start_matches('/');
-            let names: Vec<&str> = below.split('/').collect();
-            if names
-                .iter()
-                .any(|name| name.starts_with('.') || *name == "node_modules")
-            {
-                continue;
-            }
-            let is_directory = entry.kind == FileKind::Directory;
-            let size = entry.stat.as_ref().map_or(0, |stat| stat.size);
-            // What is deeper counts for the directories above it.
-            for level in 0..=names.len().min(LEVELS) {
-                let is_above = level < names.len() || is_directory;
-                let end = if is_above && level > 0 { "/" } else { "" };
-                *sizes.entry(names[..level].join("/") + end).or_default() += size;
-            }
+        let below = entry.path[place.path.len()..].trim_start_matches('/');
+        let names: Vec<&str> = below.split('/').collect();
+        let is_hidden = |name: &&str| name.starts_with('.') || *name == "node_modules";
+        if names.iter().any(is_hidden) {
+            continue;
         }
-        cursor = page.next;
-        if cursor.is_none() {
-            return Ok(Answer::Text(listing(&place.told, &sizes)));
+        let is_directory = entry.kind == FileKind::Directory;
+        let size = entry.stat.as_ref().map_or(0, |stat| stat.size);
+        // What is deeper counts for the directories above it.
+        for level in 0..=names.len().min(LEVELS) {
+            let is_above = level < names.len() || is_directory;
+            let end = if is_above && level > 0 { "/" } else { "" };
+            *sizes.entry(names[..level].join("/") + end).or_default() += size;
         }
     }
+    Ok(Answer::Text(listing(&place.told, &sizes)))
 }
 
 /// Sizes by the path below a directory, whose own is empty.
@@ -258,13 +228,7 @@ fn readable(size: u64) -> String {
 }
 
 async fn create(call: &Call<'_>, place: &Place, text: String) -> Result<String> {
-    let options = WriteOptions {
-        precondition: Precondition::Absent,
-        parents: true,
-        ..WriteOptions::default()
-    };
-    lookalike::check_new(&call.files, &place.path).await?;
-    let written = call.files.write(&place.path, text.into(), options).await;
+    let written = call.files.create(&place.path, text).await;
     written.map_err(|error| match error.kind() {
         Kind::AlreadyExists => {
             Error::already_exists(format!("Error: File {} already exists", place.told))
@@ -354,16 +318,8 @@ async fn delete(call: &Call<'_>, place: &Place) -> Result<String> {
             "Error: {ROOT} itself cannot be deleted; delete what is in it"
         )));
     }
-    let stat = call.files.lstat(&place.path, At::Latest).await;
-    let stat = stat.map_err(|error| place.missing(error, no_such_path))?;
-    let options = RemoveOptions {
-        recursive: true,
-        ..RemoveOptions::default()
-    };
-    match stat.is_dir() {
-        true => call.files.rmdir(&place.path, options).await?,
-        false => call.files.remove(&place.path, options).await?,
-    };
+    let removed = call.files.remove(&place.path, true).await;
+    removed.map_err(|error| place.missing(error, no_such_path))?;
     Ok(format!("Successfully deleted {}", place.told))
 }
 
@@ -373,12 +329,7 @@ async fn rename(call: &Call<'_>, old: &Place, new: &Place) -> Result<Answer> {
             "Error: {ROOT} itself cannot be renamed"
         )));
     }
-    let options = MoveOptions {
-        replace: Replace::Refuse,
-        parents: true,
-        ..MoveOptions::default()
-    };
-    let renamed = call.files.rename(&old.path, &new.path, options).await;
+    let renamed = call.files.rename(&old.path, &new.path, true).await;
     renamed.map_err(|error| match error.kind() {
         Kind::AlreadyExists => Error::already_exists(format!(
             "Error: The destination {} already exists",

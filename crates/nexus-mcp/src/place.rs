@@ -1,14 +1,15 @@
 //! Paths as programs write them: relative ones, too, and with `.` and `..`.
 
-use nexus_fs::{PathPattern, Session};
+use nexus_dispatch::{SYSTEM_DIRECTORY, ZoneClient};
+use nexus_fs::PathPattern;
 
 /// The directory that the caller's key is for; the first, if there are several.
-pub(crate) fn home(files: &Session) -> &str {
+pub(crate) fn home(files: &ZoneClient) -> &str {
     files.context().principal.prefixes().next().unwrap_or("/")
 }
 
 /// The absolute path that a caller means. A relative path, and `~`, begin at [`home`].
-pub(crate) fn resolve(files: &Session, path: &str) -> String {
+pub(crate) fn resolve(files: &ZoneClient, path: &str) -> String {
     let path = match path {
         "~" => ".",
         _ => path.strip_prefix("~/").unwrap_or(path),
@@ -19,13 +20,18 @@ pub(crate) fn resolve(files: &Session, path: &str) -> String {
 /// Where a search begins, and the glob relative to that. Without a `directory`, a glob that names directories begins
 /// at [`home`], and any other search covers all that the caller may see.
 pub(crate) fn search_base(
-    files: &Session,
+    files: &ZoneClient,
     directory: Option<String>,
     mut glob: &str,
     matches_at_any_depth: bool,
 ) -> (String, String) {
     let is_anywhere = matches_at_any_depth || glob.starts_with('/') || glob.starts_with("**");
-    let usual = if is_anywhere { "/" } else { home(files) };
+    let usual = match is_anywhere {
+        // A search is routed by its directory.
+        true if is_within(glob, SYSTEM_DIRECTORY) => SYSTEM_DIRECTORY,
+        true => "/",
+        false => home(files),
+    };
     let mut directory = directory.unwrap_or_else(|| usual.to_owned());
     // A longer glob is refused by the search.
     while glob.len() <= PathPattern::BYTES_MAX

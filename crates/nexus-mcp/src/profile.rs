@@ -2,8 +2,8 @@
 
 use rmcp::model::Tool;
 
-use crate::tools::Run;
-use crate::{filesystem, memory, tools};
+use crate::filesystem;
+use crate::tools::{self, Row, Run};
 
 /// A set of tools.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,17 +47,17 @@ impl Profile {
 
     pub(crate) fn tools(self) -> Vec<Tool> {
         match self {
-            Self::Files => tools::described(),
+            Self::Files => tools::FILES.iter().map(Row::described).collect(),
             Self::Filesystem => filesystem::described(),
-            Self::Memory => memory::described(),
+            Self::Memory => tools::MEMORY.iter().map(Row::described).collect(),
         }
     }
 
     pub(crate) fn find(self, name: &str) -> Option<Run> {
         match self {
-            Self::Files => tools::find(name),
+            Self::Files => tools::find(tools::FILES, name),
             Self::Filesystem => filesystem::find(name),
-            Self::Memory => memory::find(name),
+            Self::Memory => tools::find(tools::MEMORY, name),
         }
     }
 }

@@ -1,18 +1,16 @@
 //! Questions about the record of changes, asked with what it says already in them.
 
-use nexus_fs::{At, LogQuery, Session};
+use nexus_dispatch::ZoneClient;
 use nexus_kernel::{Error, Result};
 use rmcp::model::{GetPromptResult, JsonObject, Prompt, PromptArgument, PromptMessage, Role};
 use serde::Deserialize;
 
 use crate::place::resolve;
-use crate::tools::history::recorded;
+use crate::tools::history::{OPERATIONS, newest, recorded};
 use crate::tools::parse;
 
 const CHANGED: &str = "what_changed_since";
 const REVIEW: &str = "review_last_run";
-/// Operations that a question names.
-const OPERATIONS: usize = 100;
 /// Operations in which the last run is looked for.
 const LOOKED_AT: usize = 1_000;
 
@@ -54,7 +52,7 @@ struct Review {
 
 /// The question of that name; none if there is none.
 pub(crate) async fn get(
-    files: &Session,
+    files: &ZoneClient,
     name: &str,
     arguments: JsonObject,
 ) -> Option<Result<GetPromptResult>> {
@@ -67,15 +65,14 @@ pub(crate) async fn get(
     Some(question.map(message))
 }
 
-async fn changed(files: &Session, arguments: JsonObject) -> Result<String> {
+async fn changed(files: &ZoneClient, arguments: JsonObject) -> Result<String> {
     let Since { since, path } = parse(arguments)?;
     let path = path.map(|path| resolve(files, &path));
     let place = below(path.as_deref());
-    let query = LogQuery {
-        path_prefix: path,
-        since: Some(since.parse::<At>()?),
-        ..newest(OPERATIONS)
-    };
+    // The log would take an empty point for the present.
+    since.parse::<nexus_types::At>()?;
+    let mut query = newest(path, OPERATIONS);
+    query.since = Some(since.as_str().into());
     let operations = recorded(files, query).await?;
     Ok(format!(
         "Tell me what changed{place} since this point: {since}. Sum up by purpose, not by file: who did what, \
@@ -84,7 +81,7 @@ async fn changed(files: &Session, arguments: JsonObject) -> Result<String> {
     ))
 }
 
-async fn review(files: &Session, arguments: JsonObject) -> Result<String> {
+async fn review(files: &ZoneClient, arguments: JsonObject) -> Result<String> {
     let Review { run, path } = parse(arguments)?;
     let path = path.map(|path| resolve(files, &path));
     let run = match run {
@@ -92,11 +89,8 @@ async fn review(files: &Session, arguments: JsonObject) -> Result<String> {
         None => last_run(files, path.as_deref()).await?,
     };
     let place = below(path.as_deref());
-    let query = LogQuery {
-        path_prefix: path,
-        session: Some(run.clone()),
-        ..newest(OPERATIONS)
-    };
+    let mut query = newest(path, OPERATIONS);
+    query.session = Some(run.clone());
     let operations = recorded(files, query).await?;
     Ok(format!(
         "Review what the run {run} did{place}. Look for files that it deleted, emptied or cut short, for \
@@ -111,22 +105,11 @@ fn below(path: Option<&str>) -> String {
     path.map(|path| format!(" at {path}")).unwrap_or_default()
 }
 
-fn newest(limit: usize) -> LogQuery {
-    LogQuery {
-        newest_first: true,
-        limit,
-        ..LogQuery::default()
-    }
-}
-
 /// The last run but the one that asks.
-async fn last_run(files: &Session, path: Option<&str>) -> Result<String> {
-    let query = LogQuery {
-        path_prefix: path.map(str::to_owned),
-        ..newest(LOOKED_AT)
-    };
+async fn last_run(files: &ZoneClient, path: Option<&str>) -> Result<String> {
+    let query = newest(path.map(str::to_owned), LOOKED_AT);
     let own = files.context().session.as_deref();
-    let records = files.log(query).await?.records;
+    let records = files.call(query).await?.records;
     let mut runs = records.into_iter().filter_map(|record| record.session);
     runs.find(|run| Some(run.as_str()) != own).ok_or_else(|| {
         Error::not_found("no run has changed anything lately; name one, or a path that it changed")

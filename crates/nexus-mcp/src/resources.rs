@@ -2,11 +2,12 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use nexus_fs::{At, Session};
 use nexus_kernel::{Error, Kind, Result};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use rmcp::ErrorData;
 use rmcp::model::{ReadResourceResult, ResourceContents, ResourceTemplate};
+
+use crate::files::Files;
 
 const FILES: &str = "nexus://files";
 /// What is written as it is in an address.
@@ -53,17 +54,16 @@ pub(crate) fn told(error: Error) -> ErrorData {
 }
 
 pub(crate) async fn read(
-    files: &Session,
+    files: &Files,
     uri: &str,
     path: &str,
     bytes_max: u64,
-) -> std::result::Result<ReadResourceResult, ErrorData> {
-    let stat = files.stat(path, At::Latest).await.map_err(told)?;
-    if stat.size > bytes_max {
+) -> Result<ReadResourceResult> {
+    if files.stat(path).await?.size > bytes_max {
         let message = "the file is too large for a resource; use the tool `read`, or grep";
-        return Err(ErrorData::invalid_params(message, None));
+        return Err(Error::limit(message));
     }
-    let file = files.read(path, At::Latest).await.map_err(told)?;
+    let file = files.read(path, None).await?;
     let contents = match std::str::from_utf8(&file.bytes) {
         Ok(text) => ResourceContents::text(text, uri),
         Err(_) => ResourceContents::blob(STANDARD.encode(&file.bytes), uri),

@@ -1,8 +1,10 @@
 //! Whole texts: read, and changed as what others do meanwhile allows.
 
-use nexus_fs::{At, Etag, WriteOptions};
+use nexus_api::{WriteOptions, ask};
 use nexus_kernel::{Error, Kind, Result};
+use nexus_types::Etag;
 
+use crate::files::{etag_after, etag_of};
 use crate::text_file::{TextFile, not_text};
 use crate::tools::Call;
 
@@ -13,7 +15,7 @@ pub(crate) const TRIES_MAX: usize = 32;
 
 /// A file's bytes, unless there are too many.
 pub(crate) async fn whole(call: &Call<'_>, path: &str) -> Result<(bytes::Bytes, Option<Etag>)> {
-    let size = call.files.stat(path, At::Latest).await?.size;
+    let size = call.files.stat(path).await?.size;
     if size > WHOLE_BYTES_MAX {
         let error =
             Error::limit("the file is too large to be taken whole; search it, or read a part");
@@ -22,9 +24,10 @@ pub(crate) async fn whole(call: &Call<'_>, path: &str) -> Result<(bytes::Bytes, 
             .with("bytes", size)
             .with("bytes_max", WHOLE_BYTES_MAX));
     }
-    let file = call.files.read(path, At::Latest).await?;
-    call.seen.glimpsed(path, file.stat.etag);
-    Ok((file.bytes, file.stat.etag))
+    let file = call.files.read(path, None).await?;
+    let etag = etag_of(&file.stat);
+    call.seen.glimpsed(path, etag);
+    Ok((file.bytes, etag))
 }
 
 /// As [`whole`], for a file that is about to be edited.
@@ -46,15 +49,12 @@ pub(crate) async fn rewrite<T>(
         if changed == file.text {
             return Ok(said);
         }
-        let options = WriteOptions {
-            precondition: file.unchanged(),
-            ..WriteOptions::default()
-        };
+        let precondition = file.unchanged();
+        let options = ask!(WriteOptions { precondition });
         match call.files.write(path, file.encode(changed), options).await {
             Ok(written) => {
                 if call.seen.of(path) == file.etag {
-                    call.seen
-                        .rebase(path, written.stat.and_then(|stat| stat.etag));
+                    call.seen.rebase(path, etag_after(&written));
                 }
                 return Ok(said);
             }

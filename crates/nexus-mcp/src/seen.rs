@@ -8,7 +8,7 @@
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use nexus_fs::Etag;
+use nexus_types::Etag;
 use quick_cache::sync::Cache;
 
 /// Most paths that are remembered. One that was forgotten has to be read again.
@@ -88,14 +88,10 @@ impl Seen {
 
     /// The session knows all of this content. None if the file is no longer what it knows.
     pub(crate) fn is(&self, path: &str, etag: Option<Etag>) {
-        let outdated = || {
-            self.paths.get(path).map(|known| Known {
-                is_outdated: true,
-                ..known
-            })
-        };
-        if let Some(known) = etag.map(Known::new).or_else(outdated) {
-            self.paths.insert(path.to_owned(), known);
+        if let Some(etag) = etag {
+            self.paths.insert(path.to_owned(), Known::new(etag));
+        } else if self.paths.contains_key(path) {
+            self.update(path, |known| known.is_outdated = true);
         }
     }
 
@@ -104,29 +100,18 @@ impl Seen {
         let Some(etag) = etag else {
             return self.is(path, None);
         };
-        let before = self.paths.get(path).unwrap_or_default();
-        let so_far = before
-            .newer
-            .filter(|(newer, _)| *newer == etag)
-            .map_or(0, |(_, lines)| lines);
-        let so_far = if lines.start <= so_far {
-            so_far.max(lines.end)
-        } else {
-            so_far
-        };
-        let known = if so_far >= all {
-            Known::new(etag)
-        } else {
-            before
-        };
-        self.paths.insert(
-            path.to_owned(),
-            Known {
-                is_outdated: false,
-                newer: Some((etag, so_far)),
-                ..known
-            },
-        );
+        self.update(path, |known| {
+            let same = known.newer.filter(|(newer, _)| *newer == etag);
+            let mut so_far = same.map_or(0, |(_, lines)| lines);
+            if lines.start <= so_far {
+                so_far = so_far.max(lines.end);
+            }
+            if so_far >= all {
+                *known = Known::new(etag);
+            }
+            known.is_outdated = false;
+            known.newer = Some((etag, so_far));
+        });
     }
 
     /// As [`shown`](Self::shown), for the `head` or `tail` of the filesystem profile.
@@ -138,13 +123,9 @@ impl Seen {
         all: usize,
     ) {
         self.shown(path, etag, lines, all);
-        if let Some(known) = self
-            .paths
-            .get(path)
-            .filter(|known| known.view == View::Nothing)
-        {
-            let view = View::Excerpt;
-            self.paths.insert(path.to_owned(), Known { view, ..known });
+        let known = self.paths.get(path);
+        if known.is_some_and(|known| known.view == View::Nothing) {
+            self.update(path, |known| known.view = View::Excerpt);
         }
     }
 
@@ -156,17 +137,10 @@ impl Seen {
 
     /// Makes this content the base, without the session having been shown any more of the file.
     pub(crate) fn rebase(&self, path: &str, etag: Option<Etag>) {
-        if etag.is_none() {
-            return self.is(path, None);
+        match etag {
+            Some(_) => self.update(path, |known| known.base = etag),
+            None => self.is(path, None),
         }
-        let known = self.paths.get(path).unwrap_or_default();
-        self.paths.insert(
-            path.to_owned(),
-            Known {
-                base: etag,
-                ..known
-            },
-        );
     }
 
     /// The session was shown some of it. This is for the profile whose `write_file` replaces unread files: even a
@@ -183,5 +157,11 @@ impl Seen {
             Some((_, known)) => self.paths.insert(to.to_owned(), known),
             None => self.is(to, None),
         }
+    }
+
+    fn update(&self, path: &str, change: impl FnOnce(&mut Known)) {
+        let mut known = self.paths.get(path).unwrap_or_default();
+        change(&mut known);
+        self.paths.insert(path.to_owned(), known);
     }
 }

@@ -1,9 +1,11 @@
 //! Which files a model may replace with text, and what of their form has to survive that.
 
 use bytes::Bytes;
-use nexus_fs::{At, Etag, Precondition, Session};
+use nexus_api::Precondition;
 use nexus_kernel::{Error, Kind, Result};
+use nexus_types::Etag;
 
+use crate::files::{Files, etag_of};
 use crate::line_ends;
 
 pub(crate) const BYTE_ORDER_MARK: char = '\u{feff}';
@@ -41,13 +43,13 @@ impl TextFile {
     }
 
     /// Reads a file that is about to be changed, and refuses one that is not plain text.
-    pub(crate) async fn read(files: &Session, path: &str) -> Result<Self> {
-        let file = files.read(path, At::Latest).await?;
-        Self::decode(&file.bytes, file.stat.etag).ok_or_else(|| not_text(path))
+    pub(crate) async fn read(files: &Files, path: &str) -> Result<Self> {
+        let file = files.read(path, None).await?;
+        Self::decode(&file.bytes, etag_of(&file.stat)).ok_or_else(|| not_text(path))
     }
 
     /// As [`read`](Self::read); none if the file does not exist.
-    pub(crate) async fn read_if_exists(files: &Session, path: &str) -> Result<Option<Self>> {
+    pub(crate) async fn read_if_exists(files: &Files, path: &str) -> Result<Option<Self>> {
         match Self::read(files, path).await {
             Err(error) if error.kind() == Kind::NotFound => Ok(None),
             file => file.map(Some),
@@ -55,7 +57,8 @@ impl TextFile {
     }
 
     pub(crate) fn unchanged(&self) -> Precondition {
-        self.etag.map_or(Precondition::Exists, Precondition::Etag)
+        let etag = self.etag.map(|etag| etag.to_string());
+        etag.map_or(Precondition::Exists, Precondition::Etag)
     }
 
     pub(crate) fn encode(&self, text: String) -> Bytes {

@@ -1,9 +1,8 @@
-//! The tools: one table lists them and runs them.
+//! The tools of the profiles `files` and `memory`: one table each lists them and runs them.
 
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use nexus_fs::Session;
 use nexus_kernel::{Error, Result};
 use nexus_service_api::wrong_json::in_words;
 use parking_lot::Mutex;
@@ -12,9 +11,10 @@ use rmcp::model::{CallToolResult, JsonObject, Tool, ToolAnnotations};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use crate::files::Files;
 use crate::operations::{self, Operations};
-use crate::place;
 use crate::seen::Seen;
+use crate::{memory, place};
 
 pub(crate) mod change;
 mod find;
@@ -25,7 +25,7 @@ mod undo;
 
 /// Who calls, and what the session knows.
 pub(crate) struct Call<'c> {
-    pub(crate) files: Session,
+    pub(crate) files: Files,
     pub(crate) seen: Arc<Seen>,
     /// Whether later calls share `seen`. If not, a write has to name its etag.
     pub(crate) has_session: bool,
@@ -89,7 +89,7 @@ macro_rules! run {
 pub(crate) use run;
 
 /// A row of the table.
-struct Row {
+pub(crate) struct Row {
     name: &'static str,
     help: &'static str,
     effect: Effect,
@@ -98,8 +98,8 @@ struct Row {
 }
 
 macro_rules! tools {
-    ($($name:ident, $effect:ident, $run:path, $arguments:ty: $help:literal;)*) => {
-        const TOOLS: &[Row] = &[$(
+    ($table:ident: $($name:ident, $effect:ident, $run:path, $arguments:ty: $help:literal;)*) => {
+        pub(crate) const $table: &[Row] = &[$(
             Row {
                 name: stringify!($name),
                 help: $help,
@@ -111,7 +111,7 @@ macro_rules! tools {
     };
 }
 
-tools! {
+tools! { FILES:
     read, Reads, read::read, read::Read:
         "Read a file: text with line numbers, a document converted to text, or an image. Long files come in parts; \
          the last line says how to go on.";
@@ -145,13 +145,14 @@ tools! {
         "Call an operation that find_operation told. `copy` and `rename` never replace their destination.";
 }
 
-pub(crate) fn find(name: &str) -> Option<Run> {
-    let row = TOOLS.iter().find(|row| row.name() == name);
-    row.map(|row| row.run)
+tools! { MEMORY:
+    memory, Replaces, memory::memory, memory::Ask:
+        "Keep notes that outlast this conversation, as files below /memories. Look what is there before \
+         you begin a task, and write down what you will need again.";
 }
 
-pub(crate) fn described() -> Vec<Tool> {
-    TOOLS.iter().map(Row::described).collect()
+pub(crate) fn find(table: &[Row], name: &str) -> Option<Run> {
+    Some(table.iter().find(|row| row.name() == name)?.run)
 }
 
 impl Row {
@@ -160,7 +161,7 @@ impl Row {
         self.name.trim_start_matches("r#")
     }
 
-    fn described(&self) -> Tool {
+    pub(crate) fn described(&self) -> Tool {
         let hints = ToolAnnotations::new()
             .read_only(self.effect == Effect::Reads)
             .destructive(self.effect == Effect::Replaces)
@@ -171,13 +172,11 @@ impl Row {
 
 pub(crate) fn parse<T: DeserializeOwned>(arguments: JsonObject) -> Result<T> {
     serde_path_to_error::deserialize(Value::from(arguments)).map_err(|error| {
-        let refused = Error::invalid("the arguments do not fit; see the tool's schema");
+        let mut refused = Error::invalid("the arguments do not fit; see the tool's schema");
         // A dot stands for all of them: the problem names the one that is missing or unknown.
-        let argument = Some(error.path().to_string()).filter(|path| path != ".");
-        let refused = match argument {
-            Some(argument) => refused.with("argument", argument),
-            None => refused,
-        };
+        if error.path().to_string() != "." {
+            refused = refused.with("argument", error.path());
+        }
         refused.with("problem", in_words(error.inner()))
     })
 }

@@ -4,7 +4,8 @@ use std::collections::HashMap;
 
 use futures::stream::{BoxStream, select_all};
 use futures::{StreamExt, stream};
-use nexus_fs::{FeedQuery, Session};
+use nexus_dispatch::ZoneClient;
+use nexus_dispatch::requests::Watch;
 use nexus_kernel::{Error, Result};
 use parking_lot::Mutex;
 use rmcp::model::ResourceUpdatedNotificationParam;
@@ -25,7 +26,7 @@ impl Watched {
     /// Tells of the changes of a resource from now on.
     pub(crate) async fn add(
         &self,
-        files: &Session,
+        files: &ZoneClient,
         uri: String,
         peer: Peer<RoleServer>,
     ) -> Result<()> {
@@ -59,7 +60,7 @@ impl Watched {
 }
 
 /// Tells of the changes of all resources that a call asked for, until it is cancelled.
-pub(crate) async fn listen(files: &Session, call: &SubscriptionContext) -> Result<()> {
+pub(crate) async fn listen(files: &ZoneClient, call: &SubscriptionContext) -> Result<()> {
     let uris = call.accepted().resource_subscriptions.clone();
     let mut all = Vec::new();
     for uri in uris.unwrap_or_default() {
@@ -80,14 +81,12 @@ pub(crate) async fn listen(files: &Session, call: &SubscriptionContext) -> Resul
 }
 
 /// The resource's name each time that it, or something below it, has changed.
-async fn changes(files: &Session, uri: String) -> Result<BoxStream<'static, String>> {
+async fn changes(files: &ZoneClient, uri: String) -> Result<BoxStream<'static, String>> {
     let path = resources::path(&uri)?;
-    let query = FeedQuery {
-        // Without one it is told of everything.
-        patterns: (path != "/").then(|| literal(&path)).into_iter().collect(),
-        ..FeedQuery::default()
-    };
-    let feed = files.feed(query).await?;
+    // Without a pattern it is told of everything.
+    let mut watch = Watch::default();
+    watch.query.patterns = Vec::from_iter((path != "/").then(|| literal(&path)));
+    let feed = files.call(watch).await?;
     // It ends when the key is no longer in force, and when the zone is closed.
     let batches = stream::unfold((feed, uri), |(mut feed, uri)| async {
         feed.next().await.ok()?;

@@ -114,17 +114,22 @@ impl Field<i64> for Timestamp {
 }
 
 /// Anything, as JSON.
-impl Field<String> for serde_json::Value {
-    fn give(self) -> String {
-        self.to_string()
-    }
+macro_rules! as_json {
+    ($($type:ty),*) => {$(
+        impl Field<String> for $type {
+            fn give(self) -> String {
+                serde_json::Value::from(self).to_string()
+            }
 
-    fn take(field: String) -> Result<Self> {
-        field
-            .parse()
-            .map_err(|why| Error::invalid("this field takes JSON").with("problem", why))
-    }
+            fn take(field: String) -> Result<Self> {
+                let refused = |why| Error::invalid("this field takes JSON").with("problem", why);
+                field.parse().map_err(refused)
+            }
+        }
+    )*};
 }
+
+as_json!(serde_json::Value, serde_json::Map<String, serde_json::Value>);
 
 /// A count that may be larger than a message has room for.
 impl Field<u32> for usize {
@@ -341,6 +346,7 @@ lists! {
     PluginInfo = ListPluginsResponse { plugins };
     Subscription = ListWebhooksResponse { webhooks };
     Workflow = ListWorkflowsResponse { workflows };
+    WorkflowTool = ListWorkflowToolsResponse { tools };
     Version = VersionsResponse { versions };
     Duplicates = DuplicatesResponse { sets };
     RetentionPolicy = ListRetentionResponse { policies };

@@ -77,8 +77,8 @@ async fn context(shared: &Shared, parts: &Parts) -> Result<Context> {
     }
     let agent = their_agent(shared, &principal, headers)?;
     let delegation = shared.app.keys.delegation(&principal);
-    let on_behalf_of =
-        on_behalf_of(&principal, headers)?.or_else(|| Some(delegation?.from.actor().into()));
+    let delegator = delegation.map(|chain| chain.from.actor().into());
+    let on_behalf_of = on_behalf_of(&principal, delegator, headers)?;
     let mut context = Context::new(principal);
     context.on_behalf_of = on_behalf_of;
     context.session = named(headers, "x-nexus-session")?.map(Arc::from);
@@ -216,10 +216,17 @@ fn their_agent<'a>(
 
 /// Whom an administrator's key acts for. That is put on record, and grants nothing. It is heeded
 /// or refused, never passed over, so that nobody's changes go on record as somebody else's.
-fn on_behalf_of(principal: &Principal, headers: &HeaderMap) -> Result<Option<Arc<str>>> {
-    let mut values = headers.get_all(ON_BEHALF_OF).iter();
+fn on_behalf_of(
+    principal: &Principal,
+    delegator: Option<Arc<str>>,
+    headers: &HeaderMap,
+) -> Result<Option<Arc<str>>> {
+    // A delegated key acts for its delegator, and a node that forwards its request says so too.
+    let values = headers.get_all(ON_BEHALF_OF).iter();
+    let mut values =
+        values.filter(|value| Some(value.as_bytes()) != delegator.as_deref().map(str::as_bytes));
     let Some(value) = values.next() else {
-        return Ok(None);
+        return Ok(delegator);
     };
     if principal.rights != Rights::Admin {
         return Err(Error::denied(

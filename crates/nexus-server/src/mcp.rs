@@ -34,8 +34,8 @@ const REASON_BYTES_MAX: usize = 4_096;
 pub(crate) fn router(shared: &Shared) -> Router<Shared> {
     let operations: Arc<dyn Operations> = Arc::new(Catalog(shared.clone()));
     Profile::ALL.iter().fold(Router::new(), |router, profile| {
-        let (zone, closing) = (shared.app.zone.clone(), shared.app.closing.clone());
-        let service = Endpoint::new(zone, *profile, Some(Arc::clone(&operations)), closing);
+        let (zone, closing) = (Arc::clone(&shared.dispatcher), shared.app.closing.clone());
+        let service = Endpoint::with_dispatcher(zone, *profile, Some(operations.clone()), closing);
         let shared = shared.clone();
         let handler = move |request| answer(service.clone(), shared.clone(), request);
         let router = match profile {

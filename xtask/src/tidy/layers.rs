@@ -92,7 +92,7 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
         TESTKIT => &[KERNEL, SERVICE_API, STORE_API, FS],
         FUSE_ENGINE => &[KERNEL, TYPES],
         "nexus-fuse" => &[KERNEL, SERVICE_API, FS, FUSE_ENGINE],
-        "nexus-mcp" => &[KERNEL, SERVICE_API, FS],
+        "nexus-mcp" => &[KERNEL, API, SERVICE_API, TYPES, FS, DISPATCH, APP],
         DISPATCH => BELOW_DISPATCH,
         "nexus-jsonrpc" => &[KERNEL, API, SERVICE_API, TYPES, DISPATCH],
         APP => &[

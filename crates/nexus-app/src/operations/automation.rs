@@ -4,9 +4,9 @@ use futures::future::BoxFuture;
 use nexus_api::{
     AddHook, AllowCommands, CallPlugin, CancelRun, CreateExporter, CreateWebhook, DeleteRun,
     DisablePlugin, DisableWorkflow, EnablePlugin, EnableWorkflow, GetRun, ListDeliveries,
-    ListExporters, ListHooks, ListPlugins, ListRuns, ListWebhooks, ListWorkflows, RemoveExporter,
-    RemoveHook, RemoveWebhook, ReplayWebhook, RetryRun, RotateWebhookSecret, RunWorkflow,
-    TestWorkflow,
+    ListExporters, ListHooks, ListPlugins, ListRuns, ListWebhooks, ListWorkflowTools,
+    ListWorkflows, RemoveExporter, RemoveHook, RemoveWebhook, ReplayWebhook, RetryRun,
+    RotateWebhookSecret, RunWorkflow, TestWorkflow,
 };
 use nexus_automation::Automation;
 use nexus_fs::Session;
@@ -45,6 +45,10 @@ async fn changed<O: Send + 'static, A: Send + 'static>(
 }
 
 pub(super) fn serve(table: &mut Table) {
+    table.serve_message(|call, _: ListWorkflowTools| async move {
+        let automation = call.zone()?.services.automation()?;
+        Ok(automation.workflows.tools(&call.files).await)
+    });
     serve! { table, asked, |it, files, ask|
         ListWorkflows => it.workflows.list(files, ask);
         RunWorkflow => { note_wait(ask.wait_ms > 0); it.workflows.run(files, ask) };

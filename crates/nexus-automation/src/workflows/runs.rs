@@ -7,12 +7,12 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_api::{ListRuns, RunPage, RunState, RunWorkflow, WorkflowRun};
+use nexus_api::{ListRuns, RunPage, RunState, RunWorkflow, WorkflowRun, WorkflowTool};
 use nexus_fs::Session;
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Action;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::Workflows;
 use super::catalog::Enabled;
@@ -26,19 +26,6 @@ use crate::ground::{administers, check_depth, check_may_change, decode, from_ord
 const WAIT_MAX: Duration = Duration::from_mins(5);
 /// The longest name of a tool that programs of agents take.
 const TOOL_NAME_BYTES_MAX: usize = 64;
-
-/// A workflow as a tool of MCP.
-#[derive(Clone, Debug)]
-pub struct WorkflowTool {
-    /// Like `workflow_publish`.
-    pub name: String,
-    /// The path of the workflow.
-    pub workflow: String,
-    /// What it says of itself.
-    pub description: String,
-    /// The JSON Schema of its inputs.
-    pub inputs: Map<String, Value>,
-}
 
 pub(super) fn hash_of_secret(secret: &str) -> String {
     blake3::hash(secret.as_bytes()).to_string()

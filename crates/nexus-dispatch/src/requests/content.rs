@@ -1,6 +1,7 @@
 //! Reading and writing the content of a file.
 
 use bytes::Bytes;
+use futures::TryStreamExt;
 use futures::future::BoxFuture;
 use nexus_api::{Changed, Operation, Policy, Routing, Row, Verb, WriteOptions};
 use nexus_client::Client;
@@ -9,6 +10,7 @@ use nexus_kernel::{ByteStream, Result};
 
 use super::requests;
 use crate::Request;
+use crate::remote::with_all_facts;
 
 /// Opens a file, or a range or a version of it.
 pub struct OpenFile {
@@ -73,7 +75,11 @@ impl Operation for ReadFile {
 
 impl Request for OpenFile {
     fn send(self, client: Client) -> BoxFuture<'static, Result<Content>> {
-        Box::pin(async move { client.open(&self.path, self.options).await })
+        Box::pin(async move {
+            let mut content = client.open(&self.path, self.options).await?;
+            content.body = Box::pin(content.body.map_err(with_all_facts));
+            Ok(content)
+        })
     }
 }
 

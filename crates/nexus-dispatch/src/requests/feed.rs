@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 
 use super::requests;
 use crate::Request;
+use crate::remote::with_all_facts;
 
 requests! { forwarded:
     Watch => Box<dyn Feed>: "watch", Read [Zone];
@@ -109,7 +110,7 @@ impl Feed for RemoteFeed {
             return Ok(None);
         };
         let ended = || Error::unavailable("the node that has the zone ended the feed; watch again");
-        let record = next?.ok_or_else(ended)?;
+        let record = next.map_err(with_all_facts)?.ok_or_else(ended)?;
         self.position = record.revision.into();
         Ok(Some(FeedBatch {
             position: self.position,

@@ -1,11 +1,12 @@
 //! Changes of files and directories.
 
-use nexus_fs::{MkdirOptions, MoveOptions, Precondition, Replace, WriteOptions};
+use nexus_api::{MakeDirectory, Precondition, WriteOptions, ask};
 use nexus_kernel::{Error, Kind, Result};
 use rmcp::model::CallToolResult;
 use serde::Deserialize;
 
-use super::{as_node_says, path, told};
+use super::{OnePath, as_node_says, path, told};
+use crate::files::etag_after;
 use crate::lookalike;
 use crate::rewrite::{TRIES_MAX, busy};
 use crate::text_file::TextFile;
@@ -50,18 +51,13 @@ async fn try_write(call: &Call<'_>, path: &str, content: &str) -> Result<Option<
         Some(current) => (current.replacement(content, false), current.unchanged()),
         None => {
             lookalike::check_new(&call.files, path).await?;
-            (
-                (content.to_owned().into(), String::new()),
-                Precondition::Absent,
-            )
+            let content = (content.to_owned().into(), String::new());
+            (content, Precondition::Absent)
         }
     };
-    let options = WriteOptions {
-        precondition,
-        ..WriteOptions::default()
-    };
+    let options = ask!(WriteOptions { precondition });
     let changed = match call.seen.of(path).filter(|_| current.is_some()) {
-        Some(base) => match call.files.write_based_on(path, bytes, base, options).await {
+        Some(base) => match call.files.merge(path, bytes, base).await {
             Ok(written) if written.merged => {
                 notes.push_str(" It has the lines that others wrote since you read it, too.");
                 return Ok(Some(notes));
@@ -75,27 +71,19 @@ async fn try_write(call: &Call<'_>, path: &str, content: &str) -> Result<Option<
             changed => changed?,
         },
     };
-    call.seen.is(path, changed.stat.and_then(|stat| stat.etag));
+    call.seen.is(path, etag_after(&changed));
     Ok(Some(notes))
 }
 
-#[derive(Deserialize)]
-pub(super) struct CreateDirectory {
-    path: String,
-}
-
-pub(super) async fn create_directory(
-    call: &Call<'_>,
-    ask: CreateDirectory,
-) -> Result<CallToolResult> {
-    let options = MkdirOptions {
-        parents: true,
-        exist_ok: true,
-        ..MkdirOptions::default()
-    };
+pub(super) async fn create_directory(call: &Call<'_>, ask: OnePath) -> Result<CallToolResult> {
     let path = path(call, &ask.path)?;
     lookalike::check_new(&call.files, &path).await?;
-    let made = call.files.mkdir(&path, options).await;
+    let mkdir = ask!(MakeDirectory {
+        path: path.clone(),
+        parents: true,
+        exist_ok: true
+    });
+    let made = call.files.call(mkdir).await;
     made.map_err(|error| as_node_says(error, "mkdir", &path))?;
     Ok(told(format!("Successfully created directory {}", ask.path)))
 }
@@ -108,11 +96,7 @@ pub(super) struct Move {
 
 pub(super) async fn rename(call: &Call<'_>, ask: Move) -> Result<CallToolResult> {
     let (from, to) = (path(call, &ask.source)?, path(call, &ask.destination)?);
-    let options = MoveOptions {
-        replace: Replace::Refuse,
-        ..MoveOptions::default()
-    };
-    let moved = call.files.rename(&from, &to, options).await;
+    let moved = call.files.rename(&from, &to, false).await;
     moved.map_err(|error| match error.kind() {
         Kind::AlreadyExists => Error::already_exists(format!("Destination already exists: {to}")),
         _ => as_node_says(error, "rename", &format!("{from}' -> '{to}")),

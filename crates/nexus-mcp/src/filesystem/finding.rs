@@ -1,7 +1,8 @@
 //! Directories with all that is below them.
 
 use futures::future::BoxFuture;
-use nexus_fs::{FileKind, PathPattern};
+use nexus_api::FileKind;
+use nexus_fs::PathPattern;
 use nexus_kernel::Result;
 use rmcp::model::CallToolResult;
 use serde::{Deserialize, Serialize};
@@ -25,7 +26,7 @@ struct Node {
 /// A directory to look through, and what is left out.
 struct Walk<'a> {
     call: &'a Call<'a>,
-    root: String,
+    root: &'a str,
     excluded: Vec<PathPattern>,
     skips_git: bool,
     left: usize,
@@ -37,7 +38,7 @@ impl Walk<'_> {
         Box::pin(async move {
             let mut nodes = Vec::new();
             for entry in entries(self.call, directory, &mut self.left).await? {
-                let place = relative(&entry.path, &self.root);
+                let place = relative(&entry.path, self.root);
                 let is_skipped = self.skips_git && names_git(entry.name());
                 if is_skipped || self.excluded.iter().any(|glob| glob.matches(place)) {
                     continue;
@@ -87,18 +88,16 @@ pub(super) async fn tree(call: &Call<'_>, ask: Tree) -> Result<CallToolResult> {
             excluded.push(pattern(&format!("**/{glob}"))?);
         }
     }
-    let left = ENTRIES_MAX;
     let mut walk = Walk {
         call,
-        root: root.clone(),
+        root: &root,
         excluded,
         skips_git: true,
-        left,
+        left: ENTRIES_MAX,
     };
     let nodes = walk.below(&root).await?;
-    Ok(told(
-        serde_json::to_string_pretty(&nodes).expect("names are text"),
-    ))
+    let json = serde_json::to_string_pretty(&nodes);
+    Ok(told(json.expect("names are text")))
 }
 
 #[derive(Deserialize)]
@@ -115,21 +114,17 @@ pub(super) async fn search(call: &Call<'_>, ask: Search) -> Result<CallToolResul
     let excluded = ask.exclude_patterns.iter().map(|glob| pattern(glob));
     let excluded = excluded.collect::<Result<_>>()?;
     let wanted = pattern(&ask.pattern)?;
-    let left = ENTRIES_MAX;
     let mut walk = Walk {
         call,
-        root: root.clone(),
+        root: &root,
         excluded,
         skips_git: !names_git(&ask.pattern),
-        left,
+        left: ENTRIES_MAX,
     };
     let nodes = walk.below(&root).await?;
     let mut found = Vec::new();
-    gather(
-        &nodes,
-        &|path| wanted.matches(relative(path, &root)),
-        &mut found,
-    );
+    let is_wanted = |path: &str| wanted.matches(relative(path, &root));
+    gather(&nodes, &is_wanted, &mut found);
     Ok(told(match found.is_empty() {
         true => "No matches found".to_owned(),
         false => found.join("\n"),
@@ -141,10 +136,7 @@ fn gather<'n>(nodes: &'n [Node], is_wanted: &impl Fn(&str) -> bool, found: &mut 
         if is_wanted(&node.path) {
             found.push(&node.path);
         }
-        gather(
-            node.children.as_deref().unwrap_or_default(),
-            is_wanted,
-            found,
-        );
+        let children = node.children.as_deref().unwrap_or_default();
+        gather(children, is_wanted, found);
     }
 }

@@ -3,12 +3,13 @@
 use std::cmp::Reverse;
 use std::fmt::Write as _;
 
-use nexus_fs::{At, DirEntry, FileKind, ListOptions};
+use futures::TryStreamExt;
+use nexus_api::{DirEntry, FileKind, ListDirectory, ask};
 use nexus_kernel::{Error, Result, Timestamp};
 use rmcp::model::CallToolResult;
 use serde::Deserialize;
 
-use super::{allowed_directories, as_node_says, path, told};
+use super::{OnePath, allowed_directories, as_node_says, path, told};
 use crate::tools::Call;
 
 /// Most entries of one answer.
@@ -23,35 +24,25 @@ pub(super) async fn entries(
     path: &str,
     left: &mut usize,
 ) -> Result<Vec<DirEntry>> {
-    let (mut entries, mut cursor) = (Vec::new(), None);
-    loop {
-        let options = ListOptions {
-            details: true,
-            limit: ListOptions::LIMIT_MAX,
-            cursor,
-            ..ListOptions::default()
-        };
-        let page = call.files.list(path, options).await;
-        let page = page.map_err(|error| as_node_says(error, "scandir", path))?;
-        *left = left.checked_sub(page.entries.len()).ok_or_else(|| {
+    let listing = ask!(ListDirectory {
+        path: path.into(),
+        details: true
+    });
+    let found = call.files.entries(listing);
+    let mut found = found.map_err(|error| as_node_says(error, "scandir", path));
+    let mut entries = Vec::new();
+    while let Some(entry) = found.try_next().await? {
+        *left = left.checked_sub(1).ok_or_else(|| {
             Error::limit("too much is in there for one answer; name a directory below it")
                 .with("path", path)
                 .with("entries_max", ENTRIES_MAX)
         })?;
-        entries.extend(page.entries);
-        cursor = page.next;
-        if cursor.is_none() {
-            return Ok(entries);
-        }
+        entries.push(entry);
     }
+    Ok(entries)
 }
 
-#[derive(Deserialize)]
-pub(super) struct Names {
-    path: String,
-}
-
-pub(super) async fn names(call: &Call<'_>, ask: Names) -> Result<CallToolResult> {
+pub(super) async fn names(call: &Call<'_>, ask: OnePath) -> Result<CallToolResult> {
     let entries = entries(call, &path(call, &ask.path)?, &mut ENTRIES_MAX.clone()).await?;
     let lines = entries
         .iter()
@@ -88,7 +79,7 @@ pub(super) async fn sizes(call: &Call<'_>, ask: Sizes) -> Result<CallToolResult>
     for entry in found {
         let size = match entry.kind {
             // A link is as large as what it leads to.
-            FileKind::Symlink => call.files.stat(&entry.path, At::Latest).await.ok(),
+            FileKind::Symlink => call.files.stat(&entry.path).await.ok(),
             _ => entry.stat.clone(),
         };
         entries.push((size.map_or(0, |stat| stat.size), entry));
@@ -102,15 +93,14 @@ pub(super) async fn sizes(call: &Call<'_>, ask: Sizes) -> Result<CallToolResult>
     }
     let (mut text, mut directories, mut sum) = (String::new(), 0, 0);
     for (size, entry) in &entries {
-        let shown = match entry.kind {
-            FileKind::Directory => String::new(),
-            _ => format!("{:>10}", readable(*size)),
-        };
-        _ = writeln!(text, "{} {:<30} {shown}", mark(entry), entry.name());
-        match entry.kind {
-            FileKind::Directory => directories += 1,
-            _ => sum += size,
+        let mut shown = String::new();
+        if entry.kind == FileKind::Directory {
+            directories += 1;
+        } else {
+            sum += size;
+            shown = format!("{:>10}", readable(*size));
         }
+        _ = writeln!(text, "{} {:<30} {shown}", mark(entry), entry.name());
     }
     let files = entries.len() - directories;
     _ = write!(text, "\nTotal: {files} files, {directories} directories");
@@ -134,24 +124,16 @@ fn readable(size: u64) -> String {
     const UNITS: [&str; 5] = ["B", "KB", "MB", "GB", "TB"];
     let unit = (size.checked_ilog2().unwrap_or(0) / 10) as usize;
     let unit = unit.min(UNITS.len() - 1);
+    let divisor = (1_u64 << (10 * unit)) as f64;
     match unit {
         0 => format!("{size} B"),
-        _ => format!(
-            "{:.2} {}",
-            size as f64 / f64::from(1 << (10 * unit)),
-            UNITS[unit]
-        ),
+        _ => format!("{:.2} {}", size as f64 / divisor, UNITS[unit]),
     }
 }
 
-#[derive(Deserialize)]
-pub(super) struct Info {
-    path: String,
-}
-
-pub(super) async fn info(call: &Call<'_>, ask: Info) -> Result<CallToolResult> {
+pub(super) async fn info(call: &Call<'_>, ask: OnePath) -> Result<CallToolResult> {
     let path = path(call, &ask.path)?;
-    let stat = call.files.stat(&path, At::Latest).await;
+    let stat = call.files.stat(&path).await;
     let stat = stat.map_err(|error| as_node_says(error, "stat", &path))?;
     let is_directory = stat.is_dir();
     let lines = [

@@ -2,13 +2,13 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use nexus_fs::{At, Etag};
 use nexus_kernel::{Error, Kind, Result};
+use nexus_types::Etag;
 use rmcp::model::{CallToolResult, ContentBlock, ResourceContents};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{as_node_says, path, told};
+use super::{OnePath, as_node_says, path, told};
 use crate::rewrite::whole;
 use crate::text_file::TextFile;
 use crate::tools::Call;
@@ -39,11 +39,7 @@ pub(super) struct Text {
 
 pub(super) async fn text(call: &Call<'_>, ask: Text) -> Result<CallToolResult> {
     // Zero lines are all of them, as if no number were given.
-    let lines = |count: Option<f64>| {
-        count
-            .filter(|count| *count != 0.0)
-            .map(|count| count as usize)
-    };
+    let lines = |count: Option<f64>| Some(count.filter(|count| *count != 0.0)? as usize);
     let path = path(call, &ask.path)?;
     let (head, tail) = (lines(ask.head), lines(ask.tail));
     if head.is_some() && tail.is_some() {
@@ -79,14 +75,11 @@ struct Fetched {
 }
 
 async fn fetch(call: &Call<'_>, path: &str) -> Result<Fetched> {
-    let stat = call.files.stat(path, At::Latest).await;
-    if stat
-        .map_err(|error| as_node_says(error, "open", path))?
-        .is_dir()
-    {
-        return Err(Error::wrong_type(
-            "EISDIR: illegal operation on a directory, read",
-        ));
+    let stat = call.files.stat(path).await;
+    let stat = stat.map_err(|error| as_node_says(error, "open", path))?;
+    if stat.is_dir() {
+        let message = "EISDIR: illegal operation on a directory, read";
+        return Err(Error::wrong_type(message));
     }
     let (bytes, etag) = whole(call, path).await?;
     let (note, text) = match TextFile::decode(&bytes, etag) {
@@ -155,12 +148,7 @@ pub(super) async fn several(call: &Call<'_>, ask: Several) -> Result<CallToolRes
     Ok(told(texts.join("\n---\n")))
 }
 
-#[derive(Deserialize)]
-pub(super) struct Medium {
-    path: String,
-}
-
-pub(super) async fn medium(call: &Call<'_>, ask: Medium) -> Result<CallToolResult> {
+pub(super) async fn medium(call: &Call<'_>, ask: OnePath) -> Result<CallToolResult> {
     let path = path(call, &ask.path)?;
     let content = whole(call, &path).await;
     let (bytes, _) = content.map_err(|error| as_node_says(error, "open", &path))?;

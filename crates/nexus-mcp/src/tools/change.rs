@@ -1,15 +1,14 @@
 //! Tools that change files.
 
-use nexus_fs::{
-    At, EditOptions, Etag, MoveOptions, Precondition, RemoveOptions, Replace, WriteOptions, edit,
-};
+use nexus_api::{Changed, EditFile, ask};
 use nexus_kernel::{Error, Kind, Result};
+use nexus_types::Etag;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::Call;
 use crate::answer::Answer;
-use crate::lookalike;
+use crate::files::{etag_after, etag_of};
 use crate::text_file::TextFile;
 
 #[derive(Deserialize, JsonSchema)]
@@ -36,10 +35,7 @@ pub(crate) async fn write(call: &Call<'_>, ask: Write) -> Result<Answer> {
         (None, None) => return create(call, &path, ask.content).await,
     };
     let (bytes, notes) = current.replacement(&ask.content, !ask.exact_line_ends);
-    let written = call
-        .files
-        .write_based_on(&path, bytes, base, WriteOptions::default())
-        .await;
+    let written = call.files.merge(&path, bytes, base).await;
     let written = written.map_err(|error| {
         call.seen.is(&path, None);
         match error.kind() {
@@ -56,8 +52,7 @@ pub(crate) async fn write(call: &Call<'_>, ask: Write) -> Result<Answer> {
              are in it too: read it again before you write it whole."
         )));
     }
-    let etag = written.changed.stat.and_then(|stat| stat.etag);
-    let next = record_own_write(call, &path, etag);
+    let next = record_own_write(call, &path, &written.changed);
     Ok(Answer::Text(format!(
         "Written as revision {revision}.{notes}{next}"
     )))
@@ -81,18 +76,12 @@ pub(crate) fn base_of(call: &Call<'_>, path: &str, named: Option<&str>) -> Resul
 
 /// Writes a file that is not there yet.
 async fn create(call: &Call<'_>, path: &str, text: String) -> Result<Answer> {
-    lookalike::check_new(&call.files, path).await?;
-    let options = WriteOptions {
-        precondition: Precondition::Absent,
-        parents: true,
-        ..WriteOptions::default()
-    };
-    let changed = call.files.write(path, text.into(), options).await;
+    let changed = call.files.create(path, text).await;
     let changed = changed.map_err(|error| match error.kind() {
         Kind::AlreadyExists => unread(call, path),
         _ => error,
     })?;
-    let next = record_own_write(call, path, changed.stat.and_then(|stat| stat.etag));
+    let next = record_own_write(call, path, &changed);
     Ok(Answer::Text(format!(
         "Created as revision {}.{next}",
         changed.revision
@@ -100,7 +89,8 @@ async fn create(call: &Call<'_>, path: &str, text: String) -> Result<Answer> {
 }
 
 /// The model knows a content that it wrote itself. Without a session, returns a sentence with the etag of that content.
-fn record_own_write(call: &Call<'_>, path: &str, etag: Option<Etag>) -> String {
+fn record_own_write(call: &Call<'_>, path: &str, changed: &Changed) -> String {
+    let etag = etag_after(changed);
     call.seen.is(path, etag);
     let etag = etag.filter(|_| !call.has_session);
     etag.map(|etag| format!(" To write it again, pass etag {etag} as `based_on`."))
@@ -149,22 +139,25 @@ pub(crate) async fn edit(call: &Call<'_>, ask: Edit) -> Result<Answer> {
     let path = call.path(&ask.path)?;
     // Refuses a document, of which the model has seen only a conversion.
     TextFile::read(&call.files, &path).await?;
-    let edits = [edit::Edit {
+    let edits = vec![nexus_api::Edit {
         old: ask.old_string,
         new: ask.new_string,
         all: ask.replace_all,
-        ..edit::Edit::default()
+        hint_line: None,
     }];
     let known = call.seen.of(&path);
-    let options = |if_match| EditOptions {
-        if_match,
-        ..EditOptions::default()
+    let edit = |if_match: Option<Etag>| {
+        call.files.call(ask!(EditFile {
+            path: path.clone(),
+            edits: edits.clone(),
+            if_match: if_match.map(|etag| etag.to_string()),
+        }))
     };
-    let mut edited = call.files.edit(&path, &edits, options(known)).await;
+    let mut edited = edit(known).await;
     let mut is_known = known.is_some();
     if known.is_some() && matches!(&edited, Err(error) if error.kind() == Kind::Conflict) {
         // Others have changed the file since; the passage may still be there.
-        edited = call.files.edit(&path, &edits, options(None)).await;
+        edited = edit(None).await;
         is_known = false;
     }
     let edited = edited?;
@@ -172,7 +165,8 @@ pub(crate) async fn edit(call: &Call<'_>, ask: Edit) -> Result<Answer> {
         let problem = edited.problem.unwrap_or_default();
         return Err(Error::conflict(problem).with("path", &path));
     }
-    call.seen.is(&path, edited.stat.etag.filter(|_| is_known));
+    let etag = etag_of(&edited.stat).filter(|_| is_known);
+    call.seen.is(&path, etag);
     Ok(Answer::Text(match edited.revision {
         Some(revision) => format!("Edited as revision {revision}.\n{}", edited.diff),
         None => "The file says that already; nothing was changed.".to_owned(),
@@ -190,12 +184,7 @@ pub(crate) struct Move {
 
 pub(crate) async fn rename(call: &Call<'_>, ask: Move) -> Result<Answer> {
     let (from, to) = (call.path(&ask.from)?, call.path(&ask.to)?);
-    let options = MoveOptions {
-        replace: Replace::Refuse,
-        parents: true,
-        ..MoveOptions::default()
-    };
-    let moved = call.files.rename(&from, &to, options).await?;
+    let moved = call.files.rename(&from, &to, true).await?;
     call.seen.moved(&from, &to);
     let mut lines = vec![format!("Moved as revision {}.", moved.revision)];
     lines.extend(moved.warnings);
@@ -214,16 +203,8 @@ pub(crate) struct Delete {
 
 pub(crate) async fn delete(call: &Call<'_>, ask: Delete) -> Result<Answer> {
     let path = call.path(&ask.path)?;
-    let options = RemoveOptions {
-        recursive: ask.recursive,
-        ..RemoveOptions::default()
-    };
-    let removed = match call.files.lstat(&path, At::Latest).await?.is_dir() {
-        true => call.files.rmdir(&path, options).await?,
-        false => call.files.remove(&path, options).await?,
-    };
+    let revision = call.files.remove(&path, ask.recursive).await?;
     call.seen.is(&path, None);
-    let revision = removed.revision;
     Ok(Answer::Text(format!(
         "Deleted as revision {revision}; undo with operation {revision} brings it back."
     )))

@@ -3,7 +3,8 @@
 use std::cmp::Reverse;
 
 use futures::TryStreamExt;
-use nexus_fs::{DirEntry, FileKind, GlobQuery, GrepQuery, ListOptions, NOT_SEARCHED};
+use nexus_api::{DirEntry, FileKind, Glob as GlobQuery, Grep as GrepQuery, ListDirectory, ask};
+use nexus_fs::NOT_SEARCHED;
 use nexus_kernel::{Error, Result};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -38,13 +39,12 @@ pub(crate) async fn list(call: &Call<'_>, ask: List) -> Result<Answer> {
     let usual = if has_several { "/" } else { "." };
     let path = call.path(ask.path.as_deref().unwrap_or(usual))?;
     let page = |cursor, limit| {
-        let options = ListOptions {
+        call.files.call(ask!(ListDirectory {
+            path: path.clone(),
             recursive: ask.recursive,
-            limit,
+            limit: Some(limit),
             cursor,
-            ..ListOptions::default()
-        };
-        call.files.list(&path, options)
+        }))
     };
     let (mut lines, mut cursor) = (Lines::default(), ask.cursor);
     loop {
@@ -94,13 +94,9 @@ pub(crate) async fn glob(call: &Call<'_>, ask: Glob) -> Result<Answer> {
     let (path, pattern) = place::search_base(&call.files, directory, &ask.pattern, false);
     let as_path = place::absolute(&pattern, &path);
     let skips_git = !place::names_git(&as_path);
-    let query = GlobQuery {
-        pattern,
-        path,
-        ..GlobQuery::default()
-    };
+    let query = ask!(GlobQuery { pattern, path });
     let mut found: Vec<DirEntry> = Vec::new();
-    let mut entries = call.files.glob(query);
+    let mut entries = call.files.stream(query).await?;
     while let Some(entry) = entries.try_next().await? {
         if skips_git && place::names_git(&entry.path) {
             continue;
@@ -161,7 +157,7 @@ pub(crate) async fn grep(call: &Call<'_>, ask: Grep) -> Result<Answer> {
     let directory = call.optional_path(ask.path.as_deref())?;
     let glob = ask.glob.as_deref().unwrap_or_default();
     let (path, glob) = place::search_base(&call.files, directory, glob, !glob.contains('/'));
-    let query = GrepQuery {
+    let query = ask!(GrepQuery {
         pattern: ask.pattern,
         path,
         file_pattern: Some(glob).filter(|glob| !glob.is_empty()),
@@ -170,12 +166,11 @@ pub(crate) async fn grep(call: &Call<'_>, ask: Grep) -> Result<Answer> {
         before: ask.context,
         after: ask.context,
         ignore: !ask.all_files,
-        ..GrepQuery::default()
-    };
+    });
     let mut lines = Lines::default();
     let limit = ask.limit.unwrap_or(MATCHES);
     let (mut shown, mut note) = (0, String::new());
-    let mut matches = call.files.grep(query);
+    let mut matches = call.files.stream(query).await?;
     loop {
         let found = match matches.try_next().await {
             Ok(Some(found)) => found,

@@ -1,7 +1,8 @@
 //! Who changed what.
 
-use nexus_fs::time::format_rfc3339;
-use nexus_fs::{At, LogQuery, Record, Session, VersionAt};
+use nexus_api::time::format_rfc3339;
+use nexus_api::{At, DiffFiles, ListVersions, ReadLog, Record, Version, VersionAt, ask};
+use nexus_dispatch::ZoneClient;
 use nexus_kernel::{Error, Kind, Result, Revision};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -11,6 +12,8 @@ use crate::answer::{Answer, Lines};
 
 /// Versions or operations in one answer, if no number is given.
 const ENTRIES: usize = 50;
+/// Operations in a prompt, and in an answer whose limit is 0.
+pub(crate) const OPERATIONS: usize = 100;
 /// Changes of one operation that are named.
 const CHANGES: usize = 20;
 
@@ -34,55 +37,55 @@ pub(crate) async fn history(call: &Call<'_>, ask: History) -> Result<Answer> {
         return difference(call, path, version).await;
     }
     let limit = ask.limit.unwrap_or(ENTRIES);
-    let is_file = match call.files.stat(path, At::Latest).await {
+    let is_file = match call.files.stat(path).await {
         Ok(stat) => !stat.is_dir(),
         // What is gone has operations still.
         Err(error) if error.kind() == Kind::NotFound => false,
         Err(error) => return Err(error),
     };
-    match is_file && ask.run.is_none() {
-        true => versions(call, path, limit).await,
-        false => {
-            let query = LogQuery {
-                path_prefix: Some(path.to_owned()).filter(|path| path != "/"),
-                session: ask.run,
-                newest_first: true,
-                limit,
-                ..LogQuery::default()
-            };
-            recorded(&call.files, query).await.map(Answer::Text)
-        }
+    if is_file && ask.run.is_none() {
+        return versions(call, path, limit).await;
     }
+    let mut query = newest((path != "/").then(|| path.into()), limit);
+    query.session = ask.run;
+    recorded(&call.files, query).await.map(Answer::Text)
 }
 
 async fn difference(call: &Call<'_>, path: &str, version: u64) -> Result<Answer> {
-    let to = |old| call.files.diff(path, old, VersionAt::Version(version));
+    let since = |from| {
+        let (path, to) = (path.into(), VersionAt::Version(version));
+        call.files.call(ask!(DiffFiles { path, from, to }))
+    };
     let diff = match version {
         0 | 1 => {
-            let first = call.files.versions(path, 1, Some(2)).await?;
-            let made = first.first().map_or(0, |first| first.revision.0);
-            to(VersionAt::At(At::Revision(Revision(
-                made.saturating_sub(1),
-            ))))
-            .await
+            let first = version_before(call, path, 2).await?;
+            let made = first.map_or(0, |first| first.revision.0);
+            let before = At::revision(Revision(made.saturating_sub(1)));
+            since(VersionAt::At(before)).await
         }
-        _ => match to(VersionAt::Version(version - 1)).await {
+        _ => match since(VersionAt::Version(version - 1)).await {
             // Numbers may be left out where a file came from elsewhere.
             Err(error) if never_was(&error) => {
-                let older = call.files.versions(path, 1, Some(version)).await?;
-                let older = older.first().ok_or(error)?;
-                to(VersionAt::Version(older.version)).await
+                let older = version_before(call, path, version).await?.ok_or(error)?;
+                since(VersionAt::Version(older.version)).await
             }
             diff => diff,
         },
     }?;
     let mut lines = Lines::default();
-    let whole = diff.lines().all(|line| lines.add(line));
-    Ok(lines.and(if whole {
-        ""
-    } else {
-        "[the difference goes on; read the version]"
-    }))
+    let whole = diff.text.lines().all(|line| lines.add(line));
+    let note = "[the difference goes on; read the version]";
+    Ok(lines.and(if whole { "" } else { note }))
+}
+
+async fn version_before(call: &Call<'_>, path: &str, version: u64) -> Result<Option<Version>> {
+    let (path, limit, before) = (path.into(), Some(1), Some(version));
+    let query = ask!(ListVersions {
+        path,
+        limit,
+        before
+    });
+    Ok(call.files.call(query).await?.pop())
 }
 
 /// Whether there is none of it, and not because it was collected.
@@ -92,7 +95,12 @@ fn never_was(error: &Error) -> bool {
 
 async fn versions(call: &Call<'_>, path: &str, limit: usize) -> Result<Answer> {
     let mut lines = Lines::default();
-    for version in call.files.versions(path, limit, None).await? {
+    let query = ask!(ListVersions {
+        path: path.into(),
+        limit: Some(limit)
+    });
+    // A limit of 0 asks for a whole page.
+    for version in call.files.call(query).await?.into_iter().take(limit) {
         let time = format_rfc3339(version.created);
         lines.add(&format!(
             "version {}, revision {}: {time}, {}, {} bytes",
@@ -102,9 +110,18 @@ async fn versions(call: &Call<'_>, path: &str, limit: usize) -> Result<Answer> {
     Ok(lines.and(""))
 }
 
+/// Asks for the last operations at a path or below it.
+pub(crate) fn newest(path_prefix: Option<String>, limit: usize) -> ReadLog {
+    ask!(ReadLog {
+        path_prefix,
+        newest_first: true,
+        limit: Some(if limit == 0 { OPERATIONS } else { limit }),
+    })
+}
+
 /// The operations that a query asks for, one a line.
-pub(crate) async fn recorded(files: &Session, query: LogQuery) -> Result<String> {
-    let page = files.log(query).await?;
+pub(crate) async fn recorded(files: &ZoneClient, query: ReadLog) -> Result<String> {
+    let page = files.call(query).await?;
     let mut lines = Lines::default();
     let whole = page.records.iter().all(|record| lines.add(&shown(record)));
     let note = match (lines.count, whole && page.next.is_none()) {
@@ -118,21 +135,12 @@ pub(crate) async fn recorded(files: &Session, query: LogQuery) -> Result<String>
 fn shown(record: &Record) -> String {
     let changes = record.changes.iter().take(CHANGES).map(|change| {
         let from = change.old_path.as_ref().map(|old| format!("{old} -> "));
-        format!(
-            "{} {}{}",
-            change.kind.as_str(),
-            from.unwrap_or_default(),
-            change.path
-        )
+        let from = from.unwrap_or_default();
+        format!("{} {from}{}", change.kind, change.path)
     });
     let mut changes: Vec<String> = changes.collect();
-    if let Some(more) = record
-        .changes
-        .len()
-        .checked_sub(CHANGES)
-        .filter(|more| *more > 0)
-    {
-        changes.push(format!("{more} more"));
+    if record.changes.len() > CHANGES {
+        changes.push(format!("{} more", record.changes.len() - CHANGES));
     }
     let run = record.session.as_ref().map(|run| format!(" in run {run}"));
     format!(

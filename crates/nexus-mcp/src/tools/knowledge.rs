@@ -22,30 +22,16 @@ pub(crate) struct Search {
 
 pub(crate) async fn search(call: &Call<'_>, asked: Search) -> Result<Answer> {
     let path = call.optional_path(asked.path.as_deref())?;
-    let found = ask(
-        call,
-        "search",
-        json!({"query": asked.query, "path": path, "limit": asked.limit}),
-    )
-    .await?;
+    let request = json!({"query": asked.query, "path": path, "limit": asked.limit});
+    let found = ask(call, "search", request).await?;
     let mut lines = Lines::default();
     for hit in each(&found, "hits") {
-        let page = hit["page"]
-            .as_u64()
-            .map(|page| format!(" page {page}"))
-            .unwrap_or_default();
-        let place = format!(
-            "{}:{}-{}{page} {}",
-            text(hit, "path"),
-            hit["first_line"],
-            hit["last_line"],
-            text(hit, "heading")
-        );
-        if !(lines.add(place.trim_end())
-            && text(hit, "text")
-                .lines()
-                .all(|line| lines.add(&format!("  {line}"))))
-        {
+        let page = hit["page"].as_u64().map(|page| format!(" page {page}"));
+        let (path, heading) = (text(hit, "path"), text(hit, "heading"));
+        let range = format!("{}-{}", hit["first_line"], hit["last_line"]);
+        let place = format!("{path}:{range}{} {heading}", page.unwrap_or_default());
+        let mut passage = text(hit, "text").lines();
+        if !(lines.add(place.trim_end()) && passage.all(|line| lines.add(&format!("  {line}")))) {
             break;
         }
     }
@@ -80,11 +66,8 @@ pub(crate) struct Remember {
 pub(crate) async fn remember(call: &Call<'_>, mut asked: Remember) -> Result<Answer> {
     asked.supersedes = call.optional_path(asked.supersedes.as_deref())?;
     let done = ask(call, "remember", json!(asked)).await?;
-    Ok(Answer::Text(format!(
-        "{}: {}",
-        text(&done, "outcome"),
-        cited(&done["memory"])
-    )))
+    let (outcome, memory) = (text(&done, "outcome"), cited(&done["memory"]));
+    Ok(Answer::Text(format!("{outcome}: {memory}")))
 }
 
 /// As the node knows a recalled line again.
@@ -95,13 +78,8 @@ fn cited(memory: &Value) -> String {
 
 fn with_notes(lines: Lines, found: &Value) -> Answer {
     let nothing = (lines.count == 0).then_some("nothing is found");
-    let notes = nothing
-        .into_iter()
-        .chain(each(found, "missing").filter_map(Value::as_str));
-    lines.and(
-        &notes
-            .map(|note| format!("[{note}]"))
-            .collect::<Vec<_>>()
-            .join("\n"),
-    )
+    let missing = each(found, "missing").filter_map(Value::as_str);
+    let notes = nothing.into_iter().chain(missing);
+    let notes: Vec<String> = notes.map(|note| format!("[{note}]")).collect();
+    lines.and(&notes.join("\n"))
 }

@@ -2,7 +2,6 @@
 
 use std::ops::Range;
 
-use nexus_fs::At;
 use nexus_kernel::{Error, Kind, Result, Revision};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -10,6 +9,7 @@ use serde_json::json;
 
 use super::Call;
 use crate::answer::{Answer, LINE_BYTES_MAX, Lines, TEXT_BYTES_MAX};
+use crate::files::etag_of;
 use crate::operations;
 use crate::text_file::TextFile;
 
@@ -35,22 +35,15 @@ pub(crate) struct Read {
 
 pub(crate) async fn read(call: &Call<'_>, ask: Read) -> Result<Answer> {
     let path = call.path(&ask.path)?;
-    let file = match ask.version {
-        Some(version) => call.files.read_version(&path, version).await?,
-        None => call.files.read(&path, At::Latest).await?,
-    };
+    let file = call.files.read(&path, ask.version).await?;
     if let Some(mime) = image(&file.bytes) {
-        return match file.bytes.len() <= IMAGE_BYTES_MAX {
-            true => Ok(Answer::Image {
-                mime,
-                bytes: file.bytes,
-            }),
-            false => {
-                Err(Error::limit("an image is sent up to 5 MiB").with("size", file.bytes.len()))
-            }
+        let bytes = file.bytes;
+        return match bytes.len() <= IMAGE_BYTES_MAX {
+            true => Ok(Answer::Image { mime, bytes }),
+            false => Err(Error::limit("an image is sent up to 5 MiB").with("size", bytes.len())),
         };
     }
-    let Some(plain) = TextFile::decode(&file.bytes, file.stat.etag) else {
+    let Some(plain) = TextFile::decode(&file.bytes, etag_of(&file.stat)) else {
         let at = ask.version.map(|_| file.stat.revision);
         let Converted { text, note } = convert(call, &path, at).await?;
         return Ok(Page::of(&text, &ask).ending_with(Some(note)));
@@ -175,21 +168,7 @@ pub(crate) fn image(bytes: &[u8]) -> Option<&'static str> {
         [0x89, b'P', b'N', b'G', 0x0d, 0x0a, 0x1a, 0x0a, ..] => Some("image/png"),
         [0xff, 0xd8, 0xff, ..] => Some("image/jpeg"),
         [b'G', b'I', b'F', b'8', b'7' | b'9', b'a', ..] => Some("image/gif"),
-        [
-            b'R',
-            b'I',
-            b'F',
-            b'F',
-            _,
-            _,
-            _,
-            _,
-            b'W',
-            b'E',
-            b'B',
-            b'P',
-            ..,
-        ] => Some("image/webp"),
+        _ if bytes.starts_with(b"RIFF") && bytes.get(8..12) == Some(b"WEBP") => Some("image/webp"),
         _ => None,
     }
 }

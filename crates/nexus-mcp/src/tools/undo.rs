@@ -1,7 +1,7 @@
 //! Taking changes back.
 
-use nexus_fs::{OnConflict, UndoOptions, UndoWhat};
-use nexus_kernel::{Error, Result, Revision};
+use nexus_api::{OnConflict, Undo as UndoChanges, ask};
+use nexus_kernel::{Error, Result};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -27,34 +27,26 @@ pub(crate) struct Undo {
 }
 
 pub(crate) async fn undo(call: &Call<'_>, ask: Undo) -> Result<Answer> {
-    let what = match (ask.operation, ask.run) {
-        (Some(operation), None) => UndoWhat::Operation(Revision(operation)),
-        (None, Some(run)) => UndoWhat::OfSession(run),
-        _ => {
-            return Err(Error::invalid(
-                "name an operation or a run; `history` shows both",
-            ));
-        }
-    };
-    let options = UndoOptions {
+    if ask.operation.is_some() == ask.run.is_some() {
+        let message = "name an operation or a run; `history` shows both";
+        return Err(Error::invalid(message));
+    }
+    let undo = ask!(UndoChanges {
+        operation: ask.operation,
+        session: ask.run,
         dry_run: ask.preview,
         path_prefix: call.optional_path(ask.path.as_deref())?,
         on_conflict: match ask.skip_conflicts {
             true => OnConflict::Skip,
             false => OnConflict::Abort,
         },
-        ..UndoOptions::new(what)
-    };
-    let report = call.files.undo(options).await?;
+    });
+    let report = call.files.call(undo).await?;
     let mut lines = Lines::default();
     for effect in &report.effects {
         let from = effect.from.as_ref().map(|from| format!(" from {from}"));
-        let path = &effect.path;
-        if !lines.add(&format!(
-            "{} {path}{}",
-            effect.kind,
-            from.unwrap_or_default()
-        )) {
+        let (kind, path) = (effect.kind.as_str(), &effect.path);
+        if !lines.add(&format!("{kind} {path}{}", from.unwrap_or_default())) {
             break;
         }
         // The session does not know what is there afterwards.
@@ -62,10 +54,8 @@ pub(crate) async fn undo(call: &Call<'_>, ask: Undo) -> Result<Answer> {
     }
     for conflict in &report.conflicts {
         let by = conflict.actor.as_deref().unwrap_or("others");
-        lines.add(&format!(
-            "conflict {}: {by} changed it since",
-            conflict.path
-        ));
+        let path = &conflict.path;
+        lines.add(&format!("conflict {path}: {by} changed it since"));
     }
     for kept in &report.kept {
         lines.add(&format!("stays {kept}: it is of others"));

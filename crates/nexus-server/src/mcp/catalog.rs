@@ -5,15 +5,16 @@ use std::sync::LazyLock;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use nexus_api::ListWorkflowTools;
+use nexus_app::encoded::schemas::schema_of_request;
+use nexus_app::encoded::{Served, catalog};
 use nexus_kernel::{Error, Result};
 use nexus_mcp::{Offered, Operations, WorkflowTool};
 use nexus_service_api::Context;
 use serde_json::{Map, Value};
 
-use crate::audit;
 use crate::shared::Shared;
-use nexus_app::encoded::schemas::schema_of_request;
-use nexus_app::encoded::{Served, catalog};
+use crate::{audit, door};
 
 /// Those that answer at once, and in JSON.
 pub(crate) struct Catalog(pub(crate) Shared);
@@ -42,38 +43,18 @@ impl Operations for Catalog {
 
     fn failed(&self, context: &Context, what: &str, error: &Error) {
         if let Some(reason) = audit::reason(error) {
+            let (who, id) = (&*context.principal, context.request_id.as_deref());
             let operation = format!("mcp {what}");
-            self.0.record_refusal(
-                Some(&context.principal),
-                context.request_id.as_deref(),
-                &operation,
-                reason,
-            );
+            self.0.record_refusal(Some(who), id, &operation, reason);
         }
     }
 
     fn workflows<'a>(&'a self, context: &'a Context) -> BoxFuture<'a, Vec<WorkflowTool>> {
-        Box::pin(async {
-            let Some(automation) = &self.0.services.automation else {
-                return Vec::new();
-            };
-            let tools = automation
-                .workflows
-                .tools(&self.0.files(context.clone()))
-                .await
-                .into_iter();
-            let told = |nexus_automation::WorkflowTool {
-                            name,
-                            workflow,
-                            description,
-                            inputs,
-                        }| WorkflowTool {
-                name,
-                workflow,
-                description,
-                inputs,
-            };
-            tools.map(told).collect()
+        let zone = self.0.client(context.clone());
+        Box::pin(async move {
+            // The other tools are still listed if there are no workflows, or their node is down.
+            let tools = zone.call(ListWorkflowTools::default()).await;
+            tools.inspect_err(door::log).unwrap_or_default()
         })
     }
 

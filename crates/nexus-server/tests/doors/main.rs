@@ -9,6 +9,7 @@ mod conditions;
 mod connections;
 mod error_table;
 mod feed;
+mod forwarded;
 mod grpc;
 mod handshake;
 mod inodes;
@@ -34,3 +35,6 @@ mod support;
 mod system_files;
 mod uploads;
 mod wrong_json;
+
+// `mcp` uses the `Server` of the module that includes it; `forwarded` has another.
+use support::Server;

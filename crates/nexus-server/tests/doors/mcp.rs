@@ -1,4 +1,5 @@
-//! The MCP door, as agents' programs call it.
+//! The MCP door, as agents' programs call it. `forwarded` runs all of these tests again, against a server that forwards
+//! every operation to another.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -8,11 +9,18 @@ use nexus_server::Limits;
 use nexus_service_api::{Context, PrincipalKind, Rights};
 use serde_json::{Value, json};
 
-use crate::support::{Answer, Server};
+use super::Server;
+use crate::support::Answer;
 
+#[path = "mcp/filesystem.rs"]
 mod filesystem;
+#[path = "mcp/memory.rs"]
 mod memory;
+#[path = "mcp/sessions.rs"]
 mod sessions;
+#[path = "mcp/system_files.rs"]
+mod system_files;
+#[path = "mcp/watching.rs"]
 mod watching;
 
 /// A session of a program, by a version of the protocol that has sessions.

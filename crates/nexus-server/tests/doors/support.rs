@@ -103,7 +103,13 @@ impl Server {
         Self::serving(app, services, keys, admin).await
     }
 
-    async fn serving(app: App, services: Services, keys: Keys, admin: String) -> Self {
+    pub(crate) async fn with_services(limits: Limits, services: Services) -> Self {
+        let (mut app, keys, admin) = app(Arc::new(KeyAuthorizer::new("root")), limits).await;
+        app.keys = Arc::new(keys.clone());
+        Self::serving(app, services, keys, admin).await
+    }
+
+    pub(crate) async fn serving(app: App, services: Services, keys: Keys, admin: String) -> Self {
         let (zone, closing) = (app.zone.clone(), app.closing.clone());
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
@@ -288,7 +294,7 @@ pub(crate) async fn app(authorizer: Arc<dyn Authorizer>, limits: Limits) -> (App
     (app, keys, admin)
 }
 
-fn stores() -> Stores {
+pub(crate) fn stores() -> Stores {
     Stores {
         metastore: Arc::new(MemoryMetastore::default()),
         objects: Arc::new(MemoryObjectStore::new(Arc::new(SystemClock))),

@@ -5,8 +5,7 @@ use futures::future::join_all;
 use nexus_service_api::{PrincipalKind, Rights};
 use serde_json::json;
 
-use super::{Agent, put, text};
-use crate::support::Server;
+use super::{Agent, Server, put, text};
 
 async fn agent(server: &Server) -> Agent<'_> {
     let key = server.key(PrincipalKind::Agent, "bob", Rights::ReadWrite);

@@ -2,8 +2,7 @@
 
 use nexus_service_api::{PrincipalKind, Rights};
 
-use super::{Agent, text};
-use crate::support::Server;
+use super::{Agent, Server, text};
 
 /// What a model asks, and what it is told.
 const STORY: &[(&str, &str)] = &[

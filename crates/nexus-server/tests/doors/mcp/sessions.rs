@@ -5,8 +5,7 @@ use nexus_mcp::SESSIONS_MAX;
 use nexus_service_api::Rights;
 use serde_json::json;
 
-use super::Agent;
-use crate::support::Server;
+use super::{Agent, Server};
 
 async fn ping(agent: &Agent<'_>) -> StatusCode {
     let ping = json!({ "jsonrpc": "2.0", "id": "ping", "method": "ping" });

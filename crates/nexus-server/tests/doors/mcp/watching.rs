@@ -5,11 +5,10 @@ use std::time::Duration;
 use http::Response;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
-use nexus_service_api::Rights;
+use nexus_service_api::{PrincipalKind, Rights};
 use serde_json::{Value, json};
 
-use super::{Agent, put, request};
-use crate::support::Server;
+use super::{Agent, Server, put, request};
 
 const LONG: Duration = Duration::from_secs(30);
 
@@ -79,6 +78,21 @@ async fn a_session_is_told_of_changes_until_it_ends() {
     assert_eq!(server.zone.stats().feeds, 1);
     server.send(agent.request("DELETE"), "").await;
     no_feed_is_open(&server).await;
+}
+
+/// A key that is bound to a directory watches what is in it.
+#[tokio::test]
+async fn a_key_with_a_prefix_watches_its_directory() {
+    let server = Server::start().await;
+    let key = server.key_within(Some("/bob"), PrincipalKind::Agent, "bob", Rights::ReadWrite);
+    let agent = Agent::start_at(&server, "/mcp", key.await).await;
+    let mut stream = server.open(agent.request("GET"), "").await;
+    let uri = json!({ "uri": "nexus://files/bob" });
+    let subscribed = agent.ask("resources/subscribe", uri).await;
+    assert!(subscribed["result"].is_object(), "{subscribed}");
+    put(&server, "/bob", "x").await;
+    let message = told(&mut stream).await;
+    assert_eq!(message["params"]["uri"], "nexus://files/bob");
 }
 
 /// A session watches up to 64 resources.
