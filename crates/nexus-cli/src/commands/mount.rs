@@ -132,7 +132,7 @@ impl Mount {
         self.check_zone(&client).await?;
         let volume = self.volume(app, client.clone(), request_id).await?;
         // The node knows the caller by the client's key, not by this context.
-        let clock = Arc::new(nexus_service_api::SystemClock);
+        let clock = Arc::new(SystemClock);
         let node = Arc::new(Remote::new(clock, move |_| Ok(client.clone())));
         let zone = ZoneClient::new(node, Context::system());
         self.serve(app, volume, zone).await
