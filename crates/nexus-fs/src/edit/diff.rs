@@ -4,8 +4,7 @@ use std::collections::HashMap;
 use std::fmt::Write as _;
 use std::ops::Range;
 
-use similar::udiff::UnifiedHunkHeader;
-use similar::{Algorithm, DiffOp, DiffTag, capture_diff, group_diff_ops};
+use nexus_text::{Replacement, diff_tokens, equal_pairs};
 
 mod words;
 
@@ -30,64 +29,90 @@ pub fn unified_diff(old: &str, new: &str, old_name: &str, new_name: &str) -> Str
 /// The same without the names above it, and with so many lines around each change.
 #[must_use]
 pub fn unified_diff_around(old: &str, new: &str, context_lines: usize) -> String {
-    let diff = LineDiff::new(old, new);
-    diff.hunks(context_lines, |text, op| {
-        write_op(text, op, &diff.old, &diff.new);
-    })
+    LineDiff::new(old, new).hunks(context_lines, write_lines)
 }
 
 /// How the lines of two texts differ.
 pub(crate) struct LineDiff<'a> {
     old: Vec<&'a str>,
     new: Vec<&'a str>,
-    ops: Vec<DiffOp>,
+    changes: Vec<Replacement>,
 }
 
 impl<'a> LineDiff<'a> {
     pub(crate) fn new(old: &'a str, new: &'a str) -> Self {
         let old: Vec<&str> = old.split_inclusive('\n').collect();
         let new: Vec<&str> = new.split_inclusive('\n').collect();
-        let ops = Comparison::new(&old, &new).ops();
-        Self { old, new, ops }
+        let changes = compared(&old, &new);
+        Self { old, new, changes }
     }
 
     /// How many lines were added and removed.
     pub(crate) fn counts(&self) -> (u64, u64) {
-        let changed = self.ops.iter().filter(|op| op.tag() != DiffTag::Equal);
-        changed.fold((0, 0), |(added, removed), op| {
-            let (old, new) = (op.old_range().len(), op.new_range().len());
-            (added + new as u64, removed + old as u64)
-        })
+        self.changes
+            .iter()
+            .fold((0, 0), |(added, removed), Replacement { old, new }| {
+                (added + new.len() as u64, removed + old.len() as u64)
+            })
     }
 
     /// The difference as `diff -u` prints it.
     pub(crate) fn unified(&self, names: [&str; 2]) -> String {
-        let hunks = self.hunks(CONTEXT_LINES, |text, op| {
-            write_op(text, op, &self.old, &self.new);
-        });
-        named(names, hunks)
+        named(names, self.hunks(CONTEXT_LINES, write_lines))
     }
 
     /// The difference by words, as `git diff --word-diff=porcelain` prints it: a line for each
     /// run of words, begun with `+`, `-` or a space, and `~` where a line of the text ends.
     pub(crate) fn by_words(&self, names: [&str; 2]) -> String {
         let mut pairs_left = PAIRS_MAX;
-        let hunks = self.hunks(CONTEXT_LINES, |text, op| {
-            let (old, new) = (&self.old[op.old_range()], &self.new[op.new_range()]);
-            words::write_op(text, op.tag(), old, new, &mut pairs_left);
+        let hunks = self.hunks(CONTEXT_LINES, |text, run| {
+            words::write_run(text, run, &mut pairs_left);
         });
         named(names, hunks)
     }
 
-    fn hunks(&self, context_lines: usize, mut write: impl FnMut(&mut String, &DiffOp)) -> String {
+    /// Changes share a hunk if their contexts touch.
+    fn hunks(&self, context: usize, mut write: impl FnMut(&mut String, Run<'_>)) -> String {
         let mut text = String::new();
-        for group in group_diff_ops(self.ops.clone(), context_lines) {
-            writeln!(text, "{}", UnifiedHunkHeader::new(&group)).expect("a string takes all text");
-            for op in group {
-                write(&mut text, &op);
+        let touch = |one: &Replacement, next: &Replacement| {
+            next.old.start - one.old.end <= context.saturating_mul(2)
+        };
+        for hunk in self.changes.chunk_by(touch) {
+            let (first, last) = (&hunk[0], &hunk[hunk.len() - 1]);
+            let before = context.min(first.old.start);
+            let after = context.min(self.old.len() - last.old.end);
+            let old = hunk_range(first.old.start - before..last.old.end + after);
+            let new = hunk_range(first.new.start - before..last.new.end + after);
+            writeln!(text, "@@ -{old} +{new} @@").expect("a string takes all text");
+            let mut at = first.old.start - before;
+            for Replacement { old, new } in hunk {
+                write(&mut text, Run::Equal(&self.old[at..old.start]));
+                write(
+                    &mut text,
+                    Run::Changed(&self.old[old.clone()], &self.new[new.clone()]),
+                );
+                at = old.end;
             }
+            write(&mut text, Run::Equal(&self.old[at..at + after]));
         }
         text
+    }
+}
+
+/// Consecutive lines of a hunk.
+#[derive(Clone, Copy)]
+enum Run<'a> {
+    Equal(&'a [&'a str]),
+    /// The old lines and the new ones.
+    Changed(&'a [&'a str], &'a [&'a str]),
+}
+
+/// Lines count from 1, but an empty range names the line before it.
+fn hunk_range(lines: Range<usize>) -> String {
+    match lines.len() {
+        0 => format!("{},0", lines.start),
+        1 => lines.end.to_string(),
+        count => format!("{},{count}", lines.start + 1),
     }
 }
 
@@ -112,16 +137,17 @@ fn write_name(text: &mut String, mark: &str, name: &str) {
     written.expect("a string takes all text");
 }
 
-fn write_op(text: &mut String, op: &DiffOp, old: &[&str], new: &[&str]) {
-    let (tag, before, after) = op.as_tag_tuple();
-    if tag == DiffTag::Equal {
-        return write_lines(text, ' ', &old[before]);
+fn write_lines(text: &mut String, run: Run<'_>) {
+    match run {
+        Run::Equal(lines) => write_marked(text, ' ', lines),
+        Run::Changed(old, new) => {
+            write_marked(text, '-', old);
+            write_marked(text, '+', new);
+        }
     }
-    write_lines(text, '-', &old[before]);
-    write_lines(text, '+', &new[after]);
 }
 
-fn write_lines(text: &mut String, mark: char, lines: &[&str]) {
+fn write_marked(text: &mut String, mark: char, lines: &[&str]) {
     for line in lines {
         text.push(mark);
         text.push_str(line);
@@ -132,124 +158,61 @@ fn write_lines(text: &mut String, mark: char, lines: &[&str]) {
 }
 
 /// How the parts of two texts differ, in the same bounded time.
-pub(super) fn compared(old: &[&str], new: &[&str]) -> Vec<DiffOp> {
-    Comparison::new(old, new).ops()
+pub(super) fn compared(old: &[&str], new: &[&str]) -> Vec<Replacement> {
+    compare(old, new, PAIRS_MAX)
 }
 
 /// For each part of the new text, which one of the old text it repeats. Takes milliseconds, as
 /// there may be many edits in one call.
 pub(super) fn kept(old: &[&str], new: &[&str]) -> Vec<Option<usize>> {
     let mut kept = vec![None; new.len()];
-    let mut comparison = Comparison::new(old, new);
-    comparison.pairs_left = KEPT_PAIRS_MAX;
-    for op in comparison.ops() {
-        if op.tag() == DiffTag::Equal {
-            for (old, new) in op.old_range().zip(op.new_range()) {
-                kept[new] = Some(old);
-            }
-        }
+    for (old, new) in equal_pairs(&compare(old, new, KEPT_PAIRS_MAX), old.len()) {
+        kept[new] = Some(old);
     }
     kept
 }
 
-struct Comparison<'a> {
-    old: &'a [&'a str],
-    new: &'a [&'a str],
-    pairs_left: usize,
-    ops: Vec<DiffOp>,
-}
-
-impl<'a> Comparison<'a> {
-    fn new(old: &'a [&'a str], new: &'a [&'a str]) -> Self {
-        Self {
-            old,
-            new,
-            pairs_left: PAIRS_MAX,
-            ops: Vec::new(),
-        }
-    }
-
-    fn ops(mut self) -> Vec<DiffOp> {
-        let (mut old_at, mut new_at) = (0, 0);
-        let end = (self.old.len(), self.new.len());
-        for (old, new) in anchors(self.old, self.new).into_iter().chain([end]) {
-            self.between(old_at..old, new_at..new);
-            if (old, new) != end {
-                self.equal(old, new, 1);
-            }
-            (old_at, new_at) = (old + 1, new + 1);
-        }
-        self.ops
-    }
-
-    /// Compares what lies between two anchors.
-    fn between(&mut self, mut old: Range<usize>, mut new: Range<usize>) {
-        let same = |(a, b): &(&&str, &&str)| a == b;
-        let prefix = self.old[old.clone()]
-            .iter()
-            .zip(&self.new[new.clone()])
-            .take_while(same);
-        let prefix = prefix.count();
-        self.equal(old.start, new.start, prefix);
-        (old.start, new.start) = (old.start + prefix, new.start + prefix);
-        let backwards = self.old[old.clone()]
+/// Compares what lies between the anchors, without the equal parts at its ends.
+fn compare(old: &[&str], new: &[&str], mut pairs_left: usize) -> Vec<Replacement> {
+    let same = |(a, b): &(&&str, &&str)| a == b;
+    let (mut changes, mut start) = (Vec::new(), (0, 0));
+    for end in anchors(old, new)
+        .into_iter()
+        .chain([(old.len(), new.len())])
+    {
+        let (old, new) = (&old[start.0..end.0], &new[start.1..end.1]);
+        let prefix = old.iter().zip(new).take_while(same).count();
+        let (old, new) = (&old[prefix..], &new[prefix..]);
+        let suffix = old
             .iter()
             .rev()
-            .zip(self.new[new.clone()].iter().rev());
-        let suffix = backwards.take_while(same).count();
-        (old.end, new.end) = (old.end - suffix, new.end - suffix);
-        self.changed(old.clone(), new.clone());
-        self.equal(old.end, new.end, suffix);
+            .zip(new.iter().rev())
+            .take_while(same)
+            .count();
+        let (old, new) = (&old[..old.len() - suffix], &new[..new.len() - suffix]);
+        let shift = |range: Range<usize>, by| range.start + by + prefix..range.end + by + prefix;
+        let found = diff_within(old, new, &mut pairs_left).into_iter();
+        changes.extend(found.map(|change| Replacement {
+            old: shift(change.old, start.0),
+            new: shift(change.new, start.1),
+        }));
+        start = (end.0 + 1, end.1 + 1);
     }
-
-    fn changed(&mut self, old: Range<usize>, new: Range<usize>) {
-        let pairs = (old.len() + new.len()).saturating_mul(old.len() + new.len());
-        if old.is_empty() && new.is_empty() {
-        } else if old.is_empty() || new.is_empty() || pairs > self.pairs_left {
-            self.ops.extend(replaced(old, new));
-        } else {
-            self.pairs_left -= pairs;
-            self.ops
-                .extend(capture_diff(Algorithm::Myers, self.old, old, self.new, new));
-        }
-    }
-
-    /// Adds equal lines, to the equal lines before if there are any.
-    fn equal(&mut self, old_index: usize, new_index: usize, count: usize) {
-        if count == 0 {
-        } else if let Some(DiffOp::Equal { len, .. }) = self.ops.last_mut() {
-            *len += count;
-        } else {
-            self.ops.push(DiffOp::Equal {
-                old_index,
-                new_index,
-                len: count,
-            });
-        }
-    }
+    changes
 }
 
-fn replaced(old: Range<usize>, new: Range<usize>) -> Option<DiffOp> {
-    let (old_index, old_len, new_index, new_len) = (old.start, old.len(), new.start, new.len());
-    match (old_len, new_len) {
-        (0, 0) => None,
-        (0, _) => Some(DiffOp::Insert {
-            old_index,
-            new_index,
-            new_len,
-        }),
-        (_, 0) => Some(DiffOp::Delete {
-            old_index,
-            old_len,
-            new_index,
-        }),
-        _ => Some(DiffOp::Replace {
-            old_index,
-            old_len,
-            new_index,
-            new_len,
-        }),
+/// The fewest changes, if so many pairs may still be compared. Otherwise all counts as replaced.
+fn diff_within(old: &[&str], new: &[&str], pairs_left: &mut usize) -> Vec<Replacement> {
+    let pairs = (old.len() + new.len()).saturating_pow(2);
+    if pairs == 0 {
+        return Vec::new();
     }
+    if old.is_empty() || new.is_empty() || pairs > *pairs_left {
+        let (old, new) = (0..old.len(), 0..new.len());
+        return vec![Replacement { old, new }];
+    }
+    *pairs_left -= pairs;
+    diff_tokens(old, new)
 }
 
 /// Lines that occur exactly once in each text, the most of them that come in the same order.

@@ -3,9 +3,6 @@
 use std::fmt::Write as _;
 use std::ops::Range;
 
-use nexus_api::quoting::shown;
-use similar::DiffTag;
-
 use super::diff::compared;
 use super::nearest::nearest;
 use super::normal::{Normal, normal_quote};
@@ -15,6 +12,7 @@ use super::pieces::{Pieces, plain};
 use super::place::{Candidates, Place, line_of, origin};
 use super::work::{Work, cost};
 use super::{Difference, Edit, EditMatch, Strategy, TOLERANT_TEXT_BYTES_MAX};
+use nexus_api::quoting::shown;
 
 /// How many of several places a match names.
 const LINES_MAX: usize = 20;
@@ -119,8 +117,8 @@ fn in_the_way<'a>(found: &'a str, line: u64, quote: &'a str) -> Vec<Difference> 
         |pieces: &Pieces<'a>| pieces.tokens.iter().map(|token| plain(token)).collect();
     let (theirs_plain, ours_plain): (Vec<_>, Vec<_>) =
         (in_plain_form(&theirs), in_plain_form(&ours));
-    for op in compared(&theirs_plain, &ours_plain) {
-        let (quoted, mut there) = (op.old_range(), op.new_range());
+    for change in compared(&theirs_plain, &ours_plain) {
+        let (quoted, mut there) = (change.old, change.new);
         // What stands before and after the passage is no difference.
         if quoted.start == 0 {
             there.start = there.start.max(there.end.saturating_sub(quoted.len()));
@@ -128,7 +126,7 @@ fn in_the_way<'a>(found: &'a str, line: u64, quote: &'a str) -> Vec<Difference> 
         if quoted.end == theirs.tokens.len() {
             there.end = there.end.min(there.start + quoted.len());
         }
-        if op.tag() == DiffTag::Equal || (quoted.is_empty() && there.is_empty()) {
+        if quoted.is_empty() && there.is_empty() {
             continue;
         }
         let at = ours.starts.get(there.start).copied();

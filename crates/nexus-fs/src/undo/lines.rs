@@ -6,9 +6,8 @@
 //! somebody adds below ours is theirs alone, and has to stay when ours goes.
 
 use std::borrow::Cow;
-use std::ops::Range;
 
-use diffy::{DiffOptions, HunkRange};
+use nexus_text::{Replacement, diff_lines};
 
 use super::UndoLines;
 
@@ -143,12 +142,10 @@ impl Change<'_> {
 /// What makes `new` of `old`, line by line, with the lines of `shown` in the place of those of `new`. Of
 /// lines that others have replaced, the first ones stand each for one of these.
 fn changes<'t>(old: &str, new: &str, shown: &'t str) -> Vec<Change<'t>> {
-    let patch = DiffOptions::new().set_context_len(0).create_patch(old, new);
     let shown: Vec<&str> = shown.split_inclusive('\n').collect();
     let mut changes = Vec::new();
-    for hunk in patch.hunks() {
-        let (gone, come) = (lines_in(hunk.old_range()), lines_in(hunk.new_range()));
-        let mut come = shown[come].iter().copied();
+    for Replacement { old: gone, new } in diff_lines(old, new) {
+        let mut come = shown[new].iter().copied();
         for line in gone.clone() {
             changes.push(Change {
                 place: 2 * line + 1,
@@ -163,12 +160,6 @@ fn changes<'t>(old: &str, new: &str, shown: &'t str) -> Vec<Change<'t>> {
         }
     }
     changes
-}
-
-/// Lines are counted from 1 there, but where there are none the one before them is named.
-fn lines_in(range: HunkRange) -> Range<usize> {
-    let first = range.start() - usize::from(!range.is_empty());
-    first..first + range.len()
 }
 
 struct Merging<'m, 't> {

@@ -1,44 +1,23 @@
 //! Changed lines, word by word.
 
-use similar::{Algorithm, DiffTag, capture_diff_slices};
+use super::{Run, diff_within};
 
 /// Writes lines that are equal, or what was made of them.
-pub(super) fn write_op(
-    text: &mut String,
-    tag: DiffTag,
-    old: &[&str],
-    new: &[&str],
-    pairs_left: &mut usize,
-) {
+pub(super) fn write_run<'a>(text: &mut String, run: Run<'a>, pairs_left: &mut usize) {
+    let words_of = |lines: &[&'a str]| Vec::from_iter(lines.iter().copied().flat_map(words));
     let mut runs = Runs { text, open: None };
-    if tag == DiffTag::Equal {
-        old.iter()
-            .flat_map(|line| words(line))
-            .for_each(|word| runs.add(' ', word));
-        return runs.end();
-    }
-    let old: Vec<&str> = old.iter().flat_map(|line| words(line)).collect();
-    let new: Vec<&str> = new.iter().flat_map(|line| words(line)).collect();
-    let pairs = (old.len() + new.len()).saturating_mul(old.len() + new.len());
-    if pairs > *pairs_left {
-        // Shown as replaced whole, as lines are.
-        old.iter().for_each(|word| runs.add('-', word));
-        new.iter().for_each(|word| runs.add('+', word));
-        return runs.end();
-    }
-    *pairs_left -= pairs;
-    for op in capture_diff_slices(Algorithm::Myers, &old, &new) {
-        if op.tag() == DiffTag::Equal {
-            new[op.new_range()]
-                .iter()
-                .for_each(|word| runs.add(' ', word));
-        } else {
-            old[op.old_range()]
-                .iter()
-                .for_each(|word| runs.add('-', word));
-            new[op.new_range()]
-                .iter()
-                .for_each(|word| runs.add('+', word));
+    let mut add = |mark, words: &[&str]| words.iter().for_each(|word| runs.add(mark, word));
+    match run {
+        Run::Equal(lines) => add(' ', &words_of(lines)),
+        Run::Changed(old, new) => {
+            let (old, new, mut at) = (words_of(old), words_of(new), 0);
+            for change in diff_within(&old, &new, pairs_left) {
+                add(' ', &old[at..change.old.start]);
+                at = change.old.end;
+                add('-', &old[change.old]);
+                add('+', &new[change.new]);
+            }
+            add(' ', &old[at..]);
         }
     }
     runs.end();

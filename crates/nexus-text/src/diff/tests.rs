@@ -1,0 +1,42 @@
+use super::{FILTER_FROM, Replacement, diff_tokens, equal_pairs};
+
+/// The length of the longest common subsequence, by the textbook's table.
+fn longest_common(old: &[&str], new: &[&str]) -> usize {
+    let mut row = vec![0; new.len() + 1];
+    for token in old {
+        let above = row.clone();
+        for (at, other) in new.iter().enumerate() {
+            row[at + 1] = match token == other {
+                true => above[at] + 1,
+                false => above[at + 1].max(row[at]),
+            };
+        }
+    }
+    row[new.len()]
+}
+
+#[test]
+fn the_changes_turn_old_into_new_and_are_the_fewest() {
+    let mut seed = 1_usize;
+    let mut tokens = |count: usize, of: [&'static str; 5]| -> Vec<&str> {
+        let next = |_| {
+            seed = seed * 48_271 % 2_147_483_647;
+            of[seed % of.len()]
+        };
+        (0..count).map(next).collect()
+    };
+    let short = (0..400).map(|case| (case % 10, case / 10 % 10));
+    for (old, new) in short.chain([(FILTER_FROM, 0), (FILTER_FROM / 2, FILTER_FROM)]) {
+        let old = tokens(old, ["a", "\n", "", "a\n", "old"]);
+        let new = tokens(new, ["a", "\n", "", "a\n", "new"]);
+        let changes = diff_tokens(&old, &new);
+        let mut patched = old.clone();
+        for Replacement { old, new: added } in changes.iter().rev().cloned() {
+            patched.splice(old, new[added].iter().copied());
+        }
+        assert_eq!(patched, new, "from {old:?}");
+        let equal: Vec<_> = equal_pairs(&changes, old.len()).collect();
+        assert!(equal.iter().all(|(from, to)| old[*from] == new[*to]));
+        assert_eq!(equal.len(), longest_common(&old, &new));
+    }
+}
