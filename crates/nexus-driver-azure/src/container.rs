@@ -2,7 +2,6 @@
 //! in the container.
 
 use std::collections::HashMap;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,7 +17,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_service_api::{Entropy, SystemEntropy};
-use nexus_store_api::{Condition, ExternalObject, Turns, to_its_end};
+use nexus_store_api::{Condition, ExternalObject, Turns, folder_prefix, is_loopback};
 
 use crate::calls::Calls;
 use crate::credentials::Proof;
@@ -80,10 +79,7 @@ impl Container {
     }
 
     fn connect(config: &AzureConfig) -> Result<Self> {
-        let prefix = match config.prefix.trim_matches('/') {
-            "" => String::new(),
-            prefix => format!("{prefix}/"),
-        };
+        let prefix = folder_prefix(&config.prefix);
         let address = format!("az://{}/{}/{prefix}", config.account, config.container);
         let mut url = endpoint(config)?;
         let mut options = ClientOptions {
@@ -347,14 +343,7 @@ impl Container {
         name: &str,
         change: impl FnOnce(Arc<Self>) -> BoxFuture<'static, T>,
     ) -> T {
-        let turn = self.turns.take(name).await;
-        let change = change(self.clone());
-        to_its_end(async move {
-            let made = change.await;
-            drop(turn);
-            made
-        })
-        .await
+        self.turns.run(name, change(self.clone())).await
     }
 
     /// An object as its users know it: below the prefix.
@@ -374,11 +363,7 @@ impl Container {
 }
 
 pub(crate) fn holds(condition: &Condition, there: Option<&Found>) -> bool {
-    match condition {
-        Condition::None => true,
-        Condition::Absent => there.is_none(),
-        Condition::Etag(etag) => there.is_some_and(|there| there.etag == *etag),
-    }
+    condition.holds(there.map(|there| &*there.etag))
 }
 
 /// `If-Match` and `If-None-Match`.
@@ -432,7 +417,7 @@ fn endpoint(config: &AzureConfig) -> Result<Url> {
     })?;
     // A signature in the address lets whoever sees it do the same.
     let shows_secrets = matches!(config.credentials, AzureCredentials::Signature(_));
-    if shows_secrets && url.scheme() == "http" && !is_here(&url) {
+    if shows_secrets && url.scheme() == "http" && !url.host_str().is_some_and(is_loopback) {
         return Err(Error::invalid(
             "a signature does not go to an endpoint without TLS; use https",
         ));
@@ -441,11 +426,4 @@ fn endpoint(config: &AzureConfig) -> Result<Url> {
         path.pop_if_empty().push(&config.container);
     }
     Ok(url)
-}
-
-/// Whether the server is on this machine.
-fn is_here(url: &Url) -> bool {
-    let host = url.host_str().unwrap_or_default();
-    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
-    host == "localhost" || address.is_ok_and(|address| address.is_loopback())
 }

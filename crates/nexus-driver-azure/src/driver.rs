@@ -85,11 +85,7 @@ impl ObjectStore for AzureStore {
     async fn get(&self, key: &ObjectKey, range: Option<Range<u64>>) -> Result<Blob> {
         let name = self.name(key);
         let opened = self.container.open_object(&name, range, None).await?;
-        Ok(Blob {
-            meta: self.container.external(opened.object).meta(key.clone()),
-            range: opened.range,
-            body: opened.body,
-        })
+        Ok(opened.into_blob(key))
     }
 
     async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta> {

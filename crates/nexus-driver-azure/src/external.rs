@@ -125,12 +125,7 @@ impl ExternalStore for AzureContainer {
         etag: Option<&str>,
     ) -> Result<ExternalBlob> {
         let name = self.name(key)?;
-        let opened = self.container.open_object(&name, range, etag).await?;
-        Ok(ExternalBlob {
-            object: self.container.external(opened.object),
-            range: opened.range,
-            body: opened.body,
-        })
+        self.container.open_object(&name, range, etag).await
     }
 
     async fn put(

@@ -8,19 +8,13 @@ use azure_core::http::AsyncResponseBody;
 use azure_storage_blob::models::{BlobClientDownloadOptions, BlobClientDownloadResult, HttpRange};
 use bytes::Bytes;
 use futures::{StreamExt, stream};
-use nexus_kernel::{ByteStream, Error, Result};
+use nexus_kernel::{Error, Result};
+use nexus_store_api::ExternalBlob;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::container::{Container, Found, timestamp};
 use crate::error::{Asked, Refusal, Trouble};
 use crate::writing::OBJECT_BYTES_MAX;
-
-/// An object that is being read.
-pub(crate) struct Opened {
-    pub(crate) object: Found,
-    pub(crate) range: Range<u64>,
-    pub(crate) body: ByteStream,
-}
 
 impl Container {
     /// Opens an object, or a range of it. With an etag, only that content.
@@ -29,7 +23,7 @@ impl Container {
         name: &str,
         range: Option<Range<u64>>,
         etag: Option<&str>,
-    ) -> Result<Opened> {
+    ) -> Result<ExternalBlob> {
         let has_bytes = |range: &Range<u64>| range.start < range.end.min(OBJECT_BYTES_MAX);
         loop {
             if range.as_ref().is_none_or(has_bytes) {
@@ -51,8 +45,8 @@ impl Container {
             let range = self.external(object.clone()).select(range.clone())?;
             if range.is_empty() {
                 let body = stream::empty().boxed();
-                return Ok(Opened {
-                    object,
+                return Ok(ExternalBlob {
+                    object: self.external(object),
                     range,
                     body,
                 });
@@ -87,7 +81,7 @@ impl Container {
         name: &str,
         range: Option<Range<u64>>,
         answer: BlobClientDownloadResult,
-    ) -> Opened {
+    ) -> ExternalBlob {
         let whole = answer.headers.get_optional_str(&"content-range".into());
         let whole = whole.and_then(|range| range.rsplit('/').next()?.parse().ok());
         let known = answer.properties;
@@ -111,8 +105,8 @@ impl Container {
             Ok(piece.map(|piece| (piece, body)))
         };
         let body = stream::try_unfold(body, next).boxed();
-        Opened {
-            object,
+        ExternalBlob {
+            object: self.external(object),
             range,
             body,
         }

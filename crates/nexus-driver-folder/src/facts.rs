@@ -131,11 +131,7 @@ impl Facts {
 
 /// Whether `condition` forbids a change of what is there.
 pub(crate) fn refuses(condition: &Condition, there: Option<&Facts>) -> bool {
-    match condition {
-        Condition::None => false,
-        Condition::Absent => there.is_some(),
-        Condition::Etag(etag) => there.is_none_or(|there| there.etag() != *etag),
-    }
+    !condition.holds(there.map(Facts::etag).as_deref())
 }
 
 fn nanos(seconds: i64, nanos: impl TryInto<i64>) -> i64 {

@@ -1,6 +1,5 @@
 //! The requests that both contracts are made of, by the names that objects have in the bucket.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +15,7 @@ use google_cloud_storage::model::{ListObjectsResponse, Object};
 use google_cloud_storage::retry_policy::RetryableErrors;
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_service_api::{Entropy, SystemEntropy};
-use nexus_store_api::{ExternalObject, Turns, to_its_end};
+use nexus_store_api::{ExternalObject, Turns, folder_prefix, is_loopback};
 use reqwest::Url;
 
 use crate::credentials;
@@ -89,7 +88,7 @@ impl Bucket {
     pub(crate) async fn connect(config: &GcsConfig) -> Result<Self> {
         check_name(&config.bucket)?;
         install_tls();
-        let prefix = folder(&config.prefix);
+        let prefix = folder_prefix(&config.prefix);
         let address = format!("gs://{}/{prefix}", config.bucket);
         let unusable = |error: Box<dyn std::error::Error + Send + Sync>| {
             Error::invalid(
@@ -157,14 +156,7 @@ impl Bucket {
         name: &str,
         change: impl FnOnce(Arc<Self>) -> BoxFuture<'static, T>,
     ) -> T {
-        let turn = self.turns.take(name).await;
-        let change = change(self.clone());
-        to_its_end(async move {
-            let made = change.await;
-            drop(turn);
-            made
-        })
-        .await
+        self.turns.run(name, change(self.clone())).await
     }
 
     /// A number that marks what one put stores.
@@ -423,12 +415,6 @@ fn install_tls() {
     let _ = rustls::crypto::ring::default_provider().install_default();
 }
 
-fn folder(prefix: &str) -> String {
-    let name = prefix.trim_matches('/');
-    let slash = if name.is_empty() { "" } else { "/" };
-    format!("{name}{slash}")
-}
-
 /// The server to ask. Not quoted when it is refused: it may have a password in it.
 fn endpoint(config: &GcsConfig) -> Result<Url> {
     let url = Url::parse(config.endpoint.as_deref().unwrap_or(GOOGLE)).ok();
@@ -442,19 +428,12 @@ fn endpoint(config: &GcsConfig) -> Result<Url> {
         )
     })?;
     let sends_secrets = config.credentials != GcsCredentials::Anonymous;
-    if sends_secrets && url.scheme() == "http" && !is_here(&url) {
+    if sends_secrets && url.scheme() == "http" && !url.host_str().is_some_and(is_loopback) {
         return Err(Error::invalid(
             "credentials don't go to an endpoint without TLS; use https, or anonymous credentials",
         ));
     }
     Ok(url)
-}
-
-/// Whether the server is on this machine.
-fn is_here(url: &Url) -> bool {
-    let host = url.host_str().unwrap_or_default();
-    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
-    host == "localhost" || address.is_ok_and(|address| address.is_loopback())
 }
 
 fn backoff(first: Duration) -> ExponentialBackoff {

@@ -86,11 +86,7 @@ impl ObjectStore for GcsStore {
 
     async fn get(&self, key: &ObjectKey, range: Option<Range<u64>>) -> Result<Blob> {
         let opened = self.bucket.open(&self.name(key), range, None).await?;
-        Ok(Blob {
-            meta: self.bucket.external(opened.object).meta(key.clone()),
-            range: opened.range,
-            body: opened.body,
-        })
+        Ok(opened.into_blob(key))
     }
 
     async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta> {

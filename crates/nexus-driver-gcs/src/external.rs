@@ -120,13 +120,7 @@ impl ExternalStore for GcsBucket {
         etag: Option<&str>,
     ) -> Result<ExternalBlob> {
         let name = self.name(key)?;
-        let generation = etag.map(generation);
-        let opened = self.bucket.open(&name, range, generation).await?;
-        Ok(ExternalBlob {
-            object: self.bucket.external(opened.object),
-            range: opened.range,
-            body: opened.body,
-        })
+        self.bucket.open(&name, range, etag.map(generation)).await
     }
 
     async fn put(

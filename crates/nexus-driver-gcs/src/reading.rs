@@ -9,19 +9,13 @@ use google_cloud_gax::error::Error as Cause;
 use google_cloud_storage::model_ext::ReadRange;
 use google_cloud_storage::read_object::ReadObjectResponse;
 use nexus_kernel::{ByteStream, Error, Result};
+use nexus_store_api::ExternalBlob;
 use tokio::time::{Instant, timeout};
 
 use crate::bucket::{ATTEMPTS, Bucket, Found};
 use crate::driver::OBJECT_BYTES_MAX;
 use crate::error::{Asked, Refusal};
 use crate::resumes::Resumes;
-
-/// An object that is being read.
-pub(crate) struct Opened {
-    pub(crate) object: Found,
-    pub(crate) range: Range<u64>,
-    pub(crate) body: ByteStream,
-}
 
 impl Bucket {
     /// Opens an object, or a range of it. With a generation, only that one.
@@ -30,7 +24,7 @@ impl Bucket {
         name: &str,
         range: Option<Range<u64>>,
         generation: Option<i64>,
-    ) -> Result<Opened> {
+    ) -> Result<ExternalBlob> {
         // An answer with a body does not say when the object was made, so both are asked at once.
         let has_bytes = |range: &Range<u64>| range.start < range.end.min(OBJECT_BYTES_MAX);
         let has_bytes = range.as_ref().is_none_or(has_bytes);
@@ -45,8 +39,8 @@ impl Bucket {
             let range = self.external(object.clone()).select(range.clone())?;
             if range.is_empty() {
                 let body = stream::empty().boxed();
-                return Ok(Opened {
-                    object,
+                return Ok(ExternalBlob {
+                    object: self.external(object),
                     range,
                     body,
                 });
@@ -78,7 +72,7 @@ impl Bucket {
         object: Found,
         range: Range<u64>,
         (response, resumes): (ReadObjectResponse, Resumes),
-    ) -> Opened {
+    ) -> ExternalBlob {
         let body = Body {
             bucket: self.clone(),
             object: object.clone(),
@@ -87,8 +81,8 @@ impl Bucket {
             resumes,
         };
         let body = body.into_stream();
-        Opened {
-            object,
+        ExternalBlob {
+            object: self.external(object),
             range,
             body,
         }

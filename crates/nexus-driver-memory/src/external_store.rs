@@ -156,14 +156,11 @@ impl ExternalStore for MemoryExternalStore {
     async fn put(
         &self,
         key: &str,
-        mut body: ByteStream,
+        body: ByteStream,
         condition: &Condition,
     ) -> Result<Changed<ExternalObject>> {
         check_key(key)?;
-        let mut bytes = BytesMut::new();
-        while let Some(piece) = body.try_next().await? {
-            bytes.extend_from_slice(&piece);
-        }
+        let bytes: BytesMut = body.try_collect().await?;
         Ok(self.insert(key, bytes.freeze(), condition))
     }
 
@@ -195,11 +192,7 @@ impl Bucket {
     /// What is there, if `condition` does not hold.
     fn refuses(&self, key: &str, condition: &Condition) -> Option<Option<ExternalObject>> {
         let there = self.object(key);
-        let holds = match condition {
-            Condition::None => true,
-            Condition::Absent => there.is_none(),
-            Condition::Etag(etag) => there.as_ref().is_some_and(|there| there.etag == *etag),
-        };
+        let holds = condition.holds(there.as_ref().map(|there| &*there.etag));
         (!holds).then_some(there)
     }
 }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use nexus_kernel::helpers::BarrierSlot;
 use nexus_kernel::{
     Commit, Durability, Error, FlushBarrier, Freshness, Limits, Metastore, MetastoreSnapshot, Page,
     RestoreStep, Restoring, Result, Revision, Scan, Txn, Value,
@@ -28,7 +29,7 @@ use self::state::State;
 pub struct MemoryMetastore {
     state: RwLock<State>,
     newest: watch::Sender<Revision>,
-    barrier: RwLock<Option<Arc<dyn FlushBarrier>>>,
+    barrier: BarrierSlot,
     /// A place for each snapshot that may be held.
     snapshots: Arc<Semaphore>,
 }
@@ -40,7 +41,7 @@ impl MemoryMetastore {
         Self {
             state: RwLock::new(State::default()),
             newest: watch::Sender::new(Revision::ZERO),
-            barrier: RwLock::default(),
+            barrier: BarrierSlot::default(),
             snapshots: Arc::new(Semaphore::new(Limits::STANDARD.snapshots_max)),
         }
     }
@@ -54,21 +55,6 @@ impl MemoryMetastore {
     async fn wait_for(&self, freshness: Freshness) {
         if let Freshness::AtLeast(revision) = freshness {
             self.wait_until(|newest| newest >= revision).await;
-        }
-    }
-}
-
-impl MemoryMetastore {
-    async fn pass_barrier(&self) -> Result<()> {
-        let barrier = self.barrier.read().clone();
-        match barrier.filter(|barrier| !barrier.is_clean()) {
-            Some(barrier) => barrier.flush().await.map_err(|cause| {
-                Error::unavailable(
-                    "what the change refers to cannot be made durable; try again later",
-                )
-                .because(cause)
-            }),
-            None => Ok(()),
         }
     }
 }
@@ -110,7 +96,7 @@ impl Metastore for MemoryMetastore {
     async fn commit(&self, txn: Txn) -> Result<Commit> {
         self.limits().check_txn(&txn)?;
         if txn.durability == Durability::Sync {
-            self.pass_barrier().await?;
+            self.barrier.pass().await?;
         }
         let mut state = self.state.write();
         state.check_whole()?;
@@ -130,12 +116,12 @@ impl Metastore for MemoryMetastore {
 
     async fn sync(&self) -> Result<Revision> {
         self.state.read().check_whole()?;
-        self.pass_barrier().await?;
+        self.barrier.pass().await?;
         Ok(self.state.read().revision())
     }
 
     fn set_barrier(&self, barrier: Arc<dyn FlushBarrier>) {
-        *self.barrier.write() = Some(barrier);
+        self.barrier.set(barrier);
     }
 
     async fn snapshot(&self) -> Result<Arc<dyn MetastoreSnapshot>> {

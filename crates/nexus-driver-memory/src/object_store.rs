@@ -71,13 +71,10 @@ impl ObjectStore for MemoryObjectStore {
     async fn put(
         &self,
         key: &ObjectKey,
-        mut body: ByteStream,
+        body: ByteStream,
         options: PutOptions,
     ) -> Result<PutOutcome> {
-        let mut bytes = BytesMut::new();
-        while let Some(piece) = body.try_next().await? {
-            bytes.extend_from_slice(&piece);
-        }
+        let bytes: BytesMut = body.try_collect().await?;
         Ok(self.insert(key, bytes.freeze(), options.mode))
     }
 

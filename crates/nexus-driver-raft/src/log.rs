@@ -9,6 +9,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use nexus_kernel::helpers::Scanner;
 use nexus_kernel::{Durability, Error, Freshness, KeyRange, Metastore, Op, Result, Scan, Txn};
 use prost::Message as _;
 use protobuf::Message as _;
@@ -90,21 +91,14 @@ impl Log {
 
     /// The zones that have one, but for the root zone.
     pub(crate) async fn others(store: &dyn Metastore) -> Result<Vec<(String, Head)>> {
-        let (mut heads, mut rest) = (Vec::new(), KeyRange::prefix("h"));
-        rest.start = "h\0".into();
-        loop {
-            let page = store
-                .scan(Scan::forward(rest.clone(), 1_000), Freshness::Local)
-                .await?;
-            for row in page.entries {
-                rest.start = [&row.key[..], &[0]].concat().into();
-                let zone = String::from_utf8_lossy(&row.key[1..]).into_owned();
-                heads.push((zone, wire::decode("the log", row.value.bytes)?));
-            }
-            if !page.more {
-                return Ok(heads);
-            }
-        }
+        let mut range = KeyRange::prefix("h");
+        range.start = "h\0".into();
+        let rows = Scanner::new(store, Scan::forward(range, 1_000), Freshness::Local);
+        let heads = rows.all().await?.into_iter().map(|row| {
+            let zone = String::from_utf8_lossy(&row.key[1..]).into_owned();
+            Ok((zone, wire::decode("the log", row.value.bytes)?))
+        });
+        heads.collect()
     }
 
     /// The last entry that has a row; 0 if none has.
@@ -205,23 +199,17 @@ impl Log {
 /// Those that are whole.
 async fn read_entries(store: &dyn Metastore, keys: &Keys, first: u64) -> Result<Vec<Entry>> {
     let (mut entries, mut pieces) = (Vec::new(), Vec::new());
-    let mut rest = keys.entries(first..u64::MAX);
-    loop {
-        let scan = Scan::forward(rest.clone(), 10_000).bytes_max(TXN_BYTES);
-        let page = store.scan(scan, Freshness::Local).await?;
-        for row in page.entries {
-            let index = first + entries.len() as u64;
-            pieces.extend_from_slice(&row.value.bytes);
-            if row.key == keys.piece(index, 0) {
-                let entry = Entry::parse_from_bytes(&std::mem::take(&mut pieces));
-                entries.push(entry.map_err(|why| unreadable("an entry").because(why))?);
-            } else if !keys.entries(index..index + 1).contains(&row.key) {
-                return Err(unreadable("an entry").with("missing", index));
-            }
-            rest.start = [&row.key[..], &[0]].concat().into();
-        }
-        if !page.more {
-            return Ok(entries);
+    let scan = Scan::forward(keys.entries(first..u64::MAX), 10_000).bytes_max(TXN_BYTES);
+    let mut rows = Scanner::new(store, scan, Freshness::Local);
+    while let Some(row) = rows.next_row().await? {
+        let index = first + entries.len() as u64;
+        pieces.extend_from_slice(&row.value.bytes);
+        if row.key == keys.piece(index, 0) {
+            let entry = Entry::parse_from_bytes(&std::mem::take(&mut pieces));
+            entries.push(entry.map_err(|why| unreadable("an entry").because(why))?);
+        } else if !keys.entries(index..index + 1).contains(&row.key) {
+            return Err(unreadable("an entry").with("missing", index));
         }
     }
+    Ok(entries)
 }

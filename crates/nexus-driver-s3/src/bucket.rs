@@ -21,7 +21,7 @@ use aws_smithy_http_client::tls::{Provider, rustls_provider::CryptoMode};
 use futures::future::BoxFuture;
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_service_api::Entropy;
-use nexus_store_api::{ExternalObject, KEY_BYTES_MAX, Turns, check_key, to_its_end};
+use nexus_store_api::{ExternalObject, KEY_BYTES_MAX, Turns, check_key};
 
 use crate::calls::Calls;
 use crate::config::S3Config;
@@ -185,14 +185,7 @@ impl Bucket {
         name: &str,
         change: impl FnOnce(Arc<Self>) -> BoxFuture<'static, T>,
     ) -> T {
-        let turn = self.turns.take(name).await;
-        let change = change(self.clone());
-        to_its_end(async move {
-            let made = change.await;
-            drop(turn);
-            made
-        })
-        .await
+        self.turns.run(name, change(self.clone())).await
     }
 
     /// A number that marks what one put stores.

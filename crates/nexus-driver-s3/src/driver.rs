@@ -98,12 +98,7 @@ impl ObjectStore for S3Store {
 
     async fn get(&self, key: &ObjectKey, range: Option<Range<u64>>) -> Result<Blob> {
         let open = self.bucket.open(key.as_str(), range, None).await?;
-        let open = open.ok_or_else(|| self.missing(key))?;
-        Ok(Blob {
-            meta: open.object.meta(key.clone()),
-            range: open.range,
-            body: open.body,
-        })
+        Ok(open.ok_or_else(|| self.missing(key))?.into_blob(key))
     }
 
     async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta> {

@@ -204,11 +204,7 @@ impl Bucket {
 }
 
 pub(crate) fn holds(condition: &Condition, seen: Option<&Seen>) -> bool {
-    match condition {
-        Condition::None => true,
-        Condition::Absent => seen.is_none(),
-        Condition::Etag(etag) => seen.is_some_and(|seen| seen.object.etag == *etag),
-    }
+    condition.holds(seen.map(|seen| &*seen.object.etag))
 }
 
 pub(crate) fn if_none_match(condition: &Condition) -> Option<String> {

@@ -6,9 +6,6 @@
 
 use std::collections::{BTreeSet, HashSet};
 
-use async_stream::try_stream;
-use futures::TryStreamExt;
-use futures::stream::BoxStream;
 use nexus_kernel::{Durability, Entry, Error, KeyRange, Op, Result, Revision};
 use nexus_service_api::Action;
 use nexus_tree::Compiled;
@@ -24,7 +21,7 @@ use crate::session::Session;
 use crate::steps::{ATTEMPTS_MAX, Step, TORN_MAX};
 use crate::tx::Tx;
 use crate::types::{At, FileKind, Ino, RemoveOptions};
-use crate::view::{View, next_key};
+use crate::view::View;
 use crate::{keys, path};
 
 mod bounds;
@@ -310,20 +307,6 @@ async fn parts(view: View<'_>) -> Result<BTreeSet<u64>> {
     Ok(forks.chain([0]).collect())
 }
 
-fn rows(view: View<'_>, mut range: KeyRange) -> BoxStream<'_, Result<Entry>> {
-    Box::pin(try_stream! {
-        let mut more = true;
-        while more {
-            let page = view.scan(range.clone(), PAGE).await?;
-            more = page.more;
-            for row in page.entries {
-                range.start = next_key(&row.key);
-                yield row;
-            }
-        }
-    })
-}
-
 async fn all(view: View<'_>, range: KeyRange) -> Result<Vec<Entry>> {
-    rows(view, range).try_collect().await
+    view.scanner(range, PAGE).all().await
 }

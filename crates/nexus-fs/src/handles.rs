@@ -39,7 +39,7 @@ use crate::tree::Tree;
 use crate::tx::Tx;
 pub use crate::types::OpenMode;
 use crate::types::{At, DirEntry, Ino, SetAttributes, Stat};
-use crate::view::{Child, next_key};
+use crate::view::Child;
 
 pub(crate) use aging::run as write_back_by_age;
 use file_state::{OpenFile, Writing};
@@ -532,17 +532,11 @@ impl Drop for Handle {
 pub(crate) async fn remove_orphans(tree: &Arc<Tree>) -> Result<()> {
     let system = Caller::system(Arc::clone(tree));
     let view = tree.view(At::Latest).await?;
-    let mut range = keys::all_orphans();
-    loop {
-        let page = view.scan(range.clone(), 500).await?;
-        for entry in &page.entries {
-            remove_orphan(&system, keys::last_number(&entry.key)).await?;
-            range.start = next_key(&entry.key);
-        }
-        if !page.more {
-            return Ok(());
-        }
+    let mut orphans = view.scanner(keys::all_orphans(), 500);
+    while let Some(entry) = orphans.next_row().await? {
+        remove_orphan(&system, keys::last_number(&entry.key)).await?;
     }
+    Ok(())
 }
 
 /// Removes an inode that was open when its last name was to go, if it no longer is.

@@ -150,15 +150,13 @@ impl Session {
             return Err(Error::invalid("a metadata key has no NUL"));
         }
         let view = self.zone.view(At::Latest).await?;
-        let mut after = cursor.map_or(Ok(0), parse_cursor)?;
+        let after = cursor.map_or(Ok(0), parse_cursor)?;
         let mut entries = Vec::new();
         let mut looked = 0;
-        loop {
-            let page = view
-                .scan(keys::metadata_index_after(key, after), PAGE)
-                .await?;
-            for entry in &page.entries {
-                after = keys::last_number(&entry.key);
+        let mut index = view.scanner(keys::metadata_index_after(key, after), PAGE);
+        while let Some(page) = index.next_page().await? {
+            for entry in page {
+                let after = keys::last_number(&entry.key);
                 if let Some(found) = self.found(&view, after, key, value).await? {
                     entries.push(found);
                 }
@@ -171,13 +169,11 @@ impl Session {
                 }
             }
             self.caller.check_goes_on()?;
-            if !page.more {
-                return Ok(ListPage {
-                    entries,
-                    next: None,
-                });
-            }
         }
+        Ok(ListPage {
+            entries,
+            next: None,
+        })
     }
 
     async fn found(

@@ -146,28 +146,23 @@ impl Projection {
     }
 
     /// The next records, and the revision up to which there are no others.
-    async fn log(&self, mut after: Revision, newest: Revision) -> Result<(Vec<Record>, Revision)> {
+    async fn log(&self, after: Revision, newest: Revision) -> Result<(Vec<Record>, Revision)> {
         let store = &*self.tree.metastore;
         let (mut records, mut changes) = (Vec::new(), 0);
-        loop {
-            let scan = Scan::forward(keys::log_between(after, newest), PAGE);
-            let scan = scan.bytes_max(log::HEADS_BYTES_MAX);
-            let page = store.scan(scan, Freshness::Linearizable).await?;
-            for entry in page.entries {
-                let head = log::decode(&entry.key, entry.value.bytes)?;
-                after = head.record.revision;
-                if let Some(whole) = head.whole(store).await? {
-                    changes += whole.record.changes.len() + whole.record.service_rows.len();
-                    records.push(whole.record);
-                }
-                if changes >= CHANGES_MAX {
-                    return Ok((records, after));
-                }
+        let scan = Scan::forward(keys::log_between(after, newest), PAGE);
+        let mut heads = self.tree.scanner(scan.bytes_max(log::HEADS_BYTES_MAX));
+        while let Some(entry) = heads.next_row().await? {
+            let head = log::decode(&entry.key, entry.value.bytes)?;
+            let reached = head.record.revision;
+            if let Some(whole) = head.whole(store).await? {
+                changes += whole.record.changes.len() + whole.record.service_rows.len();
+                records.push(whole.record);
             }
-            if !page.more {
-                return Ok((records, newest));
+            if changes >= CHANGES_MAX {
+                return Ok((records, reached));
             }
         }
+        Ok((records, newest))
     }
 
     async fn snapshots_named(&self, touched: &Touched) -> Result<Vec<Edit>> {
@@ -190,13 +185,10 @@ impl Projection {
         Box::pin(try_stream! {
             yield Edit::Clear(SNAPSHOTS);
             let view = tree.view(At::Latest).await?;
-            let (mut range, mut more) = (keys::all_snapshots(None), true);
-            while more {
-                let page = view.scan(range.clone(), PAGE).await?;
-                more = page.more;
+            let mut snapshots = view.scanner(keys::all_snapshots(None), PAGE);
+            while let Some(page) = snapshots.next_page().await? {
                 let mut rows = Vec::new();
-                for entry in page.entries {
-                    range.start = keys::next_key(&entry.key);
+                for entry in page {
                     let name = keys::parse_snapshot(&entry.key)?;
                     let record = SnapshotRecord::decode_row(entry.value)?;
                     rows.push(rows::snapshot(name, record));

@@ -4,6 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use nexus_kernel::helpers::Scanner;
 use nexus_kernel::{
     Durability, Entry, Error, Freshness, Guard, KeyRange, Metastore, Op, Result, Revision, Scan,
     Value,
@@ -181,19 +182,9 @@ impl ZoneRows {
 #[compile_once]
 pub async fn stored_service_rows(store: &dyn Metastore, service: Service) -> Result<Vec<Setting>> {
     let prefix = keys::service_row(service, "");
-    let (mut rows, mut rest) = (Vec::new(), KeyRange::prefix(prefix.clone()));
-    loop {
-        let page = store
-            .scan(Scan::forward(rest.clone(), 1_000), Freshness::Local)
-            .await?;
-        for entry in page.entries {
-            rest.start = keys::next_key(&entry.key);
-            rows.push(named(entry, &prefix));
-        }
-        if !page.more {
-            return Ok(rows);
-        }
-    }
+    let scan = Scan::forward(KeyRange::prefix(prefix.clone()), 1_000);
+    let rows = Scanner::new(store, scan, Freshness::Local).all().await?;
+    Ok(rows.into_iter().map(|row| named(row, &prefix)).collect())
 }
 
 /// A row under what follows a prefix in its key.

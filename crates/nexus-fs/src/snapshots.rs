@@ -6,6 +6,7 @@
 //! and what is acknowledged after it is not, whatever else is on its way meanwhile; and making or
 //! removing one costs the same for any number of files.
 
+use nexus_kernel::helpers::is_permitted;
 use nexus_kernel::{Durability, Error, Kind, Result, Revision, Timestamp};
 use nexus_macros::compile_once;
 use nexus_service_api::Action;
@@ -18,7 +19,6 @@ use crate::session::Session;
 use crate::steps::{ATTEMPTS_MAX, TORN_MAX};
 use crate::tx::Tx;
 use crate::types::{At, FileKind, Ino};
-use crate::view::next_key;
 
 mod change;
 
@@ -191,12 +191,11 @@ impl Session {
         }
         let wanted = self.wanted(&query).await?;
         let view = self.zone.view(At::Latest).await?;
-        let mut range = keys::all_snapshots(query.cursor.as_deref().map(parse_cursor).transpose()?);
-        let mut snapshots = Vec::new();
-        let mut looked = 0;
-        loop {
-            let page = view.scan(range.clone(), PAGE).await?;
-            for entry in page.entries {
+        let after = query.cursor.as_deref().map(parse_cursor).transpose()?;
+        let mut rows = view.scanner(keys::all_snapshots(after), PAGE);
+        let (mut snapshots, mut looked) = (Vec::new(), 0);
+        while let Some(page) = rows.next_page().await? {
+            for entry in page {
                 let name = keys::parse_snapshot(&entry.key)?.to_owned();
                 let record = SnapshotRecord::decode_row(entry.value)?;
                 if wanted.holds(&record) && self.sees(&record).await? {
@@ -207,16 +206,13 @@ impl Session {
                     let next = Some(format!("{CURSOR}{name}"));
                     return Ok(SnapshotPage { snapshots, next });
                 }
-                range.start = next_key(&entry.key);
             }
             self.caller.check_goes_on()?;
-            if !page.more {
-                return Ok(SnapshotPage {
-                    snapshots,
-                    next: None,
-                });
-            }
         }
+        Ok(SnapshotPage {
+            snapshots,
+            next: None,
+        })
     }
 
     async fn wanted(&self, query: &SnapshotQuery) -> Result<Wanted> {
@@ -239,11 +235,7 @@ impl Session {
     }
 
     async fn sees(&self, record: &SnapshotRecord) -> Result<bool> {
-        match self.permit_snapshot(Action::Read, record).await {
-            Ok(()) => Ok(true),
-            Err(error) if error.kind() == Kind::PermissionDenied => Ok(false),
-            Err(error) => Err(error),
-        }
+        is_permitted(self.permit_snapshot(Action::Read, record).await)
     }
 
     /// Asks about the directory of a snapshot, where it was when that was made.
@@ -273,22 +265,16 @@ impl Session {
         now: Timestamp,
     ) -> Result<Vec<(String, Revision)>> {
         let view = self.zone.view(At::Latest).await?;
-        let mut range = keys::all_snapshots(None);
+        let mut rows = view.scanner(keys::all_snapshots(None), PAGE);
         let mut expired = Vec::new();
-        loop {
-            let page = view.scan(range.clone(), PAGE).await?;
-            for entry in page.entries {
-                let name = keys::parse_snapshot(&entry.key)?.to_owned();
-                let record = SnapshotRecord::decode_row(entry.value)?;
-                if record.has_expired(now) {
-                    expired.push((name, record.revision()));
-                }
-                range.start = next_key(&entry.key);
-            }
-            if !page.more {
-                return Ok(expired);
+        while let Some(entry) = rows.next_row().await? {
+            let name = keys::parse_snapshot(&entry.key)?.to_owned();
+            let record = SnapshotRecord::decode_row(entry.value)?;
+            if record.has_expired(now) {
+                expired.push((name, record.revision()));
             }
         }
+        Ok(expired)
     }
 
     /// Deletes a snapshot if it still may be.

@@ -5,15 +5,14 @@
 //! nobody any right, and takes none.
 
 pub use nexus_api::page::Page as WorkspacePage;
+use nexus_kernel::helpers::{Scanner, is_permitted};
 use nexus_macros::compile_once;
 use nexus_tree::Compiled;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use nexus_kernel::{
-    Durability, Entry, Error, Guard, KeyRange, Kind, Op, Result, Revision, Timestamp,
-};
+use nexus_kernel::{Durability, Entry, Error, Guard, KeyRange, Op, Result, Revision, Timestamp};
 use nexus_service_api::{Action, Target};
 use prost::Message;
 
@@ -302,11 +301,8 @@ impl Session {
         if !visible[0] {
             return Ok(None);
         }
-        match self.caller.permit(Action::Stat, &path, &chain).await {
-            Ok(()) => Ok(Some(path)),
-            Err(error) if error.kind() == Kind::PermissionDenied => Ok(None),
-            Err(error) => Err(error),
-        }
+        let checked = self.caller.permit(Action::Stat, &path, &chain).await;
+        Ok(is_permitted(checked)?.then_some(path))
     }
 
     /// The registration of a directory, unless its time has come, and that it is as it was read.
@@ -328,11 +324,8 @@ impl Session {
 
 /// The rows of a list from a cursor on, as far as one page goes.
 struct Rows<'v> {
-    view: View<'v>,
-    range: KeyRange,
+    rows: Scanner<'v>,
     limit: usize,
-    ready: VecDeque<Entry>,
-    more: bool,
     looked: usize,
     last: Option<u64>,
 }
@@ -353,11 +346,8 @@ impl<'v> Rows<'v> {
             range.start = next_key(&after);
         }
         Ok(Self {
-            view,
-            range,
+            rows: view.scanner(range, PAGE),
             limit,
-            ready: VecDeque::new(),
-            more: true,
             looked: 0,
             last: None,
         })
@@ -368,16 +358,8 @@ impl<'v> Rows<'v> {
         if found == self.limit || self.looked == LOOK_MAX {
             return Ok(None);
         }
-        while self.ready.is_empty() && self.more {
-            session.caller.check_goes_on()?;
-            let page = self.view.scan(self.range.clone(), PAGE).await?;
-            self.more = page.more;
-            self.ready.extend(page.entries);
-            if let Some(last) = self.ready.back() {
-                self.range.start = next_key(&last.key);
-            }
-        }
-        let row = self.ready.pop_front();
+        session.caller.check_goes_on()?;
+        let row = self.rows.next_row().await?;
         self.looked += 1;
         self.last = row.as_ref().map(|row| keys::last_number(&row.key));
         Ok(row)

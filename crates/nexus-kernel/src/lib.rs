@@ -13,6 +13,8 @@
 #![deny(missing_docs)]
 
 mod error;
+#[doc(hidden)]
+pub mod helpers;
 mod limits;
 mod metastore;
 mod object_store;

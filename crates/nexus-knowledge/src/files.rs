@@ -2,6 +2,7 @@
 
 use nexus_documents::Format;
 use nexus_fs::{At, DirEntry, FileBytes, ListOptions, Precondition, Session, Stat, WriteOptions};
+use nexus_kernel::helpers::none_if;
 use nexus_kernel::{Error, Kind, Result};
 
 /// Most names of a directory that are gone through.
@@ -122,10 +123,7 @@ pub(crate) async fn rewrite(
     change: &(dyn Fn(Option<&str>) -> Result<String> + Sync),
 ) -> Result<(String, Stat)> {
     for _ in 0..REWRITES_MAX {
-        let before = match read(files, path).await {
-            Err(error) if error.kind() == Kind::NotFound => None,
-            before => Some(before?),
-        };
+        let before = none_if(Kind::NotFound, read(files, path).await)?;
         let text = change(before.as_ref().map(|(text, _)| text.as_str()))
             .map_err(|error| error.with("path", path))?;
         if text.len() as u64 > BYTES_MAX {

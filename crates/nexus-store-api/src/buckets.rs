@@ -1,8 +1,8 @@
 //! What the drivers of buckets have in common: keys lie below a prefix, and blobs are objects.
 
-use nexus_kernel::{Error, ObjectKey, ObjectMeta, ObjectPage, PutMode, PutOutcome, Result};
+use nexus_kernel::{Blob, Error, ObjectKey, ObjectMeta, ObjectPage, PutMode, PutOutcome, Result};
 
-use crate::{Changed, Condition, ExternalObject, KEY_BYTES_MAX, Listing};
+use crate::{Changed, Condition, ExternalBlob, ExternalObject, KEY_BYTES_MAX, Listing};
 
 /// Checks that the key of any blob has room behind a prefix.
 ///
@@ -16,6 +16,24 @@ pub fn check_blob_prefix(prefix: &str) -> Result<()> {
     Err(Error::invalid(
         "the prefix has more than 511 bytes; choose a shorter one",
     ))
+}
+
+/// What the names of objects below a configured folder begin with: nothing, or the folder with its `/`.
+#[doc(hidden)]
+#[must_use]
+pub fn folder_prefix(folder: &str) -> String {
+    match folder.trim_matches('/') {
+        "" => String::new(),
+        folder => format!("{folder}/"),
+    }
+}
+
+/// Whether the host of a URL is this machine.
+#[doc(hidden)]
+#[must_use]
+pub fn is_loopback(host: &str) -> bool {
+    let address = host.trim_matches(['[', ']']).parse::<std::net::IpAddr>();
+    host == "localhost" || address.is_ok_and(|address| address.is_loopback())
 }
 
 /// Up to `limit` blobs after a key, of a store whose lists begin with that key, or before it. `page` is told
@@ -79,6 +97,32 @@ impl ExternalObject {
     #[must_use]
     pub fn as_blob(&self) -> Option<ObjectMeta> {
         Some(self.meta(ObjectKey::new(self.key.as_str()).ok()?))
+    }
+}
+
+impl ExternalBlob {
+    /// As the blob with this key.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn into_blob(self, key: &ObjectKey) -> Blob {
+        Blob {
+            meta: self.object.meta(key.clone()),
+            range: self.range,
+            body: self.body,
+        }
+    }
+}
+
+impl Condition {
+    /// Whether it holds where the object has this etag, or where there is none.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn holds(&self, etag: Option<&str>) -> bool {
+        match self {
+            Self::None => true,
+            Self::Absent => etag.is_none(),
+            Self::Etag(expected) => etag == Some(expected.as_str()),
+        }
     }
 }
 

@@ -19,7 +19,7 @@ mod progress;
 mod records;
 mod turns;
 
-pub use buckets::{check_blob_prefix, list_blobs};
+pub use buckets::{check_blob_prefix, folder_prefix, is_loopback, list_blobs};
 pub use cache::{
     CACHE_KEY_BYTES_MAX, CACHE_VALUE_BYTES_MAX, CacheStore, Heard, cache_fits, lifetime_ms,
 };

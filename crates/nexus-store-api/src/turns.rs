@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
@@ -31,6 +32,18 @@ impl Turns {
         };
         turn.held = Some(lock.lock_owned().await);
         turn
+    }
+
+    /// Makes a change in its turn. Once begun it finishes, even if the caller gives up.
+    #[doc(hidden)]
+    pub async fn run<T: Send + 'static>(&self, name: &str, change: BoxFuture<'static, T>) -> T {
+        let turn = self.take(name).await;
+        crate::to_its_end(async move {
+            let made = change.await;
+            drop(turn);
+            made
+        })
+        .await
     }
 }
 

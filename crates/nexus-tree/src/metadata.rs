@@ -7,7 +7,7 @@ use nexus_kernel::{Result, Revision};
 
 use crate::keys;
 use crate::records::{self, Ended, unreadable};
-use crate::view::{View, next_key};
+use crate::view::View;
 
 /// Most custom metadata keys of one file.
 pub const KEYS_MAX: usize = 1_000;
@@ -59,22 +59,16 @@ async fn add_ended(
     at: Revision,
     all: &mut BTreeMap<String, Bytes>,
 ) -> Result<()> {
-    let mut range = keys::all_metadata_history(ino);
-    loop {
-        let page = view.scan(range.clone(), PAGE).await?;
-        for entry in &page.entries {
-            let end = keys::last_number(&entry.key);
-            let ended: Ended = records::decode(entry.value.bytes.clone())?;
-            if end > at.0 && ended.since <= at.0 {
-                let key = text(&entry.key[9..entry.key.len() - 9])?;
-                all.insert(key.to_owned(), ended.into_state(Revision(end))?);
-            }
-        }
-        match page.entries.last().filter(|_| page.more) {
-            Some(last) => range.start = next_key(&last.key),
-            None => return Ok(()),
+    let mut rows = view.scanner(keys::all_metadata_history(ino), PAGE);
+    while let Some(entry) = rows.next_row().await? {
+        let end = keys::last_number(&entry.key);
+        let ended: Ended = records::decode(entry.value.bytes.clone())?;
+        if end > at.0 && ended.since <= at.0 {
+            let key = text(&entry.key[9..entry.key.len() - 9])?;
+            all.insert(key.to_owned(), ended.into_state(Revision(end))?);
         }
     }
+    Ok(())
 }
 
 fn text(bytes: &[u8]) -> Result<&str> {

@@ -8,7 +8,7 @@ use crate::keys;
 use crate::path;
 use crate::records::{InodeRecord, unreadable};
 use crate::types::Ino;
-use crate::view::{View, next_key};
+use crate::view::View;
 
 /// Names of an inode read at a time.
 const PAGE: usize = 500;
@@ -60,21 +60,15 @@ impl View<'_> {
             }
             return Ok(None);
         }
-        let mut range = keys::extra_names(ino);
-        loop {
-            let page = self.scan(range.clone(), PAGE).await?;
-            for entry in &page.entries {
-                let other = keys::parse_extra_name(&entry.key);
-                let (parent, name) = other.ok_or_else(|| unreadable("name of an inode"))?;
-                if let Some(found) = self.path_by(ino, parent, name).await? {
-                    return Ok(Some(found));
-                }
-            }
-            match page.entries.last().filter(|_| page.more) {
-                Some(last) => range.start = next_key(&last.key),
-                None => return Ok(None),
+        let mut rows = self.scanner(keys::extra_names(ino), PAGE);
+        while let Some(entry) = rows.next_row().await? {
+            let other = keys::parse_extra_name(&entry.key);
+            let (parent, name) = other.ok_or_else(|| unreadable("name of an inode"))?;
+            if let Some(found) = self.path_by(ino, parent, name).await? {
+                return Ok(Some(found));
             }
         }
+        Ok(None)
     }
 
     /// The path of an inode by one of its names, if that is in the tree.

@@ -7,6 +7,7 @@ use std::ops::{Add, Sub};
 use std::sync::Arc;
 
 use nexus_api::Quota;
+use nexus_kernel::helpers::Scanner;
 use nexus_kernel::{Error, Freshness, Metastore, Result, Scan};
 use parking_lot::Mutex;
 
@@ -82,16 +83,11 @@ impl Meter {
             files: -1,
             bytes: 0,
         };
-        let (mut range, mut more) = (keys::all_inodes(), true);
-        while more {
-            let scan = Scan::forward(range.clone(), 1_000);
-            let page = metastore.scan(scan, Freshness::Linearizable).await?;
-            more = page.more;
-            for entry in page.entries {
-                range.start = keys::next_key(&entry.key);
-                if entry.value.bytes != WHITEOUT {
-                    held = held + Load::of(Some(&records::decode(entry.value.bytes)?));
-                }
+        let scan = Scan::forward(keys::all_inodes(), 1_000);
+        let mut inodes = Scanner::new(metastore, scan, Freshness::Linearizable);
+        while let Some(entry) = inodes.next_row().await? {
+            if entry.value.bytes != WHITEOUT {
+                held = held + Load::of(Some(&records::decode(entry.value.bytes)?));
             }
         }
         Ok(Self(Mutex::new((quota, held))))

@@ -4,9 +4,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use nexus_kernel::helpers::Scanner;
 use nexus_kernel::{
     Commit, Durability, Error, Freshness, Guard, Metastore, ObjectStore, Op, Result, Revision,
-    Timestamp, Txn,
+    Scan, Timestamp, Txn,
 };
 use nexus_service_api::{Authorizer, Clock};
 use tokio::sync::Notify;
@@ -164,6 +165,11 @@ impl Tree {
     /// The time of the next change: the clock's, but always after that of earlier ones.
     pub fn now(&self) -> Timestamp {
         self.moments.next().time
+    }
+
+    /// Reads the newest rows of a range to its end.
+    pub fn scanner(&self, scan: Scan) -> Scanner<'_> {
+        Scanner::new(&*self.metastore, scan, Freshness::Linearizable)
     }
 
     /// Counts a lookup that the cache answered, or did not.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use nexus_kernel::helpers::Scanner;
 use nexus_kernel::{Freshness, KeyRange, Result, Revision, Scan, Value};
 
 use crate::cache::{CachedDentry, CachedInode, Ticket};
@@ -435,6 +436,11 @@ impl<'a> View<'a> {
             .metastore
             .scan(Scan::forward(range, limit), Freshness::Linearizable)
             .await
+    }
+
+    /// As [`scan`](Self::scan), to the end of the range, `page` rows at a time.
+    pub fn scanner(&self, range: KeyRange, page: usize) -> Scanner<'a> {
+        self.tree.scanner(Scan::forward(range, page))
     }
 }
 

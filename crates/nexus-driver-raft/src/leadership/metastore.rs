@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use nexus_kernel::helpers::BarrierSlot;
 use nexus_kernel::{
     Commit, Error, FlushBarrier, Freshness, Limits, Metastore, MetastoreSnapshot, Op, Page,
     RestoreStep, Restoring, Result, Revision, Scan, Txn, Value,
 };
-use parking_lot::RwLock;
 
 use super::Leadership;
 use crate::command;
@@ -19,7 +19,7 @@ use crate::wire::command::What;
 pub(super) struct Replicated {
     leader: Leadership,
     confirms: bool,
-    barrier: RwLock<Option<Arc<dyn FlushBarrier>>>,
+    barrier: BarrierSlot,
 }
 
 impl Replicated {
@@ -27,7 +27,7 @@ impl Replicated {
         Self {
             leader,
             confirms,
-            barrier: RwLock::default(),
+            barrier: BarrierSlot::default(),
         }
     }
 
@@ -44,17 +44,6 @@ impl Replicated {
             }
             _ => Ok(()),
         }
-    }
-
-    async fn pass_barrier(&self) -> Result<()> {
-        let barrier = self.barrier.read().clone();
-        let Some(barrier) = barrier.filter(|barrier| !barrier.is_clean()) else {
-            return Ok(());
-        };
-        barrier.flush().await.map_err(|cause| {
-            Error::unavailable("what the change refers to cannot be made durable; try again later")
-                .because(cause)
-        })
     }
 }
 
@@ -102,7 +91,7 @@ impl Metastore for Replicated {
         if !deletes {
             self.leader.check_room()?;
         }
-        self.pass_barrier().await?;
+        self.barrier.pass().await?;
         match self
             .leader
             .propose(What::Transaction(command::to_wire(txn)))
@@ -126,7 +115,7 @@ impl Metastore for Replicated {
 
     /// All that is visible is durable.
     async fn sync(&self) -> Result<Revision> {
-        self.pass_barrier().await?;
+        self.barrier.pass().await?;
         self.leader.lasting(revision_of(self.rows()).await)
     }
 
@@ -139,7 +128,7 @@ impl Metastore for Replicated {
     }
 
     fn set_barrier(&self, barrier: Arc<dyn FlushBarrier>) {
-        *self.barrier.write() = Some(barrier);
+        self.barrier.set(barrier);
     }
 
     async fn snapshot(&self) -> Result<Arc<dyn MetastoreSnapshot>> {

@@ -5,8 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use bytes::BytesMut;
-use futures::TryStreamExt;
+use nexus_kernel::helpers::read_body;
 use nexus_kernel::{
     Blob, ByteStream, Capabilities, Error, ObjectKey, ObjectMeta, ObjectPage, ObjectStore, PutMode,
     PutOptions, PutOutcome, Result,
@@ -70,25 +69,18 @@ impl ObjectStore for Replicated {
     async fn put(
         &self,
         key: &ObjectKey,
-        mut body: ByteStream,
+        body: ByteStream,
         options: PutOptions,
     ) -> Result<PutOutcome> {
-        let mut data = BytesMut::new();
-        while let Some(piece) = body.try_next().await? {
-            if data.len() + piece.len() > BLOB_BYTES_MAX {
-                return Err(
-                    Error::limit("a blob of a cluster has 32 MiB at most; split it")
-                        .with("key", key),
-                );
-            }
-            data.extend_from_slice(&piece);
-        }
+        let data = read_body(body, BLOB_BYTES_MAX).await?.ok_or_else(|| {
+            Error::limit("a blob of a cluster has 32 MiB at most; split it").with("key", key)
+        })?;
         // Also if this node has it: that may be garbage, which the others have deleted.
         let if_absent = options.mode == PutMode::IfAbsent;
         self.leader.check_room()?;
         let put = PutBlob {
             key: key.to_string(),
-            data: data.freeze(),
+            data,
             if_absent,
         };
         match self.leader.propose(What::PutBlob(put)).await? {

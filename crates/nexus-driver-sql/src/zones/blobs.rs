@@ -5,7 +5,8 @@ use std::ops::Range;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{StreamExt, stream};
+use nexus_kernel::helpers::read_body;
 use nexus_kernel::{
     Blob, ByteStream, Capabilities, Error, ObjectKey, ObjectMeta, ObjectPage, ObjectStore, PutMode,
     PutOptions, PutOutcome, Result, Timestamp,
@@ -53,21 +54,14 @@ impl ObjectStore for Blobs {
     async fn put(
         &self,
         key: &ObjectKey,
-        mut body: ByteStream,
+        body: ByteStream,
         options: PutOptions,
     ) -> Result<PutOutcome> {
         const PUT: &str = "INSERT INTO nexus_store_blobs VALUES ($1, $2, $3) ON CONFLICT (zone, key) \
             DO UPDATE SET content = excluded.content, modified = excluded.modified WHERE $4 RETURNING 1";
-        let mut content = Vec::new();
-        while let Some(piece) = body.try_next().await? {
-            if content.len() + piece.len() > BLOB_BYTES_MAX {
-                return Err(
-                    Error::limit("a blob in PostgreSQL has 32 MiB at most; split it")
-                        .with("key", key),
-                );
-            }
-            content.extend_from_slice(&piece);
-        }
+        let content = read_body(body, BLOB_BYTES_MAX).await?.ok_or_else(|| {
+            Error::limit("a blob in PostgreSQL has 32 MiB at most; split it").with("key", key)
+        })?;
         let size = content.len() as u64;
         let put = query(PUT)
             .bind(self.zone)

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use nexus_kernel::helpers::BarrierSlot;
 use nexus_kernel::{
     Commit, Error, FlushBarrier, Freshness, Limits, Metastore, MetastoreSnapshot, Page,
     RestoreStep, Restoring, Result, Revision, Scan, Txn, Value,
@@ -23,7 +24,7 @@ pub(super) struct Rows {
     database: ZoneDatabase,
     zone: i32,
     known: Arc<Known>,
-    barrier: RwLock<Option<Arc<dyn FlushBarrier>>>,
+    barrier: BarrierSlot,
     snapshots: Arc<Semaphore>,
     /// Held for a step of a restore, until it is answered.
     stepping: Arc<Mutex<()>>,
@@ -66,7 +67,7 @@ impl Rows {
                 newest: watch::Sender::new(revision(found.try_get(1)?)),
                 restoring: RwLock::new(restoring),
             }),
-            barrier: RwLock::default(),
+            barrier: BarrierSlot::default(),
             snapshots: Arc::new(Semaphore::new(Limits::STANDARD.snapshots_max)),
             stepping: Arc::default(),
         })
@@ -85,19 +86,6 @@ impl Rows {
                 self.changed(Revision(least - 1)).await.map(drop)
             }
             _ => self.check_whole(),
-        }
-    }
-
-    async fn pass_barrier(&self) -> Result<()> {
-        let barrier = self.barrier.read().clone();
-        match barrier.filter(|barrier| !barrier.is_clean()) {
-            Some(barrier) => barrier.flush().await.map_err(|cause| {
-                Error::unavailable(
-                    "what the change refers to cannot be made durable; try again later",
-                )
-                .because(cause)
-            }),
-            None => Ok(()),
         }
     }
 }
@@ -151,7 +139,7 @@ impl Metastore for Rows {
 
     async fn commit(&self, txn: Txn) -> Result<Commit> {
         self.limits().check_txn(&txn)?;
-        self.pass_barrier().await?;
+        self.barrier.pass().await?;
         let (call, known) = (transaction::call(self.zone, &txn), Arc::clone(&self.known));
         let note = move |answer| {
             let commit = transaction::outcome(answer, &txn)?;
@@ -175,12 +163,12 @@ impl Metastore for Rows {
 
     async fn sync(&self) -> Result<Revision> {
         self.check_whole()?;
-        self.pass_barrier().await?;
+        self.barrier.pass().await?;
         Ok(*self.known.newest.borrow())
     }
 
     fn set_barrier(&self, barrier: Arc<dyn FlushBarrier>) {
-        *self.barrier.write() = Some(barrier);
+        self.barrier.set(barrier);
     }
 
     async fn snapshot(&self) -> Result<Arc<dyn MetastoreSnapshot>> {

@@ -7,7 +7,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use nexus_kernel::{Freshness, Result, Revision, Scan};
+use nexus_kernel::{Result, Revision, Scan};
 
 use super::DIFF_TREE_NAMES_MAX;
 use super::gather::Gather;
@@ -226,14 +226,13 @@ fn name_in(record: &InodeRecord) -> Name {
 /// What was touched after one revision and up to another; none if it is too much to hold.
 async fn read_log(session: &Session, after: Revision, until: Revision) -> Result<Option<Touched>> {
     let mut touched = Touched::default();
-    let mut range = keys::log_between(after, until);
     let store = &session.zone.metastore;
-    loop {
+    let scan = Scan::forward(keys::log_between(after, until), PAGE);
+    let mut heads = session.zone.scanner(scan.bytes_max(log::HEADS_BYTES_MAX));
+    while let Some(page) = heads.next_page().await? {
         session.caller.check_goes_on()?;
-        let scan = Scan::forward(range.clone(), PAGE).bytes_max(log::HEADS_BYTES_MAX);
-        let page = store.scan(scan, Freshness::Linearizable).await?;
-        for entry in &page.entries {
-            let head = log::decode(&entry.key, entry.value.bytes.clone())?;
+        for entry in page {
+            let head = log::decode(&entry.key, entry.value.bytes)?;
             let whole = head.whole(&**store).await?;
             let changes = whole.into_iter().flat_map(|whole| whole.record.changes);
             changes.for_each(|change| touched.add(change));
@@ -241,9 +240,6 @@ async fn read_log(session: &Session, after: Revision, until: Revision) -> Result
                 return Ok(None);
             }
         }
-        match page.entries.last().filter(|_| page.more) {
-            Some(last) => range.start = crate::view::next_key(&last.key),
-            None => return Ok(Some(touched)),
-        }
     }
+    Ok(Some(touched))
 }

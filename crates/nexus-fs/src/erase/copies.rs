@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use futures::TryStreamExt;
 use nexus_kernel::{Result, Revision};
 
 use super::finding::{path_now, states};
-use super::{all, rows};
+use super::{PAGE, all};
 use crate::etag::Etag;
 use crate::keys;
 use crate::records::{self, Ended, InodeRecord};
@@ -28,9 +27,9 @@ pub(super) async fn of(
         (keys::all_inodes(), false),
         (keys::all_inode_history(), true),
     ] {
-        let mut rows = rows(view, range);
+        let mut rows = view.scanner(range, PAGE);
         while copies.len() < most
-            && let Some(row) = rows.try_next().await?
+            && let Some(row) = rows.next_row().await?
         {
             let (mut since, mut state) = (row.value.revision, row.value.bytes);
             if is_past {

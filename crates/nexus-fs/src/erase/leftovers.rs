@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::TryStreamExt;
 use nexus_archive::BlobName;
 use nexus_kernel::{Durability, Entry, Error, Guard, KeyRange, Op, Result, Revision, Txn};
 use nexus_macros::compile_once;
@@ -12,7 +11,7 @@ use nexus_service_api::Service;
 use nexus_tree::Compiled;
 use nexus_tree::log::keys_of_more;
 
-use super::rows;
+use super::PAGE;
 use crate::etag::Etag;
 use crate::keys;
 use crate::log::ChangeKind;
@@ -38,9 +37,9 @@ impl Session {
         let view = self.zone.view(At::Latest).await?;
         let empty = Etag::of(self.zone.content.algorithm(), b"").to_bytes();
         let newest = self.zone.revision().await?;
-        let mut heads = rows(view, keys::log_between(Revision::ZERO, newest));
+        let mut heads = view.scanner(keys::log_between(Revision::ZERO, newest), PAGE);
         let mut paths = BTreeSet::new();
-        while let Some(head) = heads.try_next().await? {
+        while let Some(head) = heads.next_row().await? {
             let more = records::decode::<LogRecord>(head.value.bytes.clone())?.more_rows;
             let further = keys_of_more(Revision(keys::last_number(&head.key)), more)?;
             let mut parts = vec![head];
@@ -129,9 +128,9 @@ impl Session {
 
     /// The contents whose reference count is zero.
     async fn unused(&self, counts: KeyRange) -> Result<Vec<Etag>> {
-        let mut rows = rows(self.zone.view(At::Latest).await?, counts);
+        let mut rows = self.zone.view(At::Latest).await?.scanner(counts, PAGE);
         let mut unused = Vec::new();
-        while let Some(row) = rows.try_next().await? {
+        while let Some(row) = rows.next_row().await? {
             if row.value.bytes.iter().all(|byte| *byte == 0) {
                 unused.push(keys::parse_references(&row.key)?);
             }

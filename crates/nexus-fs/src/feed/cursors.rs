@@ -324,34 +324,25 @@ impl Session {
     }
 
     async fn page_of_cursors(&self, range: KeyRange, limit: usize) -> Result<CursorPage> {
-        let metastore = &self.zone.metastore;
         let mut page = CursorPage {
             cursors: Vec::new(),
             next: None,
         };
-        let mut scan = Scan::forward(range, limit + 1);
-        loop {
-            let rows = metastore
-                .scan(scan.clone(), Freshness::Linearizable)
-                .await?;
-            for row in &rows.entries {
-                let Some((owner, name)) = keys::parse_cursor(&row.key) else {
-                    continue;
-                };
-                if page.cursors.len() == limit {
-                    let last = page.cursors.last().expect("a page is not empty");
-                    page.next = Some(format!("{}/{}", last.owner, last.name));
-                    return Ok(page);
-                }
-                let record = records::decode(row.value.bytes.clone())?;
-                page.cursors
-                    .push(cursor(owner.to_owned(), name.to_owned(), &record));
+        let mut rows = self.zone.scanner(Scan::forward(range, limit + 1));
+        while let Some(row) = rows.next_row().await? {
+            let Some((owner, name)) = keys::parse_cursor(&row.key) else {
+                continue;
+            };
+            if page.cursors.len() == limit {
+                let last = page.cursors.last().expect("a page is not empty");
+                page.next = Some(format!("{}/{}", last.owner, last.name));
+                return Ok(page);
             }
-            match rows.entries.last() {
-                Some(last) if rows.more => scan.range.start = next_key(&last.key),
-                _ => return Ok(page),
-            }
+            let record = records::decode(row.value.bytes.clone())?;
+            page.cursors
+                .push(cursor(owner.to_owned(), name.to_owned(), &record));
         }
+        Ok(page)
     }
 
     async fn row(&self, key: &[u8]) -> Result<Option<Value>> {

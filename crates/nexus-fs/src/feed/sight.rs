@@ -1,6 +1,7 @@
 //! What a caller may know of a commit.
 
-use nexus_kernel::{Kind, Result, Revision};
+use nexus_kernel::helpers::is_permitted;
+use nexus_kernel::{Result, Revision};
 use nexus_macros::compile_once;
 use nexus_service_api::{Action, Target};
 
@@ -20,15 +21,8 @@ impl Session {
         if !authorizer.sees_all_below(&self.caller.context, root).await {
             return Ok(false);
         }
-        match self
-            .caller
-            .permit(Action::Read, root.path, root.inodes)
-            .await
-        {
-            Ok(()) => Ok(true),
-            Err(error) if error.kind() == Kind::PermissionDenied => Ok(false),
-            Err(error) => Err(error),
-        }
+        let reading = self.caller.permit(Action::Read, root.path, root.inodes);
+        is_permitted(reading.await)
     }
 
     /// The changes of a record as this caller may see them; none if there are none. What an undo has
@@ -104,14 +98,7 @@ impl Session {
         } else {
             Action::Read
         };
-        match self
-            .caller
-            .permit_on_record(action, (path, change.ino.0), when)
-            .await
-        {
-            Ok(()) => Ok(true),
-            Err(error) if error.kind() == Kind::PermissionDenied => Ok(false),
-            Err(error) => Err(error),
-        }
+        let file = (path, change.ino.0);
+        is_permitted(self.caller.permit_on_record(action, file, when).await)
     }
 }

@@ -8,7 +8,6 @@ use crate::keys;
 use crate::records::{self, DentryRecord, Pin, kind_code};
 use crate::tx::Tx;
 use crate::types::FileKind;
-use crate::view::next_key;
 
 /// Rows read at a time.
 const PAGE: usize = 100;
@@ -45,16 +44,11 @@ pub(crate) async fn release_fork(tx: &mut Tx<'_>, number: u64, going: &Bytes) ->
 /// Whether a directory of a fork, but for `going`, is at the top of a tree that is still to be
 /// cleared away, which reads what the fork is made from.
 async fn is_being_cleared(tx: &Tx<'_>, part: &Part, going: &Bytes) -> Result<bool> {
-    let mut range = keys::purge_queue();
-    loop {
-        let page = tx.view().scan(range.clone(), PAGE).await?;
-        let mut others = page.entries.iter().filter(|entry| entry.key != going);
-        if others.any(|entry| part.is_with(part_of(keys::purged(&entry.key)))) {
+    let mut queue = tx.view().scanner(keys::purge_queue(), PAGE);
+    while let Some(entry) = queue.next_row().await? {
+        if entry.key != going && part.is_with(part_of(keys::purged(&entry.key))) {
             return Ok(true);
         }
-        match page.entries.last().filter(|_| page.more) {
-            Some(last) => range.start = next_key(&last.key),
-            None => return Ok(false),
-        }
     }
+    Ok(false)
 }

@@ -3,7 +3,8 @@
 use std::collections::{HashMap, HashSet, VecDeque};
 
 use bytes::Bytes;
-use nexus_kernel::{Error, Freshness, KeyRange, Kind, Result, Revision, Scan, Timestamp};
+use nexus_kernel::helpers::is_permitted;
+use nexus_kernel::{Error, Freshness, KeyRange, Result, Revision, Scan, Timestamp};
 use nexus_service_api::Action;
 
 use super::cursor::StepName;
@@ -249,7 +250,7 @@ impl<'a> Trace<'a> {
         Ok(LineageFile {
             ino: Ino(ino),
             version,
-            path: is_seen(permitted)?.then(|| then.to_owned()),
+            path: is_permitted(permitted)?.then(|| then.to_owned()),
             path_now: self.path_now(ino).await?,
         })
     }
@@ -262,7 +263,7 @@ impl<'a> Trace<'a> {
         let view = self.session.zone.view(At::Latest).await?;
         let found = match view.path_of(ino).await? {
             Some((path, chain))
-                if is_seen(
+                if is_permitted(
                     self.session
                         .caller
                         .permit(Action::Read, &path, &chain)
@@ -275,14 +276,6 @@ impl<'a> Trace<'a> {
         };
         self.paths_now.insert(ino, found.clone());
         Ok(found)
-    }
-}
-
-fn is_seen(permitted: Result<()>) -> Result<bool> {
-    match permitted {
-        Ok(()) => Ok(true),
-        Err(error) if error.kind() == Kind::PermissionDenied => Ok(false),
-        Err(error) => Err(error),
     }
 }
 

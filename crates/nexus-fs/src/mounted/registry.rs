@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use dashmap::DashMap;
 use nexus_api::StoreMount;
+use nexus_kernel::helpers::none_if;
 use nexus_kernel::{Error, KeyRange, Kind, Result};
 use nexus_service_api::{Context, Expect, Settings};
 use nexus_store_api::{ExternalStore, OpenExternal};
@@ -258,10 +259,8 @@ impl MountedStores {
     /// The path on which a store is mounted, and the inodes on it; none if the directory is gone.
     pub(super) async fn place_of(&self, mount: &Mounted) -> Result<Option<(String, Vec<u64>)>> {
         let caller = Caller::system(self.tree()?);
-        match caller.place_of(Ino(mount.kept.directory)).await {
-            Err(error) if error.kind() == Kind::NotFound => Ok(None),
-            place => place.map(Some),
-        }
+        let place = caller.place_of(Ino(mount.kept.directory)).await;
+        none_if(Kind::NotFound, place)
     }
 
     /// Whether one of these inodes is in a mounted store.

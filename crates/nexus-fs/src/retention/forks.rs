@@ -10,7 +10,6 @@ use crate::keys;
 use crate::records;
 use crate::shared::Shared;
 use crate::types::At;
-use crate::view::next_key;
 
 /// Rows read at a time.
 const PAGE: usize = 1_000;
@@ -63,18 +62,11 @@ impl Shared {
     async fn sources_of_forks(&self) -> Result<HashSet<u64>> {
         let view = self.view(At::Latest).await?;
         let mut sources = HashSet::new();
-        let mut range = keys::all_parts();
-        loop {
-            let page = view.scan(range.clone(), PAGE).await?;
-            let next = page.entries.last().map(|last| next_key(&last.key));
-            for row in page.entries {
-                let record: PartRecord = records::decode(row.value.bytes)?;
-                sources.extend(record.pairs.iter().map(|pair| pair.source));
-            }
-            match next.filter(|_| page.more) {
-                Some(next) => range.start = next,
-                None => return Ok(sources),
-            }
+        let mut parts = view.scanner(keys::all_parts(), PAGE);
+        while let Some(row) = parts.next_row().await? {
+            let record: PartRecord = records::decode(row.value.bytes)?;
+            sources.extend(record.pairs.iter().map(|pair| pair.source));
         }
+        Ok(sources)
     }
 }

@@ -1,5 +1,6 @@
 //! The names that go from history.
 
+use nexus_kernel::helpers::none_if;
 use nexus_kernel::{Entry, Guard, Kind, Op, Result, Revision};
 
 use super::rows::Row;
@@ -7,7 +8,6 @@ use super::step::{Pass, Step};
 use crate::keys;
 use crate::records::{self, DentryRecord, Ended, unreadable};
 use crate::types::At;
-use crate::view::next_key;
 
 /// States of one name read at a time.
 const PAGE: usize = 100;
@@ -47,25 +47,19 @@ impl Pass<'_> {
     /// Whether a name leads to an inode today.
     async fn leads(&self, parent: u64, name: &str, ino: u64) -> Result<bool> {
         let view = self.zone.view(At::Latest).await?;
-        match view.dentry(parent, name).await {
-            Ok(found) => Ok(found.is_some_and(|(dentry, _)| dentry.ino == ino)),
-            // In a fork that has gone, and what it was of is collected.
-            Err(error) if error.kind() == Kind::NotFound => Ok(false),
-            Err(error) => Err(error),
-        }
+        // Not found in a fork that has gone, and what it was of is collected.
+        let found = none_if(Kind::NotFound, view.dentry(parent, name).await)?.flatten();
+        Ok(found.is_some_and(|(dentry, _)| dentry.ino == ino))
     }
 
     /// Whether a name led to an inode in a state that stays.
     async fn has_led(&self, parent: u64, name: &str, ino: u64) -> Result<bool> {
         let view = self.zone.view(At::Latest).await?;
-        let mut range = keys::dentry_history_after(parent, name, Revision::ZERO);
-        loop {
-            let page = view.scan(range.clone(), PAGE).await?;
-            if let Some(last) = page.entries.last() {
-                range.start = next_key(&last.key);
-            }
+        let range = keys::dentry_history_after(parent, name, Revision::ZERO);
+        let mut history = view.scanner(range, PAGE);
+        while let Some(page) = history.next_page().await? {
             let mut led = Vec::new();
-            for entry in page.entries {
+            for entry in page {
                 let ended: Ended = records::decode(entry.value.bytes.clone())?;
                 let dentry: DentryRecord = records::decode(ended.into_known())?;
                 if dentry.ino == ino {
@@ -77,9 +71,7 @@ impl Pass<'_> {
             if led.iter().any(stays) {
                 return Ok(true);
             }
-            if !page.more {
-                return Ok(false);
-            }
         }
+        Ok(false)
     }
 }

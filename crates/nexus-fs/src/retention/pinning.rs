@@ -9,7 +9,6 @@ use crate::keys;
 use crate::records::{self, Pin};
 use crate::shared::Shared;
 use crate::types::At;
-use crate::view::next_key;
 
 /// Rows read at a time.
 const PAGE: usize = 1_000;
@@ -38,21 +37,15 @@ impl Pins {
         counts: impl Fn(Pin) -> bool + Send,
     ) -> Result<Self> {
         let view = zone.view(At::Latest).await?;
-        let mut range = keys::pins_between(since, end);
+        let mut rows = view.scanner(keys::pins_between(since, end), PAGE);
         let mut pins = BTreeSet::new();
-        loop {
-            let page = view.scan(range.clone(), PAGE).await?;
-            for entry in page.entries {
-                let pin: Pin = records::decode(entry.value.bytes)?;
-                if counts(pin) && !left_out.contains(&entry.key) {
-                    pins.insert(keys::pinned_revision(&entry.key).0);
-                }
-                range.start = next_key(&entry.key);
-            }
-            if !page.more {
-                return Ok(Self(pins));
+        while let Some(entry) = rows.next_row().await? {
+            let pin: Pin = records::decode(entry.value.bytes)?;
+            if counts(pin) && !left_out.contains(&entry.key) {
+                pins.insert(keys::pinned_revision(&entry.key).0);
             }
         }
+        Ok(Self(pins))
     }
 
     /// Whether a state that held in this span is needed.

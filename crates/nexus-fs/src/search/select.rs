@@ -1,6 +1,7 @@
 //! Which entries of a tree a search looks at.
 
-use nexus_kernel::{Kind, Result};
+use nexus_kernel::Result;
+use nexus_kernel::helpers::is_permitted;
 use nexus_service_api::Action;
 
 use super::ignores::Ignores;
@@ -153,11 +154,7 @@ pub(super) async fn may_read(
     ino: Ino,
 ) -> Result<bool> {
     let chain = [above, &[ino.0]].concat();
-    match session.caller.permit(Action::Read, path, &chain).await {
-        Ok(()) => Ok(true),
-        Err(error) if error.kind() == Kind::PermissionDenied => Ok(false),
-        Err(error) => Err(error),
-    }
+    is_permitted(session.caller.permit(Action::Read, path, &chain).await)
 }
 
 /// A file by path, for a search that begins at a file.

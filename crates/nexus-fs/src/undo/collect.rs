@@ -4,7 +4,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use nexus_kernel::{Entry, Error, Freshness, KeyRange, Result, Revision, Scan};
+use nexus_kernel::helpers::Scanner;
+use nexus_kernel::{Error, Freshness, KeyRange, Result, Revision, Scan};
 
 use super::{UNDO_OPERATIONS_MAX, UndoOptions, UndoWhat};
 use crate::keys;
@@ -12,7 +13,6 @@ use crate::log::{self, Change, ChangeKind, Record, Whole};
 use crate::path;
 use crate::session::Session;
 use crate::types::At;
-use crate::view::next_key;
 
 /// Log rows read at a time.
 const PAGE: usize = 500;
@@ -271,9 +271,9 @@ impl Session {
         gathered: &mut Gathered<'_>,
     ) -> Result<()> {
         let mut looked = 0;
-        let mut rest = Some(keys::log_between(after, until));
-        while let Some(range) = rest.take() {
-            let (rows, next) = self.rows(range).await?;
+        let mut pages = self.scan_log(keys::log_between(after, until));
+        while let Some(rows) = pages.next_page().await? {
+            self.caller.check_goes_on()?;
             looked += rows.len();
             if looked > LOOK_MAX {
                 return Err(Error::limit(
@@ -288,20 +288,18 @@ impl Session {
                     self.take_in_sight(whole, gathered).await?;
                 }
             }
-            rest = next;
         }
         Ok(())
     }
 
     async fn of_session(&self, session: &str, gathered: &mut Gathered<'_>) -> Result<()> {
         let range = keys::session_log_between(session, Revision::ZERO, Revision(u64::MAX - 1));
-        let mut rest = Some(range);
+        let mut pages = self.scan_log(range);
         let mut revisions = Vec::new();
-        while let Some(range) = rest.take() {
-            let (rows, next) = self.rows(range).await?;
+        while let Some(rows) = pages.next_page().await? {
+            self.caller.check_goes_on()?;
             revisions.extend(rows.iter().map(|row| Revision(keys::last_number(&row.key))));
             check_count(revisions.len())?;
-            rest = next;
         }
         self.take_all_in_sight(&revisions, gathered).await?;
         // The last that was collected of a run is still in its index.
@@ -311,18 +309,9 @@ impl Session {
         Ok(())
     }
 
-    /// Some rows of a range, and the rest of it.
-    async fn rows(&self, mut range: KeyRange) -> Result<(Vec<Entry>, Option<KeyRange>)> {
-        self.caller.check_goes_on()?;
-        let scan = Scan::forward(range.clone(), PAGE).bytes_max(log::HEADS_BYTES_MAX);
-        let page = self.zone.metastore.scan(scan, Freshness::Linearizable);
-        let page = page.await?;
-        let last = page.entries.last().filter(|_| page.more);
-        let rest = last.map(|entry| {
-            range.start = next_key(&entry.key);
-            range
-        });
-        Ok((page.entries, rest))
+    fn scan_log(&self, range: KeyRange) -> Scanner<'_> {
+        let scan = Scan::forward(range, PAGE).bytes_max(log::HEADS_BYTES_MAX);
+        self.zone.scanner(scan)
     }
 
     fn check_not_undone(&self, options: &UndoOptions, operations: &Operations) -> Result<()> {

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use nexus_kernel::{Error, Freshness, KeyRange, Page, Result, Revision, Scan};
+use nexus_kernel::helpers::Scanner;
+use nexus_kernel::{Error, KeyRange, Result, Revision, Scan};
 
 use super::collect::{Name, Touched};
 use super::timeline::{Known, Span, Timeline};
@@ -14,7 +15,7 @@ use crate::records::{self, DentryRecord, Ended, InodeRecord, unreadable};
 use crate::retention::collected;
 use crate::tx::Tx;
 use crate::types::FileKind;
-use crate::view::{View, next_key};
+use crate::view::View;
 
 /// History rows read at a time.
 const PAGE: usize = 1_000;
@@ -373,14 +374,11 @@ struct Ends<M> {
 }
 
 /// The ended states in a range, as their end is in the keys.
-async fn ended<M: prost::Message + Default>(
-    view: View<'_>,
-    mut range: KeyRange,
-) -> Result<Ends<M>> {
+async fn ended<M: prost::Message + Default>(view: View<'_>, range: KeyRange) -> Result<Ends<M>> {
     let (mut spans, mut collected_version, mut bytes) = (Vec::new(), 0, 0);
-    loop {
-        let page = states(view, &range).await?;
-        for entry in &page.entries {
+    let mut pages = states(view, range);
+    while let Some(page) = pages.next_page().await? {
+        for entry in &page {
             bytes += entry.value.bytes.len();
             let ended: Ended = records::decode(entry.value.bytes.clone())?;
             collected_version = collected_version.max(ended.collected().unwrap_or_default());
@@ -395,24 +393,18 @@ async fn ended<M: prost::Message + Default>(
         }
         check_states(spans.len())?;
         check_bytes(bytes)?;
-        match page.entries.last().filter(|_| page.more) {
-            Some(last) => range.start = next_key(&last.key),
-            None => {
-                return Ok(Ends {
-                    spans,
-                    collected_version,
-                    bytes,
-                });
-            }
-        }
     }
+    Ok(Ends {
+        spans,
+        collected_version,
+        bytes,
+    })
 }
 
-/// Some states of a range, however large they are.
-async fn states(view: View<'_>, range: &KeyRange) -> Result<Page> {
-    let scan = Scan::forward(range.clone(), PAGE).bytes_max(PAGE_BYTES);
-    let metastore = &view.tree.metastore;
-    metastore.scan(scan, Freshness::Linearizable).await
+/// The states of a range, in pages that are bounded however large the states are.
+fn states(view: View<'_>, range: KeyRange) -> Scanner<'_> {
+    let scan = Scan::forward(range, PAGE).bytes_max(PAGE_BYTES);
+    view.tree.scanner(scan)
 }
 
 fn check_bytes(bytes: usize) -> Result<()> {
@@ -443,10 +435,10 @@ async fn read_metadata(
 ) -> Result<(BTreeMap<String, Timeline<Known<Bytes>>>, usize)> {
     let (mut count, mut bytes) = (0, 0);
     let mut spans: BTreeMap<String, Vec<Span<Known<Bytes>>>> = BTreeMap::new();
-    let mut range = keys::all_metadata_history(ino);
-    loop {
-        let page = states(view, &range).await?;
-        for entry in &page.entries {
+    let range = keys::all_metadata_history(ino);
+    let mut pages = states(view, range);
+    while let Some(page) = pages.next_page().await? {
+        for entry in &page {
             let end = Revision(keys::last_number(&entry.key));
             if end < first {
                 continue;
@@ -467,10 +459,6 @@ async fn read_metadata(
         }
         check_states(count)?;
         check_bytes(bytes)?;
-        match page.entries.last().filter(|_| page.more) {
-            Some(last) => range.start = next_key(&last.key),
-            None => break,
-        }
     }
     let live = view.scan(keys::all_metadata(ino), crate::steps::KEYS_MAX);
     for entry in live.await?.entries {

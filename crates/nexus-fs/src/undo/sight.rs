@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use nexus_kernel::helpers::is_permitted;
 use nexus_kernel::{Kind, Result, Revision};
 use nexus_service_api::Action;
 
@@ -58,9 +59,6 @@ pub(super) async fn readable_path(
     let Some((path, chain)) = now.file(ino).await? else {
         return Ok(None);
     };
-    match session.caller.permit(Action::Read, &path, &chain).await {
-        Ok(()) => Ok(Some(path)),
-        Err(error) if error.kind() == Kind::PermissionDenied => Ok(None),
-        Err(error) => Err(error),
-    }
+    let checked = session.caller.permit(Action::Read, &path, &chain).await;
+    Ok(is_permitted(checked)?.then_some(path))
 }

@@ -4,7 +4,8 @@ use std::collections::HashSet;
 use std::sync::{Arc, OnceLock, Weak};
 
 use async_trait::async_trait;
-use nexus_kernel::{Error, Kind, Result};
+use nexus_kernel::helpers::is_permitted;
+use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_relations::Access;
 use nexus_service_api::{
@@ -254,10 +255,7 @@ impl Authorizer for SharingAuthorizer {
             path: &directory.path,
             inodes: &directory.inodes,
         };
-        match self.authorize_below(who, Action::Write, target).await {
-            Err(error) if error.kind() == Kind::PermissionDenied => Ok(false),
-            permitted => permitted.map(|()| true),
-        }
+        is_permitted(self.authorize_below(who, Action::Write, target).await)
     }
 
     async fn warn_of_new_readers(

@@ -1,7 +1,7 @@
 //! What a fork holds on to, and whether anything still leads into it.
 
 use bytes::Bytes;
-use nexus_kernel::{Freshness, Result, Revision, Scan};
+use nexus_kernel::{Result, Revision, Scan};
 use prost::Message;
 
 use super::numbers::part_of;
@@ -9,7 +9,6 @@ use super::parts::Part;
 use crate::keys;
 use crate::records::{self, DentryRecord};
 use crate::tree::Tree;
-use crate::view::next_key;
 
 /// Rows read at a time.
 const PAGE: usize = 100;
@@ -31,22 +30,12 @@ impl Tree {
         let bases = self.bases_of(part).await?.into_iter().map(Revision);
         let mut pins: Vec<_> = bases.map(|at| (at, keys::fork_pin(at, fork))).collect();
         pins.push((part.since, keys::pin(part.since, "")));
-        let mut range = keys::merges_of(fork);
-        loop {
-            let scan = Scan::forward(range.clone(), PAGE);
-            let merges = self.metastore.scan(scan, Freshness::Linearizable).await?;
-            let last = merges.entries.last().filter(|_| merges.more);
-            let next = last.map(|row| next_key(&row.key));
-            for row in merges.entries {
-                let target = keys::last_number(&row.key);
-                let merged: MergedRecord = records::decode(row.value.bytes)?;
-                let at = Revision(merged.revision);
-                pins.push((at, keys::merge_pin(at, fork, target)));
-            }
-            match next {
-                Some(next) => range.start = next,
-                None => break,
-            }
+        let mut merges = self.scanner(Scan::forward(keys::merges_of(fork), PAGE));
+        while let Some(row) = merges.next_row().await? {
+            let target = keys::last_number(&row.key);
+            let merged: MergedRecord = records::decode(row.value.bytes)?;
+            let at = Revision(merged.revision);
+            pins.push((at, keys::merge_pin(at, fork, target)));
         }
         Ok(pins)
     }
@@ -58,22 +47,13 @@ impl Tree {
         counts: impl Fn(&Bytes, DentryRecord) -> bool + Send,
     ) -> Result<bool> {
         for pair in &part.record.pairs {
-            let mut range = keys::borders_into(pair.part);
-            loop {
-                let scan = Scan::forward(range.clone(), PAGE);
-                let page = self.metastore.scan(scan, Freshness::Linearizable).await?;
-                let next = page.entries.last().map(|last| next_key(&last.key));
-                for row in page.entries {
-                    let (_, parent) = keys::parse_border(&row.key)
-                        .ok_or_else(|| records::unreadable("name in another part"))?;
-                    let dentry = records::decode(row.value.bytes)?;
-                    if !part.is_with(part_of(parent)) && counts(&row.key, dentry) {
-                        return Ok(true);
-                    }
-                }
-                match next.filter(|_| page.more) {
-                    Some(next) => range.start = next,
-                    None => break,
+            let mut rows = self.scanner(Scan::forward(keys::borders_into(pair.part), PAGE));
+            while let Some(row) = rows.next_row().await? {
+                let (_, parent) = keys::parse_border(&row.key)
+                    .ok_or_else(|| records::unreadable("name in another part"))?;
+                let dentry = records::decode(row.value.bytes)?;
+                if !part.is_with(part_of(parent)) && counts(&row.key, dentry) {
+                    return Ok(true);
                 }
             }
         }

@@ -14,7 +14,6 @@ use crate::keys;
 use crate::records;
 use crate::tree::Tree;
 use crate::types::At;
-use crate::view::next_key;
 
 /// Rows read at a time.
 const PAGE: usize = 500;
@@ -45,17 +44,15 @@ impl Tree {
     /// Finds out whether a run fork is stored. To be called before the zone serves anybody.
     pub async fn look_for_run_forks(&self) -> Result<()> {
         let view = self.view(At::Latest).await?;
-        let mut range = keys::all_parts();
-        loop {
-            let page = view.scan(range.clone(), PAGE).await?;
-            for row in page.entries {
-                range.start = next_key(&row.key);
+        let mut parts = view.scanner(keys::all_parts(), PAGE);
+        while !self.has_run_forks()
+            && let Some(page) = parts.next_page().await?
+        {
+            for row in page {
                 self.expect_fork(&records::decode(row.value.bytes)?);
             }
-            if !page.more || self.has_run_forks() {
-                return Ok(());
-            }
         }
+        Ok(())
     }
 
     /// The run fork that has this inode as its top directory, if there is one.

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use nexus_kernel::helpers::none_if;
 use nexus_kernel::{Freshness, Guard, Kind, Result, Revision};
 
 use super::numbers::{WHITEOUT, is_forked, part_of};
@@ -17,7 +18,7 @@ use crate::keys;
 use crate::records::{DentryRecord, InodeRecord, unreadable};
 use crate::tree::Tree;
 use crate::types::Ino;
-use crate::view::{Child, View, next_key};
+use crate::view::{Child, View};
 
 /// Further names of an inode that are read at a time.
 const NAMES_PAGE: usize = 500;
@@ -214,18 +215,11 @@ impl<'a> View<'a> {
                 keys::parse_former_name(key).map(|(_, parent, name)| (parent, name))
             }),
         ] {
-            let mut range = range;
-            loop {
-                let page = self.scan(range.clone(), NAMES_PAGE).await?;
-                for entry in &page.entries {
-                    let name = parse(&entry.key);
-                    let (parent, name) = name.ok_or_else(|| unreadable("name of an inode"))?;
-                    names.push((parent, name.to_owned()));
-                }
-                match page.entries.last().filter(|_| page.more) {
-                    Some(last) => range.start = next_key(&last.key),
-                    None => break,
-                }
+            let mut rows = self.scanner(range, NAMES_PAGE);
+            while let Some(entry) = rows.next_row().await? {
+                let name = parse(&entry.key);
+                let (parent, name) = name.ok_or_else(|| unreadable("name of an inode"))?;
+                names.push((parent, name.to_owned()));
             }
         }
         Ok(names)
@@ -238,12 +232,9 @@ impl<'a> View<'a> {
             return Ok(None);
         };
         let source = part.source_of(ino);
-        match self.origin(&part).inode(source).await {
-            Ok(found) => Ok(found.map(|inode| (source, inode))),
-            // When the fork has gone, and this file left it before, its past may have gone too.
-            Err(error) if error.kind() == Kind::NotFound => Ok(None),
-            Err(error) => Err(error),
-        }
+        // When the fork has gone, and this file left it before, its past may have gone too.
+        let found = none_if(Kind::NotFound, self.origin(&part).inode(source).await)?;
+        Ok(found.flatten().map(|inode| (source, inode)))
     }
 
     /// Whether a revision of an inode or name of a fork is that of the fork itself: it has no row.
