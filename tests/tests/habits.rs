@@ -22,6 +22,7 @@ fn what_is_typed_by_reflex_works() {
     assert!(fails("cp a ./a nx:/dir/").contains("no other has"));
     assert_eq!(ok("cp -q a .b src -r nx:/dir/"), "");
     assert_eq!(ok("ls -a /dir"), ".b\na\nsrc/\n");
+    ok("zone export -q zone.nxz");
     ok("cp nx:/dir/a nx:/dir/.b src");
     assert!(cli.folder().join("src/.b").is_file());
 

@@ -22,6 +22,12 @@ const LIMITS: QueryLimits = QueryLimits {
 };
 const ENDLESS: &str = "with recursive n(i) as (select 1 union all select i + 1 from n)";
 
+/// A store that does not hold the claim cannot apply anything.
+async fn assert_fenced(store: &dyn RecordStore) {
+    let refused = store.apply(None, update(1, vec![])).await;
+    assert_eq!(refused.unwrap_err().kind(), Kind::Conflict);
+}
+
 fn update(revision: u64, edits: Vec<Result<Edit>>) -> Update {
     let mark = Mark {
         zone: Timestamp(-7),

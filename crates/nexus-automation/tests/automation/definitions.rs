@@ -300,3 +300,12 @@ async fn a_name_that_is_not_there_is_an_error() {
         .await;
     assert!(world.run("w").await.reason.unwrap().contains("undefined"));
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_largest_file_is_enabled_however_much_json_has_to_escape() {
+    let world = World::new().await;
+    let quotes = "\"".repeat(24_000);
+    let text = format!("on: {{manual: true}}\n{STEP}\n# {quotes}\n");
+    world.enable("w", &text).await;
+    assert_eq!(world.run("w").await.state, RunState::Succeeded);
+}

@@ -59,6 +59,25 @@ async fn a_nearly_full_disk_takes_deletions_and_no_contents() {
         .unwrap();
 }
 
+/// The metastore needs the reserve for deletions. A journal segment must not take it, and must still hold any blob.
+#[test]
+fn a_new_segment_leaves_the_reserve_free() {
+    const MIB: u64 = 1 << 20;
+    const RESERVE: u64 = 24 * MIB;
+    let segment_bytes = |free| {
+        let disk = SimDisk::new();
+        disk.set_free(free);
+        let (core, _) = recovery::open(LocalConfig::new(""), Arc::new(disk), RESERVE).unwrap();
+        let (segment, _) = core.segments.lock().make((0, 0)).unwrap();
+        segment.room()
+    };
+    let config = LocalConfig::new("");
+    assert_eq!(segment_bytes(u64::MAX), config.segment_bytes);
+    assert!(segment_bytes(RESERVE + 10 * MIB) <= 10 * MIB);
+    let smallest = segment_bytes(RESERVE);
+    assert!(smallest <= 2 * MIB && smallest > config.journal_blob_bytes_max as u64);
+}
+
 #[tokio::test]
 async fn a_put_after_a_delete_that_is_not_done_yet_comes_after_it() {
     let (local, mut journal) = without_threads();

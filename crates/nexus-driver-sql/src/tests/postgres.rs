@@ -2,7 +2,7 @@ use nexus_kernel::Kind;
 use nexus_store_api::{Cell, QueryLimits, RecordStore};
 use nexus_testkit::postgres_server::PostgresServer;
 
-use super::{LIMITS, cells, contract, edit, tagged, update};
+use super::{LIMITS, assert_fenced, cells, contract, edit, tagged, update};
 use crate::{PostgresConfig, SqlRecordStore};
 
 fn store(server: &PostgresServer, writer: &str, reader: &str) -> SqlRecordStore {
@@ -53,24 +53,10 @@ async fn one_node_projects_at_a_time() {
     if other.is_ours {
         std::mem::swap(&mut first, &mut second);
     }
-    assert_eq!(
-        second
-            .apply(None, update(1, vec![]))
-            .await
-            .unwrap_err()
-            .kind(),
-        Kind::Conflict
-    );
+    assert_fenced(&second).await;
     server.psql("boss", "update nexus_progress set leased_until_ms = 1");
     assert!(second.claim().await.unwrap().is_ours);
-    assert_eq!(
-        first
-            .apply(None, update(1, vec![]))
-            .await
-            .unwrap_err()
-            .kind(),
-        Kind::Conflict
-    );
+    assert_fenced(&first).await;
     assert!(!first.claim().await.unwrap().is_ours);
     second.close().await;
     assert!(first.claim().await.unwrap().is_ours);
@@ -164,5 +150,18 @@ async fn what_is_no_select_is_not_called_wrong_syntax() {
             refused.contains("psql") && !refused.contains("syntax"),
             "{refused}"
         );
+    }
+}
+
+#[test]
+fn a_search_path_in_the_url_is_refused_instead_of_ignored() {
+    let open = |query: &str| {
+        let url = format!("postgresql://nexus@localhost/nexus?{query}");
+        SqlRecordStore::postgres(&PostgresConfig::new(url, None)).map(drop)
+    };
+    for query in ["search_path=team", "sslmode=disable&search_path=team"] {
+        let refused = open(query).unwrap_err();
+        assert_eq!(refused.kind(), Kind::InvalidArgument);
+        assert!(refused.message().contains("ALTER ROLE"), "{refused}");
     }
 }

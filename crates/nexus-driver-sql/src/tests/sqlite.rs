@@ -1,7 +1,7 @@
 use nexus_kernel::Kind;
 use nexus_store_api::RecordStore;
 
-use super::{cells, contract, edit, tagged, update};
+use super::{assert_fenced, cells, contract, edit, tagged, update};
 use crate::{SqlRecordStore, SqliteConfig};
 
 #[tokio::test]
@@ -21,14 +21,7 @@ async fn who_opens_the_file_last_fences_the_other_off() {
     let [first, second] =
         [0; 2].map(|_| SqlRecordStore::sqlite(SqliteConfig::new(folder.path().join("db"))));
     assert!(first.claim().await.unwrap().is_ours && second.claim().await.unwrap().is_ours);
-    assert_eq!(
-        first
-            .apply(None, update(1, vec![]))
-            .await
-            .unwrap_err()
-            .kind(),
-        Kind::Conflict
-    );
+    assert_fenced(&first).await;
 }
 
 #[tokio::test]
