@@ -15,8 +15,8 @@ use crate::{habits, zones};
 const GLOBAL: &str = "Global options";
 /// The commands that take `-q` and `-v` after their name, too. To others, such as `grep`, they
 /// mean something else.
-const WITH_VOICE: [&str; 10] = [
-    "chmod", "cp", "edit", "import", "ln", "mkdir", "mv", "rm", "rollback", "write",
+const WITH_VOICE: [&str; 11] = [
+    "chmod", "cp", "edit", "import", "ln", "mkdir", "mv", "rm", "rollback", "write", "zone",
 ];
 
 impl Cli {
@@ -80,7 +80,7 @@ fn command() -> Command {
     ];
     let command = Cli::command().args(global).args(&voices);
     command.mut_subcommands(|own| match WITH_VOICE.contains(&own.get_name()) {
-        true => own.args(&voices),
+        true => own.args(voices.clone().map(|flag| flag.global(true))),
         false => own,
     })
 }

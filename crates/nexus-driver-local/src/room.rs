@@ -24,6 +24,14 @@ impl DiskRoom {
         self.reserve > 0 && self.free() < self.reserve
     }
 
+    /// How many bytes are free beyond the reserve. Without a reserve there is no bound.
+    pub(crate) fn above_reserve(&self) -> u64 {
+        match self.reserve {
+            0 => u64::MAX,
+            reserve => self.free().saturating_sub(reserve),
+        }
+    }
+
     /// Refuses to make files of so many bytes out of a part of the journal, if they would take more
     /// than half of what is free: others may need the same room.
     pub(crate) fn check_checkpoint(&self, bytes: u64) -> Result<()> {

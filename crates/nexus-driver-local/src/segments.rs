@@ -139,11 +139,12 @@ impl Segments {
     }
 
     /// A file with all the space that it will need. Where there is little, a small one has to do: for
-    /// the deletions that make room.
+    /// the deletions that make room. Near the reserve it takes half of what is left above it, but enough for a blob.
     fn create(&self, path: &str) -> Result<Arc<dyn DiskFile>> {
         let small = SMALL_BYTES.min(self.bytes);
         if !self.room.is_short() {
-            match self.create_with(path, self.bytes) {
+            let fitting = (self.room.above_reserve() / 2).max(2 * SMALL_BYTES);
+            match self.create_with(path, fitting.min(self.bytes)) {
                 Err(cause) if is_full(&cause) => {}
                 file => return Ok(file?),
             }

@@ -1,7 +1,8 @@
 //! The text of a file, and the store that spares making it twice.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use nexus_documents::{Format, HEAD_BYTES, TEXT_BYTES_MAX};
@@ -19,12 +20,29 @@ const FIRST_BYTES: u64 = 16 * HEAD_BYTES as u64;
 const TEXT: &str = "text-1";
 pub(crate) const VECTORS: &str = "vectors-1";
 const CONTENTS_PAGE: usize = 1_000;
+/// Far longer than parsing or embedding one file takes.
+const FORGOTTEN_FOR: Duration = Duration::from_hours(24);
 
 pub(crate) struct Texts {
     parser: Arc<Parser>,
     store: Option<Arc<dyn DerivedStore>>,
     /// Nothing of these is stored again by who has read them before.
-    forgotten: RwLock<HashSet<Etag>>,
+    forgotten: RwLock<Forgotten>,
+}
+
+/// The contents that were erased lately, and when.
+#[derive(Default)]
+struct Forgotten(HashMap<Etag, Instant>);
+
+impl Forgotten {
+    fn add(&mut self, contents: &[Etag], now: Instant) {
+        // Only before the table would grow, so that a long series of erasures is not quadratic.
+        if self.0.len() + contents.len() > self.0.capacity() {
+            self.0.retain(|_, erased| now - *erased < FORGOTTEN_FOR);
+            self.0.reserve(self.0.len());
+        }
+        self.0.extend(contents.iter().map(|etag| (*etag, now)));
+    }
 }
 
 /// A file of which the beginning has been read.
@@ -160,7 +178,10 @@ impl Texts {
 
     pub(crate) async fn keep(&self, etag: Etag, kind: &str, value: Vec<u8>) {
         let forgotten = self.forgotten.read().await;
-        if let Some(store) = self.store.as_ref().filter(|_| !forgotten.contains(&etag))
+        if let Some(store) = self
+            .store
+            .as_ref()
+            .filter(|_| !forgotten.0.contains_key(&etag))
             && let Err(error) = store.put(&etag.to_string(), kind, value).await
         {
             tracing::warn!(%error, "what search has worked out cannot be kept");
@@ -168,7 +189,7 @@ impl Texts {
     }
 
     pub(crate) async fn forget(&self, contents: &[Etag]) -> Result<()> {
-        self.forgotten.write().await.extend(contents);
+        self.forgotten.write().await.add(contents, Instant::now());
         match self.store.as_ref().filter(|store| store.is_in_use()) {
             Some(store) => {
                 store
@@ -198,3 +219,6 @@ impl Texts {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -13,7 +13,6 @@ use tokio::sync::Mutex;
 use crate::task::to_the_end;
 
 const ENTRIES_MAX: usize = 10_000;
-const ENTRY_BYTES_MAX: usize = 32 << 10;
 
 /// What a register holds.
 pub trait Registered: Serialize + DeserializeOwned + Send + Sync + 'static {
@@ -21,6 +20,8 @@ pub trait Registered: Serialize + DeserializeOwned + Send + Sync + 'static {
     const SERVICE: Service;
     /// What one is called in errors.
     const NOUN: &'static str;
+    /// The largest entry, as JSON.
+    const BYTES_MAX: usize = 32 << 10;
 }
 
 type Entries<T> = BTreeMap<String, Arc<T>>;
@@ -123,11 +124,11 @@ impl<T: Registered> Register<T> {
                 .map(|entry| serde_json::to_vec(entry).expect("it is plain data"));
             if value
                 .as_ref()
-                .is_some_and(|value| value.len() > ENTRY_BYTES_MAX)
+                .is_some_and(|value| value.len() > T::BYTES_MAX)
             {
                 return Err(Error::limit("its texts are too long; shorten them")
                     .with(T::NOUN, shown(&name))
-                    .with("bytes_max", ENTRY_BYTES_MAX));
+                    .with("bytes_max", T::BYTES_MAX));
             }
             match entry {
                 Some(entry) => after.insert(name.clone(), entry),

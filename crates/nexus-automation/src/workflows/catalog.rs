@@ -40,6 +40,8 @@ impl Registered for Enabling {
         secret: true,
     };
     const NOUN: &'static str = "workflow";
+    /// The file has up to 24 KiB, and JSON doubles each quote, backslash and line end.
+    const BYTES_MAX: usize = 64 << 10;
 }
 
 #[derive(Serialize, Deserialize)]

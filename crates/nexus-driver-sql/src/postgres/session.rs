@@ -29,6 +29,16 @@ const COMMON: Settings = &[
 /// PgBouncer refuses the startup parameters `options` and `extra_float_digits`, or drops them when told to ignore them.
 /// So neither is sent, and [`configure`] applies the settings after the login.
 pub(crate) fn parsed(address: &str) -> Result<PgConnectOptions> {
+    // sqlx would ignore it, and the tables would go to another schema than the URL names.
+    let (_, query) = address.split_once('?').unwrap_or_default();
+    if query
+        .split('&')
+        .any(|pair| pair.starts_with("search_path="))
+    {
+        return Err(Error::invalid(
+            "`search_path` in a PostgreSQL URL has no effect; remove it. Existing tables stay where they are; to choose the schema of new ones, use ALTER ROLE ... SET search_path",
+        ));
+    }
     let options = address.parse::<PgConnectOptions>().map_err(|why| {
         Error::invalid("invalid PostgreSQL URL; expected postgresql://ROLE:PASSWORD@HOST:PORT/DATABASE, with the password percent-encoded")
             .with("cause", why)
