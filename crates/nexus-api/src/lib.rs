@@ -31,6 +31,8 @@ mod memories;
 mod metadata;
 mod operation;
 pub mod page;
+#[doc(hidden)]
+pub mod path;
 mod people;
 pub mod personal;
 mod policy;

@@ -213,7 +213,7 @@ pub(crate) async fn administers(files: &Session) -> bool {
 }
 
 pub(crate) fn later(time: i64, by: Duration) -> i64 {
-    time.saturating_add(i64::try_from(by.as_nanos()).unwrap_or(i64::MAX))
+    time.saturating_add(nexus_api::time::nanos(by))
 }
 
 pub(crate) fn rfc3339(time: i64) -> String {

@@ -1,6 +1,7 @@
 //! Numbers, times and attributes as people read them.
 
-use nexus_client::{FileKind, Stat, Timestamp};
+pub(crate) use nexus_api::time::format_rfc3339 as rfc3339;
+use nexus_client::{FileKind, Stat};
 
 use crate::style::Style;
 use crate::terminal::is_unsafe;
@@ -30,14 +31,6 @@ pub(crate) fn count(number: u64, noun: &str) -> String {
         _ => "s",
     };
     format!("{number} {noun}{ending}")
-}
-
-/// A time as RFC 3339 in UTC, exactly.
-pub(crate) fn rfc3339(time: Timestamp) -> String {
-    match jiff::Timestamp::from_nanosecond(i128::from(time.0)) {
-        Ok(time) => time.to_string(),
-        Err(_) => time.0.to_string(),
-    }
 }
 
 /// `drwxr-xr-x`.

@@ -141,22 +141,18 @@ impl FromStr for Location {
 
 /// `name` below the directory `parent`, both on the node; the top itself for an empty name.
 pub(crate) fn join(parent: &str, name: &str) -> String {
-    match (parent, name) {
-        (_, "") => parent.to_owned(),
-        ("/", _) => format!("/{name}"),
-        _ => format!("{parent}/{name}"),
+    match name {
+        "" => parent.to_owned(),
+        name => nexus_api::path::join(parent, name),
     }
 }
 
 /// What is left of `path` below `top`, without a leading slash; empty for `top` itself.
 pub(crate) fn below<'a>(path: &'a str, top: &str) -> Result<&'a str> {
-    let rest = path.strip_prefix(top.trim_end_matches('/'));
-    let rest = rest.filter(|rest| rest.is_empty() || rest.starts_with('/'));
-    rest.map(|rest| rest.trim_start_matches('/'))
-        .ok_or_else(|| {
-            Error::corrupt("the node listed a path outside of the directory asked for")
-                .with("path", path.escape_debug())
-        })
+    nexus_api::path::below(path, top).ok_or_else(|| {
+        Error::corrupt("the node listed a path outside of the directory asked for")
+            .with("path", path.escape_debug())
+    })
 }
 
 #[cfg(test)]

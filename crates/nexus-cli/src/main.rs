@@ -4,7 +4,7 @@ use std::io::{IsTerminal, stdout};
 use std::process::ExitCode;
 
 use nexus_cli::{App, Cli, Output, has_colors, run};
-use nexus_client::Timestamp;
+use nexus_service_api::{Clock, SystemClock};
 
 fn main() -> ExitCode {
     if let Some(exit) = nexus_run::become_sandbox() {
@@ -21,19 +21,9 @@ fn main() -> ExitCode {
         has_colors(&stdout()),
         stdout().is_terminal(),
     );
-    let app = App::new(cli.connection, output, now()).with(extras);
+    let app = App::new(cli.connection, output, SystemClock.now()).with(extras);
     let exit = runtime.block_on(run(cli.command, app));
     // Reading standard input cannot be cancelled; it must not keep the command from ending.
     runtime.shutdown_background();
     exit.into()
-}
-
-#[expect(
-    clippy::disallowed_methods,
-    reason = "a command line's clock is the machine's, read once"
-)]
-fn now() -> Timestamp {
-    let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    let nanos = since.unwrap_or_default().as_nanos();
-    Timestamp(i64::try_from(nanos).unwrap_or(i64::MAX))
 }

@@ -14,7 +14,7 @@ pub(crate) fn pattern(text: &str) -> String {
 pub(crate) async fn cannot_match(client: &Client, base: &str, pattern: &str) -> Option<String> {
     let path = match pattern.starts_with('/') {
         true => pattern.to_owned(),
-        false => format!("{}/{pattern}", base.trim_end_matches('/')),
+        false => nexus_api::path::join(base, pattern),
     };
     match client.lstat(&path, At::latest()).await {
         Ok(stat) if stat.kind == FileKind::Symlink => {

@@ -83,8 +83,7 @@ pub(crate) fn moment(text: &str, now: Timestamp) -> Result<Timestamp> {
     if let Some(end) = crate::times::end_of_day(text, now, TimeZone::system()) {
         return Ok(end);
     }
-    let nanos = i64::try_from(duration(text)?.as_nanos()).map_err(|_| bad_duration(text))?;
-    Ok(now.plus_nanos(nanos))
+    Ok(now.plus_nanos(nanos(text)?))
 }
 
 /// A moment as people write it, where an hour without a day and a while are those that have passed.
@@ -93,12 +92,15 @@ pub(crate) fn past_moment(text: &str, now: Timestamp) -> Result<Timestamp> {
     if let Some(time) = exact.or_else(|| written(text, now, Nearest::Past)?.begin()) {
         return Ok(time);
     }
-    let age = duration(if text == "yesterday" {
-        "1d"
-    } else {
-        text.trim_end_matches(" ago")
-    })?;
-    Ok(now.plus_nanos(-i64::try_from(age.as_nanos()).map_err(|_| bad_duration(text))?))
+    let age = match text {
+        "yesterday" => "1d",
+        age => age.trim_end_matches(" ago"),
+    };
+    Ok(now.plus_nanos(-nanos(age)?))
+}
+
+fn nanos(text: &str) -> Result<i64> {
+    i64::try_from(duration(text)?.as_nanos()).map_err(|_| bad_duration(text))
 }
 
 /// A length of time, like 90s or 12h.

@@ -185,10 +185,6 @@ fn too_busy(target: &Target) -> Error {
         .with("resource", target.shown())
 }
 
-fn nanos(duration: Duration) -> i64 {
-    i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX)
-}
-
 /// Adds who holds a lock to an error about it.
 fn with_holder(error: Error, row: &Row) -> Error {
     error

@@ -5,6 +5,7 @@
 //! nobody any right, and takes none.
 
 pub use nexus_api::page::Page as WorkspacePage;
+use nexus_api::time::nanos;
 use nexus_kernel::helpers::{Scanner, is_permitted};
 use nexus_macros::compile_once;
 use nexus_tree::Compiled;
@@ -434,10 +435,6 @@ async fn directory(tx: &mut Tx<'_>, path: &str) -> Result<(String, u64)> {
 
 fn not_registered(path: &str) -> Error {
     Error::not_found("the directory is no workspace; register it first").with("path", path)
-}
-
-fn nanos(time: Duration) -> i64 {
-    i64::try_from(time.as_nanos()).unwrap_or(i64::MAX)
 }
 
 fn check(new: &NewWorkspace) -> Result<()> {

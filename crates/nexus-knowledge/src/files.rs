@@ -1,5 +1,6 @@
 //! What memories, playbooks and skills all do with files.
 
+use nexus_api::path::{below, join};
 use nexus_documents::Format;
 use nexus_fs::{At, DirEntry, FileBytes, ListOptions, Precondition, Session, Stat, WriteOptions};
 use nexus_kernel::helpers::none_if;
@@ -22,16 +23,6 @@ pub(crate) fn at_home(files: &Session, name: &str) -> String {
             .all(|common| below(prefix, common).is_none())
     });
     join(own.or(first).unwrap_or("/"), name)
-}
-
-pub(crate) fn join(directory: &str, name: &str) -> String {
-    format!("{}/{name}", directory.trim_end_matches('/'))
-}
-
-/// What follows `directory` in a path that is it, or below it.
-pub(crate) fn below<'p>(path: &'p str, directory: &str) -> Option<&'p str> {
-    let rest = path.strip_prefix(directory.trim_end_matches('/'))?;
-    rest.strip_prefix('/').or(rest.is_empty().then_some(rest))
 }
 
 /// A name that a caller gives, and that is to lead nowhere else.

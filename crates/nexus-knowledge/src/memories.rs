@@ -2,6 +2,7 @@
 //!
 //! The first directories below those say for whom a memory is: `agents/ID`, `users/ID`, `zone` or `global`.
 
+use nexus_api::path::{below, join};
 use nexus_api::{
     Memory, MemoryDirectories, MemoryDirectory, MemoryScope, MemorySource, RegisterMemories,
     UpdateMemory, personal,
@@ -12,7 +13,7 @@ use nexus_macros::compile_once;
 use nexus_service_api::{Expect, PrincipalKind, RowChange, Service, ServiceRows};
 use serde_json::{Value, json};
 
-use crate::files::{self, at_home, below, if_there};
+use crate::files::{self, at_home, if_there};
 use crate::note::{self, Facts, Note};
 use crate::personal::agent_name;
 use crate::search::rounded;
@@ -239,7 +240,7 @@ impl Knowledge {
             }
         };
         let root = directory.map_or_else(usual, str::to_owned);
-        Ok(files::join(
+        Ok(join(
             &root,
             &format!(
                 "{}/{}.md",

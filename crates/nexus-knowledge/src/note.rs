@@ -1,7 +1,7 @@
 //! Markdown with front matter, as programs and people write it.
 
 use nexus_api::{MemoryRelation, MemoryState};
-use nexus_fs::time::{format_rfc3339, parse_rfc3339};
+use nexus_fs::time::{format_rfc3339, parse_time_or_date};
 use nexus_kernel::{Error, Result, Timestamp};
 use serde_json::{Map, Value};
 
@@ -103,10 +103,7 @@ pub(crate) fn words(value: Option<&Value>) -> Vec<String> {
 
 /// A time, or the beginning of a day in UTC.
 pub(crate) fn time(value: &Value) -> Option<Timestamp> {
-    let text = value.as_str()?;
-    ["", "Z", "T00:00:00Z"]
-        .iter()
-        .find_map(|rest| parse_rfc3339(&format!("{text}{rest}")))
+    parse_time_or_date(value.as_str()?)
 }
 
 /// None if it is not given; `is` says what it has to be.

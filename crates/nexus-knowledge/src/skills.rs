@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use nexus_api::path::join;
 use nexus_api::{
     ExportSkill, GetSkill, ImportSkills, InstallSkill, ListSkills, Skill, SkillArchive, SkillList,
     SkillTier,
@@ -12,7 +13,7 @@ use nexus_macros::compile_once;
 use nexus_ranking::{Analyzer, Candidate, DigestBuilder, Name, Query, Wanted, rank};
 
 use crate::computed;
-use crate::files::{self, at_home, if_there, join};
+use crate::files::{self, at_home, if_there};
 use crate::search::LIMIT_MAX;
 
 mod archive;

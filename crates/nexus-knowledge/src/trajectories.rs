@@ -2,6 +2,7 @@
 //!
 //! Earlier versions wrote them directly into `trajectories`, where they are still found.
 
+use nexus_api::path::join;
 use nexus_api::personal::{AGENTS, USERS};
 use nexus_api::{
     AddToTrajectory, ListTrajectories, StartTrajectory, Trajectories, Trajectory, TrajectoryEvent,
@@ -33,7 +34,7 @@ async fn directories(files: &Session) -> Result<Vec<String>> {
     let root = at_home(files, DIRECTORY);
     let mut all = Vec::new();
     for group in [USERS, AGENTS] {
-        let entries = files::entries(files, &files::join(&root, group)).await?;
+        let entries = files::entries(files, &join(&root, group)).await?;
         let entries = entries.into_iter();
         all.extend(entries.filter_map(|it| (it.kind == FileKind::Directory).then_some(it.path)));
     }

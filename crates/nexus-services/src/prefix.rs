@@ -1,5 +1,6 @@
 //! Path prefixes: the part of the tree a key reaches.
 
+use nexus_api::path::is_within;
 use nexus_kernel::{Error, Result};
 use nexus_service_api::{Principal, join_prefixes, split_prefixes};
 
@@ -49,13 +50,6 @@ pub(crate) fn shown(who: &Principal) -> Option<String> {
         .map(|prefix| prefix.escape_debug().to_string())
         .collect();
     (!each.is_empty()).then(|| each.join(", "))
-}
-
-fn is_within(path: &str, directory: &str) -> bool {
-    let Some(rest) = path.strip_prefix(directory) else {
-        return false;
-    };
-    directory == "/" || rest.is_empty() || rest.starts_with('/')
 }
 
 /// Checks a prefix as given by a person. The root is no restriction, hence `None`.

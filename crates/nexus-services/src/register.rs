@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use nexus_api::path::shown;
 use nexus_kernel::{Error, Outcome, Result};
 use nexus_service_api::{Context, Expect, RowChange, Service, ServiceRows, Setting, Settings};
 use serde::Serialize;
@@ -164,12 +165,6 @@ impl<T: Registered> Register<T> {
         })
         .await
     }
-}
-
-/// The beginning of a text from outside, safe to print.
-pub(crate) fn shown(text: &str) -> String {
-    let beginning: String = text.chars().take(200).collect();
-    beginning.escape_debug().to_string()
 }
 
 /// Checks a name that stands in addresses, and in the names of folders.

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use nexus_api::path::shown;
 use nexus_api::{CreateZone, DestroyZone, Quota, ROOT_ZONE, UpdateZone};
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
@@ -13,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::authorizer::administer;
 use crate::identity::{KeyParts, random_text};
-use crate::register::{Register, Registered, check_label, shown};
+use crate::register::{Register, Registered, check_label};
 
 mod restoring;
 

@@ -1,5 +1,6 @@
 //! Paths: absolute, `/`-separated, UTF-8.
 
+pub use nexus_api::path::{is_within, join, shown};
 use nexus_kernel::{Error, Result};
 pub use nexus_types::NAME_BYTES_MAX;
 
@@ -68,15 +69,6 @@ fn bad_path(why: &'static str, path: &str) -> Error {
     Error::invalid(why).with("path", shown(path))
 }
 
-/// The beginning of a text from outside, safe to print.
-pub fn shown(text: &str) -> String {
-    text.chars()
-        .take(200)
-        .collect::<String>()
-        .escape_debug()
-        .to_string()
-}
-
 /// The names of a normalised path, from the top.
 pub fn names(path: &str) -> impl Iterator<Item = &str> {
     path.split('/').filter(|name| !name.is_empty())
@@ -89,25 +81,6 @@ pub fn split(path: &str) -> Option<(&str, &str)> {
         return None;
     }
     Some((if parent.is_empty() { "/" } else { parent }, name))
-}
-
-/// `name` in the directory `parent`.
-pub fn join(parent: &str, name: &str) -> String {
-    let mut path = String::with_capacity(parent.len() + 1 + name.len());
-    path.push_str(parent);
-    if !parent.ends_with('/') {
-        path.push('/');
-    }
-    path.push_str(name);
-    path
-}
-
-/// Whether a normalised path is `dir` or below it.
-pub fn is_within(path: &str, dir: &str) -> bool {
-    match path.strip_prefix(dir) {
-        Some(rest) => rest.is_empty() || rest.starts_with('/') || dir == "/",
-        None => false,
-    }
 }
 
 /// What a symbolic link at `dir`/… with this target means for the rest of a walk: an

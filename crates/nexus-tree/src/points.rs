@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use nexus_api::time::nanos;
 use nexus_kernel::{Error, Freshness, Result, Revision, Scan, Timestamp};
 
 use crate::errors::collected;
@@ -113,8 +114,7 @@ impl Tree {
 
     /// The last revision so long before `now`.
     pub async fn revision_before(&self, now: Timestamp, age: Duration) -> Result<Revision> {
-        let age = i64::try_from(age.as_nanos()).unwrap_or(i64::MAX);
-        self.revision_at(Timestamp(now.0.saturating_sub(age))).await
+        self.revision_at(now.plus_nanos(-nanos(age))).await
     }
 
     /// The last revision at or before `time`: times rise along the log, but for changes that were
@@ -125,8 +125,7 @@ impl Tree {
 
     /// The last revision so long ago, whatever the clock was set to since.
     async fn revision_ago(&self, age: Duration) -> Result<Revision> {
-        let age = i64::try_from(age.as_nanos()).unwrap_or(i64::MAX);
-        let then = self.moments.steady().saturating_sub(age);
+        let then = self.moments.steady().saturating_sub(nanos(age));
         self.last_with(|record| record.steady() <= then).await
     }
 

@@ -225,7 +225,7 @@ impl Hooks {
     pub async fn enable_plugin(&self, files: &Session, ask: EnablePlugin) -> Result<PluginInfo> {
         files.check_administers().await?;
         let directory = nexus_fs::normalize(&ask.directory)?.to_owned();
-        let below = |name: &str| format!("{}/{name}", directory.trim_end_matches('/'));
+        let below = |name: &str| nexus_api::path::join(&directory, name);
         let path = below("plugin.yaml");
         let manifest: Manifest = yaml::parse(&path, &yaml::text_of(files, &path).await?.0)?;
         let (name, component) = (manifest.name, below(&manifest.component));

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use nexus_api::path::join;
 use nexus_api::{ReadText, SearchPassages, StepState, ask};
 use nexus_fs::{At, MoveOptions, Replace, Session, WriteOptions};
 use nexus_kernel::{Durability, Error, Result};
@@ -120,11 +121,7 @@ impl<'a> Attempt<'a> {
         Ok(
             match given.text(self.scope)?.trim_end_matches(['\r', '\n']) {
                 path if path.starts_with('/') => path.to_owned(),
-                path => format!(
-                    "{}/{}",
-                    self.workflow.directory.trim_end_matches('/'),
-                    path.trim_start_matches("./")
-                ),
+                path => join(&self.workflow.directory, path.trim_start_matches("./")),
             },
         )
     }

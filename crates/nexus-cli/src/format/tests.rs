@@ -1,3 +1,5 @@
+use nexus_client::Timestamp;
+
 use super::*;
 
 #[test]

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use nexus_api::time::nanos;
 use nexus_kernel::Timestamp;
 use nexus_service_api::Context;
 
@@ -51,6 +52,5 @@ async fn write_back(zone: &Arc<Shared>) {
 
 /// What was written before this has waited too long.
 fn oldest(now: Timestamp, age_max: Duration) -> Timestamp {
-    let age_max = i64::try_from(age_max.as_nanos()).unwrap_or(i64::MAX);
-    Timestamp(now.0.saturating_sub(age_max))
+    now.plus_nanos(-nanos(age_max))
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use nexus_api::time::nanos;
 use nexus_kernel::{Durability, Error, Guard, Op, Result, Revision, Timestamp};
 use nexus_macros::compile_once;
 use nexus_service_api::Action;
@@ -11,7 +12,7 @@ use super::presence::{QueuePlace, SeenThrough, Tenure};
 use super::resource::{Target, lock_target, permit_lock};
 use super::rows::{LockRecord, Row, Standing, lease_key, place_key};
 use super::{
-    AcquireOptions, Lease, LockCommit, WAITERS_MAX, check, lease_of, nanos, too_busy, with_holder,
+    AcquireOptions, Lease, LockCommit, WAITERS_MAX, check, lease_of, too_busy, with_holder,
 };
 use crate::keys;
 use crate::log::ChangeKind;

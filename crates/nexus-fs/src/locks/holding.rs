@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use nexus_api::time::nanos;
 use nexus_kernel::{Durability, Error, Guard, Op, Result, Revision, Timestamp};
 use nexus_macros::compile_once;
 use nexus_service_api::Action;
@@ -10,7 +11,7 @@ use super::inspect::seen;
 use super::judge::live;
 use super::resource::{Target, leased_target, lock_target, permit_lock};
 use super::rows::{Row, Standing, lease_key, read_lease};
-use super::{Forced, Lease, LockCommit, check_ttl, lease_of, nanos, too_busy, with_holder};
+use super::{Forced, Lease, LockCommit, check_ttl, lease_of, too_busy, with_holder};
 use crate::log::ChangeKind;
 use crate::records;
 use crate::session::Session;

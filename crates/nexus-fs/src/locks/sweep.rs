@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use nexus_api::time::nanos;
 use nexus_kernel::{
     Commit, Durability, Freshness, Guard, KeyRange, Op, Result, Scan, Timestamp, Txn,
 };
 
-use super::nanos;
 use super::rows::Row;
 use crate::keys;
 use crate::tree::Tree;

@@ -13,7 +13,7 @@ use super::names::part_of_second;
 use crate::cache::CachedInode;
 use crate::caller::Caller;
 use crate::path;
-use crate::records::{DentryRecord, ExternalRecord, InodeRecord, kind_code, kind_of};
+use crate::records::{ExternalRecord, InodeRecord, kind_of};
 use crate::steps::{CustomStep, Step, set_author};
 use crate::tx::Tx;
 use crate::types::{At, FileKind, Ino, RemoveOptions};
@@ -222,7 +222,7 @@ impl Taking {
                 record.version = 1;
                 tx.place_content(&stored, &mut record).await?;
                 self.stamp(tx, &mut record, object);
-                self.create(tx, name, record).await?
+                self.create(tx, record).await?
             }
         };
         let path = path::join(&self.path, name);
@@ -246,18 +246,14 @@ impl Taking {
             key: key.to_owned(),
             ..ExternalRecord::default()
         });
-        let ino = self.create(tx, name, record).await?;
+        let ino = self.create(tx, record).await?;
         let path = path::join(&self.path, name);
         tx.note(ChangeKind::DirCreate, &path, ino, self.dir);
         Ok(())
     }
 
-    async fn create(&self, tx: &mut Tx<'_>, name: &str, record: InodeRecord) -> Result<u64> {
+    async fn create(&self, tx: &mut Tx<'_>, record: InodeRecord) -> Result<u64> {
         let ino = tx.new_ino(self.dir).await?;
-        let kind = kind_code(record.file_kind());
-        tx.create_inode(ino, record);
-        let dentry = DentryRecord { ino, kind };
-        tx.set_name(self.dir, name, Some(dentry)).await?;
-        Ok(ino)
+        tx.create_named(ino, record).await
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use nexus_api::time::nanos;
 use nexus_kernel::Timestamp;
 use tokio::time::Instant;
 
@@ -31,8 +32,7 @@ impl SlowClock {
     pub(super) fn now(&mut self, zone: &Shared) -> Timestamp {
         let told = Instant::now();
         let passed = told.duration_since(self.told).saturating_add(AHEAD_MAX);
-        let passed = i64::try_from(passed.as_nanos()).unwrap_or(i64::MAX);
-        let latest = Timestamp(self.time.0.saturating_add(passed));
+        let latest = self.time.plus_nanos(nanos(passed));
         *self = Self {
             time: zone.config.clock.now().min(latest),
             told,

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use nexus_api::path::below;
 use nexus_fs::{At, FileKind, ListOptions, NamedFile, Session, Stat};
 use nexus_kernel::{Result, Revision};
 use nexus_ranking::Candidate;
@@ -10,7 +11,7 @@ use tokio::sync::{OwnedRwLockReadGuard, RwLock};
 
 use super::catalog::{Catalog, Directory, Edit, File, Files};
 use super::{Content, Index, Read};
-use crate::files::{below, if_there};
+use crate::files::if_there;
 
 /// The catalog does not change while there is one.
 pub(crate) struct Sight {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_api::Forgotten;
+use nexus_api::path::join;
 use nexus_fs::{At, RemoveOptions, Session};
 use nexus_kernel::{Kind, Result};
 use nexus_macros::compile_once;
@@ -28,7 +29,7 @@ impl Knowledge {
         roots.check(path)?;
         // A link among memories may lead to a directory elsewhere.
         let (directory, name) = path.rsplit_once('/').unwrap_or_default();
-        let path = crate::files::join(&files.locate(directory, At::Latest).await?.0, name);
+        let path = join(&files.locate(directory, At::Latest).await?.0, name);
         roots.check(&path)?;
         let (index, files) = (Arc::clone(&self.index), files.clone());
         // The purge follows the commit even if the caller has gone.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use nexus_api::path::{below, join};
 use nexus_api::{Skill, SkillFile, SkillTier};
 use nexus_documents::Format;
 use nexus_fs::{At, BatchStep, FileKind, ListOptions, Session, WriteOptions};
@@ -10,7 +11,7 @@ use nexus_kernel::{Error, Result};
 use sha2::{Digest, Sha256};
 
 use super::format;
-use crate::files::{self, below, join};
+use crate::files::{self};
 use crate::note::Note;
 
 pub(super) const MAIN: &str = "SKILL.md";

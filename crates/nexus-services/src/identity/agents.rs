@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use nexus_api::path::shown;
 use nexus_api::{Agent, AgentState, RegisterAgent, SuspendAgent};
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_macros::compile_once;
@@ -9,7 +10,7 @@ use nexus_service_api::{Context, KeyInfo, Principal, PrincipalKind, Rights};
 
 use super::roster::{Enrolled, is_of_user};
 use super::{People, rules, users};
-use crate::register::{Register, shown};
+use crate::register::Register;
 use crate::task::to_the_end;
 
 /// After so long without a heartbeat an agent is offline.

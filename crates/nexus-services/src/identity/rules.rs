@@ -1,12 +1,12 @@
 //! What a key may be.
 
 use nexus_api::ROOT_ZONE;
+use nexus_api::path::shown;
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_service_api::{KeyInfo, KeyUpdate, NewKey, PrincipalKind, Rate, Rights};
 
 use super::secret;
 use crate::prefix;
-use crate::register::shown;
 
 /// Most bytes in a name or in an id.
 const TEXT_BYTES_MAX: usize = 200;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use nexus_api::SignIn;
+use nexus_api::path::shown;
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::{
@@ -13,7 +14,6 @@ use super::People;
 use super::roster::{Account, is_of_user};
 use super::secret::{random_text, with_zone};
 use super::users::bare;
-use crate::register::shown;
 use crate::task::to_the_end;
 
 /// The name of the keys that are sessions.

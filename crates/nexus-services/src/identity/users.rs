@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use nexus_api::path::shown;
 use nexus_api::{CreateUser, SetPassword, UpdateUser, User};
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_macros::compile_once;
@@ -10,7 +11,6 @@ use nexus_service_api::{Context, PrincipalKind, Revocation, Rights};
 use super::roster::{Account, is_of_user};
 use super::sessions::is_session;
 use super::{FIRST_ADMIN, People, rules};
-use crate::register::shown;
 use crate::task::to_the_end;
 
 /// All of these answer `PermissionDenied` to who may not administer the zone, unless they say otherwise, and

@@ -326,7 +326,7 @@ fn role(word: &str) -> Result<Role> {
         "editor" | "edit" | "write" => Ok(Role::Editor),
         "owner" | "own" | "share" | "execute" => Ok(Role::Owner),
         "denied" => Ok(Role::Denied),
-        _ => Err(Error::invalid("a file has viewers, editors and owners, who read, write and share; a role on a directory holds for all below it").with("asked", crate::register::shown(word))),
+        _ => Err(Error::invalid("a file has viewers, editors and owners, who read, write and share; a role on a directory holds for all below it").with("asked", nexus_api::path::shown(word))),
     }
 }
 

@@ -95,7 +95,7 @@ impl Known<'_> {
                 "no user, agent or group is called so; check the name, or make an account or a key for them first",
             ),
         };
-        Err(error.with("name", crate::register::shown(name)))
+        Err(error.with("name", nexus_api::path::shown(name)))
     }
 
     /// The keys that somebody has or had.

@@ -5,6 +5,7 @@
 
 use std::fmt::Write;
 
+use nexus_api::path::shown;
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
@@ -12,7 +13,6 @@ use nexus_service_api::entities::Namespace;
 use serde_json::{Map, Value, json};
 
 use super::shares::Shares;
-use crate::register::shown;
 
 const MARK: &str = "// namespace ";
 const BUILT_IN: [&str; 4] = ["agent", "file", "group", "user"];

@@ -96,8 +96,7 @@ fn is_fixed(path: &str) -> bool {
 }
 
 fn is_system_skill(path: &str) -> bool {
-    let rest = path.strip_prefix(SYSTEM_SKILLS);
-    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    nexus_api::path::is_within(path, SYSTEM_SKILLS)
 }
 
 /// A path that is a personal directory if `root` is a root.

@@ -10,7 +10,7 @@ use crate::content::Stored;
 use crate::errors::{exists, is_a_directory, not_a_directory};
 use crate::log::ChangeKind;
 use crate::path;
-use crate::records::{DentryRecord, InodeRecord, kind_code, unreadable};
+use crate::records::{DentryRecord, InodeRecord, unreadable};
 use crate::resolve::End;
 use crate::source::SourceKind;
 use crate::tx::Tx;
@@ -196,13 +196,7 @@ async fn copy_link(tx: &mut Tx<'_>, parent: u64, name: &str, source: &InodeRecor
     record.size = source.size;
     record.etag = source.etag.clone();
     record.version = 1;
-    tx.create_inode(ino, record);
-    let dentry = DentryRecord {
-        ino,
-        kind: kind_code(FileKind::Symlink),
-    };
-    tx.set_name(parent, name, Some(dentry)).await?;
-    Ok(ino)
+    tx.create_named(ino, record).await
 }
 
 async fn read(tx: &mut Tx<'_>, ino: u64) -> Result<InodeRecord> {

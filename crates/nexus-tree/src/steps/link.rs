@@ -9,7 +9,6 @@ use crate::errors::{exists, is_a_directory};
 use crate::etag::Etag;
 use crate::log::ChangeKind;
 use crate::path::PATH_BYTES_MAX;
-use crate::records::{DentryRecord, kind_code};
 use crate::resolve::{End, ResolvedPath, not_found};
 use crate::tx::Tx;
 use crate::types::FileKind;
@@ -40,13 +39,7 @@ pub(super) async fn make_symlink(
     record.size = target.len() as u64;
     record.etag = etag_of(tx, target);
     record.version = 1;
-    tx.create_inode(ino, record);
-    let dentry = DentryRecord {
-        ino,
-        kind: kind_code(FileKind::Symlink),
-    };
-    tx.set_name(parent, name, Some(dentry)).await?;
-    Ok(ino)
+    tx.create_named(ino, record).await
 }
 
 fn etag_of(tx: &Tx<'_>, target: &str) -> Bytes {

@@ -6,7 +6,6 @@ use nexus_service_api::Action;
 use super::making::Slot;
 use crate::errors::exists;
 use crate::log::ChangeKind;
-use crate::records::{DentryRecord, kind_code};
 use crate::resolve::End;
 use crate::tx::Tx;
 use crate::types::{FileKind, MkdirOptions};
@@ -62,11 +61,5 @@ pub(super) async fn create_directory(
 ) -> Result<u64> {
     let ino = tx.new_ino(parent).await?;
     let record = tx.blank(FileKind::Directory, mode, parent, name);
-    tx.create_inode(ino, record);
-    let dentry = DentryRecord {
-        ino,
-        kind: kind_code(FileKind::Directory),
-    };
-    tx.set_name(parent, name, Some(dentry)).await?;
-    Ok(ino)
+    tx.create_named(ino, record).await
 }

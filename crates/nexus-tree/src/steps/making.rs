@@ -8,7 +8,7 @@ use crate::errors::not_found;
 use crate::forks::{in_part, part_of};
 use crate::log::ChangeKind;
 use crate::path;
-use crate::records::{ChangeRecord, InodeRecord, kind_code};
+use crate::records::{ChangeRecord, DentryRecord, InodeRecord, kind_code};
 use crate::resolve::{End, ResolvedPath, resolve};
 use crate::tx::Tx;
 use crate::types::FileKind;
@@ -102,6 +102,15 @@ impl Tx<'_> {
             name: name.to_owned(),
             ..InodeRecord::default()
         }
+    }
+
+    /// Makes an inode from a [`blank`](Self::blank) record, and gives it the name that the record has.
+    pub async fn create_named(&mut self, ino: u64, record: InodeRecord) -> Result<u64> {
+        let (parent, name, kind) = (record.parent, record.name.clone(), record.kind);
+        self.create_inode(ino, record);
+        let dentry = DentryRecord { ino, kind };
+        self.set_name(parent, &name, Some(dentry)).await?;
+        Ok(ino)
     }
 
     /// Notes a change of an inode for the operation log.

@@ -7,7 +7,7 @@ use super::making::{Slot, touch_content};
 use crate::content::Stored;
 use crate::errors::{exists, is_a_directory};
 use crate::log::ChangeKind;
-use crate::records::{DentryRecord, InodeRecord, kind_code};
+use crate::records::InodeRecord;
 use crate::resolve::End;
 use crate::source::{Origin, Source, SourceKind, check_external};
 use crate::tx::Tx;
@@ -107,13 +107,7 @@ pub(crate) async fn create(
     let mut record = tx.blank(FileKind::File, mode.unwrap_or(FILE_MODE), parent, name);
     record.version = 1;
     tx.place_content(content, &mut record).await?;
-    tx.create_inode(ino, record);
-    let dentry = DentryRecord {
-        ino,
-        kind: kind_code(FileKind::File),
-    };
-    tx.set_name(parent, name, Some(dentry)).await?;
-    Ok(ino)
+    tx.create_named(ino, record).await
 }
 
 fn check_absent(precondition: &Precondition, path: &str) -> Result<()> {

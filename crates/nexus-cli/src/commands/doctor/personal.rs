@@ -33,9 +33,8 @@ async fn roots(client: &Client) -> Result<BTreeSet<String>> {
     let mut homes = vec![String::new()];
     let keys: Vec<_> = client.keys().try_collect().await?;
     homes.extend(keys.into_iter().filter_map(|key| key.prefix));
-    let below = |home: &String| {
-        ["memories", "trajectories"].map(|name| format!("{}/{name}", home.trim_end_matches('/')))
-    };
+    let below =
+        |home: &String| ["memories", "trajectories"].map(|name| nexus_api::path::join(home, name));
     let mut roots: BTreeSet<_> = homes.iter().flat_map(below).collect();
     match client.call(ListMemoryDirectories::default()).await {
         Ok(registered) => roots.extend(registered.directories.into_iter().map(|one| one.path)),

@@ -8,7 +8,7 @@ use super::made::Made;
 use super::names::RemovedDirectory;
 use super::places::{Directory, Is, Spot};
 use super::plan::Plan;
-use crate::path;
+use crate::path::{self, is_within};
 use crate::steps::{Step, is_empty};
 use crate::tx::Tx;
 use crate::types::{MoveOptions, RemoveOptions, Replace};
@@ -209,11 +209,6 @@ fn moved(path: &str, from: &str, to: &str) -> String {
         true => format!("{to}{}", &path[from.len()..]),
         false => path.to_owned(),
     }
-}
-
-fn is_within(path: &str, directory: &str) -> bool {
-    let rest = path.strip_prefix(directory);
-    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 /// Removes a directory that is at a path by now.

@@ -1,0 +1,33 @@
+//! Joining and comparing the paths of a zone.
+
+/// `name` in the directory `parent`.
+#[must_use]
+pub fn join(parent: &str, name: &str) -> String {
+    [parent.trim_end_matches('/'), "/", name].concat()
+}
+
+/// What follows `directory` and its slash in a path below it; empty for the directory itself.
+#[must_use]
+pub fn below<'p>(path: &'p str, directory: &str) -> Option<&'p str> {
+    let rest = path.strip_prefix(directory.trim_end_matches('/'))?;
+    rest.strip_prefix('/').or(rest.is_empty().then_some(rest))
+}
+
+/// Whether a normalised path is `dir` or below it.
+#[must_use]
+pub fn is_within(path: &str, dir: &str) -> bool {
+    match path.strip_prefix(dir) {
+        Some(rest) => rest.is_empty() || rest.starts_with('/') || dir == "/",
+        None => false,
+    }
+}
+
+/// The beginning of a text from outside, safe to print.
+#[must_use]
+pub fn shown(text: &str) -> String {
+    text.chars()
+        .take(200)
+        .collect::<String>()
+        .escape_debug()
+        .to_string()
+}
