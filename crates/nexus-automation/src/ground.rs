@@ -249,6 +249,51 @@ pub(crate) fn from_ordinal(text: &str) -> Result<u64> {
         .map_err(|_| Error::invalid("this is no cursor of such a list; give `next` of a page"))
 }
 
+/// Reads one page of a list from the journal, from the newest entry backwards.
+pub(crate) struct ListReader<'a> {
+    journal: &'a Journal,
+    prefix: &'a str,
+    entries: std::vec::IntoIter<(String, Bytes)>,
+    /// Where the next page begins; none once the list is read to its end.
+    pub cursor: Option<String>,
+}
+
+impl<'a> ListReader<'a> {
+    pub(crate) fn new(
+        journal: &'a Journal,
+        prefix: &'a str,
+        cursor: Option<String>,
+    ) -> Result<Self> {
+        cursor.as_deref().map(from_ordinal).transpose()?;
+        Ok(Self {
+            journal,
+            prefix,
+            entries: Vec::new().into_iter(),
+            cursor,
+        })
+    }
+
+    /// The next entry with its number; none at the end, or if the page `is_full`.
+    pub(crate) async fn next<T: DeserializeOwned>(
+        &mut self,
+        is_full: bool,
+    ) -> Result<Option<(u64, T)>> {
+        if self.entries.len() == 0 {
+            let more = self.journal.last(self.prefix, self.cursor.as_deref(), 250);
+            self.entries = more.await?.into_iter();
+        }
+        if is_full && self.entries.len() > 0 {
+            return Ok(None);
+        }
+        let (name, entry) = self.entries.next().unzip();
+        self.cursor = name;
+        let found = self.cursor.as_deref().zip(entry);
+        found
+            .map(|(name, entry)| Ok((from_ordinal(name)?, decode(&entry)?)))
+            .transpose()
+    }
+}
+
 /// The size of a page.
 pub(crate) fn page_size(limit: Option<usize>) -> Result<usize> {
     match limit.unwrap_or(50) {

@@ -62,7 +62,8 @@ pub struct ZoneStats {
 #[derive(Clone)]
 pub struct Zone {
     pub(crate) shared: Arc<Shared>,
-    background: Arc<Background>,
+    /// None for a zone that is open for reading only.
+    background: Option<Arc<Background>>,
 }
 
 /// Tasks that end with the last clone of their zone.
@@ -114,7 +115,9 @@ impl Zone {
         let tail = tokio::spawn(crate::feed::run(Arc::clone(&shared)));
         Ok(Self {
             shared,
-            background: Arc::new(Background(vec![purge, aging, sweep, retention, tail])),
+            background: Some(Arc::new(Background(vec![
+                purge, aging, sweep, retention, tail,
+            ]))),
         })
     }
 
@@ -145,7 +148,7 @@ impl Zone {
         }
         Ok(Self {
             shared,
-            background: Arc::new(Background(Vec::new())),
+            background: None,
         })
     }
 
@@ -155,7 +158,7 @@ impl Zone {
     ///
     /// Whatever the stores answer.
     pub async fn finish_work(&self) -> Result<bool> {
-        if self.background.0.is_empty() {
+        if self.background.is_none() {
             return Ok(true);
         }
         if has_rows(&self.shared, keys::purge_queue()).await? {

@@ -101,7 +101,7 @@ impl<'f> Tiers<'f> {
         let (mut next, given) = (0, packages.len());
         while let Some(package) = packages.get(next) {
             let (skill, beside) = (
-                package.described(None),
+                package.summary(None),
                 package
                     .path
                     .rsplit_once('/')
@@ -213,10 +213,7 @@ pub async fn list(files: &Session, ask: ListSkills) -> Result<SkillList> {
             .take(LIMIT_MAX)
         {
             if let Some(main) = if_there(Package::read_main(files, &entry.path).await)? {
-                let skill = Skill {
-                    files: Vec::new(),
-                    ..main.described(tiers.tier_of(&entry.path))
-                };
+                let skill = main.summary(tiers.tier_of(&entry.path));
                 skills.entry(skill.name.clone()).or_insert(skill);
             }
         }

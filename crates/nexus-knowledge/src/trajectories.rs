@@ -12,6 +12,7 @@ use nexus_fs::time::format_rfc3339;
 use nexus_fs::{At, FileKind, Session};
 use nexus_kernel::{Error, Kind, Result, Timestamp};
 use nexus_macros::compile_once;
+use parking_lot::Mutex;
 
 use crate::files::{self, at_home, check_name, if_there};
 use crate::personal::{check_no_link, own_directory};
@@ -80,6 +81,10 @@ fn line(files: &Session, event: TrajectoryEvent) -> Result<String> {
 }
 
 fn parse(id: &str, path: &str, text: &str) -> Result<Trajectory> {
+    Ok(summarize(id, path, events_in(path, text)?))
+}
+
+fn events_in(path: &str, text: &str) -> Result<Vec<TrajectoryEvent>> {
     let lines = (1..)
         .zip(text.lines())
         .filter(|(_, line)| !line.trim().is_empty());
@@ -91,14 +96,17 @@ fn parse(id: &str, path: &str, text: &str) -> Result<Trajectory> {
                 .with("problem", why)
         })
     };
-    let events: Vec<TrajectoryEvent> = lines.map(event).collect::<Result<_>>()?;
+    lines.map(event).collect()
+}
+
+fn summarize(id: &str, path: &str, events: Vec<TrajectoryEvent>) -> Trajectory {
     let last = |kind| events.iter().rposition(|event| event.kind == kind);
     let start = events.first().cloned().unwrap_or_default();
     let mut judged = events
         .iter()
         .rev()
         .filter(|event| matches!(event.kind, Happened::End | Happened::Feedback));
-    Ok(Trajectory {
+    Trajectory {
         id: id.to_owned(),
         path: path.to_owned(),
         task: start.text.unwrap_or_default(),
@@ -112,7 +120,7 @@ fn parse(id: &str, path: &str, text: &str) -> Result<Trajectory> {
         score: judged.find_map(|event| event.score),
         needs_relearning: last(Happened::Relearn) > last(Happened::Reflected),
         events,
-    })
+    }
 }
 
 #[compile_once]
@@ -163,12 +171,12 @@ impl Knowledge {
     ) -> Result<Trajectory> {
         let (path, kind) = (path_of(files, &ask.id).await?, ask.event.kind);
         let line = line(files, ask.event)?;
+        let events = Mutex::default();
         let add = |text: Option<&str>| {
             let text = text.ok_or_else(|| Error::not_found("there is no such trajectory"))?;
-            let has_ended = parse(&ask.id, &path, text)?
-                .events
-                .iter()
-                .any(|event| event.kind == Happened::End);
+            let before = events_in(&path, text)?;
+            let has_ended = before.iter().any(|event| event.kind == Happened::End);
+            *events.lock() = before;
             match kind {
                 Happened::Start => Err(Error::invalid("a trajectory has one start; begin another")),
                 Happened::Step | Happened::End if has_ended => Err(Error::conflict(
@@ -177,7 +185,10 @@ impl Knowledge {
                 _ => Ok(format!("{}\n{line}", text.trim_end())),
             }
         };
-        let mut trajectory = parse(&ask.id, &path, &files::rewrite(files, &path, &add).await?.0)?;
+        files::rewrite(files, &path, &add).await?;
+        let mut events = events.into_inner();
+        events.extend(events_in(&path, &line)?);
+        let mut trajectory = summarize(&ask.id, &path, events);
         trajectory.events.drain(..trajectory.events.len() - 1);
         Ok(trajectory)
     }

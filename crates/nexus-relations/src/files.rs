@@ -152,6 +152,12 @@ impl Files {
             .collect()
     }
 
+    /// The inodes at which inheritance stops.
+    #[doc(hidden)]
+    pub fn stops(&self) -> impl Iterator<Item = u64> {
+        self.index.stops.iter().copied()
+    }
+
     /// The users and agents who have access at a chain, directly or through groups, sorted. What is public has `user:*`
     /// or `agent:*` among them; only then are the denied listed, with [`Access::None`].
     ///

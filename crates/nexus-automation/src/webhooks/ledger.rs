@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::time::Instant;
 
-use crate::ground::{Ground, decode, encode, from_ordinal, ordinal, read_entry};
+use crate::ground::{Ground, ListReader, decode, encode, from_ordinal, ordinal, read_entry};
 use crate::subscription::{Position, Status, Subscribed};
 
 const DELIVERED_KEPT: u64 = 1_000;
@@ -280,35 +280,20 @@ pub(super) async fn page(
     journal: &Journal,
     of: &Subscribed,
     state: Option<DeliveryState>,
-    mut cursor: Option<String>,
+    cursor: Option<String>,
     size: usize,
 ) -> Result<DeliveryPage> {
-    cursor.as_deref().map(from_ordinal).transpose()?;
     let (prefix, mut deliveries) = (format!("{}sent/", Ledger::prefix(of)), Vec::new());
-    loop {
-        let entries = journal.last(&prefix, cursor.as_deref(), PAGE).await?;
-        if entries.is_empty() {
-            return Ok(DeliveryPage {
-                deliveries,
-                next: None,
-            });
-        }
-        for (number, entry) in entries {
-            if deliveries.len() == size {
-                return Ok(DeliveryPage {
-                    deliveries,
-                    next: cursor,
-                });
-            }
-            let delivery: Delivery = decode(&entry)?;
-            if state.is_none_or(|state| state == delivery.state)
-                && is_readable(files, &delivery.event).await?
-            {
-                deliveries.push(told(of, delivery));
-            }
-            cursor = Some(number);
+    let mut list = ListReader::new(journal, &prefix, cursor)?;
+    while let Some((_, delivery)) = list.next::<Delivery>(deliveries.len() == size).await? {
+        if state.is_none_or(|state| state == delivery.state)
+            && is_readable(files, &delivery.event).await?
+        {
+            deliveries.push(told(of, delivery));
         }
     }
+    let next = list.cursor;
+    Ok(DeliveryPage { deliveries, next })
 }
 
 fn told(of: &Subscribed, delivery: Delivery) -> nexus_api::Delivery {

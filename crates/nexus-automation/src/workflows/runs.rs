@@ -21,7 +21,7 @@ use super::engine::Order;
 use super::run::{Finished, RUNS, Run, finished_steps, key_entry};
 use super::sources;
 use crate::causes;
-use crate::ground::{administers, check_depth, check_may_change, decode, from_ordinal, page_size};
+use crate::ground::{ListReader, administers, check_depth, check_may_change, page_size};
 
 const WAIT_MAX: Duration = Duration::from_mins(5);
 /// The longest name of a tool that programs of agents take.
@@ -183,34 +183,17 @@ impl Workflows {
             ask.workflow.as_deref().is_none_or(is_of)
                 && ask.state.is_none_or(|state| state == run.state)
         };
-        let (mut cursor, mut runs) = (ask.cursor.clone(), Vec::new());
-        cursor.as_deref().map(from_ordinal).transpose()?;
-        loop {
-            let entries = journal
-                .last(RUNS, cursor.as_deref(), size.max(200) + 1)
-                .await?;
-            if entries.is_empty() {
-                return Ok(RunPage { runs, next: None });
-            }
-            for (id, entry) in entries {
-                if runs.len() == size {
-                    return Ok(RunPage { runs, next: cursor });
-                }
-                let mut run: Run = decode(&entry)?;
-                if let Some(sees_all) = self
-                    .sight(files, administers, &run)
-                    .filter(|_| is_meant(&run))
-                {
-                    run.causes = causes::seen_by(files, run.causes).await;
-                    let number = from_ordinal(&id)?;
-                    runs.push(
-                        self.shown(files, number, (run, sees_all), Vec::new())
-                            .await?,
-                    );
-                }
-                cursor = Some(id);
+        let mut list = ListReader::new(&journal, RUNS, ask.cursor.clone())?;
+        let mut runs = Vec::new();
+        while let Some((id, mut run)) = list.next::<Run>(runs.len() == size).await? {
+            let sight = self.sight(files, administers, &run);
+            if let Some(sees_all) = sight.filter(|_| is_meant(&run)) {
+                run.causes = causes::seen_by(files, run.causes).await;
+                runs.push(self.shown(files, id, (run, sees_all), Vec::new()).await?);
             }
         }
+        let next = list.cursor;
+        Ok(RunPage { runs, next })
     }
 
     /// Ends a run.

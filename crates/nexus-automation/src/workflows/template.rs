@@ -158,9 +158,8 @@ impl Template {
 
     /// What is put into an address stays one part of it, unless it is the whole address or marked `safe`.
     pub(super) fn address(&self, scope: &Scope) -> Result<String> {
-        let plain = self.text(scope)?;
         match self.expression() {
-            Some(_) => Ok(plain),
+            Some(_) => self.text(scope),
             None => self.render(&ADDRESSES, scope),
         }
     }

@@ -45,28 +45,28 @@ struct Progress {
 
 /// Collects now and then, for as long as the zone is served. A pass that was stopped goes on.
 pub(crate) async fn run(zone: Arc<Shared>) {
-    let session = Session::new(&zone, Context::system());
-    let mut clock = SlowClock::begin(&session.zone);
+    let mut clock = SlowClock::begin(&zone);
     loop {
-        tokio::time::sleep(session.zone.config.retention_every).await;
-        let now = clock.now(&session.zone);
-        if let Err(error) = session.collect_history(now, Manner::InBackground).await {
-            tracing::warn!(?error, "collecting history failed; it is tried again");
-        }
-        if let Err(error) = remove_expired(&session.zone).await {
-            tracing::warn!(?error, "removing old uploads failed; it is tried again");
+        tokio::time::sleep(zone.config.retention_every).await;
+        if let Err(error) = collect(&zone, clock.now(&zone)).await {
+            tracing::warn!(
+                ?error,
+                "collecting history or old uploads failed; it is tried again"
+            );
         }
     }
 }
 
 /// The same, now and once.
 pub(crate) async fn run_once(zone: &Arc<Shared>) -> Result<()> {
-    let (session, now) = (
-        Session::new(zone, Context::system()),
-        SlowClock::begin(zone).now(zone),
-    );
-    session.collect_history(now, Manner::InBackground).await?;
-    remove_expired(zone).await
+    collect(zone, SlowClock::begin(zone).now(zone)).await
+}
+
+/// Old uploads are removed even if collecting history fails.
+async fn collect(zone: &Arc<Shared>, now: Timestamp) -> Result<()> {
+    let session = Session::new(zone, Context::system());
+    let history = session.collect_history(now, Manner::InBackground).await;
+    history.and(remove_expired(zone).await)
 }
 
 /// How a collection goes about it.

@@ -11,7 +11,7 @@ use nexus_kernel::{Error, Result};
 use sha2::{Digest, Sha256};
 
 use super::format;
-use crate::files::{self};
+use crate::files;
 use crate::note::Note;
 
 pub(super) const MAIN: &str = "SKILL.md";
@@ -144,6 +144,19 @@ impl Package {
     }
 
     pub(super) fn described(&self, tier: Option<SkillTier>) -> Skill {
+        let file = |(path, (bytes, _)): (&String, &(Bytes, bool))| SkillFile {
+            path: path.clone(),
+            size: bytes.len() as u64,
+            sha256: hex::encode(Sha256::digest(bytes)),
+        };
+        Skill {
+            files: self.files.iter().map(file).collect(),
+            ..self.summary(tier)
+        }
+    }
+
+    /// The description without the list of files, which takes hashing them.
+    pub(super) fn summary(&self, tier: Option<SkillTier>) -> Skill {
         let (front, (mut problems, warnings)) = match self.note() {
             Ok(Note { front, .. }) => (front.clone(), format::problems(&front, self.name())),
             Err(error) => (Default::default(), (vec![crate::why(&error)], Vec::new())),
@@ -157,11 +170,6 @@ impl Package {
                 .is_some_and(is_other_encoding)
                 .then(|| "SKILL.md must be saved as UTF-8".to_owned()),
         );
-        let file = |(path, (bytes, _)): (&String, &(Bytes, bool))| SkillFile {
-            path: path.clone(),
-            size: bytes.len() as u64,
-            sha256: hex::encode(Sha256::digest(bytes)),
-        };
         Skill {
             name: self.name().to_owned(),
             description: front
@@ -173,14 +181,14 @@ impl Package {
             path: self.path.clone(),
             dependencies: format::dependencies(&front),
             front_matter: front.into(),
-            files: self.files.iter().map(file).collect(),
+            files: Vec::new(),
             problems,
             warnings,
         }
     }
 
     pub(super) fn check(&self) -> Result<()> {
-        match self.described(None).problems.join("; ").as_str() {
+        match self.summary(None).problems.join("; ").as_str() {
             "" => Ok(()),
             problems => Err(
                 Error::invalid(format!("this skill is not valid: {problems}"))

@@ -80,7 +80,7 @@ fn id_of(package: &Package) -> String {
 /// What it needs must have passed approval itself.
 async fn check_needs(tiers: &Tiers<'_>, package: &Package) -> Result<()> {
     package.check()?;
-    for name in package.described(None).dependencies {
+    for name in package.summary(None).dependencies {
         if name != package.name()
             && tiers
                 .find_in(&name, vec![SHARED, tiers.directory(SkillTier::System)])

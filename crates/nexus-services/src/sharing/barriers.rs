@@ -4,27 +4,19 @@ use nexus_api::Role;
 use nexus_kernel::Result;
 use nexus_relations::{Filter, Paging};
 
-use super::files::STOP;
 use super::shares::Shares;
 
 impl Shares {
     /// The directories that are restricted, or at which somebody is denied.
     pub(super) fn all_barriers(&self) -> Result<Vec<u64>> {
-        let mut barriers = Vec::new();
-        for relation in [STOP, Role::Denied.as_str()] {
-            let filter = Filter {
-                relation: Some(relation),
-                ..Filter::default()
-            };
-            let tuples = self.ledger.index()?.engine().read(&filter, Paging::ALL)?;
-            barriers.extend(
-                tuples
-                    .items
-                    .iter()
-                    .filter_map(|(tuple, _)| tuple.object.inode()),
-            );
-        }
-        Ok(barriers)
+        let index = self.ledger.index()?;
+        let filter = Filter {
+            relation: Some(Role::Denied.as_str()),
+            ..Filter::default()
+        };
+        let denials = index.engine().read(&filter, Paging::ALL)?.items;
+        let denied = denials.iter().filter_map(|(tuple, _)| tuple.object.inode());
+        Ok(index.stops().chain(denied).collect())
     }
 
     /// See [`Authorizer::link_crosses_roles`](nexus_service_api::Authorizer::link_crosses_roles). Below the directory that

@@ -222,7 +222,12 @@ impl Shares {
         Ok(is_person
             && !self.is_common(&place.path)
             && self.maker_of(place) == actor
-            && self.sharing(place)?.restricted_at.is_none())
+            && !self.is_restricted(place)?)
+    }
+
+    fn is_restricted(&self, place: &Place) -> Result<bool> {
+        let tuples = self.ledger.index()?.grants(&place.inodes, self.clock.now());
+        Ok(tuples.iter().any(|tuple| tuple.relation == STOP))
     }
 
     /// What an agent makes under a delegation, as when it saves a file anew, is made by who delegated.
