@@ -24,9 +24,9 @@ use crate::path;
 use crate::records;
 use crate::resolve::resolve;
 use crate::session::Session;
-use crate::steps::{ATTEMPTS_MAX, TORN_MAX, not_a_directory};
+use crate::steps::{ATTEMPTS_MAX, TORN_MAX};
 use crate::tx::Tx;
-use crate::types::{At, FileKind, Ino};
+use crate::types::{At, Ino};
 use crate::view::{View, next_key};
 
 pub use nexus_api::NewWorkspace;
@@ -378,7 +378,7 @@ async fn register(
     path: &str,
     new: &NewWorkspace,
 ) -> Result<Workspace> {
-    let (path, directory) = directory(tx, path).await?;
+    let (path, directory) = tx.writable_directory(path).await?;
     let (standing, guard) = session.registered(&tx.view(), directory).await?;
     tx.insist(guard);
     if standing.is_some() {
@@ -407,7 +407,7 @@ async fn register(
 }
 
 async fn unregister(session: &Session, tx: &mut Tx<'_>, path: &str) -> Result<Workspace> {
-    let (path, directory) = directory(tx, path).await?;
+    let (path, directory) = tx.writable_directory(path).await?;
     let (standing, guard) = session.registered(&tx.view(), directory).await?;
     tx.insist(guard);
     let record = standing.ok_or_else(|| not_registered(&path))?;
@@ -418,19 +418,6 @@ async fn unregister(session: &Session, tx: &mut Tx<'_>, path: &str) -> Result<Wo
     let change = tx.note(ChangeKind::WorkspaceUnregister, &path, directory, 0);
     change.subject.clone_from(&record.name);
     Ok(record.workspace(path, directory))
-}
-
-async fn directory(tx: &mut Tx<'_>, path: &str) -> Result<(String, u64)> {
-    tx.depends_on_path();
-    let place = tx.resolve(path, true).await?;
-    tx.permit(Action::Write, &place).await?;
-    let directory = place.found()?.ino;
-    if place.kind() != Some(FileKind::Directory) {
-        return Err(not_a_directory(&place.path));
-    }
-    // It does not change, but it has to be there still.
-    tx.inode(directory).await?;
-    Ok((place.path.into_owned(), directory))
 }
 
 fn not_registered(path: &str) -> Error {

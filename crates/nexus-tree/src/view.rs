@@ -223,6 +223,17 @@ impl<'a> View<'a> {
         Ok(time)
     }
 
+    /// All names of a directory, `limit` at a time.
+    pub fn child_pages(self, dir: u64, limit: usize) -> ChildPages<'a> {
+        ChildPages {
+            view: self,
+            dir,
+            limit,
+            after: None,
+            is_done: false,
+        }
+    }
+
     /// Up to `limit` names of a directory after `after`, and the name to go on after, if there
     /// may be more. Of the past none may be found on the way, so that no call is a long one.
     pub fn children<'f>(
@@ -470,6 +481,30 @@ fn stored_inode(row: Bytes, revision: Revision) -> Result<Option<Arc<CachedInode
     }
     let record = records::decode(row)?;
     Ok(Some(Arc::new(CachedInode { record, revision })))
+}
+
+/// See [`View::child_pages`].
+pub struct ChildPages<'a> {
+    view: View<'a>,
+    dir: u64,
+    limit: usize,
+    after: Option<String>,
+    is_done: bool,
+}
+
+impl ChildPages<'_> {
+    /// The next page, which may be empty although more follow.
+    pub async fn next_page(&mut self) -> Result<Option<Vec<Child>>> {
+        if self.is_done {
+            return Ok(None);
+        }
+        let page = self
+            .view
+            .children(self.dir, self.after.as_deref(), self.limit);
+        let (children, last) = page.await?;
+        (self.is_done, self.after) = (last.is_none(), last);
+        Ok(Some(children))
+    }
 }
 
 fn child(key: &[u8], value: Bytes) -> Result<Child> {

@@ -235,18 +235,21 @@ impl Merge {
             durability: self.durability.into(),
         };
         let report = client.merge(&self.fork.to_string(), options).await?;
-        if report.conflicts.iter().any(|conflict| !conflict.resolved) {
-            app.exit = Exit::Conflict;
-        }
-        app.out.show(
-            || json::of(&report),
-            |style| whole(&report, style, "--strategy"),
-        )
+        show_merge(app, &report, "--strategy")
     }
 }
 
+/// Prints the report, and sets the exit status if conflicts remain.
+pub(super) fn show_merge(app: &mut App, report: &MergeReport, flags: &str) -> Result<()> {
+    if report.conflicts.iter().any(|conflict| !conflict.resolved) {
+        app.exit = Exit::Conflict;
+    }
+    app.out
+        .show(|| json::of(report), |style| whole(report, style, flags))
+}
+
 /// `flags` are those that decide conflicts.
-pub(super) fn whole(report: &MergeReport, style: Style, flags: &str) -> String {
+fn whole(report: &MergeReport, style: Style, flags: &str) -> String {
     let mut lines = Vec::new();
     for change in &report.changes {
         let from = change.old_path.as_deref().map(format::printable);

@@ -203,22 +203,17 @@ impl<'a> Gather<'a> {
     }
 
     async fn expand(&mut self, side: usize, ino: u64) -> Result<bool> {
-        let mut after: Option<String> = None;
-        loop {
+        let mut pages = self.sides[side].view.child_pages(ino, PAGE);
+        while let Some(children) = pages.next_page().await? {
             self.session.caller.check_goes_on()?;
-            let view = self.sides[side].view;
-            let (children, last) = view.children(ino, after.as_deref(), PAGE).await?;
             if !self.spend(children.len()) {
                 return Ok(false);
             }
             for child in children {
                 self.differs(side, Name::new(ino, child.name), child.dentry)?;
             }
-            if last.is_none() {
-                return Ok(true);
-            }
-            after = last;
         }
+        Ok(true)
     }
 
     /// Takes names that were read off those that may be; says whether there were so many left.

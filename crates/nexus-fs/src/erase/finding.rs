@@ -176,16 +176,11 @@ async fn entries(view: View<'_>, directory: &Named, only: Option<&str>) -> Resul
 }
 
 async fn names_in(view: View<'_>, directory: u64) -> Result<Vec<String>> {
-    let (mut names, mut after) = (Vec::new(), None::<String>);
-    loop {
-        let page = view.children(directory, after.as_deref(), PAGE).await;
-        let (children, last) = unless_collected(page)?;
+    let (mut names, mut pages) = (Vec::new(), view.child_pages(directory, PAGE));
+    while let Some(children) = unless_collected(pages.next_page().await)? {
         names.extend(children.into_iter().map(|child| child.name));
-        if last.is_none() {
-            return Ok(names);
-        }
-        after = last;
     }
+    Ok(names)
 }
 
 /// An inode, and what shows it in the forks that were made from its tree, and in their forks.

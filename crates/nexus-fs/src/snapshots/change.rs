@@ -13,9 +13,8 @@ use crate::log::ChangeKind;
 use crate::path;
 use crate::records::{self, Pin};
 use crate::session::Session;
-use crate::steps::not_a_directory;
 use crate::tx::Tx;
-use crate::types::{At, FileKind};
+use crate::types::At;
 
 pub(super) enum SnapshotChange<'c> {
     Create {
@@ -92,14 +91,7 @@ async fn create(
     path: &str,
     new: &NewSnapshot,
 ) -> Result<(String, SnapshotRecord)> {
-    tx.depends_on_path();
-    let place = tx.resolve(path, true).await?;
-    tx.permit(Action::Write, &place).await?;
-    let directory = place.found()?.ino;
-    if place.kind() != Some(FileKind::Directory) {
-        return Err(not_a_directory(&place.path));
-    }
-    tx.inode(directory).await?;
+    let (path, directory) = tx.writable_directory(path).await?;
     let number = next_number(tx, directory).await?;
     let name = match &new.name {
         Some(name) => name.clone(),
@@ -113,7 +105,7 @@ async fn create(
     let record = SnapshotRecord {
         directory,
         number,
-        path: place.path.into_owned(),
+        path,
         description: new.description.clone(),
         tags: sorted(&new.tags),
         actor: tx.caller.actor(),

@@ -102,20 +102,15 @@ impl Session {
             };
             let mut stack = vec![(tree.top, String::new())];
             while let Some((dir, path)) = stack.pop() {
-                let mut after: Option<String> = None;
-                loop {
+                let mut pages = then.child_pages(dir, STEP);
+                while let Some(children) = pages.next_page().await? {
                     self.caller.check_goes_on()?;
-                    let (children, last) = then.children(dir, after.as_deref(), STEP).await?;
                     let below = |name: &str| format!("{path}/{name}");
                     let missing = self.put_back(dir, &children, then, &queued).await?;
                     lost.extend(missing.iter().map(|name| below(name)));
                     check_lost(&lost)?;
                     let dirs = children.iter().filter(|child| is_dir(child));
                     stack.extend(dirs.map(|child| (child.dentry.ino, below(&child.name))));
-                    match last {
-                        Some(last) => after = Some(last),
-                        None => break,
-                    }
                 }
             }
             let whole = if lost.is_empty() { Bytes::new() } else { PART };

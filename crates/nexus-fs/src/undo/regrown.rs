@@ -146,10 +146,9 @@ impl Session {
         let mut lost = Vec::new();
         let mut stack = vec![(tree.top, String::new())];
         while let Some((dir, path)) = stack.pop() {
-            let mut after: Option<String> = None;
-            loop {
+            let mut pages = then.child_pages(dir, PAGE);
+            while let Some(children) = pages.next_page().await? {
                 self.caller.check_goes_on()?;
-                let (children, last) = then.children(dir, after.as_deref(), PAGE).await?;
                 for child in children {
                     let below = format!("{path}/{}", child.name);
                     let ino = child.dentry.ino;
@@ -167,10 +166,6 @@ impl Session {
                         lost.push(below);
                         check_lost(&lost)?;
                     }
-                }
-                match last {
-                    Some(last) => after = Some(last),
-                    None => break,
                 }
             }
         }

@@ -89,9 +89,8 @@ impl Structure<'_, '_> {
         if !self.judged.is_made(dir) || is_forked(dir) {
             return Ok(false);
         }
-        let mut after: Option<String> = None;
-        loop {
-            let (children, last) = self.tx.view().children(dir, after.as_deref(), PAGE).await?;
+        let mut pages = self.tx.view().child_pages(dir, PAGE);
+        while let Some(children) = pages.next_page().await? {
             let children = children.into_iter();
             let children = children.filter(|child| !self.staying.is_named(child.dentry.ino));
             let names = children.map(|child| (dir, child.name));
@@ -104,11 +103,8 @@ impl Structure<'_, '_> {
             {
                 return Ok(false);
             }
-            match last {
-                Some(last) => after = Some(last),
-                None => return Ok(true),
-            }
         }
+        Ok(true)
     }
 
     /// When we have made a directory, or given it its name if it was there before: what was in it then
@@ -159,11 +155,10 @@ impl Structure<'_, '_> {
     }
 
     async fn look_into(&self, dir: u64, search: &mut Search<'_>) -> Result<()> {
-        let mut after: Option<String> = None;
+        let mut pages = self.tx.view().child_pages(dir, PAGE);
         let mut rest = keys::dentries(dir, None);
-        loop {
+        while let Some(children) = pages.next_page().await? {
             search.findings.bound();
-            let (children, last) = self.tx.view().children(dir, after.as_deref(), PAGE).await?;
             let staying = self.look_at(dir, children, &mut rest, search).await?;
             self.changed_since(&staying, search).await?;
             if search.is_over() {
@@ -171,10 +166,6 @@ impl Structure<'_, '_> {
             }
             let inner = staying.iter().filter(|child| is_dir(&child.dentry));
             search.stack.extend(inner.map(|child| child.dentry.ino));
-            match last {
-                Some(last) => after = Some(last),
-                None => break,
-            }
         }
         // Whiteouts are between the names of a fork: there is no telling them one by one.
         search.findings.whole |= is_forked(dir);

@@ -276,20 +276,16 @@ impl<'c> Comparison<'c> {
 
     async fn children(&self, view: View<'_>, dir: u64) -> Result<BTreeMap<String, DentryRecord>> {
         let mut all = BTreeMap::new();
-        let mut after: Option<String> = None;
-        loop {
-            let (children, last) = view.children(dir, after.as_deref(), PAGE).await?;
+        let mut pages = view.child_pages(dir, PAGE);
+        while let Some(children) = pages.next_page().await? {
             for child in children {
                 // A run fork is its maker's: restoring the directory around it neither removes nor revives it.
                 if view.tree.run_fork_at(child.dentry.ino).await?.is_none() {
                     all.insert(child.name, child.dentry);
                 }
             }
-            match last {
-                Some(last) => after = Some(last),
-                None => return Ok(all),
-            }
         }
+        Ok(all)
     }
 
     /// Something has left its place: it may have gone elsewhere.

@@ -2,7 +2,7 @@
 
 use nexus_kernel::{Error, Result};
 
-use super::written::{Word, error_at};
+use super::written::{Caveat, Word, error_at};
 use crate::text::is_part_of_name;
 
 /// Signs of more than one character, which go before their first character.
@@ -132,8 +132,30 @@ impl<'a> Lexer<'a> {
         Ok(path)
     }
 
+    /// The parameters and the body of a caveat, which OpenFGA calls a condition.
+    pub(super) fn caveat(&mut self, name: Word) -> Result<Caveat> {
+        self.expect("(")?;
+        let mut parameters = Vec::new();
+        while !self.take(")")? {
+            if !parameters.is_empty() {
+                self.expect(",")?;
+            }
+            let name = self.name("the name of a parameter")?;
+            if self.language == Language::OpenFga {
+                self.expect(":")?;
+            }
+            parameters.push((name, self.parameter_type()?));
+        }
+        let body = self.braces()?;
+        Ok(Caveat {
+            name,
+            parameters,
+            body,
+        })
+    }
+
     /// A type of a caveat's parameter, such as `map<list<int>>`, without blanks.
-    pub(super) fn parameter_type(&mut self) -> Result<Word> {
+    fn parameter_type(&mut self) -> Result<Word> {
         let mut found = self.name("the type of the parameter")?;
         let mut open = 0_usize;
         while self.take("<")? {
@@ -149,7 +171,7 @@ impl<'a> Lexer<'a> {
     }
 
     /// What stands between braces, in another language: its quotes and inner braces are respected.
-    pub(super) fn braces(&mut self) -> Result<Word> {
+    fn braces(&mut self) -> Result<Word> {
         let open = self.after_blanks()?;
         self.expect("{")?;
         let start = self.at;

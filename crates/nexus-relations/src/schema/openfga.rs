@@ -176,21 +176,6 @@ impl Parser<'_> {
 
     fn condition(&mut self) -> Result<Caveat> {
         let name = self.lexer.name("the name of the condition")?;
-        self.lexer.expect("(")?;
-        let mut parameters = Vec::new();
-        while !self.lexer.take(")")? {
-            if !parameters.is_empty() {
-                self.lexer.expect(",")?;
-            }
-            let name = self.lexer.name("the name of a parameter")?;
-            self.lexer.expect(":")?;
-            parameters.push((name, self.lexer.parameter_type()?));
-        }
-        let body = self.lexer.braces()?;
-        Ok(Caveat {
-            name,
-            parameters,
-            body,
-        })
+        self.lexer.caveat(name)
     }
 }

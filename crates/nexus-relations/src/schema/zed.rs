@@ -250,21 +250,7 @@ impl Parser<'_> {
 
     fn caveat(&mut self) -> Result<Caveat> {
         let name = self.lexer.path("the name of the caveat")?;
-        self.lexer.expect("(")?;
-        let mut parameters = Vec::new();
-        while !self.lexer.take(")")? {
-            if !parameters.is_empty() {
-                self.lexer.expect(",")?;
-            }
-            let name = self.lexer.name("the name of a parameter")?;
-            parameters.push((name, self.lexer.parameter_type()?));
-        }
-        let body = self.lexer.braces()?;
-        Ok(Caveat {
-            name,
-            parameters,
-            body,
-        })
+        self.lexer.caveat(name)
     }
 }
 

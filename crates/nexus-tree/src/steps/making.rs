@@ -4,7 +4,7 @@ use nexus_kernel::{Result, Timestamp};
 use nexus_service_api::Action;
 
 use super::make;
-use crate::errors::not_found;
+use crate::errors::{not_a_directory, not_found};
 use crate::forks::{in_part, part_of};
 use crate::log::ChangeKind;
 use crate::path;
@@ -111,6 +111,19 @@ impl Tx<'_> {
         let dentry = DentryRecord { ino, kind };
         self.set_name(parent, &name, Some(dentry)).await?;
         Ok(ino)
+    }
+
+    /// The real path and the inode of a directory that the caller may write. The commit requires that it is still there.
+    pub async fn writable_directory(&mut self, path: &str) -> Result<(String, u64)> {
+        self.depends_on_path();
+        let place = self.resolve(path, true).await?;
+        self.permit(Action::Write, &place).await?;
+        let directory = place.found()?.ino;
+        if place.kind() != Some(FileKind::Directory) {
+            return Err(not_a_directory(&place.path));
+        }
+        self.inode(directory).await?;
+        Ok((place.path.into_owned(), directory))
     }
 
     /// Notes a change of an inode for the operation log.

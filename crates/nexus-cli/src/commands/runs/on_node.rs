@@ -18,11 +18,10 @@ use super::show;
 use crate::app::App;
 use crate::commands::diff::Diff;
 use crate::commands::workspace;
-use crate::exit::Exit;
 use crate::format::printable;
 use crate::io::io_error;
 use crate::location::RemotePath;
-use crate::{json, report};
+use crate::report;
 
 /// How long programs wait for a node that does not answer: less than the mount gives a request.
 const PATIENCE: Duration = Duration::from_secs(25);
@@ -216,13 +215,7 @@ pub(super) async fn merge(
             },
         )
         .await?;
-    if report.conflicts.iter().any(|conflict| !conflict.resolved) {
-        app.exit = Exit::Conflict;
-    }
-    app.out.show(
-        || json::of(&report),
-        |style| workspace::whole(&report, style, "--skip-conflicts or --force"),
-    )
+    workspace::show_merge(app, &report, "--skip-conflicts or --force")
 }
 
 pub(super) async fn remove(app: &mut App, runs: &Runs, name: &str, fork: &Fork) -> Result<()> {

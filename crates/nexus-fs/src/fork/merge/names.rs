@@ -123,21 +123,16 @@ impl Planner<'_, '_> {
     }
 
     async fn is_emptied(&self, directory: &RemovedDirectory) -> Result<bool> {
-        let view = self.tx.view();
-        let mut after: Option<String> = None;
-        loop {
-            let (children, last) = view.children(directory.ino, after.as_deref(), PAGE).await?;
+        let mut pages = self.tx.view().child_pages(directory.ino, PAGE);
+        while let Some(children) = pages.next_page().await? {
             let mut paths = children
                 .iter()
                 .map(|child| path::join(&directory.path, &child.name));
             if !paths.all(|path| self.plan.freed.contains(&path)) {
                 return Ok(false);
             }
-            if last.is_none() {
-                return Ok(true);
-            }
-            after = last;
         }
+        Ok(true)
     }
 
     /// Notes a directory that is going to be made, so that something may move into it.
