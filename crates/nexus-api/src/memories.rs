@@ -396,7 +396,22 @@ impl Memory {
     /// In one line, with its path at the end. Such a line is never remembered as something new.
     #[must_use]
     pub fn cited(&self) -> String {
-        let words: Vec<&str> = self.text.split_whitespace().collect();
-        format!("{} [{}]", words.join(" "), self.path)
+        Self::cite(&self.text, &self.path)
     }
+
+    /// The line of [`cited`](Self::cited), from its parts.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn cite(text: &str, path: &str) -> String {
+        let words: Vec<&str> = text.split_whitespace().collect();
+        format!("{} [{path}]", words.join(" "))
+    }
+}
+
+#[doc(hidden)]
+impl Recall {
+    /// The largest `limit`.
+    pub const LIMIT_MAX: usize = 1_000;
+    /// The largest `tokens`.
+    pub const TOKENS_MAX: usize = 2_000_000;
 }

@@ -12,7 +12,6 @@ use nexus_kernel::{Error, Kind, Result, Revision};
 use nexus_macros::compile_once;
 
 use crate::files::point;
-use crate::memories::TOKENS_MAX;
 use crate::search::LIMIT_MAX;
 use crate::texts;
 use crate::tokens::tokens;
@@ -113,7 +112,7 @@ impl Knowledge {
     /// What a source answers, with its name; `InvalidArgument` for one that is not of exactly one kind.
     pub async fn build_context(&self, asker: &Asker, ask: BuildContext) -> Result<BuiltContext> {
         bounded("sources", Some(ask.sources.len()), 1, SOURCES_MAX)?;
-        let room = bounded("tokens", ask.tokens, 8_000, TOKENS_MAX)?;
+        let room = bounded("tokens", ask.tokens, 8_000, Recall::TOKENS_MAX)?;
         let revision = asker.files.revision_at(&point(&ask.at)?).await?;
         let built = BuiltContext {
             text: String::new(),
@@ -197,7 +196,7 @@ impl Knowledge {
                 builder.add_hits(self.search(&asker.files, search).await?)
             }
             (None, None, query @ Some(_), None) => {
-                let (directory, tokens) = (path, Some(TOKENS_MAX));
+                let (directory, tokens) = (path, Some(Recall::TOKENS_MAX));
                 let recall = ask!(Recall {
                     query,
                     directory,

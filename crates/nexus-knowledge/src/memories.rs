@@ -25,7 +25,6 @@ mod recall;
 mod remember;
 
 pub(crate) use forget::forget_what_expires;
-pub(crate) use recall::TOKENS_MAX;
 
 /// Its rows are the registered directories, by path.
 pub(crate) const SERVICE: Service = Service {

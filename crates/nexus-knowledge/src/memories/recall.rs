@@ -12,13 +12,12 @@ use nexus_ranking::{Wanted, fetched_ahead, rank};
 use super::{Own, Roots, memory};
 use crate::index::{Patience, Read, Seen, Shelf, Sight};
 use crate::note::{Facts, Note};
-use crate::search::{LIMIT_MAX, Lack, rounded};
+use crate::search::{Lack, rounded};
 use crate::texts::Text;
 use crate::tokens::tokens;
 use crate::{Asker, Knowledge, bounded, computed};
 
 const TOKENS: usize = 2_000;
-pub(crate) const TOKENS_MAX: usize = 2_000_000;
 /// Of a longer memory only a passage is recalled.
 const WHOLE_BYTES_MAX: usize = 2_000;
 
@@ -218,8 +217,8 @@ impl Knowledge {
     /// As [`search`](Self::search); `InvalidArgument` for a directory that has no memories.
     pub async fn recall(&self, asker: &Asker, mut ask: Recall) -> Result<Recollection> {
         let (limit, budget) = (
-            bounded("limit", ask.limit, 10, LIMIT_MAX)?,
-            bounded("tokens", ask.tokens, TOKENS, TOKENS_MAX)?,
+            bounded("limit", ask.limit, 10, Recall::LIMIT_MAX)?,
+            bounded("tokens", ask.tokens, TOKENS, Recall::TOKENS_MAX)?,
         );
         let (wanted, mut missing) = match ask
             .query
