@@ -1,6 +1,6 @@
 //! Trajectories and playbooks, under both names that these clients have for them. The id of a playbook is its name.
 
-use nexus_api::time::parse_rfc3339;
+use nexus_api::time::parse_time_or_date;
 use nexus_api::{
     AddToTrajectory, DeltaKind, GetPlaybook, GetTrajectory, ListPlaybooks, ListTrajectories,
     Playbook, PlaybookDelta, Reflect, StartTrajectory, Trajectory, TrajectoryEvent,
@@ -237,9 +237,8 @@ pub(crate) struct BatchReflect {
 
 /// A time, perhaps without an offset, or a date.
 fn parse_since(text: &str) -> Result<Timestamp, Error> {
-    let mut candidates = ["", "Z", "T00:00:00Z"].into_iter();
-    let time = candidates.find_map(|rest| parse_rfc3339(&format!("{text}{rest}")));
-    time.ok_or_else(|| Error::invalid("`since` is a time like 2026-01-31T12:00:00Z"))
+    parse_time_or_date(text)
+        .ok_or_else(|| Error::invalid("`since` is a time like 2026-01-31T12:00:00Z"))
 }
 
 /// On those that have ended and were not reflected on, if they are enough.

@@ -14,9 +14,8 @@ use crate::search::{Mode, mode};
 use crate::value::iso8601;
 
 const LIMIT: usize = 50;
-const LIMIT_MAX: usize = 1_000;
 /// These clients know no budget.
-const TOKENS: usize = 2_000_000;
+const TOKENS: usize = Recall::TOKENS_MAX;
 const SCOPES: [MemoryScope; 4] = [
     MemoryScope::Agent,
     MemoryScope::User,
@@ -139,7 +138,7 @@ pub(crate) async fn query(call: &Call, ask: Query) -> Outcome {
         return Err(Error::invalid(message).into());
     }
     let scope = scope(ask.scope.as_deref())?;
-    let limit = ask.limit.unwrap_or(LIMIT).min(LIMIT_MAX);
+    let limit = ask.limit.unwrap_or(LIMIT).min(Recall::LIMIT_MAX);
     let states: &[_] = match ask.state {
         None | Some(State::Active) => &[MemoryState::Active],
         Some(State::Inactive) => &[MemoryState::Pending],

@@ -108,7 +108,8 @@ pub(crate) async fn serve(
     let leader = Arc::new(leader);
     let service = tower::service_fn(move |request: http::Request<_>| {
         let (mut request, leader) = (request.map(Body::new), Arc::clone(&leader));
-        let reader = (Asked::of(&request) == Asked::Read).then(&reader).flatten();
+        let asked = Asked::of(&request);
+        let reader = (asked == Asked::Read).then(&reader).flatten();
         async move {
             if let Some(reader) = reader {
                 match Box::pin(reader.answer(request)).await {
@@ -116,7 +117,7 @@ pub(crate) async fn serve(
                     Err(unanswered) => request = *unanswered,
                 }
             }
-            Ok::<_, Infallible>(leader.ask(request).await)
+            Ok::<_, Infallible>(leader.ask(request, asked).await)
         }
     });
     let (builder, client) = (

@@ -1,5 +1,6 @@
 //! Tools that search by words and meaning, and that keep memories.
 
+use nexus_api::Memory;
 use nexus_kernel::Result;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -72,8 +73,7 @@ pub(crate) async fn remember(call: &Call<'_>, mut asked: Remember) -> Result<Ans
 
 /// As the node knows a recalled line again.
 fn cited(memory: &Value) -> String {
-    let words: Vec<&str> = text(memory, "text").split_whitespace().collect();
-    format!("{} [{}]", words.join(" "), text(memory, "path"))
+    Memory::cite(text(memory, "text"), text(memory, "path"))
 }
 
 fn with_notes(lines: Lines, found: &Value) -> Answer {

@@ -39,8 +39,8 @@ impl Upstream {
         }
     }
 
-    pub(super) async fn ask(&self, request: Request) -> Response {
-        let (door, asked) = (Door::of(request.uri().path()), Asked::of(&request));
+    pub(super) async fn ask(&self, request: Request, asked: Asked) -> Response {
+        let door = Door::of(request.uri().path());
         let answer = match request.version() {
             Version::HTTP_2 => self.ask_in_two(request).await,
             _ => self.ask_in_one(request).await,
