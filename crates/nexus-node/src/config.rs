@@ -34,6 +34,7 @@ pub use member::MemberConfig;
 pub(crate) use observing::ObservingConfig;
 pub(crate) use search::{EmbedderConfig, EndpointConfig, SearchConfig};
 use settings as set;
+use values::either;
 
 /// A configuration that can be started: every value is checked.
 #[derive(Clone, Debug)]
@@ -269,7 +270,7 @@ impl Config {
             record_store: raw.read(&set::RECORD_STORE, values::record_store)?,
             record_reader: raw.read(&set::RECORD_READER, values::maybe_store)?,
             automation: automation::AutomationConfig::read(raw)?,
-            private_directories: raw.read(&set::PERSONAL_DIRECTORIES, values::is_private)?,
+            private_directories: raw.read(&set::PERSONAL_DIRECTORIES, either("private", "open"))?,
             search: SearchConfig::read(raw)?,
             cache_store: raw.read(&set::CACHE_STORE, values::cache_store)?,
             mountable: raw.read(&set::MOUNTABLE, values::words)?,
@@ -295,7 +296,7 @@ impl Config {
             rate: rate(raw)?,
             retention_every: raw.read(&set::RETENTION_EVERY, values::interval)?,
             mount: mount(raw)?,
-            mount_shares_locks: raw.read(&set::MOUNT_LOCKS, values::locks)?,
+            mount_shares_locks: raw.read(&set::MOUNT_LOCKS, either("zone", "mount"))?,
             log: LogConfig {
                 levels: raw.read(&set::LOG_LEVEL, values::log_levels)?,
                 format: raw.read(&set::LOG_FORMAT, values::log_format)?,
@@ -352,7 +353,7 @@ fn cache(raw: &RawConfig) -> Result<CacheConfig> {
     Ok(CacheConfig {
         folder,
         bytes_max,
-        acknowledges: raw.read(&set::OBJECT_DURABILITY, values::acknowledges_here)?,
+        acknowledges: !raw.read(&set::OBJECT_DURABILITY, either("remote", "journal"))?,
         adopts: raw.read(&set::OBJECT_ADOPT, values::boolean)?,
     })
 }
@@ -378,7 +379,7 @@ fn provider(raw: &RawConfig) -> Result<Option<ProviderConfig>> {
 fn rate(raw: &RawConfig) -> Result<Option<Rate>> {
     let rate = Rate {
         per_second: raw.read(&set::REQUESTS_PER_SECOND, values::count)?,
-        burst: raw.read(&set::REQUESTS_BURST, values::some_requests)?,
+        burst: raw.read(&set::REQUESTS_BURST, values::some)?,
     };
     Ok((rate.per_second > 0).then_some(rate))
 }

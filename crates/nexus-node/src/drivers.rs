@@ -15,7 +15,7 @@ use nexus_platform::data_folder::DataFolder;
 use nexus_platform::guards;
 use nexus_platform::managed::Opened;
 use nexus_service_api::{Clock, IdentityProvider, PluginEngine, SystemClock, Topic};
-use nexus_store_api::{CacheStore, DerivedStore, RecordStore};
+use nexus_store_api::{CacheStore, DerivedStore, Managed, RecordStore};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::{Config, ProviderConfig, StoreUri};
@@ -23,10 +23,8 @@ use crate::config::{Config, ProviderConfig, StoreUri};
 pub(crate) mod automation;
 #[cfg(feature = "driver-azure")]
 mod azure;
-#[cfg(feature = "bucket")]
-mod bucket;
 #[cfg_attr(not(feature = "bucket"), path = "drivers/no_bucket.rs")]
-mod contents;
+mod bucket;
 #[cfg(feature = "driver-postgres")]
 mod database;
 #[cfg(feature = "driver-folder")]
@@ -235,16 +233,9 @@ pub(crate) fn is_database(uri: &StoreUri) -> bool {
 /// Contents elsewhere would be out of reach of the next node, and in reach of one that has lost its turn.
 fn check_database(config: &Config) -> Result<()> {
     let (rows, objects) = (&config.stores.metastore, &config.stores.objects);
-    let are_together = is_database(rows)
-        && is_database(objects)
-        && objects.rest().is_empty()
-        && config.objects_from.is_none();
-    if are_together
-        || ![rows, objects]
-            .into_iter()
-            .chain(&config.objects_from)
-            .any(is_database)
-    {
+    let are_together = is_database(rows) && is_database(objects) && objects.rest().is_empty();
+    let mut all = [rows, objects].into_iter().chain(&config.objects_from);
+    if are_together && config.objects_from.is_none() || !all.any(is_database) {
         return Ok(());
     }
     Err(Error::invalid(
@@ -271,6 +262,9 @@ pub(crate) async fn take_database(config: &Config) -> Result<Option<Database>> {
 pub(crate) async fn probe_database(config: &Config) -> Result<std::time::Duration> {
     Err(KNOWN.missing(&config.stores.metastore, Pillar::Metastore))
 }
+
+/// The store of contents, and its drivers in the order in which they close.
+type Contents = (Arc<dyn ObjectStore>, Vec<Arc<dyn Managed>>);
 
 /// The settings and the folder of one zone. Stores without a place of their own are in that folder.
 #[cfg_attr(
@@ -299,7 +293,7 @@ impl<'a> Opening<'a> {
         // The tables may be those of the node that a read-only one is a copy of.
         let records = self.records()?.filter(|_| !is_read_only);
         let (metastore, driver) = self.metastore()?;
-        let (objects, others) = Box::pin(contents::open(self, &*metastore)).await?;
+        let (objects, others) = Box::pin(bucket::contents(self, &*metastore)).await?;
         let managed = Vec::from_iter(driver.into_iter().chain(others));
         let (metastore, objects) = match is_read_only {
             true => (

@@ -36,34 +36,26 @@ impl Node {
             from: Opening::root(config),
             left_alone: folder.as_ref().err().copied(),
         };
-        let probe = |setting, store: &StoreUri, outcome| Probe {
-            setting,
-            store: store.clone(),
-            outcome,
+        let mut probes = Vec::new();
+        let mut add = |setting, store: &StoreUri, outcome| {
+            probes.push(Probe {
+                setting,
+                store: store.clone(),
+                outcome,
+            });
         };
-        let stores = &config.stores;
-        let mut probes = vec![
-            probe("metastore", &stores.metastore, trial.metastore().await),
-            probe(
-                "object_store",
-                &stores.objects,
-                trial.objects(&stores.objects).await,
-            ),
-        ];
+        let (objects, records) = (&config.stores.objects, drivers::record_store(config));
+        add(
+            "metastore",
+            &config.stores.metastore,
+            trial.metastore().await,
+        );
+        add("object_store", objects, trial.objects(objects).await);
         if let Some(uri) = &config.objects_from {
-            probes.push(probe("object_store_from", uri, trial.objects(uri).await));
+            add("object_store_from", uri, trial.objects(uri).await);
         }
-        let records = drivers::record_store(config);
-        probes.push(probe(
-            "record_store",
-            &records,
-            trial.records(&records).await,
-        ));
-        probes.push(probe(
-            "cache_store",
-            &config.cache_store,
-            trial.cache().await,
-        ));
+        add("record_store", &records, trial.records(&records).await);
+        add("cache_store", &config.cache_store, trial.cache().await);
         Ok(probes)
     }
 }

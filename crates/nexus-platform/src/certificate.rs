@@ -1,14 +1,14 @@
 //! The self-signed certificate of a node, which it keeps in `tls/` of the data folder.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
+use std::fs::{self, File};
+use std::io;
 use std::net::IpAddr;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use nexus_kernel::{Error, Result};
 use rcgen::{CertificateParams, DnType, KeyPair};
 
+use crate::folders::write_durably;
 use crate::process::host_name;
 
 const FOLDER: &str = "tls";
@@ -72,14 +72,8 @@ fn host_of(url: &str) -> Option<String> {
 fn store(data: &Path, certificate: &str, key: &str) -> io::Result<()> {
     let draft = data.join(FOLDER).with_extension("new");
     fs::create_dir_all(&draft)?;
-    for (name, text) in [(CERTIFICATE, certificate), (KEY, key)] {
-        let mut options = OpenOptions::new();
-        options.write(true).create(true).truncate(true).mode(0o600);
-        let mut file = options.open(draft.join(name))?;
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-    }
-    File::open(&draft)?.sync_all()?;
+    write_durably(&draft, CERTIFICATE, certificate.as_bytes())?;
+    write_durably(&draft, KEY, key.as_bytes())?;
     fs::rename(&draft, data.join(FOLDER))?;
     File::open(data)?.sync_all()
 }

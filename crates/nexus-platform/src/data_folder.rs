@@ -14,6 +14,8 @@ use std::path::{Path, PathBuf};
 
 use nexus_kernel::{Error, Result};
 
+use crate::folders::write_durably;
+
 pub mod member;
 pub mod restoring;
 #[cfg(test)]
@@ -73,7 +75,7 @@ impl DataFolder {
     ///
     /// `Unavailable` if it cannot be written to.
     pub fn become_member(&self) -> Result<()> {
-        write_format(&self.path, MEMBER_FORMAT).map_err(|error| unusable(&self.path, error))
+        write_format(&self.path, MEMBER_FORMAT)
     }
 
     fn open_as(path: &Path, wanted: u32) -> Result<Self> {
@@ -83,7 +85,7 @@ impl DataFolder {
         let lock = lock(path)?;
         match read_format(path)? {
             Some(format) => check_format(path, format, wanted)?,
-            None => write_format(path, FORMAT).map_err(|error| unusable(path, error))?,
+            None => write_format(path, FORMAT)?,
         }
         Ok(Self {
             path: path.to_owned(),
@@ -230,14 +232,9 @@ fn check_format(path: &Path, format: u32, wanted: u32) -> Result<()> {
     .with("supported", wanted))
 }
 
-/// Whole or not at all, also across a crash.
-fn write_format(path: &Path, format: u32) -> io::Result<()> {
-    let draft = path.join(FORMAT_DRAFT);
-    let mut file = File::create(&draft)?;
-    writeln!(file, "{FORMAT_LEAD}{format}")?;
-    file.sync_all()?;
-    fs::rename(&draft, path.join(FORMAT_FILE))?;
-    File::open(path)?.sync_all()
+fn write_format(path: &Path, format: u32) -> Result<()> {
+    let text = format!("{FORMAT_LEAD}{format}\n");
+    write_durably(path, FORMAT_FILE, text.as_bytes()).map_err(|error| unusable(path, error))
 }
 
 fn unusable(path: &Path, error: io::Error) -> Error {

@@ -1,9 +1,9 @@
-//! Where the zones beside the root zone are stored: each in a folder `zones/ID` of the data folder, and with a
-//! bucket in one of the same name there.
+//! Creates and removes the files and folders inside a data folder. Each zone beside the root zone has a folder
+//! `zones/ID` there, and a prefix of the same name in a bucket.
 
 use std::fs::{self, DirBuilder, File};
-use std::io;
-use std::os::unix::fs::DirBuilderExt;
+use std::io::{self, Write};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use nexus_kernel::{Error, Result};
@@ -55,4 +55,16 @@ async fn on_disk(folder: &Path, work: fn(&Path) -> io::Result<()>) -> Result<()>
             )
             .with("cause", why)
         })
+}
+
+/// Writes a private file whole or not at all, also across a crash. Its draft is `NAME.new`.
+pub(crate) fn write_durably(folder: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
+    let draft = folder.join(format!("{name}.new"));
+    let mut options = File::options();
+    options.write(true).create(true).truncate(true).mode(0o600);
+    let mut file = options.open(&draft)?;
+    file.write_all(bytes)?;
+    file.sync_all()?;
+    fs::rename(&draft, folder.join(name))?;
+    File::open(folder)?.sync_all()
 }

@@ -2,6 +2,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
+use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,18 +19,12 @@ pub(super) type Parsed<T> = Result<T, &'static str>;
 const INLINE_BYTES_MAX: usize = 64 << 10;
 
 pub(super) fn path(text: &str) -> Parsed<PathBuf> {
-    if text.is_empty() {
-        Err("name a folder")
-    } else {
-        Ok(text.into())
-    }
+    maybe_path(text)?.ok_or("name a folder")
 }
 
 /// None for an empty text.
 pub(super) fn maybe_path(text: &str) -> Parsed<Option<PathBuf>> {
-    Ok(Some(text)
-        .filter(|text| !text.is_empty())
-        .map(PathBuf::from))
+    Ok((!text.is_empty()).then(|| text.into()))
 }
 
 /// None for an empty text.
@@ -118,20 +113,11 @@ pub(super) fn least_rights(text: &str) -> Parsed<Option<Rights>> {
     }
 }
 
-pub(super) fn is_private(text: &str) -> Parsed<bool> {
-    match text {
-        "private" => Ok(true),
-        "open" => Ok(false),
-        _ => Err("write private or open"),
-    }
-}
-
-/// Whether locks hold beyond the mount that they are taken on.
-pub(super) fn locks(text: &str) -> Parsed<bool> {
-    match text {
-        "zone" => Ok(true),
-        "mount" => Ok(false),
-        _ => Err("write zone or mount"),
+/// A setting with two values: true for `yes`, false for `no`.
+pub(super) fn either(yes: &'static str, no: &'static str) -> impl Fn(&str) -> Result<bool, String> {
+    move |text| match text == yes || text == no {
+        true => Ok(text == yes),
+        false => Err(format!("write {yes} or {no}")),
     }
 }
 
@@ -164,15 +150,6 @@ pub(super) fn words(text: &str) -> Parsed<Vec<String>> {
         .collect())
 }
 
-/// Whether this machine acknowledges what is on its way to a bucket.
-pub(super) fn acknowledges_here(text: &str) -> Parsed<bool> {
-    match text {
-        "remote" => Ok(false),
-        "journal" => Ok(true),
-        _ => Err("write remote or journal"),
-    }
-}
-
 /// Memory to work with.
 pub(super) fn memory(text: &str) -> Parsed<usize> {
     match usize::try_from(bytes(text)?) {
@@ -181,22 +158,13 @@ pub(super) fn memory(text: &str) -> Parsed<usize> {
     }
 }
 
-pub(super) fn some(text: &str) -> Parsed<usize> {
-    match text.parse() {
-        Ok(count) if count >= 1 => Ok(count),
-        _ => Err("write a whole number from 1 on"),
-    }
+pub(super) fn some<T: FromStr + PartialOrd + From<u8>>(text: &str) -> Parsed<T> {
+    let count = text.parse().ok().filter(|count| *count >= T::from(1));
+    count.ok_or("write a whole number from 1 on")
 }
 
 pub(super) fn count(text: &str) -> Parsed<u32> {
     text.parse().map_err(|_| "write a whole number")
-}
-
-pub(super) fn some_requests(text: &str) -> Parsed<u32> {
-    match count(text) {
-        Ok(0) | Err(_) => Err("write a whole number from 1 on"),
-        burst => burst,
-    }
 }
 
 pub(super) fn inline_bytes(text: &str) -> Parsed<usize> {

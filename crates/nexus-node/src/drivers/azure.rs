@@ -41,12 +41,9 @@ pub(super) async fn open_container(
 }
 
 /// A variable that other programs for Azure read, too.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "the drivers of other stores find their credentials in the environment themselves"
-)]
 fn variable(name: &str) -> Option<String> {
-    std::env::var(name).ok().filter(|value| !value.is_empty())
+    let value = nexus_platform::process::variable(name)?.into_string().ok();
+    value.filter(|value| !value.is_empty())
 }
 
 /// What an address says: `az://ACCOUNT/CONTAINER/PREFIX`. Credentials come from the variables that

@@ -6,24 +6,43 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use nexus_driver_local::{LocalConfig, LocalObjectStore};
 use nexus_driver_redb::RedbMetastore;
-use nexus_driver_tiered::{Acknowledge, TieredConfig, TieredStore};
-use nexus_kernel::{Error, ObjectStore, Result};
+use nexus_driver_tiered::{Acknowledge, MovingStore, TieredConfig, TieredStore};
+use nexus_kernel::{Error, Metastore, ObjectStore, Result};
 use nexus_platform::managed::Opened;
+use nexus_platform::probe::has_rows;
 use nexus_service_api::SystemEntropy;
 use nexus_store_api::{Managed, Metric, metrics};
 
-use super::contents::CACHE;
-use super::{Opening, bare_bucket, clock};
+use super::{Contents, Opening, bare_bucket, clock};
 use crate::config::StoreUri;
 
 mod index;
 
+/// The name of the cache folder for a bucket.
+const CACHE: &str = "bucket-cache";
 /// The name of the cache folder for a second bucket, while contents move.
 const OTHER_CACHE: &str = "bucket-cache-before";
 
+/// Opens the contents of the zone in `metastore`, and the store that they move out of.
+pub(super) async fn contents(from: &Opening<'_>, metastore: &dyn Metastore) -> Result<Contents> {
+    let config = &mut from.config.clone();
+    config.lacks_metadata = has_rows(metastore).await? == Some(false);
+    let from = Opening { config, ..*from };
+    let [cache, old_cache] = caches(&from).await?;
+    let (objects, driver) = from.objects(&from.config.stores.objects, cache).await?;
+    let Some(uri) = &from.config.objects_from else {
+        return Ok((objects, Vec::from_iter(driver)));
+    };
+    let (old, old_driver) = from.objects(uri, old_cache).await?;
+    let moving = Arc::new(MovingStore::start(old, objects));
+    // The move stops before the stores close.
+    let drivers = [Some(moving.clone() as Arc<dyn Managed>), driver, old_driver];
+    Ok((moving, drivers.into_iter().flatten().collect()))
+}
+
 /// The names of the caches for `object_store` and `object_store_from`. A bucket keeps the cache whose index owns
 /// it, whichever of the two settings names it.
-pub(super) async fn caches(from: &Opening<'_>) -> Result<[&'static str; 2]> {
+async fn caches(from: &Opening<'_>) -> Result<[&'static str; 2]> {
     let (store, old) = (&from.config.stores.objects, &from.config.objects_from);
     for (uri, cache) in [(Some(store), OTHER_CACHE), (old.as_ref(), CACHE)] {
         if let Some(uri) = uri

@@ -11,7 +11,7 @@ use nexus_platform::store_uri::{StoreUri, prefix_of};
 use nexus_services::zones::ListedZone;
 use nexus_store_api::{CacheStore, DerivedStore, RecordStore};
 
-use super::{Opening, contents};
+use super::{Opening, bucket};
 use crate::config::Config;
 
 /// A restore reads each content once, so a larger cache of the bucket would not help.
@@ -103,7 +103,7 @@ impl Drivers for Configured {
 
     async fn erase_bucket(&self, zone: &ListedZone, folder: &Path) -> Result<()> {
         let config = &self.config_of(Some(zone))?;
-        contents::erase_bucket(&Opening { config, folder }).await
+        bucket::erase(&Opening { config, folder }).await
     }
 
     fn record_store(

@@ -175,7 +175,7 @@ impl Cli {
     }
 
     fn flags(&self) -> Result<Vec<(String, String, String)>> {
-        let given = [
+        let mut given = vec![
             ("data", "--data", self.data.clone()),
             ("listen", "--listen", self.listen.clone()),
             ("allow_remote", "--allow-remote", switch(self.allow_remote)),
@@ -189,13 +189,20 @@ impl Cli {
             ("mount.directory", "--mount", self.mount.clone()),
             ("log.level", "--log", self.log.clone()),
         ];
-        let of_mount = match &self.command {
-            Some(Command::Mount(mount)) => mount.flags().to_vec(),
-            _ => Vec::new(),
-        };
+        if let Some(Command::Mount(mount)) = &self.command {
+            given.extend([
+                ("mount.read_only", "--read-only", switch(mount.read_only)),
+                (
+                    "mount.write_cache",
+                    "--write-cache",
+                    switch(mount.write_cache),
+                ),
+                ("mount.locks", "--locks", mount.locks.clone()),
+                ("mount.as", "--as", mount.on_behalf_of.clone()),
+            ]);
+        }
         let given = given
             .into_iter()
-            .chain(of_mount)
             .filter_map(|(name, flag, value)| Some(Ok((name.to_owned(), value?, flag.to_owned()))));
         let set = self.set.iter().map(|pair| {
             let (name, value) = pair.split_once('=').ok_or_else(|| {
@@ -209,22 +216,6 @@ impl Cli {
             ))
         });
         given.chain(set).collect()
-    }
-}
-
-impl Mount {
-    /// Setting, flag and value.
-    fn flags(&self) -> [(&'static str, &'static str, Option<String>); 4] {
-        [
-            ("mount.read_only", "--read-only", switch(self.read_only)),
-            (
-                "mount.write_cache",
-                "--write-cache",
-                switch(self.write_cache),
-            ),
-            ("mount.locks", "--locks", self.locks.clone()),
-            ("mount.as", "--as", self.on_behalf_of.clone()),
-        ]
     }
 }
 

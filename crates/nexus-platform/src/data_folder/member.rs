@@ -1,13 +1,13 @@
 //! How a data folder becomes that of a cluster's member, and where it keeps the member's credentials.
 
-use std::fs::{self, File};
-use std::io::{ErrorKind, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::fs;
+use std::io::ErrorKind;
 use std::path::Path;
 
 use nexus_kernel::{Error, Result};
 
 use super::{DataFolder, restoring, unwritable};
+use crate::folders::write_durably;
 
 /// The folder, inside the data folder, for the cluster's own files.
 pub const CLUSTER: &str = "cluster";
@@ -42,14 +42,7 @@ pub fn prepare(data: &Path) -> Result<DataFolder> {
 /// The last step: before it, the folder is still that of a single node.
 pub fn finish(folder: &DataFolder, credentials: &[u8]) -> Result<()> {
     let own = folder.path().join(CLUSTER);
-    let store = || {
-        let mut options = File::options();
-        options.write(true).create_new(true).mode(0o600);
-        let mut file = options.open(own.join(CREDENTIALS))?;
-        file.write_all(credentials)?;
-        file.sync_all()?;
-        File::open(&own)?.sync_all()
-    };
-    store().map_err(|error| unwritable(folder.path(), error))?;
+    write_durably(&own, CREDENTIALS, credentials)
+        .map_err(|error| unwritable(folder.path(), error))?;
     folder.become_member()
 }

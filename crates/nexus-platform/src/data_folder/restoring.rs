@@ -1,12 +1,13 @@
 //! The file that marks a data folder whose restore has not finished.
 
-use std::fs;
-use std::io::{ErrorKind, Write};
+use std::fs::{self, File};
+use std::io::ErrorKind;
 use std::path::Path;
 
 use nexus_kernel::{Error, Result};
 
 use super::unusable;
+use crate::folders::write_durably;
 
 /// In the data folder while a restore is unfinished. It names the backup.
 const UNFINISHED: &str = "RESTORING";
@@ -32,17 +33,11 @@ pub fn unfinished(folder: &Path) -> Result<Option<String>> {
 
 /// Durably writes the mark, or removes it.
 pub fn set_unfinished(folder: &Path, mark: Option<&str>) -> Result<()> {
-    let path = folder.join(UNFINISHED);
-    let set = || {
-        match mark {
-            Some(mark) => {
-                let mut draft = tempfile::NamedTempFile::new_in(folder)?;
-                draft.write_all(mark.as_bytes())?;
-                draft.persist(&path)?.sync_all()?;
-            }
-            None => fs::remove_file(&path)?,
+    let set = match mark {
+        Some(mark) => write_durably(folder, UNFINISHED, mark.as_bytes()),
+        None => {
+            fs::remove_file(folder.join(UNFINISHED)).and_then(|()| File::open(folder)?.sync_all())
         }
-        fs::File::open(folder)?.sync_all()
     };
-    set().map_err(|error| unusable(folder, error))
+    set.map_err(|error| unusable(folder, error))
 }
