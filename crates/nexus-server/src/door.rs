@@ -1,6 +1,5 @@
 //! Which door a request came through, and what all doors say alike.
 
-use http::HeaderValue;
 use nexus_kernel::{Error, Kind};
 
 /// Carries the kind of an error in the answer of every door, for clients that do not look
@@ -52,11 +51,6 @@ impl Door {
             Self::Plain
         }
     }
-}
-
-/// The value of [`ERROR_HEADER`].
-pub(crate) fn error_header(kind: Kind) -> HeaderValue {
-    HeaderValue::from_static(kind.as_str())
 }
 
 /// Logs an error on its way out. Its source stays in the log: it is inside detail.

@@ -10,12 +10,11 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::Request;
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use axum::{BoxError, Router};
 use bytes::{Bytes, BytesMut};
 use futures::future::{BoxFuture, ok};
 use futures::{StreamExt, stream};
-use http::HeaderValue;
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use nexus_api::MEMBER_HEADER;
@@ -40,7 +39,7 @@ pub(crate) use upstream::Upstream;
 const KEPT_BYTES_MAX: usize = 16 << 10;
 const KEPT_WITHIN: Duration = Duration::from_secs(1);
 
-/// The doors of a zone that is [open to read](nexus_fs::Zone::open_to_read). Cheap to clone.
+/// The doors of a zone that is open only to read. Cheap to clone.
 #[derive(Clone)]
 pub struct Reader {
     root: Shared,
@@ -67,17 +66,14 @@ impl Reader {
             Err(body) => return Err(Box::new(Request::from_parts(head, body))),
         };
         let request = Request::from_parts(head.clone(), body.clone().into());
-        let Ok(mut answer) = dispatch(self.root, self.router, request).await;
+        let Ok(answer) = dispatch(self.root, self.router, request).await;
         // A key that asks too often is not to get another try.
         if answer.headers().contains_key(ERROR_HEADER)
             && !has_failed_as(&answer, Kind::LimitExceeded)
         {
             return Err(Box::new(Request::from_parts(head, body.into())));
         }
-        answer
-            .headers_mut()
-            .insert(MEMBER_HEADER, HeaderValue::from_static("follower"));
-        Ok(answer)
+        Ok(([(MEMBER_HEADER, "follower")], answer).into_response())
     }
 }
 

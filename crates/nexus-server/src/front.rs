@@ -13,8 +13,7 @@ use axum::extract::Request;
 use axum::response::Response;
 use http_body_util::BodyExt;
 use nexus_api::{ROOT_ZONE, split_zone};
-use nexus_app::OpenZone;
-use nexus_app::zone_of_key;
+use nexus_app::{OpenZone, zone_of_key};
 use nexus_kernel::{Error, Result};
 use tower::ServiceExt;
 

@@ -1,7 +1,6 @@
 //! The answers of a cluster's member whose [`Gate`] does not let a request pass.
 
-use axum::response::Response;
-use http::HeaderValue;
+use axum::response::{IntoResponse, Response};
 use nexus_api::MEMBER_HEADER;
 use nexus_app::{Gate, Passage};
 use nexus_kernel::{Error, Kind};
@@ -33,11 +32,8 @@ pub(crate) fn unanswered() -> Error {
     Error::unavailable("the cluster has lost its leader while it was at this request; ask again")
 }
 
-pub(crate) fn as_member(mut response: Response) -> Response {
-    response
-        .headers_mut()
-        .insert(MEMBER_HEADER, HeaderValue::from_static("member"));
-    response
+pub(crate) fn as_member(response: Response) -> Response {
+    ([(MEMBER_HEADER, "member")], response).into_response()
 }
 
 /// For a request that has come to no door, and so may be sent again whatever it is.

@@ -4,20 +4,24 @@ use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use axum::body::Body;
+use axum::extract::State;
 use axum::response::Response as AnyResponse;
 use axum::routing::any;
 use axum::{Router, middleware};
+use futures::FutureExt;
 use futures::stream::BoxStream;
 use http_body_util::BodyExt;
 use nexus_app::encoded::Served;
 use nexus_kernel::{Error, Outcome, Result};
+use nexus_proto::Encoded;
 use nexus_proto::v1::{ErrorDetail, Fact};
 use prost::Message;
-use prost_types::FileDescriptorSet;
+use prost_types::{FileDescriptorSet, MethodDescriptorProto};
 use tonic::codec::Codec;
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::server::Grpc;
 use tonic::{Code, Response, Status};
+use tonic_prost::ProstCodec;
 
 use crate::door::{self, ERROR_HEADER};
 use crate::error_table::codes;
@@ -25,7 +29,6 @@ use crate::shared::Shared;
 
 mod archive;
 mod content;
-mod incoming;
 mod operations;
 mod watch;
 
@@ -46,13 +49,29 @@ const FEW_NAMES_BYTES_MAX: usize = 1 << 20;
 /// What a streaming call answers.
 type Answers<T> = BoxStream<'static, Result<T, Status>>;
 
+/// Adds the methods that are not in the table. A row has the kind of call, the codec, the largest message and the handler.
+macro_rules! methods {
+    ($router:expr; $($name:literal: $kind:ident, $codec:expr, $bytes_max:expr, $handler:path;)*) => {
+        $router$(.route(concat!("/nexus.v1.", $name), any(
+            |State(shared): State<Shared>, request: http::Request<Body>| async move {
+                let service = tower::service_fn(|ask| $handler(shared.clone(), ask).map(reply));
+                let mut server = server(&shared, $codec, $bytes_max);
+                let response = server.$kind(service, request).boxed();
+                response.await.map(Body::new)
+            },
+        )))*
+    };
+}
+
 pub(crate) fn router(table: &'static [Served]) -> Router<Shared> {
-    operations::router(table)
-        .route("/nexus.v1.Files/Read", any(content::read))
-        .route("/nexus.v1.Files/Write", any(content::write))
-        .route("/nexus.v1.Files/Watch", any(watch::watch))
-        .route("/nexus.v1.Archive/Export", any(archive::export))
-        .route("/nexus.v1.Archive/Import", any(archive::import))
+    let router = methods! { operations::router(table);
+        "Files/Read": server_streaming, ProstCodec::default(), usize::MAX, content::read;
+        "Files/Write": client_streaming, ProstCodec::default(), usize::MAX, content::write;
+        "Files/Watch": server_streaming, Encoded, FEW_NAMES_BYTES_MAX, watch::watch;
+        "Archive/Export": streaming, ProstCodec::default(), FEW_NAMES_BYTES_MAX, archive::export;
+        "Archive/Import": client_streaming, ProstCodec::default(), FEW_NAMES_BYTES_MAX, archive::import;
+    };
+    router
         .layer(middleware::map_response(too_large_by_kind))
         .layer(middleware::map_request(failing_when_cancelled))
 }
@@ -96,12 +115,8 @@ fn methods() -> BTreeSet<String> {
         .expect("the build wrote the interface's description");
     let mut methods = BTreeSet::new();
     for service in descriptors.file.iter().flat_map(|file| &file.service) {
-        methods.extend(
-            service
-                .method
-                .iter()
-                .map(|method| format!("{}/{}", service.name(), method.name())),
-        );
+        let names = service.method.iter().map(MethodDescriptorProto::name);
+        methods.extend(names.map(|name| format!("{}/{name}", service.name())));
     }
     methods
 }

@@ -72,13 +72,12 @@ impl Metrics {
         self.latencies
             .get_or_create(&latency)
             .observe(elapsed.as_secs_f64());
-        self.requests
-            .get_or_create(&Request {
-                door,
-                operation,
-                outcome,
-            })
-            .inc();
+        let request = Request {
+            door,
+            operation,
+            outcome,
+        };
+        self.requests.get_or_create(&request).inc();
     }
 
     /// Everything, as Prometheus reads it.

@@ -77,7 +77,10 @@ async fn take(
     }
     match to.follows().await {
         Some(until) => follow(opened.stream, to, until, silence_max).await,
-        None => pass_on(opened.stream, to, silence_max).await,
+        None => match to.pass_on(opened.stream).await {
+            Ok(()) => Ok(()),
+            Err((stream, why)) => refuse(stream, why, silence_max).await,
+        },
     }
 }
 
@@ -103,18 +106,6 @@ async fn follow(
         });
     });
     following::serve(client, move || to.reader(), leader, until, silence_max).await
-}
-
-/// As bytes.
-async fn pass_on(
-    stream: Box<dyn Stream>,
-    to: Arc<dyn Relay>,
-    silence_max: Duration,
-) -> Result<(), BoxError> {
-    match to.pass_on(stream).await {
-        Ok(()) => Ok(()),
-        Err((stream, why)) => refuse(stream, why, silence_max).await,
-    }
 }
 
 async fn refuse(

@@ -28,7 +28,6 @@ mod operations;
 mod parameters;
 mod problem;
 pub(crate) mod range;
-mod source;
 pub(crate) mod triggers;
 mod uploads;
 

@@ -5,10 +5,10 @@ use std::sync::{Arc, LazyLock};
 use axum::response::Response;
 use axum::{Router, middleware};
 use http::header::{ACCEPT_RANGES, CONTENT_TYPE};
-use http::{Method, StatusCode};
+use http::{Extensions, HeaderMap, Method, StatusCode};
 use nexus_kernel::Error;
 use tower_http::compression::CompressionLayer;
-use tower_http::compression::predicate::{And, Predicate, SizeAbove};
+use tower_http::compression::predicate::{Predicate, SizeAbove};
 use tower_http::timeout::RequestBodyTimeoutLayer;
 
 use crate::auth::require_key;
@@ -75,22 +75,12 @@ async fn wrong_method(method: Method) -> Response {
 
 /// JSON answers are compressed for those who ask; file contents, which offer ranges, and
 /// streams go as they are.
-fn json_compression() -> CompressionLayer<And<SizeAbove, JsonOnly>> {
-    CompressionLayer::new()
-        .gzip(true)
-        .compress_when(SizeAbove::new(1024).and(JsonOnly))
-}
-
-#[derive(Clone, Copy)]
-struct JsonOnly;
-
-impl Predicate for JsonOnly {
-    fn should_compress<B>(&self, response: &http::Response<B>) -> bool
-    where
-        B: axum::body::HttpBody,
-    {
-        let content_type = response.headers().get(CONTENT_TYPE);
+fn json_compression() -> CompressionLayer<impl Predicate> {
+    let is_json = |_: StatusCode, _: http::Version, headers: &HeaderMap, _: &Extensions| {
+        let content_type = headers.get(CONTENT_TYPE);
         let is_json = content_type.is_some_and(|value| value == "application/json");
-        is_json && !response.headers().contains_key(ACCEPT_RANGES)
-    }
+        is_json && !headers.contains_key(ACCEPT_RANGES)
+    };
+    let layer = CompressionLayer::new().gzip(true);
+    layer.compress_when(SizeAbove::new(1024).and(is_json))
 }

@@ -1,6 +1,5 @@
 //! Runs the doors on a listener.
 
-use std::future::Future;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -67,13 +66,8 @@ pub async fn serve_relayed(
     services: Services,
     shutdown: impl Future<Output = ()>,
 ) {
-    serve_all(
-        connections.map(Arriving::Relayed).boxed(),
-        app,
-        services,
-        shutdown,
-    )
-    .await;
+    let relayed = connections.map(Arriving::Relayed);
+    serve_all(relayed.boxed(), app, services, shutdown).await;
 }
 
 enum Arriving {
@@ -117,13 +111,8 @@ async fn serve_all(
         let connection = Box::pin(Arc::clone(&port).serve(stream, connections.watcher()));
         let cut_off = cut_off.clone();
         tokio::spawn(async move {
-            tokio::select! {
-                ended = connection => {
-                    if let Err(error) = ended {
-                        tracing::debug!(error, "a connection failed");
-                    }
-                }
-                () = cut_off.cancelled() => {}
+            if let Some(Err(error)) = cut_off.run_until_cancelled(connection).await {
+                tracing::debug!(error, "a connection failed");
             }
             drop(permit);
         });

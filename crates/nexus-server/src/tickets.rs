@@ -31,11 +31,8 @@ fn cipher(shared: &Shared) -> &'static XChaCha20Poly1305 {
 
 /// For this zone.
 pub(crate) fn issue(shared: &Shared, secret: &str) -> String {
-    let end = shared
-        .app
-        .clock
-        .now()
-        .plus_nanos(i64::from(LIFE_SECONDS) * 1_000_000_000);
+    let now = shared.app.clock.now();
+    let end = now.plus_nanos(i64::from(LIFE_SECONDS) * 1_000_000_000);
     let plain = [&end.0.to_be_bytes(), secret.as_bytes()].concat();
     let mut nonce = [0; NONCE_BYTES];
     shared.app.entropy.fill(&mut nonce);
@@ -44,26 +41,16 @@ pub(crate) fn issue(shared: &Shared, secret: &str) -> String {
         aad: shared.app.zone_id.as_bytes(),
     };
     let sealed = cipher(shared).encrypt(&nonce.into(), payload);
-    URL_SAFE_NO_PAD.encode(
-        [
-            &nonce[..],
-            &sealed.expect("a header is shorter than 256 GiB"),
-        ]
-        .concat(),
-    )
+    let sealed = sealed.expect("a header is shorter than 256 GiB");
+    URL_SAFE_NO_PAD.encode([&nonce[..], &sealed].concat())
 }
 
 /// The credential in the ticket of a request, if it has one where a ticket counts.
 pub(crate) fn redeem(shared: &Shared, parts: &Parts) -> Result<Option<String>> {
-    let query = parts
-        .uri
-        .query()
-        .filter(|_| parts.method == Method::GET && OPENS.contains(&parts.uri.path()));
-    let Some(ticket) = query.and_then(|query| {
-        query
-            .split('&')
-            .find_map(|pair| pair.strip_prefix("ticket="))
-    }) else {
+    let counts = parts.method == Method::GET && OPENS.contains(&parts.uri.path());
+    let query = parts.uri.query().filter(|_| counts).unwrap_or_default();
+    let mut pairs = query.split('&');
+    let Some(ticket) = pairs.find_map(|pair| pair.strip_prefix("ticket=")) else {
         return Ok(None);
     };
     open(shared, ticket).map(Some).ok_or_else(|| {

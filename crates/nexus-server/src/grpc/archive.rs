@@ -1,15 +1,10 @@
 //! The service `Archive`.
 
-use axum::body::Body;
-use axum::extract::State;
-use axum::response::Response;
-use bytes::Bytes;
-use futures::FutureExt;
-use futures::stream::{self, StreamExt, TryStreamExt};
+use futures::{StreamExt, TryStreamExt};
 use nexus_api::ImportZone;
 use nexus_archive::{BlobName, ChainHash, Progress};
 use nexus_dispatch::requests::{ExportArchive, ImportArchive};
-use nexus_kernel::{ByteStream, Error, Result, Revision};
+use nexus_kernel::{Error, Result, Revision};
 use nexus_proto::Wire;
 use nexus_proto::v1::export_request::Part;
 use nexus_proto::v1::import_request::Part as ImportPart;
@@ -17,32 +12,16 @@ use nexus_proto::v1::{
     BlobNames, ExportBegin, ExportRequest, ExportResponse, ExportResume, ImportRequest,
     RestoreReport,
 };
-use tonic::{Request, Streaming};
-use tonic_prost::ProstCodec;
-use tower::service_fn;
+use tonic::{Request, Status, Streaming};
 
-use super::incoming::{broken_off, cut};
-use super::{Answers, FEW_NAMES_BYTES_MAX, reply, server, status};
+use super::Answers;
+use super::content::{broken_off, pieces};
 use crate::shared::Shared;
 
 /// Most blobs that one message names.
 const NAMES_MAX: usize = 1000;
 
-pub(super) async fn import(State(shared): State<Shared>, request: http::Request<Body>) -> Response {
-    let service = service_fn(|request| restore(shared.clone(), request).map(reply));
-    let mut server = server(&shared, ProstCodec::default(), FEW_NAMES_BYTES_MAX);
-    let response = server.client_streaming(service, request).boxed();
-    response.await.map(Body::new)
-}
-
-pub(super) async fn export(State(shared): State<Shared>, request: http::Request<Body>) -> Response {
-    let service = service_fn(|request| archive(shared.clone(), request).map(reply));
-    let mut server = server(&shared, ProstCodec::default(), FEW_NAMES_BYTES_MAX);
-    let response = server.streaming(service, request).boxed();
-    response.await.map(Body::new)
-}
-
-async fn restore(
+pub(super) async fn import(
     shared: Shared,
     request: Request<Streaming<ImportRequest>>,
 ) -> Result<RestoreReport> {
@@ -64,7 +43,7 @@ async fn restore(
     zone.call(import).await.map(Wire::into_message)
 }
 
-async fn archive(
+pub(super) async fn export(
     shared: Shared,
     request: Request<Streaming<ExportRequest>>,
 ) -> Result<Answers<ExportResponse>> {
@@ -74,14 +53,15 @@ async fn archive(
     let export = match first.and_then(|first| first.part) {
         Some(Part::Begin(ExportBegin { secrets })) => ExportArchive::Whole { secrets },
         Some(Part::Resume(resume)) => {
-            ExportArchive::Rest(progress(resume)?, names(messages).boxed())
+            ExportArchive::Rest(progress(resume)?, messages.map(names).boxed())
         }
         _ => {
             let message = "the first message of an export begins or resumes one";
             return Err(Error::invalid(message));
         }
     };
-    zone.call(export).await.map(outgoing)
+    let archive = pieces(zone.call(export).await?);
+    Ok(archive.map_ok(|data| ExportResponse { data }).boxed())
 }
 
 fn progress(resume: ExportResume) -> Result<Progress> {
@@ -98,10 +78,8 @@ fn progress(resume: ExportResume) -> Result<Progress> {
     })
 }
 
-fn names(
-    messages: Streaming<ExportRequest>,
-) -> impl futures::Stream<Item = Result<Vec<BlobName>>> + Send + 'static {
-    messages.map(|message| match message.map_err(broken_off)?.part {
+fn names(message: Result<ExportRequest, Status>) -> Result<Vec<BlobName>> {
+    match message.map_err(broken_off)?.part {
         Some(Part::Blobs(BlobNames { names })) if names.len() <= NAMES_MAX => {
             names.iter().map(|name| asked_name(name)).collect()
         }
@@ -111,7 +89,7 @@ fn names(
         _ => Err(Error::invalid(
             "only names of blobs follow the first message",
         )),
-    })
+    }
 }
 
 fn asked_name(name: &[u8]) -> Result<BlobName> {
@@ -119,13 +97,4 @@ fn asked_name(name: &[u8]) -> Result<BlobName> {
         Error::invalid("a blob's name has 33 bytes; take it from the rows of the archive")
             .because(why)
     })
-}
-
-fn outgoing(body: ByteStream) -> Answers<ExportResponse> {
-    let pieces = body.map_ok(|piece: Bytes| stream::iter(cut(piece).map(Ok)));
-    pieces
-        .try_flatten()
-        .map_ok(|data| ExportResponse { data })
-        .map_err(status)
-        .boxed()
 }

@@ -1,36 +1,26 @@
 //! `Files.Read` and `Files.Write`, whose bytes stream.
 
-use axum::body::Body;
-use axum::extract::State;
-use axum::response::Response;
-use futures::FutureExt;
-use nexus_dispatch::requests::{OpenFile, ReadOptions};
-use nexus_kernel::Result;
+use bytes::Bytes;
+use futures::stream::{self, StreamExt, TryStreamExt};
+use nexus_dispatch::requests::{Body, OpenFile, ReadOptions, WriteFile};
+use nexus_kernel::{ByteStream, Error, Result};
 use nexus_proto::Wire;
-use nexus_proto::v1::{Changed, ReadRequest, ReadResponse, WriteRequest};
-use tonic::{Request, Streaming};
-use tonic_prost::ProstCodec;
-use tower::service_fn;
+use nexus_proto::v1::read_response::Part as ReadPart;
+use nexus_proto::v1::write_request::Part as WritePart;
+use nexus_proto::v1::{Changed, ReadHeader, ReadRequest, ReadResponse, WriteRequest};
+use tonic::{Code, Request, Status, Streaming};
 
-use super::incoming::{incoming, outgoing};
-use super::{Answers, reply, server};
+use super::{Answers, status, too_large};
 use crate::shared::Shared;
 
-pub(super) async fn read(State(shared): State<Shared>, request: http::Request<Body>) -> Response {
-    let service = service_fn(|request| open(shared.clone(), request).map(reply));
-    let mut server = server(&shared, ProstCodec::default(), usize::MAX);
-    let response = server.server_streaming(service, request).boxed();
-    response.await.map(Body::new)
-}
+/// Clients accept messages of up to 4 MiB unless told otherwise.
+const PIECE_BYTES_MAX: usize = 1 << 20;
 
-pub(super) async fn write(State(shared): State<Shared>, request: http::Request<Body>) -> Response {
-    let service = service_fn(|request| store(shared.clone(), request).map(reply));
-    let mut server = server(&shared, ProstCodec::default(), usize::MAX);
-    let response = server.client_streaming(service, request).boxed();
-    response.await.map(Body::new)
-}
-
-async fn open(shared: Shared, request: Request<ReadRequest>) -> Result<Answers<ReadResponse>> {
+/// Answers with a header, and then the bytes.
+pub(super) async fn read(
+    shared: Shared,
+    request: Request<ReadRequest>,
+) -> Result<Answers<ReadResponse>> {
     let zone = shared.client_of(request.extensions(), None)?;
     let ask = request.into_inner();
     let options = ReadOptions {
@@ -40,11 +30,56 @@ async fn open(shared: Shared, request: Request<ReadRequest>) -> Result<Answers<R
         version: ask.version,
     };
     let path = ask.path;
-    zone.call(OpenFile { path, options }).await.map(outgoing)
+    let content = zone.call(OpenFile { path, options }).await?;
+    let header = ReadPart::Header(ReadHeader {
+        stat: Some(content.stat.into_message()),
+        offset: content.range.start,
+        length: content.range.end - content.range.start,
+    });
+    let parts = stream::iter([Ok(header)]).chain(pieces(content.body).map_ok(ReadPart::Data));
+    let messages = parts.map_ok(|part| ReadResponse { part: Some(part) });
+    Ok(messages.boxed())
 }
 
-async fn store(shared: Shared, request: Request<Streaming<WriteRequest>>) -> Result<Changed> {
+pub(super) async fn write(
+    shared: Shared,
+    request: Request<Streaming<WriteRequest>>,
+) -> Result<Changed> {
     let zone = shared.client_of(request.extensions(), None)?;
-    let write = incoming(request.into_inner()).await?;
+    let mut messages = request.into_inner();
+    let first = messages.message().await.map_err(broken_off)?;
+    let Some(WritePart::Header(header)) = first.and_then(|first| first.part) else {
+        return Err(Error::invalid("the first message of a write is its header"));
+    };
+    let pieces = messages.map(|message| match message.map_err(broken_off)?.part {
+        Some(WritePart::Data(bytes)) => Ok(bytes),
+        None => Ok(Bytes::new()),
+        Some(WritePart::Header(_)) => Err(Error::invalid(
+            "only the first message of a write is a header",
+        )),
+    });
+    let write = WriteFile {
+        path: header.path,
+        body: Body::Streamed(Box::pin(pieces)),
+        options: Wire::from_message(header.options.unwrap_or_default())?,
+    };
     zone.call(write).await.map(Wire::into_message)
+}
+
+pub(super) fn broken_off(source: Status) -> Error {
+    if source.code() == Code::OutOfRange {
+        return too_large(&source);
+    }
+    Error::invalid("the stream broke off and nothing was changed; send it again").because(source)
+}
+
+/// The same bytes, in pieces that each fit into a message.
+pub(super) fn pieces(body: ByteStream) -> Answers<Bytes> {
+    let cut = |mut piece: Bytes| {
+        stream::iter(std::iter::from_fn(move || {
+            let length = piece.len().min(PIECE_BYTES_MAX);
+            (length > 0).then(|| Ok::<_, Status>(piece.split_to(length)))
+        }))
+    };
+    body.map_err(status).map_ok(cut).try_flatten().boxed()
 }

@@ -31,23 +31,16 @@ pub(super) fn router(table: &'static [Served]) -> Router<Shared> {
     let mut services = BTreeSet::from(["Archive"]);
     let methods = table.iter().filter(|served| !served.row.method.is_empty());
     for served in methods {
-        let serve = move |State(shared): State<Shared>, request: http::Request<Body>| {
-            answer(shared, served, request)
-        };
+        let serve = move |State(shared), request| answer(shared, served, request);
         let method = served.row.method;
         services.extend(method.split('/').next());
         router = router.route(&format!("/nexus.v1.{method}"), any(serve));
     }
+    let unknown = || async { Status::unimplemented("there is no such method").into_http::<Body>() };
     for service in services {
         router = router.route(&format!("/nexus.v1.{service}/{{*method}}"), any(unknown));
     }
     router
-}
-
-/// A method that the service does not have.
-async fn unknown() -> Response {
-    let unknown = Status::unimplemented("there is no such method");
-    unknown.into_http()
 }
 
 async fn answer(shared: Shared, served: &'static Served, request: http::Request<Body>) -> Response {

@@ -5,36 +5,25 @@
 
 use std::sync::Arc;
 
-use axum::body::Body;
-use axum::extract::State;
-use axum::response::Response;
 use bytes::Bytes;
-use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use futures::{StreamExt, TryStreamExt, stream};
 use nexus_api::{FeedPosition, Record};
 use nexus_app::encoded::unknown;
 use nexus_dispatch::requests::{FeedBatch, Raw, Watch, WatchQuery, WatchStart};
 use nexus_fs::ChangeKind;
 use nexus_kernel::{Error, Result, Revision};
+use nexus_proto::Wire;
 use nexus_proto::v1::{self, WatchRequest};
-use nexus_proto::{Encoded, Wire};
 use tonic::Request;
-use tower::service_fn;
 
-use super::{Answers, FEW_NAMES_BYTES_MAX, reply, server, status};
+use super::{Answers, status};
 use crate::shared::Shared;
 
 /// What a client of gRPC takes unless it is told otherwise.
 const MESSAGE_BYTES_MAX: usize = 4 << 20;
 
-pub(super) async fn watch(State(shared): State<Shared>, request: http::Request<Body>) -> Response {
-    let service = service_fn(|request| messages(shared.clone(), request).map(reply));
-    let mut server = server(&shared, Encoded, FEW_NAMES_BYTES_MAX);
-    let response = server.server_streaming(service, request).boxed();
-    response.await.map(Body::new)
-}
-
 /// The commits of the feed, each as a message, until the node stops.
-async fn messages(shared: Shared, request: Request<Bytes>) -> Result<Answers<Bytes>> {
+pub(super) async fn watch(shared: Shared, request: Request<Bytes>) -> Result<Answers<Bytes>> {
     let zone = shared.client_of(request.extensions(), None)?;
     let Raw(ask) = Raw::<WatchRequest>::decode(request.into_inner())?;
     let in_parts = ask.in_parts;

@@ -55,45 +55,23 @@ pub(crate) fn refuse_conditions(headers: &HeaderMap) -> Result<()> {
     }
 }
 
-/// What the conditions of a read make of it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
-    Answer,
-    /// 304: the caller has it already.
-    NotModified,
-    /// 412: this is not what the caller asks for.
-    Failed,
-}
-
-/// Judges a read of what `stat` describes, in the order of RFC 9110, section 13.2.2. `Range`
-/// and `If-Range` come after it.
-pub(crate) fn verdict(headers: &HeaderMap, stat: &Stat) -> Result<Verdict> {
-    let etag = stat.etag.as_deref();
-    let expected = match text(headers, &IF_MATCH)? {
-        Some(list) => etag.is_some_and(|etag| lists(&list, etag, unquoted)),
-        None => !modified_since(headers, stat),
-    };
-    Ok(match expected {
-        false => Verdict::Failed,
-        true if not_modified(headers, etag)? => Verdict::NotModified,
-        true => Verdict::Answer,
-    })
-}
-
-/// Whether it changed after `If-Unmodified-Since`; one that is no date counts as absent.
-fn modified_since(headers: &HeaderMap, stat: &Stat) -> bool {
+/// Whether `If-Match`, or else `If-Unmodified-Since`, lets a read go on. A time that is no date counts as absent.
+pub(crate) fn is_as_expected(headers: &HeaderMap, stat: &Stat) -> Result<bool> {
+    if let Some(list) = text(headers, &IF_MATCH)? {
+        let etag = stat.etag.as_deref();
+        return Ok(etag.is_some_and(|etag| lists(&list, etag, unquoted)));
+    }
     let since = headers.get(IF_UNMODIFIED_SINCE);
     let since = since.and_then(|value| httpdate::parse_http_date(value.to_str().ok()?).ok());
-    since.is_some_and(|since| last_modified(stat) > since)
+    Ok(since.is_none_or(|since| to_the_second(stat.modified) <= since))
 }
 
-/// When the content last changed, to the second, as `Last-Modified` says it.
-pub(crate) fn last_modified(stat: &Stat) -> SystemTime {
-    to_the_second(stat.modified)
+/// A time as headers say it.
+pub(crate) fn http_date(time: Timestamp) -> String {
+    httpdate::fmt_http_date(to_the_second(time))
 }
 
-/// A time as headers can say it.
-pub(crate) fn to_the_second(time: Timestamp) -> SystemTime {
+fn to_the_second(time: Timestamp) -> SystemTime {
     let seconds = u64::try_from(time.0.div_euclid(1_000_000_000)).unwrap_or(0);
     SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(seconds)
 }

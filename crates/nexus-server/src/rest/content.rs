@@ -20,16 +20,17 @@ use nexus_kernel::{ByteStream, Error, Kind, Result};
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 
-use super::conditions::{Verdict, last_modified, precondition, range_applies, verdict};
+use super::conditions::{http_date, is_as_expected, not_modified, precondition, range_applies};
 use super::description::REVISION;
 use super::extract::{FilePath, Json, Query, Zone, refuse_body, whole_body};
-use super::model::{Durability, Mode, Time, Written};
+use super::model::{Durability, Mode, Time};
 use super::problem::{Answer, Problem};
 use super::range::{Wanted, wanted};
-use super::source::source;
 use crate::shared::Shared;
 
 const VERSION: HeaderName = HeaderName::from_static("x-nexus-version");
+/// Where outside of the zone a content that is written comes from.
+pub(super) const SOURCE: HeaderName = HeaderName::from_static("x-nexus-source");
 /// A body announced as no larger is taken in one piece.
 const SMALL_BYTES_MAX: u64 = 64 << 10;
 /// How often a part is sought anew because the file was changed meanwhile, before it is
@@ -88,38 +89,31 @@ pub(super) async fn read(
     if let Some(response) = judged(&headers, opened.stat(), &path)? {
         return Ok(response);
     }
-    let (content, partial) = match opened {
-        Opened::Whole(content) => (content, false),
-        Opened::Part(content) => (content, true),
+    let (content, status) = match opened {
+        Opened::Whole(content) => (content, StatusCode::OK),
+        Opened::Part(content) => (content, StatusCode::PARTIAL_CONTENT),
         Opened::Beyond(stat) => return Ok(beyond(stat.size, &path)),
     };
-    let answer = file_headers(&content.stat, &path);
-    let mut response = (answer, ()).into_response();
-    let length = content.range.end - content.range.start;
-    response.headers_mut().insert(CONTENT_LENGTH, length.into());
-    if partial {
-        *response.status_mut() = StatusCode::PARTIAL_CONTENT;
-        let (first, last) = (content.range.start, content.range.end.saturating_sub(1));
+    let (mut answer, range) = (file_headers(&content.stat, &path), content.range);
+    let length = range.end - range.start;
+    answer.insert(CONTENT_LENGTH, length.into());
+    if status == StatusCode::PARTIAL_CONTENT {
+        let (first, last) = (range.start, range.end.saturating_sub(1));
         let range = format!("bytes {first}-{last}/{}", content.stat.size);
-        response.headers_mut().insert(CONTENT_RANGE, ascii(range));
+        answer.insert(CONTENT_RANGE, ascii(range));
     }
-    *response.body_mut() = body(content.body, length).await?;
-    Ok(response)
+    Ok((status, answer, body(content.body, length).await?).into_response())
 }
 
-/// The answer without content, if the conditions ask for one.
+/// The answer without content, if the conditions ask for one. Their order is that of RFC 9110, section 13.2.2.
 fn judged(headers: &HeaderMap, stat: &Stat, path: &str) -> Result<Option<Response>> {
-    let answer = match verdict(headers, stat)? {
-        Verdict::Answer => return Ok(None),
-        Verdict::NotModified => {
-            (StatusCode::NOT_MODIFIED, file_headers(stat, path)).into_response()
-        }
-        Verdict::Failed => {
-            let error = Error::conflict("the file is not as the condition asks; read it anew");
-            Problem(error.with("path", path)).with_status(StatusCode::PRECONDITION_FAILED)
-        }
-    };
-    Ok(Some(answer))
+    if !is_as_expected(headers, stat)? {
+        let error = Error::conflict("the file is not as the condition asks; read it anew");
+        let problem = Problem(error.with("path", path));
+        return Ok(Some(problem.with_status(StatusCode::PRECONDITION_FAILED)));
+    }
+    let is_cached = not_modified(headers, stat.etag.as_deref())?;
+    Ok(is_cached.then(|| (StatusCode::NOT_MODIFIED, file_headers(stat, path)).into_response()))
 }
 
 enum Opened {
@@ -181,12 +175,8 @@ async fn stat(zone: &ZoneClient, path: &str, at: &At) -> Result<Stat> {
 
 fn beyond(size: u64, path: &str) -> Response {
     let error = Error::invalid("the file ends before the range; ask for less").with("path", path);
-    let mut response =
-        Problem(error.with("size", size)).with_status(StatusCode::RANGE_NOT_SATISFIABLE);
-    response
-        .headers_mut()
-        .insert(CONTENT_RANGE, ascii(format!("bytes */{size}")));
-    response
+    let refused = Problem(error.with("size", size)).with_status(StatusCode::RANGE_NOT_SATISFIABLE);
+    ([(CONTENT_RANGE, format!("bytes */{size}"))], refused).into_response()
 }
 
 /// Waits for the first piece, so that content which cannot be read is an error and not a body
@@ -215,7 +205,7 @@ fn file_headers(stat: &Stat, path: &str) -> HeaderMap {
     // A stored page must not run as if it were the node's own.
     headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static("sandbox"));
     headers.insert(ACCEPT_RANGES, HeaderValue::from_static("bytes"));
-    headers.insert(LAST_MODIFIED, http_date(stat));
+    headers.insert(LAST_MODIFIED, ascii(http_date(stat.modified)));
     headers.insert(REVISION, stat.revision.0.into());
     headers.insert(VERSION, stat.version.into());
     headers
@@ -225,11 +215,7 @@ fn quoted(etag: &str) -> HeaderValue {
     ascii(format!("\"{etag}\""))
 }
 
-fn http_date(stat: &Stat) -> HeaderValue {
-    ascii(httpdate::fmt_http_date(last_modified(stat)))
-}
-
-fn ascii(text: String) -> HeaderValue {
+pub(super) fn ascii(text: String) -> HeaderValue {
     HeaderValue::try_from(text).expect("made of printable ASCII")
 }
 
@@ -284,13 +270,18 @@ pub(super) struct WriteQuery {
 
 impl WriteQuery {
     fn options(&self, headers: &HeaderMap) -> Result<WriteOptions> {
+        let source = headers.get(SOURCE);
+        let source = source.map(|value| String::from_utf8(value.as_bytes().to_vec()));
         Ok(WriteOptions {
             precondition: precondition(headers)?,
             durability: self.durability.into(),
             parents: self.parents,
             mode: self.mode.map(|mode| mode.0),
             metadata: Vec::new(),
-            source: source(headers)?,
+            source: source.transpose().map_err(|_| {
+                Error::invalid("the name of a source is UTF-8; encode other bytes as in a URL")
+                    .with("header", SOURCE)
+            })?,
         })
     }
 }
@@ -333,7 +324,8 @@ pub(super) async fn write(
         }
         // Without its etag as a header, which would say that the file is what was sent (RFC 9110,
         // section 9.3.4).
-        return Ok(Written(written).into_response());
+        let revision = [(REVISION, written.changed.revision.0)];
+        return Ok((revision, Json(written)).into_response());
     }
     let conditional = is_conditional(request.headers());
     let written = async {
@@ -399,7 +391,7 @@ pub(super) fn changed(result: Result<Changed>, conditional: bool) -> Response {
         Err(error) => return Problem(error).into_response(),
     };
     let headers = state_headers(&changed);
-    (headers, Written(MergedWrite::new(changed, false))).into_response()
+    (headers, Json(MergedWrite::new(changed, false))).into_response()
 }
 
 /// What the answer to a write says of the file in its headers.

@@ -4,7 +4,7 @@ use http::HeaderName;
 use nexus_api::{Asks, Right, Verb};
 use schemars::Schema;
 use schemars::generate::Contract;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::ndjson::NDJSON;
 use nexus_app::encoded::Served;
@@ -19,7 +19,7 @@ pub(super) fn describe(api: &mut Value, table: &'static [Served]) {
     let mut answered = generator(Contract::Serialize, false);
     for served in table.iter().filter(|served| !served.row.address.is_empty()) {
         let request = schema_of_request(served);
-        let mut parameters = parameters(served, &request);
+        let parameters = parameters(served, &request);
         let mut operation = json!({
             "tags": [served.row.group],
             "operationId": served.row.name,
@@ -29,52 +29,34 @@ pub(super) fn describe(api: &mut Value, table: &'static [Served]) {
             } },
         });
         tell(&mut operation, served, &request);
-        let answer = match served.row.asks {
-            Asks::Body if parameters.is_empty() => {
-                let (ask, answer) = schemas(served, &mut asked, &mut answered);
-                operation["requestBody"] = body(ask.to_value());
-                answer
-            }
-            Asks::Body => {
-                operation["requestBody"] = body(without(request, &parameters));
-                schemas(
-                    served,
-                    &mut generator(Contract::Deserialize, true),
-                    &mut answered,
-                )
-                .1
-            }
-            Asks::Query => {
-                schemas(
-                    served,
-                    &mut generator(Contract::Deserialize, true),
-                    &mut answered,
-                )
-                .1
+        // Only a request that is all in the body becomes a named schema.
+        let (ask, answer) = match served.row.asks {
+            Asks::Body if parameters.is_empty() => schemas(served, &mut asked, &mut answered),
+            _ => {
+                let mut inline = generator(Contract::Deserialize, true);
+                (request, schemas(served, &mut inline, &mut answered).1)
             }
         };
-        let media_type = match served.json {
-            Some(_) => "application/json",
-            None => NDJSON,
-        };
-        let status = if answer.get("type") == Some(&json!("null")) {
-            "204"
+        if served.row.asks == Asks::Body {
+            let content = json!({ "application/json": { "schema": without(ask, &parameters) } });
+            operation["requestBody"] = json!({ "required": true, "content": content });
+        }
+        let media_type = served.json.as_ref().map_or(NDJSON, |_| "application/json");
+        let mut done = json!({ "description": "Done." });
+        if answer.get("type") == Some(&json!("null")) {
+            operation["responses"]["204"] = done;
         } else {
-            "200"
-        };
-        operation["responses"][status] = answer_of(status, media_type, answer.to_value());
+            done["content"][media_type] = json!({ "schema": answer });
+            operation["responses"]["200"] = done;
+        }
         if !parameters.is_empty() {
-            operation["parameters"] = Value::Array(std::mem::take(&mut parameters));
+            operation["parameters"] = parameters.into();
         }
         api["paths"][served.row.address][verb(served.row.verb)] = operation;
     }
-    for schemas in [
-        asked.take_definitions(true),
-        answered.take_definitions(true),
-    ] {
-        for (name, schema) in schemas {
-            api["components"]["schemas"][name] = schema;
-        }
+    let requests = asked.take_definitions(true).into_iter();
+    for (name, schema) in requests.chain(answered.take_definitions(true)) {
+        api["components"]["schemas"][name] = schema;
     }
 }
 
@@ -101,21 +83,6 @@ const fn verb(verb: Verb) -> &'static str {
         Verb::Put => "put",
         Verb::Patch => "patch",
         Verb::Delete => "delete",
-    }
-}
-
-fn body(schema: Value) -> Value {
-    json!({ "required": true, "content": { "application/json": { "schema": schema } } })
-}
-
-fn answer_of(status: &str, media_type: &str, schema: Value) -> Value {
-    match status {
-        "204" => json!({ "description": "Done." }),
-        _ => {
-            let mut answer = json!({ "description": "Done." });
-            answer["content"][media_type] = json!({ "schema": schema });
-            answer
-        }
     }
 }
 
@@ -146,10 +113,7 @@ fn without(mut request: Schema, parameters: &[Value]) -> Value {
     let is_in_address = |name: &str| parameters.iter().any(|one| one["name"] == name);
     let object = request.ensure_object();
     if let Some(Value::Object(fields)) = object.get_mut("properties") {
-        let kept = std::mem::take(fields).into_iter();
-        *fields = kept
-            .filter(|(name, _)| !is_in_address(name))
-            .collect::<Map<_, _>>();
+        fields.retain(|name, _| !is_in_address(name));
     }
     if let Some(Value::Array(required)) = object.get_mut("required") {
         required.retain(|name| !name.as_str().is_some_and(is_in_address));

@@ -5,6 +5,7 @@ use std::time::Duration;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use http::HeaderMap;
+use http::header::CONTENT_TYPE;
 use nexus_api::FeedPosition;
 use nexus_app::page_limit;
 use nexus_dispatch::ZoneClient;
@@ -15,6 +16,7 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 
 use super::extract::{Query, Zone, accepts};
+use super::ndjson::NDJSON;
 use super::problem::{self, Answer};
 use crate::shared::Shared;
 
@@ -23,7 +25,6 @@ mod stream;
 mod ticket;
 mod ws;
 
-use event::Page;
 pub(super) use ticket::{__path_events_ticket, events_ticket};
 pub(super) use ws::{__path_events_ws, events_ws};
 
@@ -82,37 +83,22 @@ pub(super) async fn events(
     Query(params): Query<EventsParams>,
     headers: HeaderMap,
 ) -> Answer<Response> {
-    let wait = params.wait.as_deref().map(parse_wait).transpose()?;
+    let wait = parse_wait(params.wait.as_deref().unwrap_or("0"))?;
     let limit = page_limit(params.limit)?;
-    let feed = open(&zone, params, &headers).await?;
-    if accepts(&headers, "text/event-stream") {
-        return Ok(stream::server_sent(feed, &shared));
+    let mut feed = open(&zone, params, &headers).await?;
+    let mut streams = [stream::EVENT_STREAM, NDJSON].into_iter();
+    if let Some(content_type) = streams.find(|kind| accepts(&headers, kind)) {
+        return Ok(stream::answer(feed, &shared, content_type));
     }
-    if accepts(&headers, "application/x-ndjson") {
-        return Ok(stream::lines(feed, &shared));
-    }
-    let page = page(feed, wait.unwrap_or_default(), limit, &shared).await?;
-    Ok(page.into_response())
-}
-
-/// The next events, or none when none came in time or the node ends.
-async fn page(
-    mut feed: Box<dyn Feed>,
-    wait: Duration,
-    limit: usize,
-    shared: &Shared,
-) -> Result<Page> {
     crate::audit::note_wait(!wait.is_zero());
     let next = feed.next_within(wait);
-    let batch = match shared.app.closing.run_until_cancelled(next).await {
-        Some(batch) => batch?,
-        None => None,
+    // The page is empty if nothing came in time, or the node stops.
+    let batch = shared.app.closing.run_until_cancelled(next).await;
+    let page = match batch.transpose()?.flatten() {
+        Some(batch) => event::page(&batch, limit, &shared.app.zone_id),
+        None => event::written(Vec::new(), feed.position()),
     };
-    let zone = &shared.app.zone_id;
-    Ok(match batch {
-        Some(batch) => Page::of(&batch, limit, zone),
-        None => Page::empty(feed.position()),
-    })
+    Ok(([(CONTENT_TYPE, "application/json")], page).into_response())
 }
 
 async fn open(

@@ -58,16 +58,13 @@ impl FromRequestParts<Shared> for FilePath {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _: &Shared) -> Result<Self, Problem> {
-        Ok(Self(file_path(&parts.uri)?))
+        let encoded = parts.uri.path().strip_prefix(FILES).unwrap_or_default();
+        let decoded = percent_decode_str(encoded).decode_utf8().map_err(|_| {
+            Error::invalid("a path is UTF-8; percent-encode the bytes of that")
+                .with("path", encoded)
+        })?;
+        Ok(Self(decoded.into()))
     }
-}
-
-pub(crate) fn file_path(uri: &Uri) -> Result<String> {
-    let encoded = uri.path().strip_prefix(FILES).unwrap_or_default();
-    let decoded = percent_decode_str(encoded).decode_utf8();
-    decoded.map(Into::into).map_err(|_| {
-        Error::invalid("a path is UTF-8; percent-encode the bytes of that").with("path", encoded)
-    })
 }
 
 /// The one name in the address that is not a file's.

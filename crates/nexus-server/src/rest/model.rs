@@ -1,15 +1,9 @@
 //! What REST speaks beside the nouns of the interface.
 
-use axum::Json;
-use axum::response::{IntoResponse, Response};
-use http::HeaderValue;
-use nexus_api::MergedWrite;
 use nexus_api::time::{format_rfc3339, parse_rfc3339};
 use nexus_kernel::{Result, Timestamp};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use utoipa::ToSchema;
-
-use super::description::REVISION;
 
 /// A time in RFC 3339.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ToSchema)]
@@ -35,12 +29,6 @@ impl<'de> Deserialize<'de> for Time {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ToSchema)]
 #[schema(value_type = String, example = "0644")]
 pub(crate) struct Mode(pub(crate) u32);
-
-impl Serialize for Mode {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(&format_args!("{:04o}", self.0))
-    }
-}
 
 impl<'de> Deserialize<'de> for Mode {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -71,16 +59,5 @@ impl From<Durability> for nexus_kernel::Durability {
             Durability::Sync => Self::Sync,
             Durability::Relaxed => Self::Relaxed,
         }
-    }
-}
-
-/// What a change of a file answers.
-pub(super) struct Written(pub(super) MergedWrite);
-
-impl IntoResponse for Written {
-    /// The revision is also a header, for clients that do not look into bodies.
-    fn into_response(self) -> Response {
-        let revision = HeaderValue::from(self.0.changed.revision.0);
-        ([(REVISION, revision)], Json(self.0)).into_response()
     }
 }

@@ -1,15 +1,15 @@
 //! Answers that stream: one JSON value a line.
 
+use std::convert::Infallible;
+
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use futures::StreamExt;
-use futures::stream;
+use futures::{StreamExt, stream};
 use http::header::CONTENT_TYPE;
 use nexus_kernel::Result;
 
 use super::problem;
-use crate::door;
 use nexus_app::encoded::EncodedItems;
 
 /// What a client asks for to get them.
@@ -24,14 +24,8 @@ pub(super) async fn ndjson(mut items: EncodedItems) -> Result<Response> {
     Ok(([(CONTENT_TYPE, NDJSON)], body).into_response())
 }
 
-fn line(item: Result<Bytes>) -> serde_json::Result<Bytes> {
-    let mut line = match item {
-        Ok(json) => json.into(),
-        Err(error) => {
-            door::log(&error);
-            serde_json::to_vec(&problem::Body::of(&error))?
-        }
-    };
+fn line(item: Result<Bytes>) -> Result<Vec<u8>, Infallible> {
+    let mut line = item.map_or_else(|error| problem::ending_stream(&error).into(), Vec::from);
     line.push(b'\n');
-    Ok(line.into())
+    Ok(line)
 }

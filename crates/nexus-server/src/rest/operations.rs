@@ -7,9 +7,9 @@ use axum::extract::{FromRequestParts, RawPathParams, Request, State};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, on};
 use bytes::Bytes;
+use http::StatusCode;
 use http::header::CONTENT_TYPE;
 use http::request::Parts;
-use http::{HeaderValue, StatusCode};
 use nexus_api::{Asks, Verb};
 use nexus_dispatch::ZoneClient;
 use nexus_kernel::{Error, Result};
@@ -39,10 +39,7 @@ pub(super) fn router(table: &'static [Served]) -> Router<Shared> {
             served,
             parameters: Parameters::of(&schema_of_request(served)),
         });
-        let serve = move |State(shared): State<Shared>, request: Request| {
-            let place = Arc::clone(&place);
-            async move { place.serve(shared, request).await }
-        };
+        let serve = move |State(shared), request| async move { place.serve(shared, request).await };
         let address = served.row.address;
         router = router.route(address, on(filter(served.row.verb), serve));
     }
@@ -125,10 +122,6 @@ fn answered(answer: Answer) -> Response {
     if answer.bytes == "null" {
         return StatusCode::NO_CONTENT.into_response();
     }
-    let json = HeaderValue::from_static("application/json");
-    let mut response = ([(CONTENT_TYPE, json)], answer.bytes).into_response();
-    if let Some(revision) = answer.revision {
-        response.headers_mut().insert(REVISION, revision.0.into());
-    }
-    response
+    let revision = answer.revision.map(|revision| [(REVISION, revision.0)]);
+    ([(CONTENT_TYPE, "application/json")], revision, answer.bytes).into_response()
 }

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use axum::Json;
 use axum::response::{IntoResponse, Response};
+use http::StatusCode;
 use http::header::WWW_AUTHENTICATE;
-use http::{HeaderValue, StatusCode};
 use nexus_kernel::{Error, Kind, Outcome};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::door::{self, ERROR_HEADER, error_header};
+use crate::door::{self, ERROR_HEADER};
 use crate::error_table::codes;
 
 /// An error on its way out of a REST handler.
@@ -51,16 +51,12 @@ struct Details {
 }
 
 impl Body {
-    pub(crate) fn of(error: &Error) -> Self {
+    fn of(error: &Error) -> Self {
         let outcome = match error.outcome() {
             Outcome::NotApplied => "not_applied",
             Outcome::Unknown => "unknown",
         };
-        let context = error
-            .context()
-            .iter()
-            .map(|(name, value)| (*name, value.clone()))
-            .collect();
+        let context = error.context().iter().cloned().collect();
         let (kind, message) = (error.kind(), error.message().to_owned());
         let detail = (kind == Kind::Unauthenticated).then(|| message.clone());
         Self {
@@ -75,6 +71,12 @@ impl Body {
     }
 }
 
+/// Logs an error that ends a stream, and returns its JSON.
+pub(super) fn ending_stream(error: &Error) -> String {
+    door::log(error);
+    serde_json::to_string(&Body::of(error)).expect("an error is plain data")
+}
+
 /// The answer of a server that failed.
 pub(crate) fn internal() -> Response {
     let error = Details {
@@ -87,7 +89,7 @@ pub(crate) fn internal() -> Response {
         error,
         detail: None,
     };
-    let headers = [(ERROR_HEADER, HeaderValue::from_static(door::INTERNAL))];
+    let headers = [(ERROR_HEADER, door::INTERNAL)];
     (StatusCode::INTERNAL_SERVER_ERROR, headers, Json(body)).into_response()
 }
 
@@ -96,16 +98,10 @@ impl Problem {
     pub(crate) fn with_status(self, status: StatusCode) -> Response {
         let error = self.0;
         door::log(&error);
-        let mut response = (status, Json(Body::of(&error))).into_response();
-        response
-            .headers_mut()
-            .insert(ERROR_HEADER, error_header(error.kind()));
-        if error.kind() == Kind::Unauthenticated {
-            response
-                .headers_mut()
-                .insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
-        }
-        response
+        let kind = [(ERROR_HEADER, error.kind().as_str())];
+        let is_anonymous = error.kind() == Kind::Unauthenticated;
+        let challenge = is_anonymous.then_some([(WWW_AUTHENTICATE, "Bearer")]);
+        (status, kind, challenge, Json(Body::of(&error))).into_response()
     }
 }
 

@@ -13,8 +13,8 @@ use nexus_dispatch::requests::{BeginUpload, ContinueUpload, DeleteUpload, GetUpl
 use nexus_fs::CONTENT_BYTES_MAX;
 use nexus_kernel::{ByteStream, Error, Result};
 
-use super::conditions::to_the_second;
-use super::content::{changed, state_headers};
+use super::conditions::http_date;
+use super::content::{ascii, changed, state_headers};
 use super::extract::{Name, Zone};
 use super::problem::{Answer, Problem};
 use crate::checksums::{ALGORITHMS, UPLOAD_CHECKSUM, Verification};
@@ -119,22 +119,17 @@ pub(super) async fn create(Zone(zone): Zone, request: Request) -> Answer<Respons
         Err(error) => return Ok(changed(Err(error), target.is_conditional())),
     };
     let id = upload.id;
-    let mut response = if has_content || size == 0 {
-        let response = add(&zone, id, 0, target, request).await;
-        if !response.status().is_success() {
-            // Its address is told to nobody.
-            zone.call(DeleteUpload(id)).await?;
-            return Ok(response);
-        }
-        response
-    } else {
-        progress(&upload, None)
+    let response = match has_content || size == 0 {
+        true => add(&zone, id, 0, target, request).await,
+        false => progress(&upload, None),
     };
-    *response.status_mut() = StatusCode::CREATED;
-    let location = HeaderValue::try_from(format!("/api/v2/uploads/{id}"));
-    let location = location.expect("made of printable ASCII");
-    response.headers_mut().insert(LOCATION, location);
-    Ok(response)
+    if !response.status().is_success() {
+        // Its address is told to nobody.
+        zone.call(DeleteUpload(id)).await?;
+        return Ok(response);
+    }
+    let location = [(LOCATION, format!("/api/v2/uploads/{id}"))];
+    Ok((StatusCode::CREATED, location, response).into_response())
 }
 
 /// How much of an upload has come.
@@ -283,9 +278,7 @@ fn progress(upload: &Upload, written: Option<&Changed>) -> Response {
     let mut headers = written.map(state_headers).unwrap_or_default();
     headers.insert(UPLOAD_OFFSET, upload.received.into());
     if upload.received < upload.size {
-        let expires = httpdate::fmt_http_date(to_the_second(upload.expires));
-        let expires = HeaderValue::try_from(expires).expect("made of printable ASCII");
-        headers.insert(UPLOAD_EXPIRES, expires);
+        headers.insert(UPLOAD_EXPIRES, ascii(http_date(upload.expires)));
     }
     (StatusCode::NO_CONTENT, headers).into_response()
 }

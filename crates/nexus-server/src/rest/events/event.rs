@@ -1,8 +1,6 @@
 //! Events as they are written out.
 
-use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use http::header::CONTENT_TYPE;
 use nexus_api::{Change, FeedPosition, Record};
 use nexus_dispatch::requests::FeedBatch;
 use serde::Serialize;
@@ -129,50 +127,28 @@ pub(in crate::rest) struct PageBody<'a> {
     next: String,
 }
 
-/// A [`PageBody`], written out.
-#[derive(Clone)]
-pub(super) struct Page(Bytes);
-
-impl Page {
-    /// The first events of a batch.
-    pub(super) fn of(batch: &FeedBatch, limit: usize, zone: &str) -> Self {
-        struct Count(usize);
-        if batch.derived(|records| Count(count(&records))).0 <= limit {
-            return Self::whole(batch, zone);
-        }
-        let records = (batch.records)();
-        let events: Vec<_> = events(&records, zone).take(limit).collect();
-        let next = events.last().expect("a limit is not 0").id();
-        Self::written(events, next)
+/// A page with the first events of a batch.
+pub(super) fn page(batch: &FeedBatch, limit: usize, zone: &str) -> Bytes {
+    struct Count(usize);
+    if batch.derived(|records| Count(count(&records))).0 <= limit {
+        return whole_page(batch, zone);
     }
-
-    /// All events of a batch.
-    pub(super) fn whole(batch: &FeedBatch, zone: &str) -> Self {
-        let next = batch.position;
-        let make = |records: Vec<Record>| Self::written(events(&records, zone).collect(), next);
-        (*batch.derived(make)).clone()
-    }
-
-    pub(super) fn empty(next: FeedPosition) -> Self {
-        Self::written(Vec::new(), next)
-    }
-
-    fn written(events: Vec<Event<'_>>, next: FeedPosition) -> Self {
-        let body = PageBody {
-            events,
-            next: next.to_string(),
-        };
-        let json = serde_json::to_vec(&body).expect("a page of events is plain data");
-        Self(json.into())
-    }
-
-    pub(super) fn into_bytes(self) -> Bytes {
-        self.0
-    }
+    let records = (batch.records)();
+    let events: Vec<_> = events(&records, zone).take(limit).collect();
+    let next = events.last().expect("a limit is not 0").id();
+    written(events, next)
 }
 
-impl IntoResponse for Page {
-    fn into_response(self) -> Response {
-        ([(CONTENT_TYPE, "application/json")], self.0).into_response()
-    }
+/// A page with all events of a batch.
+pub(super) fn whole_page(batch: &FeedBatch, zone: &str) -> Bytes {
+    struct Page(Bytes);
+    let next = batch.position;
+    let make = |records: Vec<Record>| Page(written(events(&records, zone).collect(), next));
+    batch.derived(make).0.clone()
+}
+
+pub(super) fn written(events: Vec<Event<'_>>, next: FeedPosition) -> Bytes {
+    let next = next.to_string();
+    let json = serde_json::to_vec(&PageBody { events, next });
+    json.expect("a page of events is plain data").into()
 }

@@ -9,8 +9,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::credential::{bearer, session};
-use crate::rest::refuse_query;
-use crate::rest::{Json, problem};
+use crate::rest::{Answer, Json, problem, refuse_query};
 use crate::shared::Shared;
 use crate::tickets::{self, LIFE_SECONDS};
 
@@ -33,11 +32,9 @@ pub(in crate::rest) async fn events_ticket(
     State(shared): State<Shared>,
     headers: HeaderMap,
     uri: Uri,
-) -> Response {
+) -> Answer<Response> {
     // A ticket opens the whole feed, whatever `?path=` would suggest.
-    if let Err(error) = refuse_query(&uri) {
-        return problem::Problem(error).into_response();
-    }
+    refuse_query(&uri)?;
     // One of them has let the request in.
     let secret = bearer(&headers).or_else(|| session(&headers));
     let ticket = tickets::issue(&shared, secret.unwrap_or_default());
@@ -50,5 +47,5 @@ pub(in crate::rest) async fn events_ticket(
         web_socket: format!("{zone}/api/v2/events/ws?ticket={ticket}"),
         expires_in: LIFE_SECONDS,
     };
-    ([(CACHE_CONTROL, "no-store")], Json(ticket)).into_response()
+    Ok(([(CACHE_CONTROL, "no-store")], Json(ticket)).into_response())
 }

@@ -1,6 +1,5 @@
 //! Events over a WebSocket (RFC 6455).
 
-use std::borrow::Cow;
 use std::time::Duration;
 
 use axum::extract::State;
@@ -8,11 +7,11 @@ use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{CloseFrame, Message, Utf8Bytes, WebSocket, WebSocketUpgrade, close_code};
 use axum::response::Response;
 use http::HeaderMap;
-use nexus_dispatch::requests::{Feed, FeedBatch};
+use nexus_dispatch::requests::Feed;
 use nexus_kernel::{Error, Kind, Result};
 use tokio::time::{Instant, timeout};
 
-use super::event::Page;
+use super::event::whole_page;
 use super::{EventsParams, open};
 use crate::door;
 use crate::rest::extract::{Query, Zone};
@@ -65,82 +64,61 @@ pub(in crate::rest) async fn events_ws(
     Ok(upgrade.on_upgrade(move |socket| serve(socket, feed, shared)))
 }
 
-/// Why a conversation ends.
-enum End {
-    /// The other side is gone.
-    Gone,
-    TooSlow,
-    NodeEnds,
-    Failed(Error),
-}
-
 async fn serve(mut socket: WebSocket, feed: Box<dyn Feed>, shared: Shared) {
-    let end = converse(&mut socket, feed, &shared).await;
-    if let Some(frame) = goodbye(&end) {
+    if let Some((code, reason)) = converse(&mut socket, feed, &shared).await {
+        let reason = reason[..reason.floor_char_boundary(REASON_BYTES_MAX)].into();
+        let frame = CloseFrame { code, reason };
         // Who does not take it is cut off.
         let _ = timeout(CLOSE_MAX, socket.send(Message::Close(Some(frame)))).await;
     }
 }
 
-async fn converse(socket: &mut WebSocket, mut feed: Box<dyn Feed>, shared: &Shared) -> End {
+/// Returns the code and the reason of the close frame, unless the other side is gone.
+async fn converse(
+    socket: &mut WebSocket,
+    mut feed: Box<dyn Feed>,
+    shared: &Shared,
+) -> Option<(u16, String)> {
     let mut heard = Instant::now();
     let mut ping = tokio::time::interval(PING_EVERY);
     loop {
         let message = tokio::select! {
             biased;
-            () = shared.app.closing.cancelled() => return End::NodeEnds,
+            () = shared.app.closing.cancelled() => {
+                return Some((close_code::AWAY, "the node ends; come back with `after`".into()));
+            }
             said = socket.recv() => match said {
-                Some(Ok(Message::Close(_)) | Err(_)) | None => return End::Gone,
+                Some(Ok(Message::Close(_)) | Err(_)) | None => return None,
                 Some(Ok(_)) => {
                     heard = Instant::now();
                     continue;
                 }
             },
             _ = ping.tick() => match heard.elapsed() > SILENCE_MAX {
-                true => return End::Gone,
+                true => return None,
                 false => Message::Ping(bytes::Bytes::new()),
             },
             batch = feed.next() => match batch {
-                Ok(batch) => text(&batch, &shared.app.zone_id),
-                Err(error) => return End::Failed(error),
+                Ok(batch) => {
+                    let page = whole_page(&batch, &shared.app.zone_id);
+                    Message::Text(Utf8Bytes::try_from(page).expect("JSON is UTF-8"))
+                }
+                Err(error) => return Some(failure(&error)),
             },
         };
-        match timeout(SEND_MAX, socket.send(message)).await {
-            Ok(Ok(())) => {}
-            Ok(Err(_)) => return End::Gone,
-            Err(_) => return End::TooSlow,
-        }
+        let Ok(sent) = timeout(SEND_MAX, socket.send(message)).await else {
+            let reason = "events were not taken for 30 seconds; come back with `after`";
+            return Some((close_code::POLICY, reason.into()));
+        };
+        sent.ok()?;
     }
 }
 
-fn text(batch: &FeedBatch, zone: &str) -> Message {
-    let page = Page::whole(batch, zone).into_bytes();
-    Message::Text(Utf8Bytes::try_from(page).expect("JSON is UTF-8"))
-}
-
-fn goodbye(end: &End) -> Option<CloseFrame> {
-    let (code, reason): (u16, Cow<'_, str>) = match end {
-        End::Gone => return None,
-        End::TooSlow => (
-            close_code::POLICY,
-            "events were not taken for 30 seconds; come back with `after`".into(),
-        ),
-        End::NodeEnds => (
-            close_code::AWAY,
-            "the node ends; come back with `after`".into(),
-        ),
-        End::Failed(error) => {
-            door::log(error);
-            let code = match error.kind() {
-                Kind::Unavailable | Kind::Corrupt => close_code::ERROR,
-                _ => close_code::POLICY,
-            };
-            (code, format!("{}: {error}", error.kind().as_str()).into())
-        }
+fn failure(error: &Error) -> (u16, String) {
+    door::log(error);
+    let code = match error.kind() {
+        Kind::Unavailable | Kind::Corrupt => close_code::ERROR,
+        _ => close_code::POLICY,
     };
-    let end = reason.floor_char_boundary(REASON_BYTES_MAX);
-    Some(CloseFrame {
-        code,
-        reason: reason[..end].into(),
-    })
+    (code, format!("{}: {error}", error.kind().as_str()))
 }

@@ -5,8 +5,8 @@ use http::header::{IF_MATCH, IF_NONE_MATCH, IF_UNMODIFIED_SINCE, TRAILER};
 use http::{HeaderMap, HeaderName};
 use nexus_kernel::{Error, Result};
 
+use crate::rest::content::SOURCE;
 use crate::rest::extract::refuse_query;
-use crate::rest::source::SOURCE;
 
 const CONDITION: &str =
     "an upload takes if-match and if-none-match in Upload-Metadata; put it there";

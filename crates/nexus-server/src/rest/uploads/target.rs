@@ -2,8 +2,7 @@
 
 use std::collections::HashSet;
 
-use http::header::{IF_MATCH, IF_NONE_MATCH};
-use http::{HeaderMap, HeaderValue};
+use http::{HeaderMap, HeaderName, HeaderValue};
 use nexus_api::{Precondition, WriteOptions};
 use nexus_kernel::{Error, Result};
 
@@ -49,11 +48,7 @@ impl Target {
                 "if-match" | "if-none-match" => {
                     let value = HeaderValue::try_from(text()?);
                     let value = value.map_err(|_| wrong("this is no etag"))?;
-                    let header = if name == "if-match" {
-                        IF_MATCH
-                    } else {
-                        IF_NONE_MATCH
-                    };
+                    let header = HeaderName::try_from(name).expect("both are names of headers");
                     conditions.insert(header, value);
                 }
                 _ => {}
