@@ -28,7 +28,6 @@ pub use backups::{Backups, ServedZones};
 pub use gate::{Gate, Passage};
 pub use jobs::Jobs;
 pub use local::Local;
-pub use nexus_dispatch::{expected_etag, unquoted};
 pub use nexus_services::identity::{csrf_token, zone_of_key};
 pub use paging::page_limit;
 pub use sandboxes::{Runner, Sandboxes};

@@ -203,7 +203,7 @@ impl ServedZone {
     }
 
     /// The files as `context`'s principal sees them.
-    pub fn files(&self, context: Context) -> Session {
+    pub(crate) fn files(&self, context: Context) -> Session {
         session(&self.app.zone, context)
     }
 

@@ -318,7 +318,6 @@ impl Zones {
         .await
     }
 
-    #[doc(hidden)]
     pub(crate) async fn list(&self, who: &Context) -> Result<Vec<ZoneInfo>> {
         self.list.permit(who).await?;
         let all = self.list.all();

@@ -6,9 +6,10 @@ use axum::Router;
 use axum::extract::State;
 use axum::routing::{get, post};
 use nexus_api::{LookUpRelations, ROOT_ZONE, ask};
+use nexus_app::page_limit;
+use nexus_dispatch::ZoneClient;
 use nexus_dispatch::requests::{Decide, SearchEntities, Triple};
 use nexus_kernel::{Error, Result};
-use nexus_service_api::Context;
 use nexus_service_api::entities::Entity;
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -17,9 +18,8 @@ use serde_json::{Value, json};
 use crate::credential::AUTHZEN_CONFIGURATION;
 use crate::door;
 use crate::error_table::codes;
-use crate::rest::{Answer, Caller, Json};
+use crate::rest::{Answer, Json, Zone};
 use crate::shared::Shared;
-use nexus_app::page_limit;
 
 const EVALUATION: &str = "/access/v1/evaluation";
 const EVALUATIONS: &str = "/access/v1/evaluations";
@@ -35,11 +35,11 @@ pub(crate) fn router() -> Router<Shared> {
         .route(EVALUATIONS, post(evaluations))
         .route(
             SUBJECTS,
-            post(|shared, who, ask| search(shared, who, ask, |ask| &mut ask.subject)),
+            post(|zone, ask| search(zone, ask, |ask| &mut ask.subject)),
         )
         .route(
             RESOURCES,
-            post(|shared, who, ask| search(shared, who, ask, |ask| &mut ask.resource)),
+            post(|zone, ask| search(zone, ask, |ask| &mut ask.resource)),
         )
 }
 
@@ -86,11 +86,8 @@ impl Ask {
     fn question(&self, or: &Self) -> Result<Triple> {
         let subject = self.subject.as_ref().or(or.subject.as_ref());
         let action = self.action.as_ref().or(or.action.as_ref());
-        match (
-            subject,
-            action,
-            self.resource.as_ref().or(or.resource.as_ref()),
-        ) {
+        let resource = self.resource.as_ref().or(or.resource.as_ref());
+        match (subject, action, resource) {
             (Some(subject), Some(action), Some(resource)) => {
                 Ok((subject.clone(), action.name.clone(), resource.clone()))
             }
@@ -101,12 +98,8 @@ impl Ask {
     }
 
     fn facts(&self, or: &Self) -> Result<Option<String>> {
-        match self
-            .context
-            .as_deref()
-            .or(or.context.as_deref())
-            .map(RawValue::get)
-        {
+        let context = self.context.as_deref().or(or.context.as_deref());
+        match context.map(RawValue::get) {
             Some(text) if text.len() > CONTEXT_BYTES_MAX => Err(Error::limit(
                 "the context is too large; send only what caveats go by",
             )
@@ -115,10 +108,10 @@ impl Ask {
         }
     }
 
-    async fn decide(&self, or: &Self, shared: &Shared, who: &Context) -> Result<Value> {
+    async fn decide(&self, or: &Self, zone: &ZoneClient) -> Result<Value> {
         let facts = self.facts(or)?;
         let question = Decide(self.question(or)?, facts);
-        let verdict = shared.client(who.clone()).call(question).await?;
+        let verdict = zone.call(question).await?;
         Ok(json!({ "decision": verdict.allowed, "context": { "reasons": verdict.reasons } }))
     }
 }
@@ -140,21 +133,13 @@ async fn configuration(State(shared): State<Shared>) -> Answer<Json<Value>> {
     })))
 }
 
-async fn evaluation(
-    State(shared): State<Shared>,
-    Caller(who): Caller,
-    Json(ask): Json<Ask>,
-) -> Answer<Json<Value>> {
-    Ok(Json(ask.decide(&ask, &shared, &who).await?))
+async fn evaluation(Zone(zone): Zone, Json(ask): Json<Ask>) -> Answer<Json<Value>> {
+    Ok(Json(ask.decide(&ask, &zone).await?))
 }
 
-async fn evaluations(
-    State(shared): State<Shared>,
-    Caller(who): Caller,
-    Json(ask): Json<Ask>,
-) -> Answer<Json<Value>> {
+async fn evaluations(Zone(zone): Zone, Json(ask): Json<Ask>) -> Answer<Json<Value>> {
     match ask.evaluations.len() {
-        0 => return Ok(Json(ask.decide(&ask, &shared, &who).await?)),
+        0 => return Ok(Json(ask.decide(&ask, &zone).await?)),
         1..=EVALUATIONS_MAX => {}
         _ => {
             return Err(Error::limit("too many evaluations at once; ask in parts")
@@ -165,7 +150,7 @@ async fn evaluations(
     let mut answers = Vec::new();
     for one in &ask.evaluations {
         tokio::task::coop::consume_budget().await;
-        let answer = one.decide(&ask, &shared, &who).await.unwrap_or_else(|error| {
+        let answer = one.decide(&ask, &zone).await.unwrap_or_else(|error| {
             door::log(&error);
             let status = codes(error.kind()).http.as_u16();
             json!({ "decision": false, "context": { "error": { "status": status, "message": error.to_string() } } })
@@ -182,8 +167,7 @@ async fn evaluations(
 }
 
 async fn search(
-    State(shared): State<Shared>,
-    Caller(who): Caller,
+    Zone(zone): Zone,
     Json(mut ask): Json<Ask>,
     sought: fn(&mut Ask) -> &mut Option<Entity>,
 ) -> Answer<Json<Value>> {
@@ -196,7 +180,7 @@ async fn search(
         cursor: ask.page.token.clone().filter(|token| !token.is_empty()),
     });
     let search = SearchEntities(ask.question(&ask)?, page);
-    let (results, next) = shared.client(who).call(search).await?;
+    let (results, next) = zone.call(search).await?;
     Ok(Json(
         json!({ "page": { "next_token": next.unwrap_or_default() }, "results": results }),
     ))

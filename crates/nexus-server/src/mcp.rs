@@ -23,7 +23,7 @@ use crate::shared::Shared;
 use catalog::Catalog;
 
 mod catalog;
-mod halves;
+pub(crate) mod halves;
 
 const INVALID_REQUEST: i32 = -32600;
 /// Most bytes of a refused message that are let pass by.

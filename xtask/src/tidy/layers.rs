@@ -114,9 +114,7 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
             API,
             SERVICE_API,
             ARCHIVE,
-            "nexus-automation",
-            FS,
-            SERVICES,
+            TYPES,
             "nexus-jsonrpc",
             "nexus-mcp",
             "nexus-proto",
@@ -191,7 +189,9 @@ fn may_test_with(package: &str, name: &str) -> bool {
     // A driver's tests compare it with the reference.
     let is_compared = package.starts_with(DRIVER) && name == REFERENCE_DRIVER;
     let stands_on_it = name.starts_with(DRIVER) && TESTED_ON_DRIVERS.contains(&package);
-    [TESTKIT, TEST_S3, TEST_MODEL].contains(&name) || is_compared || stands_on_it
+    // The server's tests open the zone that it serves.
+    let opens_zone = package == "nexus-server" && [FS, SERVICES].contains(&name);
+    [TESTKIT, TEST_S3, TEST_MODEL].contains(&name) || is_compared || stands_on_it || opens_zone
 }
 
 fn reason(package: &str, dependency: &str) -> &'static str {
@@ -199,11 +199,13 @@ fn reason(package: &str, dependency: &str) -> &'static str {
         "the kernel is contracts only, and whoever implements one compiles all it needs"
     } else if dependency.starts_with(DRIVER) {
         "drivers are picked in nexus-node; above the kernel nobody names one"
+    } else if package == "nexus-server" {
+        "a protocol reaches a zone only through the dispatcher; declare a request for what it needs"
     } else if package == "nexus-client" {
         "a client speaks the wire formats and knows nothing of the node's insides"
     } else {
         "the arrows point kernel <- {fs, drivers}, service-api <- {fs, services, drivers}, \
-         {fs, services} <- server <- node"
+         {fs, services} <- app <- server <- node"
     }
 }
 

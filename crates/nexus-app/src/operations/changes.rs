@@ -4,6 +4,7 @@ use nexus_api::{
     Append, Batch, BatchChanged, BatchStep, ChangeAttributes, Copy, EditFile, MakeDirectory,
     MakeHardLink, MakeSymlink, MergedWrite, Remove, Rename, WriteBasedOn, ask, convert,
 };
+use nexus_dispatch::expected_etag;
 use nexus_dispatch::requests::RemoveDirectory;
 use nexus_fs::{
     EditOptions, MkdirOptions, MoveOptions, Precondition, RemoveOptions, SetAttributes,
@@ -12,7 +13,6 @@ use nexus_fs::{
 use nexus_kernel::{Durability, Result};
 
 use super::Table;
-use crate::expected_etag;
 
 pub(super) fn serve(table: &mut Table) {
     table.change(|call, ask: MakeDirectory| async move {

@@ -10,10 +10,10 @@ use futures::{StreamExt, TryStreamExt, stream};
 use nexus_api::{FeedPosition, Record};
 use nexus_app::encoded::unknown;
 use nexus_dispatch::requests::{FeedBatch, Raw, Watch, WatchQuery, WatchStart};
-use nexus_fs::ChangeKind;
 use nexus_kernel::{Error, Result, Revision};
 use nexus_proto::Wire;
 use nexus_proto::v1::{self, WatchRequest};
+use nexus_types::ChangeKind;
 use tonic::Request;
 
 use super::{Answers, status};

@@ -9,7 +9,7 @@ use memchr::memchr;
 const ESCAPE: usize = 6;
 
 /// The same JSON, with U+FFFD for each half without its other half.
-pub(super) fn replaced(json: Bytes) -> Bytes {
+pub fn replaced(json: Bytes) -> Bytes {
     let mut halves = Vec::new();
     let mut from = 0;
     while let Some(found) = json.get(from..).and_then(|rest| memchr(b'\\', rest)) {
@@ -47,28 +47,5 @@ fn half(json: &[u8]) -> Option<Half> {
         (b'd' | b'D', b'8' | b'9' | b'a' | b'b' | b'A' | b'B') => Some(Half::First),
         (b'd' | b'D', b'c'..=b'f' | b'C'..=b'F') => Some(Half::Second),
         _ => None,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_halves_are_replaced() {
-        let cases = [
-            (r#""a\ud83d""#, r#""a\ufffd""#),
-            (r#""\uDE00 \ud83d\n""#, r#""\ufffd \ufffd\n""#),
-            (r#""\ud83d\ud83d\ude00""#, r#""\ufffd\ud83d\ude00""#),
-            (
-                r#""\ud83d\ude00 \\ud83d \u00e9""#,
-                r#""\ud83d\ude00 \\ud83d \u00e9""#,
-            ),
-            (r#""\"#, r#""\"#),
-            (r#""\ud8"#, r#""\ud8"#),
-        ];
-        for (sent, taken) in cases {
-            assert_eq!(replaced(sent.into()), taken, "{sent}");
-        }
     }
 }

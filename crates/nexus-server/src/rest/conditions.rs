@@ -5,7 +5,7 @@ use std::time::SystemTime;
 use http::header::{IF_MATCH, IF_NONE_MATCH, IF_RANGE, IF_UNMODIFIED_SINCE};
 use http::{HeaderMap, HeaderName};
 use nexus_api::{Precondition, Stat};
-use nexus_app::{expected_etag, unquoted};
+use nexus_dispatch::{expected_etag, unquoted};
 use nexus_kernel::{Error, Result, Timestamp};
 
 /// What `If-Match` and `If-None-Match` ask of a change.

@@ -10,8 +10,8 @@ use nexus_api::FeedPosition;
 use nexus_app::page_limit;
 use nexus_dispatch::ZoneClient;
 use nexus_dispatch::requests::{Feed, Watch, WatchQuery, WatchStart};
-use nexus_fs::ChangeKind;
 use nexus_kernel::{Error, Result};
+use nexus_types::ChangeKind;
 use serde::Deserialize;
 use utoipa::IntoParams;
 

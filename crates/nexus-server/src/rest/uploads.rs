@@ -10,8 +10,8 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use nexus_api::Changed;
 use nexus_dispatch::ZoneClient;
 use nexus_dispatch::requests::{BeginUpload, ContinueUpload, DeleteUpload, GetUpload, Upload};
-use nexus_fs::CONTENT_BYTES_MAX;
 use nexus_kernel::{ByteStream, Error, Result};
+use nexus_types::CONTENT_BYTES_MAX;
 
 use super::conditions::http_date;
 use super::content::{ascii, changed, state_headers};

@@ -1,6 +1,7 @@
-//! The parsers of headers and parameters, without a server.
+//! The parsers of headers, parameters and messages, without a server.
 
 mod conditions;
+mod halves;
 mod headers;
 mod range;
 mod wait;

@@ -34,13 +34,23 @@ fn the_arrows_of_the_design_are_allowed() {
         ("nexus-driver-redb", "nexus-kernel"),
         ("nexus-service-api", "nexus-kernel"),
         ("nexus-services", "nexus-service-api"),
-        ("nexus-server", "nexus-fs"),
+        ("nexus-app", "nexus-fs"),
+        ("nexus-server", "nexus-app"),
         ("nexus-node", "nexus-server"),
         ("nexus-client", "nexus-proto"),
         ("nexus-cli", "nexus-client"),
     ] {
         allowed(package, dependency, Kind::Normal);
         refused(dependency, package, Kind::Normal);
+    }
+}
+
+#[test]
+fn only_the_tests_of_the_server_use_the_filesystem_and_the_services() {
+    for dependency in ["nexus-fs", "nexus-services"] {
+        allowed("nexus-server", dependency, Kind::Dev);
+        refused("nexus-server", dependency, Kind::Normal);
+        refused(dependency, "nexus-server", Kind::Normal);
     }
 }
 
