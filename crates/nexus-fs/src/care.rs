@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use nexus_kernel::{Commit, Durability, Error, Guard, Kind, Op, Result, Txn, Value};
+use nexus_kernel::{Durability, Error, Guard, Kind, Op, Result, Value};
 use nexus_macros::compile_once;
 
 use crate::checkpoint::Checkpoint;
@@ -168,16 +168,8 @@ impl Session {
     async fn drop_zero(&self, key: Bytes, count: &Value, mut ops: Vec<Op>) -> Result<bool> {
         let guards = vec![Guard::RevisionIs(key.clone(), count.revision)];
         ops.push(Op::Delete(key));
-        let txn = Txn {
-            id: None,
-            guards,
-            ops,
-            durability: Durability::Sync,
-        };
-        Ok(matches!(
-            self.zone.metastore.commit(txn).await?,
-            Commit::Applied(_)
-        ))
+        let committed = self.zone.commit_rows(guards, ops, Durability::Sync);
+        Ok(committed.await?.is_some())
     }
 
     /// Checks everything: the metastore, that its disk holds what was written; every inode, past and

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use nexus_kernel::{Durability, Freshness, KeyRange, Op, Result, Scan, Txn};
+use nexus_kernel::{Durability, Freshness, KeyRange, Op, Result, Scan};
 use nexus_macros::compile_once;
 use nexus_tree::journal::{Note, key};
 
@@ -69,7 +69,7 @@ impl Journal {
             range.end = key(&format!("{prefix}{before}"));
         }
         let scan = Scan::backward(range, limit);
-        let page = self.0.metastore.scan(scan, Freshness::Linearizable).await?;
+        let page = self.0.scan(scan).await?;
         let named = page
             .entries
             .into_iter()
@@ -97,12 +97,7 @@ impl Journal {
         JournalEdits(ops): JournalEdits,
         durability: Durability,
     ) -> Result<()> {
-        let txn = Txn {
-            ops,
-            durability,
-            ..Txn::default()
-        };
-        self.0.metastore.commit(txn).await.map(drop)
+        self.0.commit_rows(vec![], ops, durability).await.map(drop)
     }
 }
 

@@ -11,7 +11,7 @@ use async_stream::try_stream;
 use async_trait::async_trait;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
-use nexus_kernel::{Freshness, Result, Revision, Scan, Timestamp};
+use nexus_kernel::{Result, Revision, Scan, Timestamp};
 use nexus_store_api::tables::{OPERATIONS, SNAPSHOTS};
 use nexus_store_api::{Cell, Edit, Fit, Mark, RecordSource, ServiceTable, Update};
 
@@ -85,13 +85,8 @@ impl Projection {
 
     /// The last operation up to a revision, and its time.
     async fn witness(&self, until: Revision) -> Result<(Revision, Timestamp)> {
-        let last = Scan::backward(keys::log_between(Revision::ZERO, until), 1);
-        let page = self
-            .tree
-            .metastore
-            .scan(last, Freshness::Linearizable)
-            .await?;
-        let Some(entry) = page.entries.into_iter().next() else {
+        let log = keys::log_between(Revision::ZERO, until);
+        let Some(entry) = self.tree.last_row(log).await? else {
             return Ok((Revision::ZERO, Timestamp::EPOCH));
         };
         let record = log::decode(&entry.key, entry.value.bytes)?.record;

@@ -4,9 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use nexus_kernel::{
-    Commit, Durability, Error, Freshness, Guard, KeyRange, Op, Result, Revision, Scan, Txn,
-};
+use nexus_kernel::{Durability, Error, Freshness, Guard, KeyRange, Op, Result, Revision, Scan};
 use nexus_service_api::{Expect, Service, ServiceRows, Setting, Settings};
 
 use crate::keys;
@@ -49,11 +47,7 @@ impl Settings for ZoneSettings {
         if let Some(after) = after {
             range.start = range.start.max(next_key(&keys::setting(after)));
         }
-        let page = self
-            .0
-            .metastore
-            .scan(Scan::forward(range, limit), Freshness::Linearizable)
-            .await?;
+        let page = self.0.scan(Scan::forward(range, limit)).await?;
         let tag = keys::setting("");
         let settings = page.entries.into_iter().map(|entry| named(entry, &tag));
         Ok(settings.collect())
@@ -76,19 +70,11 @@ impl Settings for ZoneSettings {
             Some(value) => Op::Put(key, value),
             None => Op::Delete(key),
         };
-        let txn = Txn {
-            id: None,
-            guards,
-            // Stores are unmounted and uploads given up so, also on a full disk.
-            ops: vec![op, Op::Delete(Bytes::from_static(keys::ROOM))],
-            durability: Durability::Sync,
-        };
-        match self.0.metastore.commit(txn).await? {
-            Commit::Applied(revision) => Ok(revision),
-            Commit::Conflict { .. } => Err(Error::conflict(
-                "the setting changed meanwhile; read it again",
-            )
-            .with("name", name)),
-        }
+        // Stores are unmounted and uploads given up so, also on a full disk.
+        let ops = vec![op, Op::Delete(Bytes::from_static(keys::ROOM))];
+        let revision = self.0.commit_rows(guards, ops, Durability::Sync).await?;
+        revision.ok_or_else(|| {
+            Error::conflict("the setting changed meanwhile; read it again").with("name", name)
+        })
     }
 }

@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures::{StreamExt, stream};
-use nexus_kernel::{ByteStream, Durability, Error, Op, Result, Timestamp, Txn};
+use nexus_api::time::nanos;
+use nexus_kernel::{ByteStream, Durability, Error, Op, Result, Timestamp};
 use nexus_macros::compile_once;
 use nexus_service_api::{Context, Expect, Setting, Settings};
 use serde::{Deserialize, Serialize};
@@ -407,17 +408,12 @@ impl Upload {
     }
 
     async fn keep_for(&mut self, age_max: Duration) -> Result<()> {
-        let age_max = i64::try_from(age_max.as_nanos()).expect("a day");
-        self.kept.expires = self.session.now().plus_nanos(age_max).0;
+        self.kept.expires = self.session.now().plus_nanos(nanos(age_max)).0;
         let value = serde_json::to_vec(&self.kept).expect("plain data");
-        let txn = Txn {
-            id: None,
-            guards: vec![],
-            // Not as settings are put, which may take the last room on a full disk.
-            ops: vec![Op::Put(keys::setting(&self.name), value.into())],
-            durability: Durability::Sync,
-        };
-        self.session.zone.metastore.commit(txn).await.map(drop)
+        // Not as settings are put, which may take the last room on a full disk.
+        let ops = vec![Op::Put(keys::setting(&self.name), value.into())];
+        let committed = self.session.zone.commit_rows(vec![], ops, Durability::Sync);
+        committed.await.map(drop)
     }
 
     /// Ends it, and removes what has come. A file that was written stays.

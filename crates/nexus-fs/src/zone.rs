@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use nexus_api::Quota;
-use nexus_kernel::{Error, Freshness, Guard, KeyRange, Result, Revision, Scan, Timestamp};
+use nexus_kernel::{Error, Guard, Result, Revision, Timestamp};
 use nexus_macros::compile_once;
 use nexus_service_api::{Authorizer, Context, Places, Settings};
 use nexus_store_api::{RecordSource, ServiceTable};
@@ -141,7 +141,7 @@ impl Zone {
             .follow(vec![keys::all_service_rows(), mounts.clone()])
             .await?;
         shared.look_for_run_forks().await?;
-        if has_rows(&shared, mounts).await? {
+        if shared.first_row(mounts).await?.is_some() {
             return Err(Error::unsupported(
                 "a zone with mounted stores is read where it is served",
             ));
@@ -161,7 +161,7 @@ impl Zone {
         if self.background.is_none() {
             return Ok(true);
         }
-        if has_rows(&self.shared, keys::purge_queue()).await? {
+        if self.shared.first_row(keys::purge_queue()).await?.is_some() {
             return Ok(false);
         }
         Box::pin(crate::retention::run_once(&self.shared))
@@ -285,14 +285,6 @@ async fn open_shared(
         tail: Tail::default(),
         mounted: OnceLock::new(),
     }))
-}
-
-async fn has_rows(tree: &Tree, range: KeyRange) -> Result<bool> {
-    let page = tree
-        .metastore
-        .scan(Scan::forward(range, 1), Freshness::Linearizable)
-        .await?;
-    Ok(!page.entries.is_empty())
 }
 
 /// What commits ask of locks and of open files.

@@ -1,6 +1,6 @@
 //! How what is gone ended: what an inode last was, and which operation took it away.
 
-use nexus_kernel::{Freshness, KeyRange, Result, Revision, Scan};
+use nexus_kernel::{KeyRange, Result, Revision, Scan};
 
 use crate::keys;
 use crate::path::DEPTH_MAX;
@@ -95,8 +95,7 @@ impl View<'_> {
         limit: usize,
     ) -> Result<Vec<(Revision, Ended)>> {
         let scan = Scan::backward(KeyRange::prefix(prefix), limit);
-        let page = self.tree.metastore.scan(scan, Freshness::Linearizable);
-        let entries = page.await?.entries.into_iter();
+        let entries = self.tree.scan(scan).await?.entries.into_iter();
         let ended = entries.map(|entry| {
             let end = Revision(keys::last_number(&entry.key));
             Ok((end, records::decode(entry.value.bytes)?))

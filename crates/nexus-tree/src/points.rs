@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use nexus_api::time::nanos;
-use nexus_kernel::{Error, Freshness, Result, Revision, Scan, Timestamp};
+use nexus_kernel::{Error, Freshness, Result, Revision, Timestamp};
 
 use crate::errors::collected;
 use crate::keys;
@@ -79,9 +79,7 @@ impl Tree {
 
     /// Whether something holds on to this very revision.
     async fn is_pinned(&self, revision: Revision) -> Result<bool> {
-        let scan = Scan::forward(keys::pins_of(revision), 1);
-        let page = self.metastore.scan(scan, Freshness::Linearizable).await?;
-        Ok(!page.entries.is_empty())
+        Ok(self.first_row(keys::pins_of(revision)).await?.is_some())
     }
 
     /// The revision of an operation, which must be one.
@@ -148,9 +146,7 @@ impl Tree {
         after: Revision,
         until: Revision,
     ) -> Result<Option<(Revision, LogRecord)>> {
-        let scan = Scan::forward(keys::log_between(after, until), 1);
-        let page = self.metastore.scan(scan, Freshness::Linearizable).await?;
-        let Some(entry) = page.entries.into_iter().next() else {
+        let Some(entry) = self.first_row(keys::log_between(after, until)).await? else {
             return Ok(None);
         };
         let revision = Revision(keys::last_number(&entry.key));

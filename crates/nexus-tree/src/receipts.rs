@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
-use nexus_kernel::{Durability, Error, Freshness, Guard, KeyRange, Op, Result, Revision, Txn};
+use nexus_kernel::{Durability, Error, Freshness, Guard, KeyRange, Op, Result, Revision};
 use nexus_service_api::Context;
 
 use crate::keys;
@@ -110,12 +110,9 @@ impl Receipt {
             if ops.is_empty() {
                 return Ok(());
             }
-            let txn = Txn {
-                ops,
-                durability: Durability::Relaxed,
-                ..Txn::default()
-            };
-            tree.metastore.commit(txn).await.map(drop)
+            tree.commit_rows(vec![], ops, Durability::Relaxed)
+                .await
+                .map(drop)
         };
         if let Err(error) = sweeping.await {
             tracing::debug!(?error, "old receipts stay for now");

@@ -6,8 +6,8 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use nexus_kernel::helpers::Scanner;
 use nexus_kernel::{
-    Commit, Durability, Error, Freshness, Guard, Metastore, ObjectStore, Op, Result, Revision,
-    Scan, Timestamp, Txn,
+    Commit, Durability, Entry, Error, Freshness, Guard, KeyRange, Metastore, ObjectStore, Op, Page,
+    Result, Revision, Scan, Timestamp, Txn,
 };
 use nexus_service_api::{Authorizer, Clock};
 use tokio::sync::Notify;
@@ -165,6 +165,40 @@ impl Tree {
     /// The time of the next change: the clock's, but always after that of earlier ones.
     pub fn now(&self) -> Timestamp {
         self.moments.next().time
+    }
+
+    /// One page of the newest rows.
+    pub async fn scan(&self, scan: Scan) -> Result<Page> {
+        self.metastore.scan(scan, Freshness::Linearizable).await
+    }
+
+    /// The first row of a range.
+    pub async fn first_row(&self, range: KeyRange) -> Result<Option<Entry>> {
+        Ok(self.scan(Scan::forward(range, 1)).await?.entries.pop())
+    }
+
+    /// The last row of a range.
+    pub async fn last_row(&self, range: KeyRange) -> Result<Option<Entry>> {
+        Ok(self.scan(Scan::backward(range, 1)).await?.entries.pop())
+    }
+
+    /// Commits rows that have no history and no record in the log. Returns the revision, or none if a guard failed.
+    pub async fn commit_rows(
+        &self,
+        guards: Vec<Guard>,
+        ops: Vec<Op>,
+        durability: Durability,
+    ) -> Result<Option<Revision>> {
+        let txn = Txn {
+            id: None,
+            guards,
+            ops,
+            durability,
+        };
+        Ok(match self.metastore.commit(txn).await? {
+            Commit::Applied(revision) => Some(revision),
+            Commit::Conflict { .. } => None,
+        })
     }
 
     /// Reads the newest rows of a range to its end.

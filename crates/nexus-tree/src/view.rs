@@ -443,10 +443,7 @@ impl<'a> View<'a> {
     }
 
     pub async fn scan(&self, range: KeyRange, limit: usize) -> Result<nexus_kernel::Page> {
-        self.tree
-            .metastore
-            .scan(Scan::forward(range, limit), Freshness::Linearizable)
-            .await
+        self.tree.scan(Scan::forward(range, limit)).await
     }
 
     /// As [`scan`](Self::scan), to the end of the range, `page` rows at a time.

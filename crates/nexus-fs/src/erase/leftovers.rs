@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use nexus_archive::BlobName;
-use nexus_kernel::{Durability, Entry, Error, Guard, KeyRange, Op, Result, Revision, Txn};
+use nexus_kernel::{Durability, Entry, Error, Guard, KeyRange, Op, Result, Revision};
 use nexus_macros::compile_once;
 use nexus_service_api::Service;
 use nexus_tree::Compiled;
@@ -59,17 +59,15 @@ impl Session {
                     }
                 }
                 if is_changed && !dry_run {
-                    let txn = Txn {
-                        // If this fails, retention has collected the record.
-                        guards: vec![Guard::RevisionIs(key.clone(), value.revision)],
-                        ops: vec![
-                            Op::Put(key, records::encode(&record)),
-                            Op::Delete(keys::ROOM.into()),
-                        ],
-                        durability: Durability::Relaxed,
-                        ..Txn::default()
-                    };
-                    let _ = self.zone.metastore.commit(txn).await?;
+                    // If this fails, retention has collected the record.
+                    let guards = vec![Guard::RevisionIs(key.clone(), value.revision)];
+                    let ops = vec![
+                        Op::Put(key, records::encode(&record)),
+                        Op::Delete(keys::ROOM.into()),
+                    ];
+                    self.zone
+                        .commit_rows(guards, ops, Durability::Relaxed)
+                        .await?;
                 }
             }
         }
@@ -153,12 +151,8 @@ impl Session {
         if view.scan(range.clone(), 1).await?.entries.is_empty() {
             return Ok(());
         }
-        let txn = Txn {
-            ops: vec![Op::DeleteRange(range)],
-            durability: Durability::Sync,
-            ..Txn::default()
-        };
-        let _ = self.zone.metastore.commit(txn).await?;
+        let ops = vec![Op::DeleteRange(range)];
+        self.zone.commit_rows(vec![], ops, Durability::Sync).await?;
         if scrub {
             self.zone.metastore.scrub().await?;
         }

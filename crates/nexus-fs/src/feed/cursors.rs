@@ -6,8 +6,7 @@
 
 use bytes::Bytes;
 use nexus_kernel::{
-    Commit, Durability, Error, Freshness, Guard, KeyRange, Op, Result, Revision, Scan, Timestamp,
-    Txn, Value,
+    Durability, Error, Freshness, Guard, KeyRange, Op, Result, Revision, Scan, Timestamp, Value,
 };
 use nexus_macros::compile_once;
 use nexus_service_api::Action;
@@ -358,14 +357,8 @@ impl Session {
         durability: Durability,
     ) -> Result<bool> {
         guards.extend(fence_guards(&self.caller, self.zone.now()).await?);
-        let txn = Txn {
-            id: None,
-            guards,
-            ops,
-            durability,
-        };
-        let answer = self.zone.metastore.commit(txn).await?;
-        Ok(matches!(answer, Commit::Applied(_)))
+        let committed = self.zone.commit_rows(guards, ops, durability);
+        Ok(committed.await?.is_some())
     }
 }
 

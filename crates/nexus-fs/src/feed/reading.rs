@@ -1,6 +1,6 @@
 //! Reading commits of the log for those who follow it.
 
-use nexus_kernel::{Error, Freshness, Result, Revision, Scan};
+use nexus_kernel::{Error, Result, Revision, Scan};
 
 use super::segment::Segment;
 use crate::keys;
@@ -65,7 +65,7 @@ impl Shared {
             let range = keys::log_between(segment.until, newest);
             let room = RECORDS_MAX - segment.records.len();
             let scan = Scan::forward(range, room).bytes_max(bytes_max - bytes);
-            let page = self.metastore.scan(scan, Freshness::Linearizable).await?;
+            let page = self.scan(scan).await?;
             let mut entries = page.entries.into_iter();
             for entry in entries.by_ref() {
                 let head = decode(&entry.key, entry.value.bytes)?;

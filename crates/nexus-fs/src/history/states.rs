@@ -153,10 +153,8 @@ impl<'a> States<'a> {
 
     /// The first row of an inode's history that ended after a revision.
     async fn ended_after(&self, ino: u64, after: Revision) -> Result<Option<Entry>> {
-        let scan = Scan::forward(keys::inode_history_after(ino, after), 1);
-        let store = &self.session.zone.metastore;
-        let page = store.scan(scan, Freshness::Linearizable).await?;
-        Ok(page.entries.into_iter().next())
+        let range = keys::inode_history_after(ino, after);
+        self.session.zone.first_row(range).await
     }
 
     /// The oldest state that has the version of the next newest one: the one whose commit

@@ -1,7 +1,7 @@
 //! Who holds what.
 
 use bytes::Bytes;
-use nexus_kernel::{Error, Freshness, KeyRange, Kind, Result, Revision, Scan, Timestamp};
+use nexus_kernel::{Error, KeyRange, Kind, Result, Revision, Timestamp};
 use nexus_macros::compile_once;
 use nexus_service_api::Action;
 
@@ -95,13 +95,7 @@ impl Session {
 
     /// The first lock of a range that has a row.
     async fn first_lock(&self, range: &KeyRange) -> Result<Option<Bytes>> {
-        let scan = Scan::forward(range.clone(), 1);
-        let page = self
-            .zone
-            .metastore
-            .scan(scan, Freshness::Linearizable)
-            .await?;
-        let Some(entry) = page.entries.first() else {
+        let Some(entry) = self.zone.first_row(range.clone()).await? else {
             return Ok(None);
         };
         let row = keys::parse_lock(&entry.key).ok_or_else(|| unreadable("row of a lock"))?;

@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use nexus_kernel::{Durability, Guard, Op, Txn};
+use nexus_kernel::{Durability, Guard, Op};
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 
@@ -80,13 +80,8 @@ impl Drop for Tenure {
         };
         let (zone, lock, key) = (Arc::clone(&self.zone), self.lock.clone(), self.key.clone());
         runtime.spawn(async move {
-            let txn = Txn {
-                id: None,
-                guards: vec![Guard::Present(key.clone())],
-                ops: vec![Op::Delete(key)],
-                durability: Durability::Relaxed,
-            };
-            if let Err(error) = zone.metastore.commit(txn).await {
+            let (guards, ops) = (vec![Guard::Present(key.clone())], vec![Op::Delete(key)]);
+            if let Err(error) = zone.commit_rows(guards, ops, Durability::Relaxed).await {
                 tracing::warn!(?error, "a row of a lock stays until its time ends");
             }
             zone.locks.waiting.ring(&lock);

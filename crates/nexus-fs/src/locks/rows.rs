@@ -132,7 +132,7 @@ impl Shared {
             end: KeyRange::prefix(lock.clone()).end,
         };
         let scan = Scan::forward(range, LEASES_MAX + WAITERS_MAX);
-        let page = self.metastore.scan(scan, Freshness::Linearizable).await?;
+        let page = self.scan(scan).await?;
         if page.more {
             return Err(Error::limit(
                 "more hold this lock or wait for it than can be; force it",

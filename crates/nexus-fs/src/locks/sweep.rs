@@ -4,9 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_api::time::nanos;
-use nexus_kernel::{
-    Commit, Durability, Freshness, Guard, KeyRange, Op, Result, Scan, Timestamp, Txn,
-};
+use nexus_kernel::{Commit, Durability, Guard, KeyRange, Op, Result, Scan, Timestamp, Txn};
 
 use super::rows::Row;
 use crate::keys;
@@ -54,7 +52,7 @@ async fn sweep(tree: &Tree) -> Result<()> {
 /// Removes what expired long ago among the next rows; and where the rest begins, if there is one.
 async fn step(tree: &Tree, rest: &KeyRange) -> Result<(Txn, Option<bytes::Bytes>)> {
     let scan = Scan::forward(rest.clone(), STEP);
-    let page = tree.metastore.scan(scan, Freshness::Linearizable).await?;
+    let page = tree.scan(scan).await?;
     let now = tree.clock.now();
     let mut txn = Txn {
         durability: Durability::Relaxed,

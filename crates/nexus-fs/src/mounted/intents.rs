@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use nexus_kernel::{Durability, Error, Op, Result, Txn};
+use nexus_kernel::{Durability, Error, Op, Result};
 use nexus_service_api::{Context, Principal, PrincipalKind, Settings};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -298,14 +298,9 @@ impl MountedStores {
 
     /// Changes rows of intents, and nothing else.
     pub(super) async fn commit(&self, ops: Vec<Op>, durability: Durability) -> Result<()> {
-        if ops.is_empty() {
-            return Ok(());
+        if !ops.is_empty() {
+            self.tree()?.commit_rows(vec![], ops, durability).await?;
         }
-        let txn = Txn {
-            ops,
-            durability,
-            ..Txn::default()
-        };
-        self.tree()?.metastore.commit(txn).await.map(drop)
+        Ok(())
     }
 }

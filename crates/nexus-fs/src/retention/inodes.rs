@@ -185,11 +185,7 @@ impl Pass<'_> {
     }
 
     pub(super) async fn nearby(&self, scan: Scan) -> Result<(Vec<Row>, bool)> {
-        let page = self
-            .zone
-            .metastore
-            .scan(scan, Freshness::Linearizable)
-            .await?;
+        let page = self.zone.scan(scan).await?;
         let rows = page.entries.into_iter().map(Row::of_inode);
         Ok((rows.collect::<Result<_>>()?, page.more))
     }

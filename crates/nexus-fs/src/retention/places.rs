@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
 
-use nexus_kernel::{Freshness, Kind, Result, Scan};
+use nexus_kernel::{Kind, Result};
 
 use super::rows::Row;
 use crate::keys;
@@ -98,11 +98,6 @@ pub(super) async fn newest_record(zone: &Shared, ino: u64) -> Result<Option<Inod
 
 /// The newest row of the history of an inode.
 pub(super) async fn last_row(zone: &Shared, ino: u64) -> Result<Option<Row>> {
-    let scan = Scan::backward(keys::inode_history_of(ino), 1);
-    let page = zone.metastore.scan(scan, Freshness::Linearizable).await?;
-    page.entries
-        .into_iter()
-        .next()
-        .map(Row::of_inode)
-        .transpose()
+    let last = zone.last_row(keys::inode_history_of(ino)).await?;
+    last.map(Row::of_inode).transpose()
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use bytes::Bytes;
-use nexus_kernel::{Entry, Freshness, Guard, KeyRange, Op, Result, Revision, Scan, Timestamp};
+use nexus_kernel::{Entry, Guard, KeyRange, Op, Result, Revision, Scan, Timestamp};
 
 use super::contents::Released;
 use super::pinning::{Pins, has_lapsed};
@@ -62,11 +62,7 @@ impl Pass<'_> {
         };
         let limit = if part == b"l" { LOG_ROWS } else { ROWS };
         let scan = Scan::forward(range.clone(), limit);
-        let page = self
-            .zone
-            .metastore
-            .scan(scan, Freshness::Linearizable)
-            .await?;
+        let page = self.zone.scan(scan).await?;
         let next = match page.entries.last().filter(|_| page.more) {
             Some(last) => next_key(&last.key),
             None => KeyRange::prefix(part).end,
@@ -161,9 +157,7 @@ impl Pass<'_> {
         }
         for (run, last) in runs {
             let later = keys::session_log_between(&run, last, Revision(u64::MAX - 1));
-            let later = Scan::forward(later, 1);
-            let later = self.zone.metastore.scan(later, Freshness::Linearizable);
-            let stays = !later.await?.entries.is_empty();
+            let stays = self.zone.first_row(later).await?.is_some();
             let goes = Revision(last.0 - u64::from(stays));
             let goes = keys::session_log_between(&run, Revision::ZERO, goes);
             step.ops.push(Op::DeleteRange(goes));
