@@ -7,9 +7,10 @@ use nexus_api::{
 };
 use nexus_client::Result;
 
-use super::workflow::{spelt, word};
+use super::workflow::spelt;
 use crate::app::App;
 use crate::format::printable;
+use crate::shared_args::named;
 use crate::style::Style;
 use crate::{json, points};
 
@@ -70,7 +71,7 @@ struct Add {
     #[arg(long, value_name = "TIME", default_value = "2s")]
     timeout: String,
     /// What becomes of the operation if it fails or takes too long: refuse or allow
-    #[arg(long, value_name = "WHAT", default_value = "refuse", value_parser = word::<HookFailure>)]
+    #[arg(long, value_name = "WHAT", default_value = "refuse", value_parser = named::<HookFailure>)]
     on_failure: HookFailure,
 }
 

@@ -8,9 +8,10 @@ use nexus_api::{
 };
 use nexus_client::{Result, Revision};
 
-use super::workflow::{spelt, word};
+use super::workflow::spelt;
 use crate::app::App;
 use crate::points;
+use crate::shared_args::named;
 use crate::style::Style;
 
 #[derive(Args, Debug)]
@@ -86,7 +87,7 @@ enum WebhookAction {
         /// Which
         name: String,
         /// Only such: delivered, retrying or dead
-        #[arg(long, value_parser = word::<DeliveryState>)]
+        #[arg(long, value_parser = named::<DeliveryState>)]
         state: Option<DeliveryState>,
         /// At most so many, up to 1000
         #[arg(short = 'n', long, default_value_t = 20)]

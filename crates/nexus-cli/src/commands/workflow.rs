@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use crate::app::App;
 use crate::format::printable_lines;
+use crate::shared_args::named;
 use crate::style::Style;
 use crate::{json, points, zones};
 
@@ -69,7 +70,7 @@ enum Action {
         /// Only of this workflow
         workflow: Option<String>,
         /// Only such: waiting, queued, running, succeeded, failed, cancelled or refused
-        #[arg(long, value_parser = word::<RunState>)]
+        #[arg(long, value_parser = named::<RunState>)]
         state: Option<RunState>,
         /// At most so many, up to 1000
         #[arg(short = 'n', long, default_value_t = 20)]
@@ -150,11 +151,6 @@ struct Run {
 fn input(text: &str) -> Result<(String, String), &'static str> {
     let (name, value) = text.split_once('=').ok_or("an input is NAME=VALUE")?;
     Ok((name.to_owned(), value.to_owned()))
-}
-
-/// A value of an enumeration, as JSON spells it.
-pub(super) fn word<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, serde_json::Error> {
-    serde_json::from_value(text.to_lowercase().into())
 }
 
 pub(super) fn spelt(value: &impl serde::Serialize) -> String {
