@@ -6,6 +6,7 @@
 //! and what is acknowledged after it is not, whatever else is on its way meanwhile; and making or
 //! removing one costs the same for any number of files.
 
+use nexus_api::convert;
 use nexus_kernel::helpers::is_permitted;
 use nexus_kernel::{Durability, Error, Kind, Result, Revision, Timestamp};
 use nexus_macros::compile_once;
@@ -332,19 +333,14 @@ fn parse_cursor(cursor: &str) -> Result<&str> {
 }
 
 fn snapshot(name: &str, record: SnapshotRecord) -> Snapshot {
-    Snapshot {
+    convert!(Snapshot {
         name: name.to_owned(),
-        number: record.number,
         directory: Ino(record.directory),
         revision: record.revision(),
-        path: record.path,
-        description: record.description,
-        tags: record.tags,
-        actor: record.actor,
         time: Timestamp(record.time),
-        pinned: record.pinned,
         expires: record.expires.map(Timestamp),
-    }
+        ..record.{number, path, description, tags, actor, pinned}
+    })
 }
 
 fn no_such_number(path: &str, number: u64) -> Error {

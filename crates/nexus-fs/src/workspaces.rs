@@ -4,6 +4,7 @@
 //! A registration is of the directory, not of its path, and follows it where it moves. It gives
 //! nobody any right, and takes none.
 
+use nexus_api::convert;
 pub use nexus_api::page::Page as WorkspacePage;
 use nexus_api::time::nanos;
 use nexus_kernel::helpers::{Scanner, is_permitted};
@@ -127,18 +128,14 @@ impl WorkspaceRecord {
     }
 
     fn workspace(self, path: String, directory: u64) -> Workspace {
-        Workspace {
+        convert!(Workspace {
             path,
             directory: Ino(directory),
-            name: self.name,
-            description: self.description,
-            tags: self.tags,
-            metadata: self.metadata,
-            session: self.session,
             created_by: self.actor,
             created: Timestamp(self.time),
             expires: self.expires.map(Timestamp),
-        }
+            ..self.{name, description, tags, metadata, session}
+        })
     }
 }
 

@@ -1,6 +1,7 @@
 //! The operation log: one record for each commit, stamped with its revision. The change feed is
 //! made of it.
 
+use nexus_api::convert;
 use nexus_kernel::{Freshness, KeyRange, Metastore, Result, Revision, Scan, Timestamp};
 
 use crate::etag::Etag;
@@ -38,30 +39,21 @@ fn record(revision: Revision, record: LogRecord) -> Result<Record> {
     let changes = (0..).zip(record.changes).map(change);
     let rows = record.service_rows.into_iter();
     let rows = rows.map(|ServiceRowRecord { name, removed }| ServiceRow { name, removed });
-    Ok(Record {
+    Ok(convert!(Record {
         revision,
         time: Timestamp(record.time),
-        actor: record.actor,
-        on_behalf_of: record.on_behalf_of,
-        key_id: record.key_id,
-        session: record.session,
-        program: record.program,
-        request_id: record.request_id,
-        operation: record.operation,
         about: record.about.into_iter().map(Revision).collect(),
-        partly: record.partly,
         service_rows: rows.collect(),
         changes: changes.collect::<Result<_>>()?,
-    })
+        ..record.{actor, on_behalf_of, key_id, session, program, request_id, operation, partly}
+    }))
 }
 
 fn change((sequence, record): (u32, ChangeRecord)) -> Result<Change> {
     let kind = ChangeKind::of_code(record.kind);
-    Ok(Change {
+    Ok(convert!(Change {
         sequence,
         kind: kind.ok_or_else(|| unreadable("kind of change"))?,
-        path: record.path,
-        old_path: record.old_path,
         parent: Ino(record.parent),
         lease: record.lease.map(|lease| EndedLease {
             token: lease.token,
@@ -70,13 +62,11 @@ fn change((sequence, record): (u32, ChangeRecord)) -> Result<Change> {
         old_parent: Some(record.old_parent).filter(|ino| *ino != 0).map(Ino),
         ino: Ino(record.ino),
         file_kind: records::kind_of(record.file_kind)?,
-        version: record.version,
         etag: if record.etag.is_empty() {
             None
         } else {
             Some(Etag::from_bytes(&record.etag)?)
         },
-        size: record.size,
-        subject: record.subject,
-    })
+        ..record.{path, old_path, version, size, subject}
+    }))
 }

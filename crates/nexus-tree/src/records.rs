@@ -2,6 +2,7 @@
 //! never used for something else.
 
 use bytes::Bytes;
+use nexus_api::convert;
 use nexus_kernel::{Result, Revision, Timestamp};
 use prost::Message;
 
@@ -407,18 +408,12 @@ impl InodeRecord {
         let kind = kind_of(self.kind)?;
         let target =
             (kind == FileKind::Symlink).then(|| String::from_utf8_lossy(&self.inline).into_owned());
-        Ok(Stat {
+        Ok(convert!(Stat {
             ino,
             kind,
-            size: self.size,
             etag: self.content_etag()?,
-            version: self.version,
             revision,
-            mode: self.mode,
-            uid: self.uid,
-            gid: self.gid,
             owner: self.owner.clone(),
-            links: self.links,
             created: Timestamp(self.created),
             accessed: Timestamp(match self.accessed {
                 0 => self.created,
@@ -428,6 +423,7 @@ impl InodeRecord {
             changed: Timestamp(self.changed),
             target,
             external: self.place == place::EXTERNAL,
-        })
+            ..self.{size, version, mode, uid, gid, links}
+        }))
     }
 }

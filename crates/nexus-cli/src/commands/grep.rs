@@ -2,6 +2,7 @@
 
 use clap::Args;
 use futures::TryStreamExt;
+use nexus_api::convert;
 use nexus_client::{Client, GlobQuery, GrepMatch, GrepQuery, Result};
 
 use crate::app::App;
@@ -128,11 +129,10 @@ impl Grep {
     }
 
     async fn query(mut self, app: &mut App) -> Result<GrepQuery> {
-        Ok(GrepQuery {
+        Ok(convert!(GrepQuery {
             at: self.at.of(&mut self.path, app).await?,
             path: self.path.to_string(),
             file_pattern: self.include.as_deref().map(pattern),
-            ignore_case: self.ignore_case,
             literal: self.fixed_strings,
             multi_line: self.multiline,
             before: self.before(),
@@ -142,26 +142,22 @@ impl Grep {
             } else {
                 self.max_count
             },
-            ignore: self.ignore,
             file_bytes_max: None,
-            max_results: self.max_results,
-            pattern: self.pattern,
-        })
+            ..self.{ignore_case, ignore, max_results, pattern}
+        }))
     }
 }
 
 /// Whether there is anything that the search was to look at.
 async fn any_file(client: &Client, query: GrepQuery) -> Result<bool> {
     let include = query.file_pattern.unwrap_or_default();
-    let names = GlobQuery {
+    let names = convert!(GlobQuery {
         pattern: match include.contains('/') {
             true => include,
             false => format!("**/{include}"),
         },
-        path: query.path,
-        at: query.at,
-        ignore: query.ignore,
-    };
+        ..query.{path, at, ignore}
+    });
     let mut found = client.glob(names).await?;
     Ok(found.try_next().await?.is_some())
 }

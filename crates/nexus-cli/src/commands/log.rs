@@ -2,6 +2,7 @@
 
 use clap::{Args, builder::PossibleValuesParser, builder::TypedValueParser};
 use futures::{StreamExt, TryStreamExt};
+use nexus_api::convert;
 use nexus_client::{Change, ChangeKind, LogQuery, Record, Result, Timestamp};
 
 use crate::app::App;
@@ -83,22 +84,18 @@ impl Log {
         let since = self.since.map(|text| points::since(&text, now));
         let until = self.until.map(|text| points::at(&text, now));
         let (since, until) = (since.transpose()?, until.transpose()?);
-        Ok(LogQuery {
+        Ok(convert!(LogQuery {
             path_prefix: self.path.as_ref().map(ToString::to_string),
             kinds: self.kind,
-            actor: self.actor,
             on_behalf_of: self.behalf_of,
-            key_id: self.key_id,
-            program: self.program,
-            session: self.session,
             request_id: self.request,
-            operation: self.operation,
             since,
             until,
             newest_first: !self.reverse,
             limit: u32::try_from(most).map_or(PAGE, |most| most.min(PAGE)),
             cursor: None,
-        })
+            ..self.{actor, key_id, program, session, operation}
+        }))
     }
 }
 
