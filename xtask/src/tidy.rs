@@ -8,6 +8,7 @@ mod insides;
 mod layers;
 mod links;
 mod modules;
+mod protocols;
 mod text;
 
 use std::fmt;
@@ -25,6 +26,7 @@ pub(crate) fn check() -> Result<()> {
     let mut findings: Vec<Finding> = Vec::new();
     for file in &tree.files {
         findings.extend(text::findings(file));
+        findings.extend(protocols::findings(file));
         findings.extend(links::findings(file, &tree));
     }
     findings.extend(circles::findings(&tree));

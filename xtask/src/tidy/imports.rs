@@ -1,5 +1,7 @@
 //! Which paths a Rust file uses, as far as text tells.
 
+use crate::sources::is_name;
+
 /// Every path of a `use`, and every path in the code that begins at the crate or above.
 pub(super) fn imports(text: &str) -> Vec<Vec<String>> {
     let code = without_comments_and_strings(text);
@@ -21,10 +23,6 @@ pub(super) fn imports(text: &str) -> Vec<Vec<String>> {
         };
     }
     paths
-}
-
-fn is_name(c: char) -> bool {
-    c.is_alphanumeric() || c == '_'
 }
 
 fn next_word(text: &str) -> Option<(usize, &str)> {
@@ -74,7 +72,7 @@ impl<'t> Tree<'t> {
     }
 }
 
-fn without_comments_and_strings(text: &str) -> String {
+pub(super) fn without_comments_and_strings(text: &str) -> String {
     let mut code = String::with_capacity(text.len());
     for line in text.lines() {
         let line = line.split("//").next().unwrap_or_default();

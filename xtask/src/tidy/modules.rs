@@ -22,7 +22,7 @@ pub(super) fn graphs(tree: &Tree) -> BTreeMap<&str, Graph> {
 }
 
 /// Tests may import what they like.
-fn is_production(path: &str) -> bool {
+pub(super) fn is_production(path: &str) -> bool {
     path.ends_with(".rs")
         && path.contains("/src/")
         && !path.ends_with("/tests.rs")
@@ -30,7 +30,7 @@ fn is_production(path: &str) -> bool {
         && !path.ends_with("/main.rs")
 }
 
-fn without_tests(text: &str) -> &str {
+pub(super) fn without_tests(text: &str) -> &str {
     let tests = text.find("#[cfg(test)]\nmod tests {");
     &text[..tests.unwrap_or(text.len())]
 }
