@@ -9,7 +9,6 @@ use nexus_service_api::{Clock, Entropy, Principal};
 use serde::{Deserialize, Serialize};
 
 use crate::error::RpcError;
-use crate::{envelope, parameters, table};
 
 /// What a method answers.
 pub(crate) type Outcome = Result<Reply, RpcError>;
@@ -46,17 +45,6 @@ pub struct Call {
 }
 
 impl Call {
-    /// Runs the method that a request names.
-    pub async fn answer(&self, request: &envelope::Request<'_>) -> Result<Reply, RpcError> {
-        let name = &request.method;
-        let method = table::find(name).ok_or_else(|| RpcError::no_method(name))?;
-        if let Some(fields) = (method.parameters)() {
-            parameters::check(self, method.name, fields, request.params)?;
-        }
-        let result = (method.run)(self, request.params).await;
-        result.map_err(|error| error.about(request.params))
-    }
-
     pub(crate) fn run<R: Request>(&self, request: R) -> impl Future<Output = Result<R::Answer>> {
         self.zone.call(request)
     }

@@ -1,7 +1,7 @@
 //! JSON-RPC, as clients of the Python Nexus speak it. This crate is internal to Nexus.
 //!
 //! Each method parses its parameters, sends typed requests through a [`ZoneClient`](nexus_dispatch::ZoneClient), and encodes
-//! the answer. `nexus-server` handles HTTP: it opens the [`envelope`], and runs it as a [`Call`].
+//! the answer. `nexus-server` handles HTTP: it opens the [`envelope`], and calls [`run()`].
 #![deny(missing_docs)]
 
 mod agents;
@@ -30,4 +30,4 @@ mod workspaces;
 mod zone;
 
 pub use call::{Call, IsCached, Reply};
-pub use table::{is_single_commit, known_method, status};
+pub use table::{is_single_commit, known_method, run, status};

@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
 
-use crate::call::{Call, Outcome};
-use crate::parameters::{fields_of, parse};
+use crate::call::{Call, Outcome, Reply};
+use crate::envelope::Request;
+use crate::error::RpcError;
+use crate::parameters::{check, fields_of, parse};
 use crate::{
     agents, bulk, consent, content, history, keys, learning, memories, namespaces, relations,
     sandboxes, search, shares, skills, tree, workspaces,
@@ -35,9 +37,19 @@ const SINGLE_COMMITS: [&str; 10] = [
     "write_stream",
 ];
 
-pub(crate) fn find(name: &str) -> Option<&'static Method> {
+fn find(name: &str) -> Option<&'static Method> {
     let index = METHODS.binary_search_by(|method| method.name.cmp(name));
     index.ok().map(|index| &METHODS[index])
+}
+
+/// Runs the method that a request names.
+pub async fn run(call: &Call, request: &Request<'_>) -> Result<Reply, RpcError> {
+    let method = find(&request.method).ok_or_else(|| RpcError::no_method(&request.method))?;
+    if let Some(fields) = (method.parameters)() {
+        check(call, method.name, fields, request.params)?;
+    }
+    let result = (method.run)(call, request.params).await;
+    result.map_err(|error| error.about(request.params))
 }
 
 /// Whether a method takes an idempotency key.

@@ -90,7 +90,7 @@ async fn handle(
         bearer,
         is_cached,
     };
-    match call.answer(&request).await {
+    match nexus_jsonrpc::run(&call, &request).await {
         Ok(reply) => answer(request.id, reply),
         Err(error) => refusal(request.id, &error),
     }
