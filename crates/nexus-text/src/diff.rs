@@ -7,9 +7,15 @@ use std::ops::Range;
 
 use diffy::{DiffOptions, HunkRange};
 
+use crate::lines::steps_to_compare;
+
 /// From this many tokens on, those that only one side has are set aside before the comparison, as git does.
 /// That makes unrelated texts cheap. Short inputs stay whole, which aligns repeated tokens better.
 const FILTER_FROM: usize = 1024;
+/// If more of the remaining tokens differ than this, the search for the fewest changes takes too long.
+const EXACT_CHANGES_MAX: usize = 1536;
+/// Both sides are then cut into equally many parts, with about this many tokens in each pair of parts.
+const PART_TOKENS: usize = 512;
 
 /// A range of the old sequence, and the range of the new one that replaces it. One of them may be empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,7 +42,7 @@ pub fn diff_lines(old: &str, new: &str) -> Vec<Replacement> {
     hunks.collect()
 }
 
-/// As [`diff_lines`], for any pieces of text.
+/// As [`diff_lines`], for any pieces of text. Where thousands of them differ, the changes need not be the fewest.
 #[must_use]
 pub fn diff_tokens(old: &[&str], new: &[&str]) -> Vec<Replacement> {
     // diffy compares only lines, so each token becomes a line that holds its number.
@@ -53,8 +59,8 @@ pub fn diff_tokens(old: &[&str], new: &[&str]) -> Vec<Replacement> {
         }
         (text, positions)
     });
-    let changes = diff_lines(&old_text, &new_text);
-    let equal = equal_pairs(&changes, old_at.len()).map(|(old, new)| (old_at[old], new_at[new]));
+    let equal = equal_lines(&old_text, &new_text).into_iter();
+    let equal = equal.map(|(old, new)| (old_at[old], new_at[new]));
     let (mut gaps, mut next) = (Vec::new(), (0, 0));
     for (old, new) in equal.chain([(old.len(), new.len())]) {
         if (old, new) != next {
@@ -64,6 +70,26 @@ pub fn diff_tokens(old: &[&str], new: &[&str]) -> Vec<Replacement> {
         next = (old + 1, new + 1);
     }
     gaps
+}
+
+/// The old and the new position of the lines that stay.
+fn equal_lines(old_text: &str, new_text: &str) -> Vec<(usize, usize)> {
+    let old: Vec<&str> = old_text.split_inclusive('\n').collect();
+    let new: Vec<&str> = new_text.split_inclusive('\n').collect();
+    let total = old.len() + new.len();
+    let steps_max = (total * EXACT_CHANGES_MAX) as u64;
+    let is_exact =
+        total <= EXACT_CHANGES_MAX || steps_to_compare(old_text, new_text, steps_max).is_some();
+    let parts = if is_exact { 1 } else { total / PART_TOKENS };
+    let mut equal = Vec::new();
+    for part in 0..parts {
+        let range = |len: usize| len * part / parts..len * (part + 1) / parts;
+        let (from, to) = (range(old.len()), range(new.len()));
+        let changes = diff_lines(&old[from.clone()].concat(), &new[to.clone()].concat());
+        let pairs = equal_pairs(&changes, from.len());
+        equal.extend(pairs.map(|(old, new)| (from.start + old, to.start + new)));
+    }
+    equal
 }
 
 /// The old and the new position of each item that `changes` leave alone, in an old sequence of `old_len` items.

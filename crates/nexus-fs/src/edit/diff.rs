@@ -201,7 +201,7 @@ fn compare(old: &[&str], new: &[&str], mut pairs_left: usize) -> Vec<Replacement
     changes
 }
 
-/// The fewest changes, if so many pairs may still be compared. Otherwise all counts as replaced.
+/// The changes, if so many pairs may still be compared. Otherwise all counts as replaced.
 fn diff_within(old: &[&str], new: &[&str], pairs_left: &mut usize) -> Vec<Replacement> {
     let pairs = (old.len() + new.len()).saturating_pow(2);
     if pairs == 0 {

@@ -1,4 +1,4 @@
-use super::{FILTER_FROM, Replacement, diff_tokens, equal_pairs};
+use super::{EXACT_CHANGES_MAX, FILTER_FROM, Replacement, diff_tokens, equal_pairs};
 
 /// The length of the longest common subsequence, by the textbook's table.
 fn longest_common(old: &[&str], new: &[&str]) -> usize {
@@ -39,4 +39,17 @@ fn the_changes_turn_old_into_new_and_are_the_fewest() {
         assert!(equal.iter().all(|(from, to)| old[*from] == new[*to]));
         assert_eq!(equal.len(), longest_common(&old, &new));
     }
+}
+
+#[test]
+fn sequences_that_differ_too_much_are_compared_in_parts() {
+    let old = ["a", "a", "a", "b"].repeat(EXACT_CHANGES_MAX / 2);
+    let new = ["b", "b", "b", "a"].repeat(EXACT_CHANGES_MAX / 2 + 7);
+    let changes = diff_tokens(&old, &new);
+    let mut patched = old.clone();
+    for change in changes.iter().rev().cloned() {
+        patched.splice(change.old, new[change.new].iter().copied());
+    }
+    assert_eq!(patched, new);
+    assert!(equal_pairs(&changes, old.len()).count() > old.len() / 3);
 }
