@@ -1,5 +1,6 @@
 //! The rules of the tree that no compiler checks. Each finding says why its rule exists.
 
+mod audience;
 mod circles;
 mod crates;
 mod harnesses;
@@ -27,6 +28,7 @@ pub(crate) fn check() -> Result<()> {
     for file in &tree.files {
         findings.extend(text::findings(file));
         findings.extend(protocols::findings(file));
+        findings.extend(audience::finding(file));
         findings.extend(links::findings(file, &tree));
     }
     findings.extend(circles::findings(&tree));

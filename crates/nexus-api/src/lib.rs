@@ -1,4 +1,5 @@
 //! The nouns that every door speaks, and the operations that they offer.
+//! This crate is meant for users who call a node or embed Nexus.
 //!
 //! A noun stands here once, as a type of Rust that is also the JSON of REST and of the command line;
 //! `nexus-proto` has it as a message of gRPC. A request is an [`Operation`]: its [`Row`] says how

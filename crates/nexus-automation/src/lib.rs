@@ -1,4 +1,4 @@
-//! What happens in a zone by itself.
+//! What happens in a zone by itself. This crate is meant for users who embed Nexus.
 //!
 //! [`Workflows`] do steps when files change or a time comes; [`Webhooks`] and [`Exporters`] tell others of changes;
 //! [`Hooks`] have a say in them. What somebody has set up is a row of a service, and so in the log. How far it has come is in

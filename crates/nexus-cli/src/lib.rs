@@ -1,4 +1,4 @@
-//! The parts of the `nexus` command.
+//! The parts of the `nexus` command. This crate is internal to Nexus.
 //!
 //! [`Cli`] is what was typed, [`run`] does it. A command is an arguments struct with a `run`
 //! method in the file of its group under `commands`; what several share — copying trees,

@@ -1,4 +1,4 @@
-//! The Rust client of a Nexus node, over gRPC.
+//! The Rust client of a Nexus node, over gRPC. This crate is meant for users who call a node.
 //!
 //! ```no_run
 //! # async fn example() -> nexus_client::Result<()> {

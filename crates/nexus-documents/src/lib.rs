@@ -1,4 +1,4 @@
-//! The text of documents, and its passages.
+//! The text of documents, and its passages. This crate is internal to Nexus.
 //!
 //! [`Format::of`] tells what a file is, [`text`] reads it, and [`outline`] cuts the text into passages that know their
 //! place. A file that is text stays as it is, line for line. The others become Markdown, with a [`PAGE_BREAK`] between pages

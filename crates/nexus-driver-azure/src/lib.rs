@@ -1,4 +1,5 @@
 //! Blobs in a container of Azure Blob Storage, and containers in their own layout.
+//! This crate is meant for users who embed Nexus.
 //!
 //! [`AzureStore`] keeps the blobs of a zone in a container of its own; [`AzureContainer`] is a container that
 //! its owners go on using, mounted in its own layout. Both stand on the same inside:

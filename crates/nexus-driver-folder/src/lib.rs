@@ -1,5 +1,5 @@
 //! A plain local folder as an [`ExternalStore`](nexus_store_api::ExternalStore), which its owners and
-//! their programs go on using.
+//! their programs go on using. This crate is meant for users who embed Nexus.
 //!
 //! | file | what |
 //! | --- | --- |

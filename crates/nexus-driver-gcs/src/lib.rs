@@ -1,4 +1,5 @@
 //! Blobs in a bucket of Google Cloud Storage, and buckets in their own layout.
+//! This crate is meant for users who embed Nexus.
 //!
 //! [`GcsStore`] keeps the blobs of a zone in a bucket of its own; [`GcsBucket`] is a bucket that its owners
 //! go on using, mounted in its own layout. What they promise stands on generations: each change of an

@@ -1,4 +1,5 @@
 //! [`ObjectStore`](nexus_kernel::ObjectStore) in a folder of the local disk.
+//! This crate is meant for users who embed Nexus.
 //!
 //! Every blob ends as one file that is never written again. A durable small blob gets there by way
 //! of a journal: one append and one flush, shared by all who wait, make it durable and readable;

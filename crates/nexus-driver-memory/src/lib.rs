@@ -1,5 +1,5 @@
 //! Every kernel contract in memory: the reference that other drivers are compared with,
-//! and what tests and throw-away nodes run on.
+//! and what tests and throw-away nodes run on. This crate is meant for users who embed Nexus.
 #![deny(missing_docs)]
 
 mod cache_store;

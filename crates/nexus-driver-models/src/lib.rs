@@ -1,4 +1,5 @@
 //! Models: embedders in a folder, and with the feature `endpoint` those and language models behind HTTP.
+//! This crate is meant for users who embed Nexus.
 //!
 //! A folder has `tokenizer.json`, and `model.onnx` (a transformer, with the feature `onnx`) or `model.safetensors` (a
 //! vector for each token). Nothing is ever downloaded.

@@ -1,4 +1,5 @@
 //! A topic on a subject of NATS JetStream. The stream that stores the subject is its owner's to make.
+//! This crate is meant for users who embed Nexus.
 #![deny(missing_docs)]
 
 mod config;

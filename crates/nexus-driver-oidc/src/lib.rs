@@ -1,5 +1,5 @@
 //! [`IdentityProvider`](nexus_service_api::IdentityProvider) on any provider of OpenID Connect: browsers sign
-//! in by the code flow with PKCE, and programs send the provider's JWTs.
+//! in by the code flow with PKCE, and programs send the provider's JWTs. This crate is meant for users who embed Nexus.
 //!
 //! | file | what |
 //! | --- | --- |

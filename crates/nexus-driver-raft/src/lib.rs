@@ -1,5 +1,5 @@
 //! For each zone a [`Metastore`](nexus_kernel::Metastore) and an [`ObjectStore`](nexus_kernel::ObjectStore) that several
-//! nodes keep together, by a group of Raft.
+//! nodes keep together, by a group of Raft. This crate is meant for users who embed Nexus.
 //!
 //! Transactions and blobs are entries of one log, and each node does them to stores of its own. So a blob is on a
 //! quorum of disks before the commit that names it, by the same proof. The node that leads is given a [`Leadership`]:

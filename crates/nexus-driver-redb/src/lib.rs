@@ -1,4 +1,5 @@
 //! The local [`Metastore`](nexus_kernel::Metastore): one redb file, one committer.
+//! This crate is meant for users who embed Nexus.
 //!
 //! Relaxed transactions gather in a memtable over the file. What must be durable queues; the
 //! committer takes everything that waits, and writes it and the memtable in one redb

@@ -1,5 +1,6 @@
 //! [`CacheStore`](nexus_store_api::CacheStore) on a server that speaks the protocol of Redis: Redis itself,
 //! Valkey, Dragonfly; one, several behind sentinels, or a cluster; with TLS or without.
+//! This crate is meant for users who embed Nexus.
 //!
 //! | file | what |
 //! | --- | --- |

@@ -1,4 +1,4 @@
-//! Content in a bucket of S3, or of a server that speaks it.
+//! Content in a bucket of S3, or of a server that speaks it. This crate is meant for users who embed Nexus.
 //!
 //! [`S3Store`] keeps the blobs of a zone in a bucket of its own; [`S3Bucket`] is a bucket that its owners go
 //! on using, mounted in its own layout. Both stand on the same inside:

@@ -1,5 +1,5 @@
 //! [`RecordStore`](nexus_store_api::RecordStore) on SQLite and, with the feature `postgres`, on
-//! PostgreSQL.
+//! PostgreSQL. This crate is meant for users who embed Nexus.
 //!
 //! `driver` keeps the tables, the same way on both, through sea-orm; `edits` makes its statements.
 //! `sqlite` and `postgres` have what differs: above all how the database itself keeps a question from

@@ -1,4 +1,5 @@
 //! Blobs that lie far away, in a bucket, and nearby as long as they are in use.
+//! This crate is meant for users who embed Nexus.
 //!
 //! [`TieredStore`] stands on two other stores, one near and one far, and on a metastore that says
 //! which blob is where. A blob is first written nearby; from there many go to the far store in one

@@ -1,4 +1,5 @@
 //! The filesystem: one implementation of its semantics over the kernel's contracts.
+//! This crate is meant for users who embed Nexus.
 //!
 //! A [`Zone`] is a namespace on a metastore and an object store. A [`Session`] is a zone as
 //! one caller sees it; every operation is a method of it and asks the zone's

@@ -1,4 +1,4 @@
-//! The contracts Nexus stands on.
+//! The contracts Nexus stands on. This crate is meant for users who embed Nexus or write a driver.
 //!
 //! Three traits, the plain types they speak, and one [`Error`]. Nothing here does I/O,
 //! starts a thread, or knows a wire format; a driver implements a trait, the filesystem

@@ -1,4 +1,5 @@
 //! Where it is written, and what was learned: search, memories, trajectories, playbooks, skills and contexts.
+//! This crate is meant for users who embed Nexus.
 //!
 //! All of these are files, read and written with the caller's own [`Session`]. So they have versions, rights and undo, and
 //! nothing here decides who may do what. The one thing beside the files is the index, which is made of them alone.

@@ -1,4 +1,5 @@
 //! The door for agents' programs: the files of a zone as tools of the Model Context Protocol.
+//! This crate is meant for users who embed Nexus.
 //!
 //! There are few tools, and they take what an agent's own file tools take. Each is a row of the table in
 //! [`tools`]; `tools/list` and `tools/call` both go by it. Who calls is told by the request's

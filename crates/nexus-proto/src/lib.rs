@@ -1,4 +1,4 @@
-//! The gRPC interface. Its documentation is in `proto/nexus/v1`.
+//! The gRPC interface. Its documentation is in `proto/nexus/v1`. This crate is meant for users who call a node.
 
 mod codec;
 mod wire;

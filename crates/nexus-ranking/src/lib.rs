@@ -1,4 +1,4 @@
-//! Which passages answer a question.
+//! Which passages answer a question. This crate is internal to Nexus.
 //!
 //! Each text has an index of its own, a [`Digest`] and maybe [`Vectors`], which never changes. A question is put to the
 //! [`Candidate`]s that its asker may see, and all statistics are of those. An index of all texts together, as FTS5 or

@@ -1,4 +1,5 @@
 //! The engine of relationship-based permissions: who may do what, from relationships and a schema.
+//! This crate is internal to Nexus.
 //!
 //! It is pure: no I/O, no clock, no randomness that an answer could depend on. Whoever owns it stores the text of the
 //! [`Schema`] and the [`Tuple`]s, makes an [`Engine`] of them, and tells it of each change. A change counts for the next

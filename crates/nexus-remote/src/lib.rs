@@ -1,4 +1,5 @@
 //! A zone on a node elsewhere, as a mount needs it: a [`Volume`](nexus_fuse_engine::Volume) over gRPC.
+//! This crate is meant for users who embed Nexus.
 //!
 //! What is written to a file gathers here and goes to the node in calls of a megabyte, at the
 //! latest when somebody reads it, or asks for its size, through the same volume. It is kept until

@@ -1,4 +1,5 @@
 //! A command in a private view of the machine, whose changes are kept or dropped afterwards.
+//! This crate is internal to Nexus.
 //!
 //! The command's root directory is a FUSE filesystem, the *view*. It shows the real files, and over
 //! them the *stage*: a map from each path that was changed to what was there and what is there now.

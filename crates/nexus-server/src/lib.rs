@@ -1,5 +1,6 @@
 //! The front doors of a node, on one port: gRPC, REST under `/api/v2` (described at
 //! `/api/v2/openapi.json`), JSON-RPC under `/api/nfs`, health and metrics.
+//! This crate is meant for users who embed Nexus.
 //!
 //! Every door does the same: it takes who asks from the credential ([`auth`]), hands a typed
 //! request to the zone's [dispatcher](nexus_dispatch::Dispatcher), and says what came of it in its own protocol.

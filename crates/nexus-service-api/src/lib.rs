@@ -1,4 +1,5 @@
 //! The protocols between the filesystem, the services and the doors.
+//! This crate is meant for users who embed Nexus or write a driver.
 //!
 //! * [`Context`] and [`Principal`]: who asks, taken from a credential and nothing else;
 //!   [`parse_actor`] reads the name of one. A [`Fence`] is the lease that a change stands on.

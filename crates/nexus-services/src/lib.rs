@@ -1,5 +1,5 @@
 //! The services of a zone, each a closed module over `nexus-service-api` and the stores of
-//! `nexus-store-api`.
+//! `nexus-store-api`. This crate is meant for users who embed Nexus.
 //!
 //! * [`identity`]: keys, and the users and agents whose they are.
 //! * [`authorizer`]: what a key's rights and prefix allow.

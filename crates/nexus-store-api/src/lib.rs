@@ -1,4 +1,4 @@
-//! Contracts of the stores beside the zone.
+//! Contracts of the stores beside the zone. This crate is meant for users who embed Nexus or write a driver.
 //!
 //! * [`ExternalStore`]: a bucket or a folder that others use, too, mounted in its own layout.
 //! * [`RecordStore`]: [tables] about a zone for questions in SQL, made from a [`RecordSource`].

@@ -1,5 +1,5 @@
 //! A server of S3 for tests, in their own process: the protocol and its signatures are those of `s3s`,
-//! the bucket is in memory and does what Amazon documents.
+//! the bucket is in memory and does what Amazon documents. This crate is internal to Nexus.
 #![expect(clippy::unwrap_used, reason = "a test may fail by panicking")]
 
 use std::net::SocketAddr;

@@ -1,5 +1,5 @@
 //! What every driver is tested with: a contract suite for each trait of the kernel, stores and
-//! links that fail on purpose, and a disk that loses its power.
+//! links that fail on purpose, and a disk that loses its power. This crate is meant for users who write a driver.
 
 pub mod authorizer;
 pub mod cache_store;

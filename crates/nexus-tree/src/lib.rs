@@ -1,5 +1,5 @@
 //! The tree of a zone over the kernel's stores: how files and directories lie in rows, and how a
-//! change of them becomes one commit.
+//! change of them becomes one commit. This crate is internal to Nexus.
 //!
 //! A [`Tree`](tree::Tree) is what all work on a zone shares; a [`Caller`](caller::Caller) is who
 //! asks. Reading goes through a [`View`](view::View), a state of the tree; changing goes through a
