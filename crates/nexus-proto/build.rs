@@ -40,6 +40,9 @@ const FILES: &[&str] = &[
     "nexus/v1/contexts.proto",
 ];
 
+/// The generated clients that `nexus-client` uses. Everything else goes through the operation table.
+const CLIENTS_IN_USE: [&str; 3] = ["archive_client", "files_client", "inodes_client"];
+
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed={ROOT}/nexus/v1");
     let descriptors = protox::compile(FILES, [ROOT])?;
@@ -51,5 +54,18 @@ fn main() -> Result<(), Box<dyn Error>> {
     tonic_prost_build::configure()
         .bytes(".")
         .compile_fds(descriptors)?;
+    let generated = Path::new(&out).join("nexus.v1.rs");
+    let code = std::fs::read_to_string(&generated)?;
+    std::fs::write(generated, String::from_iter(code.lines().map(gate_stub)))?;
     Ok(())
+}
+
+/// Puts a line that begins an unused client or server behind the feature `stubs`. tonic can only mark all or none of them.
+fn gate_stub(line: &str) -> String {
+    let module = line.strip_prefix("pub mod ").and_then(|it| it.strip_suffix(" {"));
+    let is_stub = |name: &str| name.ends_with("_client") || name.ends_with("_server");
+    match module.is_some_and(|name| is_stub(name) && !CLIENTS_IN_USE.contains(&name)) {
+        true => format!("#[cfg(feature = \"stubs\")]\n{line}\n"),
+        false => format!("{line}\n"),
+    }
 }
