@@ -38,6 +38,9 @@ impl Cargo {
     }
 }
 
+/// Tells nextest how many tests to run at once.
+const TEST_THREADS: &str = "NEXTEST_TEST_THREADS";
+
 /// Runs a program in the root of the checkout, its output going where ours goes.
 pub(crate) fn run<A: AsRef<OsStr>>(
     program: impl AsRef<OsStr>,
@@ -90,6 +93,11 @@ fn command<A: AsRef<OsStr>>(
     let mut command = Command::new(program);
     command.args(arguments).current_dir(root());
     remove_package_variables(&mut command, std::env::vars_os().map(|(name, _)| name));
+    if std::env::var_os(TEST_THREADS).is_none() {
+        // Many tests wait for a timeout or an election, so more of them run at once than there are cores.
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        command.env(TEST_THREADS, (2 * cores).to_string());
+    }
     let words = std::iter::once(command.get_program()).chain(command.get_args());
     let line: Vec<_> = words.map(OsStr::to_string_lossy).collect();
     let line = format!("`{}`", line.join(" "));
