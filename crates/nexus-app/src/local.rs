@@ -5,11 +5,11 @@ use nexus_api::Retry;
 use nexus_dispatch::{AnyAnswer, AnyRequest, Caller, Dispatcher};
 use nexus_fs::{Session, Zone};
 use nexus_kernel::{Error, Result};
-use nexus_service_api::{Context, PrincipalKind};
+use nexus_service_api::{Context, KeyService, PrincipalKind};
 
-use crate::ServedZone;
 use crate::app::offered;
 use crate::operations::TABLE;
+use crate::{ServedZone, Services};
 
 /// Runs requests by the operation table.
 pub struct Local {
@@ -64,6 +64,14 @@ impl Dispatcher for Local {
 }
 
 impl Call {
+    pub(crate) fn services(&self) -> Result<&Services> {
+        Ok(&self.zone()?.services)
+    }
+
+    pub(crate) fn keys(&self) -> Result<&dyn KeyService> {
+        Ok(&*self.zone()?.app.keys)
+    }
+
     pub(crate) fn zone(&self) -> Result<&ServedZone> {
         offered(
             self.served.as_ref(),

@@ -29,7 +29,7 @@ macro_rules! serve {
 type Run<O, A> = for<'a> fn(&'a Automation, &'a Session, O) -> BoxFuture<'a, Result<A>>;
 
 async fn asked<O, A>(call: Call, ask: O, run: Run<O, A>) -> Result<A> {
-    let automation = call.zone()?.services.automation()?;
+    let automation = call.services()?.automation()?;
     call.zone()?
         .until_closing(run(automation, &call.files, ask))
         .await
@@ -46,7 +46,7 @@ async fn changed<O: Send + 'static, A: Send + 'static>(
 
 pub(super) fn serve(table: &mut Table) {
     table.serve_message(|call, _: ListWorkflowTools| async move {
-        let automation = call.zone()?.services.automation()?;
+        let automation = call.services()?.automation()?;
         Ok(automation.workflows.tools(&call.files).await)
     });
     serve! { table, asked, |it, files, ask|

@@ -15,13 +15,7 @@ pub(super) fn serve(table: &mut Table) {
         let (kind, dry_run) = (JobKind::Gc, ask.dry_run);
         let ticket = attend(&call, ask!(StartJob { kind, dry_run })).await?;
         let report = ticket.run(call.files.gc_with(dry_run, &ticket)).await?;
-        if let Some(automation) = call
-            .zone()?
-            .services
-            .automation
-            .as_ref()
-            .filter(|_| !dry_run)
-        {
+        if let Some(automation) = call.services()?.automation.as_ref().filter(|_| !dry_run) {
             automation.workflows.expire(&call.files).await?;
         }
         Ok(report)

@@ -19,7 +19,7 @@ pub(super) fn serve(table: &mut Table) {
 }
 
 async fn erase(call: Call, ask: ErasePath) -> Result<EraseReport> {
-    let (files, services) = (&call.files, &call.zone()?.services);
+    let (files, services) = (&call.files, &call.services()?);
     files.check_administers().await?;
     if !ask.dry_run && ask.confirm != ask.path {
         return Err(Error::invalid(

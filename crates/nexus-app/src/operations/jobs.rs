@@ -33,7 +33,7 @@ async fn steer(call: Call, id: String, wish: Wish) -> Result<Job> {
 
 async fn jobs(call: &Call) -> Result<&Arc<Jobs>> {
     call.files.check_administers().await?;
-    call.zone()?.services.jobs.as_ref().ok_or_else(|| {
+    call.services()?.jobs.as_ref().ok_or_else(|| {
         Error::unsupported("this server runs no jobs; ask for gc, verify and the others themselves")
     })
 }
@@ -42,7 +42,7 @@ async fn jobs(call: &Call) -> Result<&Arc<Jobs>> {
 pub(super) async fn attend(call: &Call, work: StartJob) -> Result<Ticket> {
     call.files.check_administers().await?;
     let closing = call.zone()?.app.closing.clone();
-    Ok(match &call.zone()?.services.jobs {
+    Ok(match &call.services()?.jobs {
         Some(jobs) => jobs.attend(&call.context, work, closing),
         None => Ticket::default(),
     })

@@ -36,53 +36,44 @@ pub(super) fn serve(table: &mut Table) {
             prefix: join_prefixes(ask.prefix.iter().chain(&ask.other_prefixes)),
             ..ask.{name, kind, id, rights, expires}
         });
-        let created = call.zone()?.app.keys.create(&call.context, new).await?;
+        let created = call.keys()?.create(&call.context, new).await?;
         Ok(told(created))
     });
     delegations(table);
     table.serve(|call, ask: ListKeys| async move {
-        let (keys, limit) = (&call.zone()?.app.keys, page_limit(ask.limit)?);
+        let (keys, limit) = (call.keys()?, page_limit(ask.limit)?);
         keys.list(&call.context, limit, ask.cursor.as_deref()).await
     });
-    table.serve(|call, ask: GetKey| async move {
-        call.zone()?.app.keys.get(&call.context, &ask.key_id).await
-    });
+    table.serve(
+        |call, ask: GetKey| async move { call.keys()?.get(&call.context, &ask.key_id).await },
+    );
     table.serve(|call, ask: UpdateKey| async move {
         let update = convert!(KeyUpdate {
             rights_max: None,
             ..ask.{name, rights, expires}
         });
-        let keys = &call.zone()?.app.keys;
+        let keys = call.keys()?;
         keys.update(&call.context, &ask.key_id, update).await
     });
     table.handle(|call, ChangeKey(id, update)| async move {
-        let keys = &call.zone()?.app.keys;
+        let keys = call.keys()?;
         keys.update(&call.context, &id, update).await
     });
     table.serve(|call, ask: LimitKey| async move {
-        let keys = &call.zone()?.app.keys;
+        let keys = call.keys()?;
         keys.limit(&call.context, &ask.key_id, ask.rate).await
     });
     table.serve(|call, ask: RevokeKey| async move {
-        call.zone()?
-            .app
-            .keys
-            .revoke(&call.context, &ask.key_id)
-            .await
+        call.keys()?.revoke(&call.context, &ask.key_id).await
     });
 }
 
 fn delegations(table: &mut Table) {
     table.serve(|call, ask: Delegate| async move {
-        call.zone()?
-            .app
-            .keys
-            .delegate(&call.context, ask)
-            .await
-            .map(told)
+        call.keys()?.delegate(&call.context, ask).await.map(told)
     });
     table.serve(|call, _: ListDelegations| async move {
-        let keys = call.zone()?.app.keys.delegations(&call.context.principal);
+        let keys = call.keys()?.delegations(&call.context.principal);
         Ok(KeyPage { keys, next: None })
     });
 }

@@ -73,7 +73,7 @@ pub(super) fn serve(table: &mut Table) {
         CreateSkill => skills::create(&asker.files, ask.front_matter, ask.body, ask.tier);
     }
     table.handle(|call, CheckLanguageModel| async move {
-        let knowledge = call.zone()?.services.knowledge()?;
+        let knowledge = call.services()?.knowledge()?;
         knowledge.language_model().map(drop)
     });
     table.handle(|call, LocateMemory(name, scopes)| async move {

@@ -32,14 +32,10 @@ pub(super) fn serve(table: &mut Table) {
 
     table.serve(|call, mut ask: ListRefusals| async move {
         ask.limit = Some(page_limit(ask.limit)?);
-        call.zone()?
-            .services
-            .audit()?
-            .list(&call.context, ask)
-            .await
+        call.services()?.audit()?.list(&call.context, ask).await
     });
 }
 
 fn people(call: &Call) -> Result<&People> {
-    call.zone()?.services.people()
+    call.services()?.people()
 }

@@ -9,14 +9,14 @@ use super::{Call, Table};
 
 pub(super) fn serve(table: &mut Table) {
     table.handle(|call, _: CheckReady| async move {
-        if let Some(backups) = &call.zone()?.services.backups {
+        if let Some(backups) = &call.services()?.backups {
             backups.check_not_superseded().await?;
         }
         call.files.revision().await
     });
     table.handle(list_linked);
     table.handle(|call, ask: TriggerWorkflow| async move {
-        let workflows = &call.zone()?.services.automation()?.workflows;
+        let workflows = &call.services()?.automation()?.workflows;
         let run = workflows.trigger(&ask.secret, &ask.body, ask.key.as_deref());
         call.zone()?.until_closing(run).await
     });
@@ -26,7 +26,7 @@ async fn list_linked(
     call: Call,
     ListLinked { path, cursor }: ListLinked,
 ) -> Result<Option<EntryPage>> {
-    let links = call.zone()?.services.links()?;
+    let links = call.services()?.links()?;
     let (_, inodes) = call.files.locate(&path, At::Latest).await?;
     if !links.may_show(&inodes).await? {
         return Err(Error::not_found("no such file").with("path", path));

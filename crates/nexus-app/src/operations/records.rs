@@ -26,7 +26,7 @@ pub(super) fn serve(table: &mut Table) {
         call.zone()?.until_closing(reached).await
     });
     table.serve(|call, _: RebuildRecords| async move {
-        let records = tables(call.zone()?.services.records.clone())?;
+        let records = tables(call.services()?.records.clone())?;
         let ticket = attend(
             &call,
             ask!(StartJob {
@@ -35,7 +35,7 @@ pub(super) fn serve(table: &mut Table) {
         )
         .await?;
         let status = records.rebuild(&call.context).await?;
-        if let Some(jobs) = &call.zone()?.services.jobs {
+        if let Some(jobs) = &call.services()?.jobs {
             jobs.attend_rebuild(ticket, records);
         }
         Ok(status)
@@ -43,5 +43,5 @@ pub(super) fn serve(table: &mut Table) {
 }
 
 fn records(call: &Call) -> Result<&Records> {
-    tables(call.zone()?.services.records.as_deref())
+    tables(call.services()?.records.as_deref())
 }

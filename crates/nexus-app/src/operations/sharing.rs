@@ -12,6 +12,7 @@ use nexus_dispatch::requests::{
 };
 use nexus_fs::{At, LogQuery};
 use nexus_kernel::{Result, Revision};
+use nexus_services::links::Links;
 use nexus_services::sharing::{Entity, Shares};
 
 use super::{Call, Table};
@@ -19,55 +20,40 @@ use crate::paging::page_limit;
 
 pub(super) fn serve(table: &mut Table) {
     table.serve(|call, ask| async move {
-        Ok(with_links(
-            &call,
-            shares(&call)?.share(&call.context, ask).await?,
-        ))
+        let sharing = shares(&call)?.share(&call.context, ask).await?;
+        Ok(with_links(&call, sharing))
     });
     table.serve(|call, ask| async move {
-        Ok(with_links(
-            &call,
-            shares(&call)?.unshare(&call.context, ask).await?,
-        ))
+        let sharing = shares(&call)?.unshare(&call.context, ask).await?;
+        Ok(with_links(&call, sharing))
     });
     table.serve(|call, ask| async move {
-        Ok(with_links(
-            &call,
-            shares(&call)?.restrict(&call.context, ask).await?,
-        ))
+        let sharing = shares(&call)?.restrict(&call.context, ask).await?;
+        Ok(with_links(&call, sharing))
     });
     table.serve(|call, ask| async move { shares(&call)?.who(&call.context, ask).await });
     table.serve(|call, ask| async move { shares(&call)?.why(&call.context, ask).await });
     table.serve(|call, ask| async move { shares(&call)?.change_group(&call.context, ask).await });
     table.serve(|call, _: ListGroups| async move { shares(&call)?.groups(&call.context).await });
     table.serve(|call, ask| async move {
-        let mut link = call
-            .zone()?
-            .services
-            .links()?
-            .create(&call.context, ask)
-            .await?;
-        if let (Some(address), Some(url)) = (&mut link.address, &call.zone()?.services.public_url) {
+        let mut link = links(&call)?.create(&call.context, ask).await?;
+        if let (Some(address), Some(url)) = (&mut link.address, &call.services()?.public_url) {
             address.insert_str(0, url);
         }
         Ok(link)
     });
     table.serve(|call, _: ListPublicLinks| async move {
-        Ok(call.zone()?.services.links()?.list(&call.context.principal))
+        Ok(links(&call)?.list(&call.context.principal))
     });
     table.serve(|call, ask: RevokePublicLink| async move {
-        call.zone()?
-            .services
-            .links()?
-            .revoke(&call.context, &ask.id)
-            .await
+        links(&call)?.revoke(&call.context, &ask.id).await
     });
     relations(table);
     entities(table);
 }
 
 fn with_links(call: &Call, mut sharing: Sharing) -> Sharing {
-    if let Ok(links) = call.zone().and_then(|zone| zone.services.links()) {
+    if let Ok(links) = links(call) {
         sharing.grants.extend(links.grants(&sharing.path));
     }
     sharing
@@ -188,5 +174,9 @@ async fn changes(call: &Call, after: Revision) -> Result<RelationChanges> {
 }
 
 fn shares(call: &Call) -> Result<&Shares> {
-    call.zone()?.services.shares()
+    call.services()?.shares()
+}
+
+fn links(call: &Call) -> Result<&Links> {
+    call.services()?.links()
 }
