@@ -6,6 +6,7 @@
 
 use std::sync::LazyLock;
 
+use nexus_api::path::below;
 use nexus_kernel::{Error, Kind, Result};
 use rmcp::model::{CallToolResult, ContentBlock, Tool};
 use serde::Deserialize;
@@ -74,7 +75,7 @@ fn allowed_directories<'c>(call: &'c Call<'_>) -> Vec<&'c str> {
 fn path(call: &Call<'_>, asked: &str) -> Result<String> {
     let path = call.path(if asked.is_empty() { "." } else { asked })?;
     let allowed = allowed_directories(call);
-    if !allowed.iter().any(|one| place::is_within(&path, one)) {
+    if !allowed.iter().any(|one| below(&path, one).is_some()) {
         return Err(Error::denied(format!(
             "Access denied - path outside allowed directories: {path} not in {}",
             allowed.join(", ")

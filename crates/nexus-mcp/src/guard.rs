@@ -2,11 +2,11 @@
 //!
 //! The rule goes into the request as a precondition, so that it is the commit that checks it.
 
+use nexus_api::path::below;
 use nexus_kernel::{Error, Kind, Result};
 use rmcp::model::JsonObject;
 use serde_json::Value;
 
-use crate::place;
 use crate::text_file::TextFile;
 use crate::tools::Call;
 use crate::tools::change::{base_of, unread};
@@ -61,7 +61,7 @@ impl Guard {
                 }
                 (Some("remove"), path) => vacated.extend(path),
                 (Some("write"), Some(path)) => {
-                    let is_vacated = vacated.iter().any(|gone| place::is_within(&path, gone));
+                    let is_vacated = vacated.iter().any(|gone| below(&path, gone).is_some());
                     self.write(call, step, &path, is_vacated).await?;
                     self.writes.push((index, path));
                 }

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use futures::TryStreamExt;
+use nexus_api::path::is_within;
 use nexus_api::{FileKind, ListDirectory, ask};
 use nexus_kernel::{Error, Kind, Result};
 use schemars::JsonSchema;
@@ -98,7 +99,7 @@ struct Place {
 impl Place {
     fn new(call: &Call<'_>, told: String) -> Result<Self> {
         let below = place::absolute(&told, "/");
-        if !told.starts_with('/') || !place::is_within(&below, ROOT) {
+        if !told.starts_with('/') || !is_within(&below, ROOT) {
             return Err(Error::denied(format!(
                 "Path must start with {ROOT}, got: {told}"
             )));

@@ -1,5 +1,6 @@
 //! Paths as programs write them: relative ones, too, and with `.` and `..`.
 
+use nexus_api::path::{below, is_within};
 use nexus_dispatch::{SYSTEM_DIRECTORY, ZoneClient};
 use nexus_fs::PathPattern;
 
@@ -44,10 +45,7 @@ pub(crate) fn search_base(
 
 /// Whether `path` has a component `.git` below `directory`. Recursive listings skip those.
 pub(crate) fn is_in_git(path: &str, directory: &str) -> bool {
-    let below = path
-        .strip_prefix(directory)
-        .filter(|_| is_within(path, directory));
-    names_git(below.unwrap_or(path))
+    names_git(below(path, directory).unwrap_or(path))
 }
 
 pub(crate) fn names_git(path: &str) -> bool {
@@ -66,10 +64,4 @@ pub(crate) fn absolute(path: &str, base: &str) -> String {
         }
     }
     format!("/{}", names.join("/"))
-}
-
-/// Whether `path` is the directory or below it, both without a slash at their end.
-pub(crate) fn is_within(path: &str, directory: &str) -> bool {
-    let below = path.strip_prefix(directory.trim_end_matches('/'));
-    below.is_some_and(|below| below.is_empty() || below.starts_with('/'))
 }

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use nexus_api::Precondition;
+use nexus_kernel::helpers::none_if;
 use nexus_kernel::{Error, Kind, Result};
 use nexus_types::Etag;
 
@@ -50,10 +51,7 @@ impl TextFile {
 
     /// As [`read`](Self::read); none if the file does not exist.
     pub(crate) async fn read_if_exists(files: &Files, path: &str) -> Result<Option<Self>> {
-        match Self::read(files, path).await {
-            Err(error) if error.kind() == Kind::NotFound => Ok(None),
-            file => file.map(Some),
-        }
+        none_if(Kind::NotFound, Self::read(files, path).await)
     }
 
     pub(crate) fn unchanged(&self) -> Precondition {

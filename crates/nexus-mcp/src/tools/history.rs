@@ -3,6 +3,7 @@
 use nexus_api::time::format_rfc3339;
 use nexus_api::{At, DiffFiles, ListVersions, ReadLog, Record, Version, VersionAt, ask};
 use nexus_dispatch::ZoneClient;
+use nexus_kernel::helpers::none_if;
 use nexus_kernel::{Error, Kind, Result, Revision};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -37,13 +38,9 @@ pub(crate) async fn history(call: &Call<'_>, ask: History) -> Result<Answer> {
         return difference(call, path, version).await;
     }
     let limit = ask.limit.unwrap_or(ENTRIES);
-    let is_file = match call.files.stat(path).await {
-        Ok(stat) => !stat.is_dir(),
-        // What is gone has operations still.
-        Err(error) if error.kind() == Kind::NotFound => false,
-        Err(error) => return Err(error),
-    };
-    if is_file && ask.run.is_none() {
+    // What is gone has operations still.
+    let stat = none_if(Kind::NotFound, call.files.stat(path).await)?;
+    if stat.is_some_and(|stat| !stat.is_dir()) && ask.run.is_none() {
         return versions(call, path, limit).await;
     }
     let mut query = newest((path != "/").then(|| path.into()), limit);
