@@ -62,7 +62,9 @@ fn main() -> Result<(), Box<dyn Error>> {
 
 /// Puts a line that begins an unused client or server behind the feature `stubs`. tonic can only mark all or none of them.
 fn gate_stub(line: &str) -> String {
-    let module = line.strip_prefix("pub mod ").and_then(|it| it.strip_suffix(" {"));
+    let module = line
+        .strip_prefix("pub mod ")
+        .and_then(|it| it.strip_suffix(" {"));
     let is_stub = |name: &str| name.ends_with("_client") || name.ends_with("_server");
     match module.is_some_and(|name| is_stub(name) && !CLIENTS_IN_USE.contains(&name)) {
         true => format!("#[cfg(feature = \"stubs\")]\n{line}\n"),

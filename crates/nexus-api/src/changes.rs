@@ -468,3 +468,18 @@ pub struct ChangeAttributes {
     /// When it is acknowledged.
     pub durability: Durability,
 }
+
+impl crate::policy::PathField for Vec<BatchStep> {
+    fn add_to<'a>(&'a self, paths: &mut Vec<&'a str>) {
+        for step in self {
+            match step {
+                BatchStep::Write { path, .. }
+                | BatchStep::Remove { path, .. }
+                | BatchStep::Mkdir { path, .. } => paths.push(path),
+                BatchStep::Rename { from, to, .. } | BatchStep::Copy { from, to, .. } => {
+                    paths.extend([from.as_str(), to]);
+                }
+            }
+        }
+    }
+}

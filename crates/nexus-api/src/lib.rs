@@ -42,6 +42,7 @@ pub mod quoting;
 mod records;
 mod relations;
 mod retention;
+mod row_policy;
 pub mod run_forks;
 mod search;
 mod sharing;

@@ -1,6 +1,6 @@
 //! How an operation is routed, who may answer it, and whether it may be retried.
 
-use crate::{BatchStep, Right, Row};
+use crate::operation::{Right, Row};
 
 /// What a dispatcher, a cluster and a client need to know about an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,20 +90,5 @@ impl PathField for String {
 impl PathField for Option<String> {
     fn add_to<'a>(&'a self, paths: &mut Vec<&'a str>) {
         paths.extend(self.as_deref());
-    }
-}
-
-impl PathField for Vec<BatchStep> {
-    fn add_to<'a>(&'a self, paths: &mut Vec<&'a str>) {
-        for step in self {
-            match step {
-                BatchStep::Write { path, .. }
-                | BatchStep::Remove { path, .. }
-                | BatchStep::Mkdir { path, .. } => paths.push(path),
-                BatchStep::Rename { from, to, .. } | BatchStep::Copy { from, to, .. } => {
-                    paths.extend([from.as_str(), to]);
-                }
-            }
-        }
     }
 }

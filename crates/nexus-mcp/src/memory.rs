@@ -16,9 +16,15 @@ use serde::Deserialize;
 use crate::answer::{Answer, Lines};
 use crate::rewrite::{rewrite, whole};
 use crate::text_file::BYTE_ORDER_MARK;
-use crate::tools::Call;
 use crate::tools::read::image;
+use crate::tools::{Call, tools};
 use crate::{line_ends, place};
+
+tools! { TOOLS:
+    memory, Replaces, memory, Ask:
+        "Keep notes that outlast this conversation, as files below /memories. Look what is there before \
+         you begin a task, and write down what you will need again.";
+}
 
 const ROOT: &str = "/memories";
 /// Levels that a listing shows.

@@ -2,8 +2,8 @@
 
 use rmcp::model::Tool;
 
-use crate::filesystem;
 use crate::tools::{self, Row, Run};
+use crate::{filesystem, memory};
 
 /// A set of tools.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,7 +49,7 @@ impl Profile {
         match self {
             Self::Files => tools::FILES.iter().map(Row::described).collect(),
             Self::Filesystem => filesystem::described(),
-            Self::Memory => tools::MEMORY.iter().map(Row::described).collect(),
+            Self::Memory => memory::TOOLS.iter().map(Row::described).collect(),
         }
     }
 
@@ -57,7 +57,7 @@ impl Profile {
         match self {
             Self::Files => tools::find(tools::FILES, name),
             Self::Filesystem => filesystem::find(name),
-            Self::Memory => tools::find(tools::MEMORY, name),
+            Self::Memory => tools::find(memory::TOOLS, name),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The tools of the profiles `files` and `memory`: one table each lists them and runs them.
+//! The tools of the profile `files`: one table lists them and runs them.
 
 use std::sync::Arc;
 
@@ -6,15 +6,14 @@ use futures::future::BoxFuture;
 use nexus_kernel::{Error, Result};
 use nexus_service_api::wrong_json::in_words;
 use parking_lot::Mutex;
-use rmcp::handler::server::common::schema_for_type;
 use rmcp::model::{CallToolResult, JsonObject, Tool, ToolAnnotations};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::files::Files;
 use crate::operations::{self, Operations};
+use crate::place;
 use crate::seen::Seen;
-use crate::{memory, place};
 
 pub(crate) mod change;
 mod find;
@@ -68,7 +67,7 @@ impl Call<'_> {
 
 /// What a tool does to the files.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Effect {
+pub(crate) enum Effect {
     Reads,
     Adds,
     Replaces,
@@ -90,26 +89,27 @@ pub(crate) use run;
 
 /// A row of the table.
 pub(crate) struct Row {
-    name: &'static str,
-    help: &'static str,
-    effect: Effect,
-    arguments: fn() -> Arc<JsonObject>,
-    run: Run,
+    pub(crate) name: &'static str,
+    pub(crate) help: &'static str,
+    pub(crate) effect: Effect,
+    pub(crate) arguments: fn() -> Arc<JsonObject>,
+    pub(crate) run: Run,
 }
 
 macro_rules! tools {
     ($table:ident: $($name:ident, $effect:ident, $run:path, $arguments:ty: $help:literal;)*) => {
-        pub(crate) const $table: &[Row] = &[$(
-            Row {
+        pub(crate) const $table: &[$crate::tools::Row] = &[$(
+            $crate::tools::Row {
                 name: stringify!($name),
                 help: $help,
-                effect: Effect::$effect,
-                arguments: schema_for_type::<$arguments>,
-                run: run!($run),
+                effect: $crate::tools::Effect::$effect,
+                arguments: rmcp::handler::server::common::schema_for_type::<$arguments>,
+                run: $crate::tools::run!($run),
             },
         )*];
     };
 }
+pub(crate) use tools;
 
 tools! { FILES:
     read, Reads, read::read, read::Read:
@@ -143,12 +143,6 @@ tools! { FILES:
          Tells what each takes.";
     call_operation, Replaces, operations::call, operations::Named:
         "Call an operation that find_operation told. `copy` and `rename` never replace their destination.";
-}
-
-tools! { MEMORY:
-    memory, Replaces, memory::memory, memory::Ask:
-        "Keep notes that outlast this conversation, as files below /memories. Look what is there before \
-         you begin a task, and write down what you will need again.";
 }
 
 pub(crate) fn find(table: &[Row], name: &str) -> Option<Run> {
