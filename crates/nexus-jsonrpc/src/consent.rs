@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::{Map, json};
 
 use crate::call::{Call, Outcome, Reply};
-use crate::relations::{end, holders, object};
+use crate::relations::{Object, end, holders};
 
 const CONSENT: &str = "consent";
 const FINDER: &str = "finder";
@@ -19,27 +19,24 @@ const EVERYONE: &str = "*";
 
 #[derive(Deserialize)]
 pub(crate) struct Grant {
-    #[serde(deserialize_with = "object")]
-    from_subject: Entity,
+    from_subject: Object,
     to_subject: Entity,
     expires_at: Option<String>,
 }
 
 #[derive(Deserialize)]
 pub(crate) struct Revoke {
-    #[serde(deserialize_with = "object")]
-    from_subject: Entity,
+    from_subject: Object,
     to_subject: Entity,
 }
 
 #[derive(Deserialize)]
 pub(crate) struct Public {
-    #[serde(deserialize_with = "object")]
-    resource: Entity,
+    resource: Object,
 }
 
 pub(crate) async fn grant(call: &Call, ask: Grant) -> Outcome {
-    let (object, end) = (consent_of(&ask.from_subject)?, end(ask.expires_at)?);
+    let (object, end) = (consent_of(&ask.from_subject.0)?, end(ask.expires_at)?);
     if !is_defined(call).await? {
         let config = Map::from_iter([("relations".to_owned(), json!({ FINDER: {} }))]);
         call.run(SetNamespace(CONSENT.into(), Some(config))).await?;
@@ -49,7 +46,7 @@ pub(crate) async fn grant(call: &Call, ask: Grant) -> Outcome {
 }
 
 pub(crate) async fn revoke(call: &Call, ask: Revoke) -> Outcome {
-    let (object, mut any) = (consent_of(&ask.from_subject)?, false);
+    let (object, mut any) = (consent_of(&ask.from_subject.0)?, false);
     if is_defined(call).await? {
         for given in given(call, &ask.to_subject, &object).await? {
             any |= call.run(Unrelate(given.id)).await?;
@@ -78,14 +75,13 @@ pub(crate) async fn make_private(call: &Call, ask: Public) -> Outcome {
 #[derive(Deserialize)]
 pub(crate) struct Expand {
     permission: String,
-    #[serde(deserialize_with = "object")]
-    object: Entity,
+    object: Object,
     respect_consent: Option<bool>,
     requester: Option<Entity>,
 }
 
 pub(crate) async fn expand(call: &Call, ask: Expand) -> Outcome {
-    let found = holders(call, &ask.permission, &ask.object).await?;
+    let found = holders(call, &ask.permission, &ask.object.0).await?;
     if ask.respect_consent == Some(false) {
         return Reply::of(&found);
     }

@@ -21,13 +21,12 @@ const CHECKS_MAX: usize = 1_000;
 pub(crate) struct Create {
     subject: Entity,
     relation: String,
-    #[serde(deserialize_with = "object")]
-    object: Entity,
+    object: Object,
     expires_at: Option<String>,
 }
 
 pub(crate) async fn create(call: &Call, ask: Create) -> Outcome {
-    let triple = triple(ask.subject, &ask.relation, ask.object);
+    let triple = triple(ask.subject, &ask.relation, ask.object.0);
     let (id, revision) = call.run(Relate(triple, end(ask.expires_at)?)).await?;
     Reply::of(
         &json!({ "tuple_id": id, "revision": revision.0, "consistency_token": format!("v{}", revision.0) }),
@@ -57,8 +56,7 @@ pub(crate) async fn delete(call: &Call, ask: Delete) -> Outcome {
 pub(crate) struct Check {
     subject: Entity,
     permission: String,
-    #[serde(deserialize_with = "object")]
-    object: Entity,
+    object: Object,
     min_revision: Option<u64>,
 }
 
@@ -91,7 +89,7 @@ async fn verdict(
 
 pub(crate) async fn check(call: &Call, ask: Check) -> Outcome {
     reach(call, ask.min_revision).await?;
-    let verdict = verdict(call, ask.subject, &ask.permission, ask.object).await?;
+    let verdict = verdict(call, ask.subject, &ask.permission, ask.object.0).await?;
     Reply::of(&verdict.allowed)
 }
 
@@ -106,8 +104,7 @@ pub(crate) struct Checks {
 struct BatchedCheck {
     subject: Entity,
     permission: String,
-    #[serde(deserialize_with = "object")]
-    object: Entity,
+    object: Object,
     #[serde(default, alias = "zone_id")]
     tenant_id: Option<String>,
 }
@@ -125,7 +122,7 @@ pub(crate) async fn check_batch(call: &Call, ask: Checks) -> Outcome {
         if let Some(named) = &check.tenant_id {
             zone::check(call, "zone_id", named)?;
         }
-        let verdict = verdict(call, check.subject, &check.permission, check.object).await?;
+        let verdict = verdict(call, check.subject, &check.permission, check.object.0).await?;
         answers.push(verdict.allowed);
     }
     Reply::of(&answers)
@@ -133,7 +130,7 @@ pub(crate) async fn check_batch(call: &Call, ask: Checks) -> Outcome {
 
 pub(crate) async fn explain(call: &Call, ask: Check) -> Outcome {
     reach(call, ask.min_revision).await?;
-    let verdict = verdict(call, ask.subject, &ask.permission, ask.object);
+    let verdict = verdict(call, ask.subject, &ask.permission, ask.object.0);
     let Verdict { allowed, reasons } = verdict.await?;
     let path = json!({ "granted": allowed, "steps": reasons });
     Reply::of(&json!({
@@ -148,12 +145,11 @@ pub(crate) async fn explain(call: &Call, ask: Check) -> Outcome {
 #[derive(Deserialize)]
 pub(crate) struct Expand {
     permission: String,
-    #[serde(deserialize_with = "object")]
-    object: Entity,
+    object: Object,
 }
 
 pub(crate) async fn expand(call: &Call, ask: Expand) -> Outcome {
-    Reply::of(&holders(call, &ask.permission, &ask.object).await?)
+    Reply::of(&holders(call, &ask.permission, &ask.object.0).await?)
 }
 
 /// The agents and users who have a permission.
@@ -192,12 +188,11 @@ async fn search(call: &Call, question: Triple) -> Result<Vec<[String; 2]>> {
 pub(crate) struct ListTuples {
     subject: Option<Entity>,
     relation: Option<String>,
-    #[serde(default, deserialize_with = "optional_object")]
-    object: Option<Entity>,
+    object: Option<Object>,
 }
 
 pub(crate) async fn list_tuples(call: &Call, ask: ListTuples) -> Outcome {
-    let (subject, object) = (ask.subject.clone(), ask.object);
+    let (subject, object) = (ask.subject.clone(), ask.object.map(|it| it.0));
     let mut found = call.run(ListRelationships { subject, object }).await?;
     if let Some(relation) = ask.subject.and_then(|subject| subject.relation) {
         found.retain(|one| one.subject.relation.as_ref() == Some(&relation));
@@ -252,23 +247,16 @@ pub(crate) fn end(text: Option<String>) -> Result<Option<Timestamp>> {
     text.map(read).transpose()
 }
 
-/// Reads an object. Unlike a subject, it has no relation.
-pub(crate) fn object<'de, D: Deserializer<'de>>(from: D) -> Result<Entity, D::Error> {
-    without_relation::<D>(Entity::deserialize(from)?)
-}
+/// The object of a relationship. Unlike a subject, it has no relation.
+pub(crate) struct Object(pub(crate) Entity);
 
-pub(crate) fn optional_object<'de, D: Deserializer<'de>>(
-    from: D,
-) -> Result<Option<Entity>, D::Error> {
-    let entity = Option::<Entity>::deserialize(from)?;
-    entity.map(without_relation::<D>).transpose()
-}
-
-fn without_relation<'de, D: Deserializer<'de>>(entity: Entity) -> Result<Entity, D::Error> {
-    match entity.relation {
-        None => Ok(entity),
-        Some(_) => Err(D::Error::custom(
-            "an object is a type and an id; only a subject has a `relation`",
-        )),
+impl<'de> Deserialize<'de> for Object {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let entity = Entity::deserialize(from)?;
+        if entity.relation.is_some() {
+            let message = "an object is a type and an id; only a subject has a `relation`";
+            return Err(D::Error::custom(message));
+        }
+        Ok(Self(entity))
     }
 }

@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use crate::call::{Call, Outcome, Reply};
-use crate::relations::{end, object, optional_object, triple};
+use crate::relations::{Object, end, triple};
 use crate::value::iso8601;
 use crate::zone;
 
@@ -14,8 +14,7 @@ const USER: &str = "user";
 
 #[derive(Deserialize)]
 pub(crate) struct Share {
-    #[serde(deserialize_with = "object")]
-    resource: Entity,
+    resource: Object,
     user_id: String,
     relation: Option<String>,
     #[serde(alias = "user_zone_id")]
@@ -31,14 +30,13 @@ pub(crate) async fn share(call: &Call, ask: Share) -> Outcome {
         return Err(nexus_kernel::Error::unsupported(message).into());
     }
     let relation = ask.relation.as_deref().unwrap_or("viewer");
-    let triple = triple(Entity::new(USER, &ask.user_id), relation, ask.resource);
+    let triple = triple(Entity::new(USER, &ask.user_id), relation, ask.resource.0);
     Reply::of(&call.run(Relate(triple, end(ask.expires_at)?)).await?.0)
 }
 
 #[derive(Deserialize)]
 pub(crate) struct Revoke {
-    #[serde(deserialize_with = "object")]
-    resource: Entity,
+    resource: Object,
     user_id: String,
 }
 
@@ -53,8 +51,7 @@ pub(crate) async fn revoke(call: &Call, ask: Revoke) -> Outcome {
 #[derive(Deserialize)]
 pub(crate) struct List {
     user_id: Option<String>,
-    #[serde(default, deserialize_with = "optional_object")]
-    resource: Option<Entity>,
+    resource: Option<Object>,
     limit: Option<usize>,
     offset: Option<usize>,
 }
@@ -83,9 +80,10 @@ pub(crate) async fn list(call: &Call, ask: List) -> Outcome {
 async fn shares(
     call: &Call,
     user: Option<String>,
-    object: Option<Entity>,
+    object: Option<Object>,
 ) -> nexus_kernel::Result<Vec<Relationship>> {
     let subject = user.map(|id| Entity::new(USER, &id));
+    let object = object.map(|object| object.0);
     let mut found = call.run(ListRelationships { subject, object }).await?;
     found.retain(|one| {
         one.subject.kind == USER && ["viewer", "editor", "owner"].contains(&&*one.relation)
