@@ -14,12 +14,11 @@ use nexus_platform::logging::LogConfig;
 pub(crate) use nexus_platform::store_uri::StoreUri;
 use nexus_service_api::{Rate, Rights};
 
+use crate::drivers::automation::AllowedHosts;
 pub use key_source::KeySource;
 pub use raw::{RawConfig, Sources};
 pub(crate) use values::some_time;
 
-mod automation;
-mod backup;
 mod key_source;
 mod member;
 mod observing;
@@ -66,14 +65,20 @@ pub struct Config {
     pub(crate) lacks_metadata: bool,
     /// Whether the node refuses all changes, and reads its bucket without owning it.
     pub read_only: bool,
-    /// How often the metadata is backed up into the bucket.
-    pub(crate) backup: backup::BackupConfig,
+    /// How often the metadata is backed up into the bucket, if it is.
+    pub(crate) backup_every: Option<Duration>,
+    /// How many of those backups are kept.
+    pub(crate) backup_keep: usize,
     /// Where the tables for SQL are; none to let the node choose.
     pub record_store: Option<StoreUri>,
     /// The same database for a role that can only read.
     pub record_reader: Option<StoreUri>,
-    /// What automation may reach.
-    pub(crate) automation: automation::AutomationConfig,
+    /// The hosts that automation may reach.
+    pub(crate) outbound_hosts: AllowedHosts,
+    /// The brokers that it may reach, each as `scheme://host:port`.
+    pub(crate) outbound_brokers: Vec<String>,
+    /// The folder of the programs that hooks may run.
+    pub(crate) hook_programs: Option<PathBuf>,
     /// Whether new personal directories are private.
     pub(crate) private_directories: bool,
     /// How search works.
@@ -266,10 +271,13 @@ impl Config {
             keeps_adopted: raw.read(&set::OBJECT_KEEP_ADOPTED, values::boolean)?,
             lacks_metadata: false,
             read_only: raw.read(&set::READ_ONLY, values::boolean)?,
-            backup: backup::BackupConfig::read(raw)?,
+            backup_every: raw.read(&set::BACKUP_EVERY, values::maybe_interval)?,
+            backup_keep: raw.read(&set::BACKUP_KEEP, values::some)?,
             record_store: raw.read(&set::RECORD_STORE, values::record_store)?,
             record_reader: raw.read(&set::RECORD_READER, values::maybe_store)?,
-            automation: automation::AutomationConfig::read(raw)?,
+            outbound_hosts: raw.read(&set::OUTBOUND_HOSTS, str::parse)?,
+            outbound_brokers: raw.read(&set::OUTBOUND_BROKERS, values::words)?,
+            hook_programs: raw.read(&set::HOOKS_PROGRAMS, values::maybe_path)?,
             private_directories: raw.read(&set::PERSONAL_DIRECTORIES, either("private", "open"))?,
             search: SearchConfig::read(raw)?,
             cache_store: raw.read(&set::CACHE_STORE, values::cache_store)?,

@@ -66,8 +66,8 @@ fn backup_settings(config: &Config, storage: &Storage) -> BackupSettings {
     let bucket = storage.bucket.clone().filter(|_| !config.read_only);
     BackupSettings {
         own_bucket: bucket.map(|uri| Arc::new(OwnBucket::new(uri, Arc::clone(&storage.drivers)))),
-        every: config.backup.every,
-        keep: config.backup.keep,
+        every: config.backup_every,
+        keep: config.backup_keep,
         is_moving: config.objects_from.is_some(),
         holder: format!("{} {}", host_name(), config.data.display()),
     }

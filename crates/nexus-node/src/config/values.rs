@@ -203,6 +203,16 @@ pub(super) fn interval(text: &str) -> Parsed<Duration> {
         .ok_or("write a time from 1s to 24h: a whole number of s, m or h")
 }
 
+/// None for `off`.
+pub(super) fn maybe_interval(text: &str) -> Parsed<Option<Duration>> {
+    match text {
+        "off" => Ok(None),
+        _ => interval(text)
+            .map(Some)
+            .or(Err("write off, or a time from 1s to 24h like 5m")),
+    }
+}
+
 pub(super) fn hash(text: &str) -> Parsed<HashAlgorithm> {
     match text {
         "blake3" => Ok(HashAlgorithm::Blake3),

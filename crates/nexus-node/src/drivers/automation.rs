@@ -13,12 +13,11 @@ use crate::config::Config;
 pub(crate) use nexus_driver_http::AllowedHosts;
 
 pub(crate) fn means(config: &Config, entropy: &Arc<dyn Entropy>) -> Result<Means> {
-    let given = &config.automation;
-    let http = Arc::new(GuardedClient::new(given.hosts.clone()));
+    let http = Arc::new(GuardedClient::new(config.outbound_hosts.clone()));
     let mut means = Means::new(http, super::clock(), Arc::clone(entropy));
-    means.brokers = Some(Arc::new(Listed(given.brokers.clone())));
+    means.brokers = Some(Arc::new(Listed(config.outbound_brokers.clone())));
     means.plugins = super::plugin_engine()?;
-    means.programs.clone_from(&given.programs);
+    means.programs.clone_from(&config.hook_programs);
     Ok(means)
 }
 
