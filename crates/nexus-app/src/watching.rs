@@ -56,59 +56,30 @@ pub enum Figure {
 /// The figures of a zone, followed by those of the node.
 pub(crate) struct ZoneGauges(pub(crate) App, pub(crate) Arc<Handles>);
 
+/// A row has the name, the kind of [`Figure`] with its value, and the help text.
+macro_rules! samples {
+    ($($name:literal: $kind:ident($value:expr), $help:literal;)*) => {
+        vec![$(Sample { name: $name, help: $help, figure: Figure::$kind($value) }),*]
+    };
+}
+
 impl Gauges for ZoneGauges {
     fn sample(&self) -> Vec<Sample> {
-        use Figure::{Counter, Gauge};
         let Self(app, handles) = self;
         let stats = app.zone.stats();
-        let own = [
-            (
-                "cache_hits",
-                "Names and inodes answered from memory",
-                Counter(stats.cache_hits),
-            ),
-            (
-                "cache_misses",
-                "Names and inodes read from the metastore",
-                Counter(stats.cache_misses),
-            ),
-            (
-                "commits",
-                "Transactions that applied",
-                Counter(stats.commits),
-            ),
-            (
-                "commit_retries",
-                "Transactions that lost a race and ran again",
-                Counter(stats.retries),
-            ),
-            (
-                "cache_entries",
-                "Names and inodes in memory",
-                Gauge(stats.cache_entries as f64),
-            ),
-            (
-                "feeds",
-                "Change feeds that are open",
-                Gauge(stats.feeds as f64),
-            ),
-            (
-                "oldest_readable_revision",
-                "Where history begins, but for what is pinned",
-                Gauge(stats.oldest_readable.0 as f64),
-            ),
-            (
-                "collected_rows",
-                "Rows of history and of the log that retention let go",
-                Counter(stats.collected),
-            ),
-            (
-                "open_handles",
-                "Files that clients have open",
-                Gauge(handles.count() as f64),
-            ),
-        ];
-        let own = own.map(|(name, help, figure)| Sample { name, help, figure });
-        own.into_iter().chain(app.gauges.sample()).collect()
+        let mut all = samples! {
+            "cache_hits": Counter(stats.cache_hits), "Names and inodes answered from memory";
+            "cache_misses": Counter(stats.cache_misses), "Names and inodes read from the metastore";
+            "commits": Counter(stats.commits), "Transactions that applied";
+            "commit_retries": Counter(stats.retries), "Transactions that lost a race and ran again";
+            "cache_entries": Gauge(stats.cache_entries as f64), "Names and inodes in memory";
+            "feeds": Gauge(stats.feeds as f64), "Change feeds that are open";
+            "oldest_readable_revision": Gauge(stats.oldest_readable.0 as f64),
+                "Where history begins, but for what is pinned";
+            "collected_rows": Counter(stats.collected), "Rows of history and of the log that retention let go";
+            "open_handles": Gauge(handles.count() as f64), "Files that clients have open";
+        };
+        all.extend(app.gauges.sample());
+        all
     }
 }

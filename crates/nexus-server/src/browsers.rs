@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use crate::credential::{ATTEMPT, CALLBACK, LOGIN, OIDC, SESSION, bearer, cookie, session};
-use crate::rest::{Answer, Caller, Json, Query};
+use crate::rest::{Answer, Json, Query, Zone};
 use crate::shared::Shared;
 
 const ABOUT: &str = "/auth/session";
@@ -43,11 +43,8 @@ async fn login(State(shared): State<Shared>, request: Request) -> Answer<Respons
 
 async fn to_provider(State(shared): State<Shared>) -> Answer<Response> {
     let (address, kept) = shared.services.people()?.send_to_provider().await?;
-    Ok((
-        [set_cookie(&shared, ATTEMPT, &kept)],
-        Redirect::to(&address),
-    )
-        .into_response())
+    let attempt = set_cookie(&shared, ATTEMPT, &kept);
+    Ok(([attempt], Redirect::to(&address)).into_response())
 }
 
 /// RFC 6749, 4.1.2.
@@ -70,11 +67,8 @@ async fn from_provider(
     let kept = cookie(&headers, ATTEMPT).ok_or_else(|| {
         Error::unauthenticated("this browser has begun no sign-in here; begin at /auth/oidc of the node's `public_url`, with cookies allowed")
     })?;
-    let key = shared
-        .services
-        .people()?
-        .back_from_provider(kept, &state, &code)
-        .await?;
+    let people = shared.services.people()?;
+    let key = people.back_from_provider(kept, &state, &code).await?;
     let cookies = [
         set_cookie(&shared, SESSION, &key.secret),
         set_cookie(&shared, ATTEMPT, ""),
@@ -82,22 +76,20 @@ async fn from_provider(
     Ok((AppendHeaders(cookies), Redirect::to(ABOUT)).into_response())
 }
 
-async fn about(Caller(who): Caller, headers: HeaderMap) -> Answer<Response> {
-    Ok(told(
-        &who.principal.id,
-        &who.principal.zone,
-        signed_in(&headers)?,
-    ))
+async fn about(Zone(zone): Zone, headers: HeaderMap) -> Answer<Response> {
+    let who = &zone.context().principal;
+    Ok(told(&who.id, &who.zone, signed_in(&headers)?))
 }
 
 async fn logout(
     State(shared): State<Shared>,
-    Caller(who): Caller,
+    Zone(zone): Zone,
     headers: HeaderMap,
 ) -> Answer<Response> {
     signed_in(&headers)?;
+    let who = zone.context();
     let key_id = who.principal.key_id.as_deref().unwrap_or_default();
-    shared.app.keys.revoke(&who, key_id).await?;
+    shared.app.keys.revoke(who, key_id).await?;
     Ok((StatusCode::NO_CONTENT, [set_cookie(&shared, SESSION, "")]).into_response())
 }
 

@@ -71,13 +71,14 @@ async fn take(
     silence_max: Duration,
     to: Arc<dyn Relay>,
 ) -> Result<(), BoxError> {
-    let opened = tokio::time::timeout(silence_max, tls::open(tls.as_ref(), stream)).await??;
-    if opened.is_refused {
-        return refuse(opened.stream, tls::required(), silence_max).await;
+    let opening = tls::open(tls.as_ref(), stream);
+    let (stream, is_refused) = tokio::time::timeout(silence_max, opening).await??;
+    if is_refused {
+        return refuse(stream, tls::required(), silence_max).await;
     }
     match to.follows().await {
-        Some(until) => follow(opened.stream, to, until, silence_max).await,
-        None => match to.pass_on(opened.stream).await {
+        Some(until) => follow(stream, to, until, silence_max).await,
+        None => match to.pass_on(stream).await {
             Ok(()) => Ok(()),
             Err((stream, why)) => refuse(stream, why, silence_max).await,
         },

@@ -32,7 +32,7 @@ pub(crate) mod triggers;
 mod uploads;
 
 pub(crate) use conditions::{not_modified, refuse_conditions};
-pub(crate) use extract::{Caller, Json, Name, Query, Zone, refuse_query, whole, whole_body};
+pub(crate) use extract::{Json, Name, Query, Zone, refuse_query, whole, whole_body};
 pub(crate) use problem::{Answer, Problem, internal};
 pub(crate) use uploads::{METHOD_OVERRIDE, TUS_RESUMABLE, VERSION as TUS_SPOKEN};
 

@@ -17,7 +17,7 @@ use serde_json::json;
 
 use crate::credential;
 use crate::door::{self, ERROR_HEADER, INTERNAL, INTERNAL_MESSAGE};
-use crate::rest::{Caller, Name, not_modified, refuse_conditions, refuse_query, whole_body};
+use crate::rest::{Name, Zone, not_modified, refuse_conditions, refuse_query, whole_body};
 use crate::shared::Shared;
 
 /// The calls, which need a key.
@@ -39,8 +39,8 @@ pub(crate) fn operation(path: &str) -> &'static str {
     nexus_jsonrpc::known_method(name).unwrap_or("unknown")
 }
 
-async fn whoami(Caller(context): Caller) -> Json<serde_json::Value> {
-    let principal = &context.principal;
+async fn whoami(Zone(zone): Zone) -> Json<serde_json::Value> {
+    let principal = &zone.context().principal;
     Json(json!({
         "authenticated": true,
         "subject_type": principal.kind.as_str(),
@@ -57,7 +57,7 @@ async fn whoami(Caller(context): Caller) -> Json<serde_json::Value> {
 async fn handle(
     Name(method): Name,
     State(shared): State<Shared>,
-    Caller(context): Caller,
+    Zone(zone): Zone,
     request: Request,
 ) -> Response {
     let (parts, body) = request.into_parts();
@@ -82,7 +82,7 @@ async fn handle(
         name.request.extend(hash.as_bytes());
     }
     let call = Call {
-        zone: shared.client(context).with_idempotency(idempotency),
+        zone: zone.with_idempotency(idempotency),
         clock: Arc::clone(&shared.app.clock),
         entropy: Arc::clone(&shared.app.entropy),
         entries_max: shared.app.limits.unpaged_entries_max,

@@ -23,7 +23,7 @@ use crate::front::dispatch;
 use crate::prompt::Prompt;
 use crate::router::routes;
 use crate::shared::Shared;
-use crate::tls::{self, Opened};
+use crate::tls;
 use crate::{App, Services};
 
 /// A connection on which nothing passes is asked this often whether its peer still lives.
@@ -133,16 +133,13 @@ struct Port {
 impl Port {
     async fn serve(self: Arc<Self>, stream: Arriving, watcher: Watcher) -> Result<(), BoxError> {
         let (app, tls) = (&self.root.app, self.root.services.tls.as_ref());
-        let Opened { stream, is_refused } = match stream {
+        let (stream, is_refused) = match stream {
             Arriving::Accepted(stream) => tokio::select! {
                 biased;
                 opened = tokio::time::timeout(app.limits.silence_max, tls::open(tls, stream)) => opened??,
                 () = app.closing.cancelled() => return Ok(()),
             },
-            Arriving::Relayed(stream) => Opened {
-                stream,
-                is_refused: false,
-            },
+            Arriving::Relayed(stream) => (stream, false),
         };
         let (root, router) = (self.root.clone(), self.router.clone());
         let service = tower::service_fn(move |request: http::Request<_>| match is_refused {

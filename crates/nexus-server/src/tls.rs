@@ -16,29 +16,21 @@ pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
-/// A connection that HTTP can begin on.
-pub(crate) struct Opened {
-    pub(crate) stream: Box<dyn Stream>,
-    /// It is in the clear where it must not be: its requests are told so, and nothing else.
-    pub(crate) is_refused: bool,
-}
-
-/// Does the handshake, if the port has a certificate.
-pub(crate) async fn open(tls: Option<&Tls>, stream: TcpStream) -> io::Result<Opened> {
+/// Does the handshake, if the port has a certificate. The flag says that the connection is in the clear where it must not
+/// be: its requests are told so, and nothing else.
+pub(crate) async fn open(
+    tls: Option<&Tls>,
+    stream: TcpStream,
+) -> io::Result<(Box<dyn Stream>, bool)> {
     let mut first = [0];
     if let Some(tls) = tls {
         stream.peek(&mut first).await?;
         if first == [HANDSHAKE] {
-            return Ok(Opened {
-                stream: Box::new(Box::pin(TlsAcceptor::from(tls.config()).accept(stream)).await?),
-                is_refused: false,
-            });
+            let encrypted = Box::pin(TlsAcceptor::from(tls.config()).accept(stream)).await?;
+            return Ok((Box::new(encrypted) as Box<dyn Stream>, false));
         }
     }
-    Ok(Opened {
-        stream: Box::new(stream),
-        is_refused: tls.is_some(),
-    })
+    Ok((Box::new(stream) as Box<dyn Stream>, tls.is_some()))
 }
 
 /// What a request in the clear is told.

@@ -12,7 +12,6 @@ use http::{HeaderMap, Uri, header};
 use nexus_app::encoded::wrong;
 use nexus_dispatch::ZoneClient;
 use nexus_kernel::{Error, Result};
-use nexus_service_api::Context;
 use percent_encoding::percent_decode_str;
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -25,20 +24,6 @@ use crate::wrong_json::in_words;
 
 /// The prefix of addresses that are files.
 const FILES: &str = "/api/v2/files";
-
-/// The caller, as [`require_key`](crate::auth::require_key) found out.
-pub(crate) struct Caller(pub(crate) Context);
-
-impl FromRequestParts<Shared> for Caller {
-    type Rejection = Problem;
-
-    async fn from_request_parts(parts: &mut Parts, _: &Shared) -> Result<Self, Problem> {
-        let context = parts.extensions.get::<Context>().cloned();
-        Ok(Self(
-            context.ok_or_else(|| Error::unauthenticated("send a key"))?,
-        ))
-    }
-}
 
 /// The zone as the caller reaches it.
 pub(crate) struct Zone(pub(crate) ZoneClient);
