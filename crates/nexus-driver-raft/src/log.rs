@@ -9,8 +9,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use nexus_kernel::helpers::Scanner;
 use nexus_kernel::{Durability, Error, Freshness, KeyRange, Metastore, Op, Result, Scan, Txn};
+use nexus_service_api::helpers::Scanner;
 use prost::Message as _;
 use protobuf::Message as _;
 use raft::eraftpb::Entry;

@@ -4,12 +4,12 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use nexus_kernel::helpers::Scanner;
 use nexus_kernel::{
     Durability, Entry, Error, Freshness, Guard, KeyRange, Metastore, Op, Result, Revision, Scan,
     Value,
 };
 use nexus_macros::compile_once;
+use nexus_service_api::helpers::Scanner;
 use nexus_service_api::{
     Context, Expect, ROW_CHANGES_MAX, ROW_NAME_BYTES_MAX, RowChange, Service, ServiceRows, Setting,
 };

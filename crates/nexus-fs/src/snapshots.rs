@@ -7,10 +7,10 @@
 //! removing one costs the same for any number of files.
 
 use nexus_api::convert;
-use nexus_kernel::helpers::is_permitted;
 use nexus_kernel::{Durability, Error, Kind, Result, Revision, Timestamp};
 use nexus_macros::compile_once;
 use nexus_service_api::Action;
+use nexus_service_api::helpers::is_permitted;
 
 use crate::keys;
 use crate::path;

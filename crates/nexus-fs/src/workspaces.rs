@@ -7,8 +7,8 @@
 use nexus_api::convert;
 pub use nexus_api::page::Page as WorkspacePage;
 use nexus_api::time::nanos;
-use nexus_kernel::helpers::{Scanner, is_permitted};
 use nexus_macros::compile_once;
+use nexus_service_api::helpers::{Scanner, is_permitted};
 use nexus_tree::Compiled;
 use std::collections::BTreeMap;
 use std::time::Duration;

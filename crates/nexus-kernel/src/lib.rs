@@ -13,8 +13,6 @@
 #![deny(missing_docs)]
 
 mod error;
-#[doc(hidden)]
-pub mod helpers;
 mod limits;
 mod metastore;
 mod object_store;

@@ -3,8 +3,8 @@
 use nexus_api::path::{below, join};
 use nexus_documents::Format;
 use nexus_fs::{At, DirEntry, FileBytes, ListOptions, Precondition, Session, Stat, WriteOptions};
-use nexus_kernel::helpers::none_if;
 use nexus_kernel::{Error, Kind, Result};
+use nexus_service_api::helpers::none_if;
 
 /// Most names of a directory that are gone through.
 const NAMES_MAX: usize = 200_000;

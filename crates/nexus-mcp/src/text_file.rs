@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use nexus_api::Precondition;
-use nexus_kernel::helpers::none_if;
 use nexus_kernel::{Error, Kind, Result};
+use nexus_service_api::helpers::none_if;
 use nexus_types::Etag;
 
 use crate::files::{Files, etag_of};

@@ -23,6 +23,8 @@ mod context;
 pub mod entities;
 mod env;
 mod fence;
+#[doc(hidden)]
+pub mod helpers;
 mod keys;
 mod models;
 mod outbound;

@@ -7,8 +7,8 @@ use std::ops::{Add, Sub};
 use std::sync::Arc;
 
 use nexus_api::Quota;
-use nexus_kernel::helpers::Scanner;
 use nexus_kernel::{Error, Freshness, Metastore, Result, Scan};
+use nexus_service_api::helpers::Scanner;
 use parking_lot::Mutex;
 
 use crate::forks::WHITEOUT;

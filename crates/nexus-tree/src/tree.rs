@@ -4,11 +4,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use nexus_kernel::helpers::Scanner;
 use nexus_kernel::{
     Commit, Durability, Entry, Error, Freshness, Guard, KeyRange, Metastore, ObjectStore, Op, Page,
     Result, Revision, Scan, Timestamp, Txn,
 };
+use nexus_service_api::helpers::Scanner;
 use nexus_service_api::{Authorizer, Clock};
 use tokio::sync::Notify;
 

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use nexus_kernel::helpers::Scanner;
 use nexus_kernel::{Freshness, KeyRange, Result, Revision, Scan, Value};
+use nexus_service_api::helpers::Scanner;
 
 use crate::cache::{CachedDentry, CachedInode, Ticket};
 use crate::forks::is_forked;

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use nexus_kernel::helpers::BarrierSlot;
 use nexus_kernel::{
     Commit, Error, FlushBarrier, Freshness, Limits, Metastore, MetastoreSnapshot, Op, Page,
     RestoreStep, Restoring, Result, Revision, Scan, Txn, Value,
 };
+use nexus_service_api::helpers::BarrierSlot;
 
 use super::Leadership;
 use crate::command;

@@ -5,11 +5,11 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use nexus_kernel::helpers::read_body;
 use nexus_kernel::{
     Blob, ByteStream, Capabilities, Error, ObjectKey, ObjectMeta, ObjectPage, ObjectStore, PutMode,
     PutOptions, PutOutcome, Result,
 };
+use nexus_service_api::helpers::read_body;
 
 use tokio::time::{Instant, sleep};
 

@@ -6,11 +6,11 @@ use std::ops::Range;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
-use nexus_kernel::helpers::read_body;
 use nexus_kernel::{
     Blob, ByteStream, Capabilities, Error, ObjectKey, ObjectMeta, ObjectPage, ObjectStore, PutMode,
     PutOptions, PutOutcome, Result, Timestamp,
 };
+use nexus_service_api::helpers::read_body;
 use sqlx::query_as;
 
 use super::ZoneDatabase;

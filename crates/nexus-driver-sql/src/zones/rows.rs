@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use nexus_kernel::helpers::BarrierSlot;
 use nexus_kernel::{
     Commit, Error, FlushBarrier, Freshness, Limits, Metastore, MetastoreSnapshot, Page,
     RestoreStep, Restoring, Result, Revision, Scan, Txn, Value,
 };
+use nexus_service_api::helpers::BarrierSlot;
 use parking_lot::RwLock;
 use sqlx::postgres::PgRow;
 use sqlx::{Row, query_as};

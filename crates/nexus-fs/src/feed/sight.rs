@@ -1,8 +1,8 @@
 //! What a caller may know of a commit.
 
-use nexus_kernel::helpers::is_permitted;
 use nexus_kernel::{Result, Revision};
 use nexus_macros::compile_once;
+use nexus_service_api::helpers::is_permitted;
 use nexus_service_api::{Action, Target};
 
 use crate::log::{Change, ChangeKind, Record, UNDO};

@@ -3,9 +3,9 @@
 use std::collections::{HashMap, HashSet, VecDeque};
 
 use bytes::Bytes;
-use nexus_kernel::helpers::is_permitted;
 use nexus_kernel::{Error, Freshness, KeyRange, Result, Revision, Scan, Timestamp};
 use nexus_service_api::Action;
+use nexus_service_api::helpers::is_permitted;
 
 use super::cursor::StepName;
 use super::{

@@ -1,7 +1,7 @@
 //! The names that go from history.
 
-use nexus_kernel::helpers::none_if;
 use nexus_kernel::{Entry, Guard, Kind, Op, Result, Revision};
+use nexus_service_api::helpers::none_if;
 
 use super::rows::Row;
 use super::step::{Pass, Step};

@@ -1,8 +1,8 @@
 //! Which entries of a tree a search looks at.
 
 use nexus_kernel::Result;
-use nexus_kernel::helpers::is_permitted;
 use nexus_service_api::Action;
+use nexus_service_api::helpers::is_permitted;
 
 use super::ignores::Ignores;
 use crate::list::{PAGE, Walk};

@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use nexus_kernel::helpers::Scanner;
 use nexus_kernel::{Error, Freshness, KeyRange, Result, Revision, Scan};
+use nexus_service_api::helpers::Scanner;
 
 use super::{UNDO_OPERATIONS_MAX, UndoOptions, UndoWhat};
 use crate::keys;

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use nexus_kernel::helpers::Scanner;
 use nexus_kernel::{Error, KeyRange, Result, Revision, Scan};
+use nexus_service_api::helpers::Scanner;
 
 use super::collect::{Name, Touched};
 use super::timeline::{Known, Span, Timeline};

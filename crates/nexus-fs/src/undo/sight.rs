@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use nexus_kernel::helpers::is_permitted;
 use nexus_kernel::{Kind, Result, Revision};
 use nexus_service_api::Action;
+use nexus_service_api::helpers::is_permitted;
 
 use super::collect::RECORDS;
 use super::places::Places;

@@ -3,8 +3,8 @@
 use nexus_api::time::format_rfc3339;
 use nexus_api::{At, DiffFiles, ListVersions, ReadLog, Record, Version, VersionAt, ask};
 use nexus_dispatch::ZoneClient;
-use nexus_kernel::helpers::none_if;
 use nexus_kernel::{Error, Kind, Result, Revision};
+use nexus_service_api::helpers::none_if;
 use schemars::JsonSchema;
 use serde::Deserialize;
 

@@ -4,10 +4,10 @@ use std::collections::HashSet;
 use std::sync::{Arc, OnceLock, Weak};
 
 use async_trait::async_trait;
-use nexus_kernel::helpers::is_permitted;
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_relations::Access;
+use nexus_service_api::helpers::is_permitted;
 use nexus_service_api::{
     Action, Authorizer, Clock, Context, HIDDEN, KeyService, Place, Places, Rights, Settings, Target,
 };

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use nexus_kernel::helpers::none_if;
 use nexus_kernel::{Freshness, Guard, Kind, Result, Revision};
+use nexus_service_api::helpers::none_if;
 
 use super::numbers::{WHITEOUT, is_forked, part_of};
 use super::parts::Part;

@@ -4,8 +4,9 @@ use std::future::poll_fn;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use bytes::{Bytes, BytesMut};
-
-use crate::{ByteStream, Entry, Error, FlushBarrier, Freshness, Kind, Metastore, Result, Scan};
+use nexus_kernel::{
+    ByteStream, Entry, Error, FlushBarrier, Freshness, Kind, Metastore, Result, Scan,
+};
 
 /// Turns an error of this kind into `None`.
 pub fn none_if<T>(kind: Kind, result: Result<T>) -> Result<Option<T>> {
