@@ -61,7 +61,27 @@ fn subscriber(
     let afresh = dynamic_filter_fn(|_, _| true).with_max_level_hint(LevelFilter::TRACE);
     tracing_subscriber::registry()
         .with(spans)
-        .with(lines.with_filter(config.levels.clone().and(afresh)))
+        .with(lines.with_filter(with_moved_code(&config.levels).and(afresh)))
+}
+
+/// A level for a released crate also applies to the internal crates that its code has moved to,
+/// unless they have a level of their own.
+fn with_moved_code(levels: &Targets) -> Targets {
+    let mut all = levels.clone();
+    for (old, new) in [
+        ("nexus_server", "nexus_app"),
+        ("nexus_node", "nexus_host"),
+        ("nexus_node", "nexus_platform"),
+        ("nexus_node", "nexus_driver_otlp"),
+        ("nexus_fuse", "nexus_fuse_engine"),
+    ] {
+        for (target, level) in levels {
+            if let Some(module) = target.strip_prefix(old) {
+                all = all.with_target(format!("{new}{module}"), level);
+            }
+        }
+    }
+    all.with_targets(levels)
 }
 
 #[cfg(test)]

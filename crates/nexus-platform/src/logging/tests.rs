@@ -28,3 +28,14 @@ fn no_line_is_lost_after_somebody_has_asked_for_a_level_that_is_off() {
         assert_eq!(said.lines().count(), 3, "{said}");
     }
 }
+
+#[test]
+fn a_level_for_a_released_crate_applies_to_its_moved_code() {
+    let levels = "warn,nexus_server::zones=debug,nexus_node=info,nexus_platform=error";
+    let levels = with_moved_code(&levels.parse().unwrap());
+    assert!(levels.would_enable("nexus_app::zones", &Level::DEBUG));
+    assert!(levels.would_enable("nexus_app::jobs", &Level::WARN));
+    assert!(!levels.would_enable("nexus_app::jobs", &Level::INFO));
+    assert!(levels.would_enable("nexus_host::cluster", &Level::INFO));
+    assert!(!levels.would_enable("nexus_platform::process", &Level::WARN));
+}
