@@ -3,21 +3,8 @@
 
 use libfuzzer_sys::arbitrary::{self, Arbitrary};
 use libfuzzer_sys::fuzz_target;
-use nexus_fs::time;
 use nexus_kernel::Revision;
-
-#[path = "../../../crates/nexus-fs/src/etag.rs"]
-#[expect(dead_code, reason = "the parser itself, which its crate keeps private")]
-mod etag;
-#[path = "../../../crates/nexus-fs/src/keys.rs"]
-#[expect(dead_code, reason = "the parser itself, which its crate keeps private")]
-mod keys;
-#[path = "../../../crates/nexus-fs/src/records.rs"]
-#[expect(dead_code, reason = "the parser itself, which its crate keeps private")]
-mod records;
-#[path = "../../../crates/nexus-fs/src/types.rs"]
-#[expect(dead_code, reason = "the parser itself, which its crate keeps private")]
-mod types;
+use nexus_tree::keys;
 
 #[derive(Arbitrary, Debug)]
 struct Input<'a> {

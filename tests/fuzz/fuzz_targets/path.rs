@@ -2,9 +2,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-
-#[path = "../../../crates/nexus-fs/src/path.rs"]
-mod path;
+use nexus_tree::path;
 
 fuzz_target!(|input: (&str, &str, &str)| {
     let (text, target, rest) = input;
