@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::operation::operations;
 
 operations! { "care":
-    ErasePath => EraseReport: "erase", Post "/api/v2/erase", "Admin/Erase", for_admins [Below(path)];
+    ErasePath => EraseReport: "erase", Post "/api/v2/erase", "Admin/Erase", for_admins [Path(path)];
 }
 
 /// Erase a file or directory with every version. This cannot be undone.

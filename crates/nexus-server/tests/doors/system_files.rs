@@ -31,6 +31,8 @@ async fn they_are_read_like_files_and_no_method_changes_them() {
             format!("path {}", STANDARD.encode("/__sys__")),
         );
     assert_eq!(server.send(upload, "").await.status, 403);
+    let erase = json!({ "path": "/__sys__", "confirm": "/__sys__" });
+    assert_eq!(server.post("/api/v2/erase", erase).await.status, 403);
     assert_eq!(server.get(url).await.body, "1.2\n");
 }
 
