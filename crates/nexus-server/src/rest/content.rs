@@ -14,8 +14,8 @@ use nexus_api::{
     Append, At, ChangeAttributes, Changed, MergedWrite, Precondition, Remove, Stat, StatPath,
     WriteBasedOn, WriteOptions, ask,
 };
-use nexus_dispatch::ZoneClient;
 use nexus_dispatch::requests::{self, Content, OpenFile, ReadOptions, WriteFile};
+use nexus_dispatch::{ZoneClient, expected_etag};
 use nexus_kernel::{ByteStream, Error, Kind, Result};
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
@@ -311,6 +311,8 @@ pub(super) async fn write(
 ) -> Answer<Response> {
     let options = query.options(request.headers());
     if let Some(based_on) = query.based_on {
+        // An impossible etag is refused before the body is read.
+        expected_etag(&based_on)?;
         let (options, content) = (options?, whole_body(request, &shared).await?);
         let write = ask!(WriteBasedOn {
             path,
