@@ -137,7 +137,7 @@ impl ServedZones {
         Ok(report)
     }
 
-    /// An idle zone stays open while its `OpenZone` are held.
+    /// An idle zone stays open while its `OpenZone` is held.
     async fn enter(&self, zone: &str) -> Result<(Session, Option<OpenZone>)> {
         if zone == ROOT_ZONE {
             return Ok((self.root.files(Context::system()), None));
