@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{Gauges, Jobs, Sandboxes, SystemFiles, Tls, Watching, Zones};
 
 /// What the doors open onto, supplied by the node.
-#[derive(Clone)]
+#[derive(Clone, nexus_macros::SendSync)]
 pub struct App {
     /// The files.
     pub zone: Zone,
@@ -40,7 +40,7 @@ pub struct App {
 }
 
 /// Services beside the [`App`]. The operations of one that is not there answer `Unsupported`.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, nexus_macros::SendSync)]
 #[non_exhaustive]
 pub struct Services {
     /// Questions in SQL.

@@ -29,6 +29,7 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 /// The jobs of a zone that is open for changes. Dropped, they stop as in a crash.
 ///
 /// Who calls it has checked that the caller administers the zone.
+#[derive(nexus_macros::SendSync)]
 pub struct Jobs {
     book: Arc<Book>,
     zone: Zone,

@@ -18,6 +18,7 @@ pub struct Local {
 }
 
 /// What the handler of an operation works with.
+#[derive(nexus_macros::SendSync)]
 pub(crate) struct Call {
     pub(crate) context: Context,
     /// The files as the caller sees them.

@@ -26,6 +26,7 @@ use crate::{App, Gauges, Services, Zones};
 pub struct ServedZone(Arc<ZoneState>);
 
 /// What the clones of a [`ServedZone`] share.
+#[derive(nexus_macros::SendSync)]
 pub struct ZoneState {
     /// The files, the keys and the limits.
     pub app: App,

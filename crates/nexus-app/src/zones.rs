@@ -86,6 +86,7 @@ pub trait ZoneHost: Send + Sync + 'static {
 }
 
 /// The zones beside the root zone.
+#[derive(nexus_macros::SendSync)]
 pub struct Zones {
     list: ZoneList,
     host: Arc<dyn ZoneHost>,

@@ -38,6 +38,7 @@ impl Registered for Exporter {
 }
 
 /// The exporters of a zone. All of this is for administrators.
+#[derive(nexus_macros::SendSync)]
 pub struct Exporters {
     ground: Arc<Ground>,
     all: Register<Exporter>,

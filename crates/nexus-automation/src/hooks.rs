@@ -55,6 +55,7 @@ impl Registered for Added {
 }
 
 /// The hooks and plugins of a zone. Administrators set them up.
+#[derive(nexus_macros::SendSync)]
 pub struct Hooks {
     ground: Arc<Ground>,
     added: Register<Added>,

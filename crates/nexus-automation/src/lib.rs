@@ -31,6 +31,7 @@ pub use webhooks::Webhooks;
 pub use workflows::{Ran, Sandbox, Workflows};
 
 /// The automation of one zone.
+#[derive(nexus_macros::SendSync)]
 pub struct Automation {
     /// Its workflows.
     pub workflows: Workflows,

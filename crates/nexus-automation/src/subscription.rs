@@ -139,6 +139,7 @@ pub(crate) async fn open_feed(
 }
 
 /// The CloudEvents of a subscription.
+#[derive(nexus_macros::SendSync)]
 pub(crate) struct Events {
     ground: Arc<Ground>,
     /// As the subscription's owner sees them.

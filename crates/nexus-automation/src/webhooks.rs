@@ -63,6 +63,7 @@ impl Registered for Webhook {
 }
 
 /// The webhooks of a zone. Each is seen and changed by whoever made it, and by administrators.
+#[derive(nexus_macros::SendSync)]
 pub struct Webhooks {
     ground: Arc<Ground>,
     all: Register<Webhook>,

@@ -50,6 +50,7 @@ use engine::{EngineHandle, Order};
 const LISTED_MAX: usize = 20_000;
 
 /// The workflows of a zone.
+#[derive(nexus_macros::SendSync)]
 pub struct Workflows {
     ground: Arc<Ground>,
     catalog: Arc<Catalog>,

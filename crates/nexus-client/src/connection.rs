@@ -39,7 +39,7 @@ const HEADERS_BYTES_MAX: u32 = 64 << 10;
 const KEEP_ALIVE: Duration = Duration::from_secs(20);
 
 /// A connection to a node, with the key to use it. Cheap to clone.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, nexus_macros::SendSync)]
 pub struct Client {
     channel: Channel,
     pub(crate) credentials: Credentials,

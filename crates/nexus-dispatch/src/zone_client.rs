@@ -12,7 +12,7 @@ use nexus_service_api::Context;
 use crate::{AnyAnswer, AnyRequest, Caller, Dispatcher, Idempotency, Items, Request};
 
 /// A zone as one caller reaches it. This is all that a protocol gets.
-#[derive(Clone)]
+#[derive(Clone, nexus_macros::SendSync)]
 pub struct ZoneClient {
     dispatcher: Arc<dyn Dispatcher>,
     caller: Caller,

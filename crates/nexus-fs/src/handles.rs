@@ -51,6 +51,7 @@ pub use past::{PastFile, PastZone};
 ///
 /// Dropped without [`close`](Self::close), it still writes back and releases the inode, in
 /// the background.
+#[derive(nexus_macros::SendSync)]
 pub struct Handle {
     session: Session,
     file: Arc<OpenFile>,

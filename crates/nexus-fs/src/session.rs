@@ -20,7 +20,7 @@ const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// A zone as one caller sees it: every operation of the filesystem is a method of it, and
 /// asks the zone's authorizer before it does anything. Cheap to make and to clone.
-#[derive(Clone)]
+#[derive(Clone, nexus_macros::SendSync)]
 pub struct Session {
     pub(crate) caller: Caller,
     pub(crate) zone: Arc<Shared>,

@@ -19,6 +19,7 @@ use crate::undo::held::HeldTrees;
 use crate::uploads::turns::Turns;
 
 /// The tree, and what each feature keeps in memory.
+#[derive(nexus_macros::SendSync)]
 pub(crate) struct Shared {
     pub tree: Arc<Tree>,
     pub config: ZoneConfig,

@@ -59,7 +59,7 @@ pub struct ZoneStats {
 }
 
 /// A namespace: a tree of files with its history. Cheap to clone.
-#[derive(Clone)]
+#[derive(Clone, nexus_macros::SendSync)]
 pub struct Zone {
     pub(crate) shared: Arc<Shared>,
     /// None for a zone that is open for reading only.

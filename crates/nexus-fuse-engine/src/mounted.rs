@@ -15,7 +15,7 @@ use crate::second_look::kept::SecondLooks;
 use crate::volume::{Caller, Volume};
 
 /// What the requests work on. Cheap to clone.
-#[derive(Clone)]
+#[derive(Clone, nexus_macros::SendSync)]
 pub(crate) struct Core {
     pub(crate) volume: Arc<dyn Volume>,
     pub(crate) states: Arc<States>,

@@ -56,6 +56,7 @@ pub struct BackupSettings {
     pub holder: String,
 }
 
+#[derive(nexus_macros::SendSync)]
 pub(crate) struct NodeBackups {
     host: Arc<ZoneStores>,
     settings: BackupSettings,

@@ -16,7 +16,7 @@ use crate::storage::Storage;
 pub const CACHE_SHARE: u64 = 4;
 
 /// The drivers, secrets and settings that all zones of a node have in common.
-#[derive(Clone)]
+#[derive(Clone, nexus_macros::SendSync)]
 pub struct Environment {
     /// Where the zones are.
     pub storage: Storage,

@@ -27,6 +27,7 @@ use crate::mounts::Mounts;
 use crate::storage::OpenStores;
 
 /// Dropped in this order.
+#[derive(nexus_macros::SendSync)]
 pub(crate) struct OpenZone {
     /// None where the zone is only read.
     automation: Option<Arc<Automation>>,

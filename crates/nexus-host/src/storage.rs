@@ -56,7 +56,7 @@ pub trait Drivers: Send + Sync + 'static {
 }
 
 /// Where the zones of a node are stored.
-#[derive(Clone)]
+#[derive(Clone, nexus_macros::SendSync)]
 pub struct Storage {
     /// The drivers of this node's own stores.
     pub drivers: Arc<dyn Drivers>,

@@ -23,6 +23,7 @@ use crate::import::import_stream;
 use crate::open_zone::OpenZone;
 use crate::storage::open_bare;
 
+#[derive(nexus_macros::SendSync)]
 pub(crate) struct ZoneStores {
     pub environment: Environment,
     /// Those of all zones.

@@ -41,6 +41,7 @@ use workers::Lane;
 /// What a file takes in the catalog, beside its name and its content.
 const FILE_BYTES: usize = 2 * size_of::<File>();
 
+#[derive(nexus_macros::SendSync)]
 pub(crate) struct Index {
     /// As the system sees them.
     pub files: Session,

@@ -85,6 +85,7 @@ pub struct Asker {
 }
 
 /// The service of one zone. It costs nothing until it is first asked.
+#[derive(nexus_macros::SendSync)]
 pub struct Knowledge {
     index: Arc<Index>,
     /// The registered directories of memories.

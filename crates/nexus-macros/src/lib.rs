@@ -1,4 +1,4 @@
-//! Attributes that make async code faster to compile. This crate is internal to Nexus.
+//! Macros that make async code faster to compile. This crate is internal to Nexus.
 #![deny(missing_docs)]
 
 use proc_macro::TokenStream;
@@ -63,6 +63,41 @@ pub fn declare_send(_: TokenStream, item: TokenStream) -> TokenStream {
         outer.output = parse_quote!(-> impl ::std::future::Future<Output = #output> + Send);
         vec![quote! { #outer { #call } }]
     })
+}
+
+/// Proves once that a struct is `Send` and `Sync`, so that the compiler does not walk its fields again for each future that holds it.
+///
+/// The compiler cannot reuse that proof for a type that has a lifetime anywhere inside, even `'static`. The state of a zone
+/// is thousands of types, and walking them took most of the time to compile the crates above it. This derive implements both
+/// traits explicitly, and asserts that every field has them, which is what the compiler would have checked.
+///
+/// ```compile_fail,E0277
+/// #[derive(nexus_macros::SendSync)]
+/// struct Counted(std::rc::Rc<u32>);
+/// ```
+///
+/// ```compile_fail,E0277
+/// #[derive(nexus_macros::SendSync)]
+/// struct Counter { count: std::cell::Cell<u32> }
+/// ```
+#[proc_macro_derive(SendSync)]
+pub fn send_sync(item: TokenStream) -> TokenStream {
+    let item = parse_macro_input!(item as syn::ItemStruct);
+    let (name, fields) = (&item.ident, item.fields.iter().map(|field| &field.ty));
+    let (parameters, arguments, bounds) = item.generics.split_for_impl();
+    quote! {
+        impl #parameters #name #arguments #bounds {
+            #[allow(dead_code, reason = "it only has to compile")]
+            fn assert_fields_are_send_and_sync() {
+                fn assert<T: ?Sized + Send + Sync>() {}
+                #(assert::<#fields>();)*
+            }
+        }
+        // SAFETY: the function above compiles only if every field is `Send` and `Sync`.
+        unsafe impl #parameters Send for #name #arguments #bounds {}
+        unsafe impl #parameters Sync for #name #arguments #bounds {}
+    }
+    .into()
 }
 
 /// Gets the signature of a function and a call of its body. Returns the function that replaces it, and any helpers.

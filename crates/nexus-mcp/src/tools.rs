@@ -23,6 +23,7 @@ pub(crate) mod read;
 mod undo;
 
 /// Who calls, and what the session knows.
+#[derive(nexus_macros::SendSync)]
 pub(crate) struct Call<'c> {
     pub(crate) files: Files,
     pub(crate) seen: Arc<Seen>,

@@ -36,7 +36,7 @@ use settings as set;
 use values::either;
 
 /// A configuration that can be started: every value is checked.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, nexus_macros::SendSync)]
 #[non_exhaustive]
 pub struct Config {
     /// The folder that holds everything, unless the stores point elsewhere.

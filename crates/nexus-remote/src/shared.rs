@@ -14,6 +14,7 @@ use crate::open_files::OpenFiles;
 use crate::patience::patiently;
 
 /// What all who use a volume share.
+#[derive(nexus_macros::SendSync)]
 pub(crate) struct Shared {
     pub(crate) patience: Duration,
     pub(crate) durability: Durability,

@@ -16,6 +16,7 @@ use crate::metrics::Metrics;
 #[derive(Clone)]
 pub(crate) struct Shared(Arc<Inner>);
 
+#[derive(nexus_macros::SendSync)]
 pub(crate) struct Inner {
     pub(crate) zone: ServedZone,
     pub(crate) dispatcher: Arc<dyn Dispatcher>,

@@ -10,7 +10,7 @@ use crate::Fence;
 pub use nexus_api::{PrincipalKind, Rights};
 
 /// Everything a request carries besides its arguments. Cheap to clone.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, nexus_macros::SendSync)]
 pub struct Context {
     /// Who asks, as the credential says.
     pub principal: Arc<Principal>,

@@ -22,6 +22,7 @@ const ID_DIGITS: usize = 12;
 const LINKS_OF_A_MAKER_MAX: usize = 1_000;
 
 /// The links of a zone.
+#[derive(nexus_macros::SendSync)]
 pub struct Links {
     links: Arc<Register<Link>>,
     people: People,

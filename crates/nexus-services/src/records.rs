@@ -40,6 +40,7 @@ const QUESTIONS_MAX: usize = 4;
 ///
 /// No writer waits for it, and whatever happens to the database, files go on working. All methods that
 /// take a caller answer `PermissionDenied` to who may not administer the zone.
+#[derive(nexus_macros::SendSync)]
 pub struct Records {
     projector: Projector,
     authorizer: Arc<dyn Authorizer>,

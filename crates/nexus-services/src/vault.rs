@@ -49,6 +49,7 @@ impl FromStr for MasterKeys {
 }
 
 /// The credentials of a zone.
+#[derive(nexus_macros::SendSync)]
 pub struct Vault {
     sealed: Register<Sealed>,
     masters: MasterKeys,

@@ -60,6 +60,7 @@ impl Registered for ListedZone {
 }
 
 /// The list.
+#[derive(nexus_macros::SendSync)]
 pub struct ZoneList {
     zones: Register<ListedZone>,
     root: KeyParts,

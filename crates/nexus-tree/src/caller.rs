@@ -18,7 +18,7 @@ mod intercepted;
 mod links;
 
 /// Who asks, and which tree.
-#[derive(Clone)]
+#[derive(Clone, nexus_macros::SendSync)]
 pub struct Caller {
     pub tree: Arc<Tree>,
     pub context: Context,

@@ -47,6 +47,7 @@ pub struct TreeConfig {
 }
 
 /// A tree of files on its stores.
+#[derive(nexus_macros::SendSync)]
 pub struct Tree {
     pub metastore: Arc<dyn Metastore>,
     pub authorizer: Arc<dyn Authorizer>,

@@ -113,6 +113,7 @@ enum Manifest {
     New(Vec<(u64, ManifestPage)>),
 }
 
+#[derive(nexus_macros::SendSync)]
 pub struct Tx<'a> {
     pub caller: &'a Caller,
     pub now: Timestamp,

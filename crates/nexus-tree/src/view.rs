@@ -20,7 +20,7 @@ use crate::tree::Tree;
 const PAST_ROWS_MIN: usize = 100;
 
 /// A state of the zone.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, nexus_macros::SendSync)]
 pub struct View<'a> {
     pub tree: &'a Tree,
     /// The revision read as of; none for the latest.

@@ -29,6 +29,7 @@ const ERROR_BYTES_MAX: usize = 7_000;
 const MASKED_LINE_BYTES_MIN: usize = 8;
 
 /// What runs are done with.
+#[derive(nexus_macros::SendSync)]
 pub(super) struct Workshop {
     pub ground: Arc<Ground>,
     pub catalog: Arc<Catalog>,

@@ -72,6 +72,7 @@ pub(super) fn is_quiet() -> bool {
     QUIET.try_with(|()| ()).is_ok()
 }
 
+#[derive(nexus_macros::SendSync)]
 pub(crate) struct MountedStores {
     /// It holds them, too.
     tree: Weak<Tree>,

@@ -20,7 +20,7 @@ pub(super) fn account_id(zone: &str, name: &str) -> String {
 /// # Cancel safety
 ///
 /// A change that has begun goes on to its end when its future is dropped.
-#[derive(Clone)]
+#[derive(Clone, nexus_macros::SendSync)]
 pub struct People {
     pub(super) keys: Keys,
     pub(super) roster: Arc<Roster>,

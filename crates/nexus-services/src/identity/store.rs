@@ -36,6 +36,7 @@ pub(super) struct Stored {
 }
 
 /// The table and what it stands on.
+#[derive(nexus_macros::SendSync)]
 pub(super) struct KeyStore {
     pub(super) parts: KeyParts,
     shelf: Shelf,

@@ -25,6 +25,7 @@ const PAGE: usize = 1_000;
 /// About a gigabyte of memory.
 const RELATIONSHIPS_MAX: usize = 10_000_000;
 
+#[derive(nexus_macros::SendSync)]
 pub(super) struct Ledger {
     rows: Arc<dyn ServiceRows>,
     index: RwLock<Files>,

@@ -21,6 +21,7 @@ use crate::authorizer::{KeyAuthorizer, administer};
 /// # Cancel safety
 ///
 /// A change that has begun goes on to its end when its future is dropped.
+#[derive(nexus_macros::SendSync)]
 pub struct Shares {
     pub(super) ledger: Arc<Ledger>,
     /// None where personal directories are open.
