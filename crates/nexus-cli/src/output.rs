@@ -65,6 +65,15 @@ impl Output {
         }
     }
 
+    /// Writes one result whose JSON is that of the value itself.
+    pub(crate) fn show_value(
+        &mut self,
+        value: &impl serde::Serialize,
+        text: impl FnOnce(Style) -> String,
+    ) -> Result<()> {
+        self.show(|| crate::json::of(value), text)
+    }
+
     /// Shows things, a line for each.
     pub(crate) fn show_each<T: serde::Serialize>(
         &mut self,
@@ -72,10 +81,9 @@ impl Output {
         line: impl Fn(&T, Style) -> String,
     ) -> Result<()> {
         all.iter().try_for_each(|one| {
-            self.show(
-                || crate::json::of(one),
-                |style| crate::format::printable(line(one, style).trim_end()),
-            )
+            self.show_value(one, |style| {
+                crate::format::printable(line(one, style).trim_end())
+            })
         })
     }
 

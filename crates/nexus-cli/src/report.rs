@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 use crate::app::App;
 use crate::exit::Exit;
 use crate::terminal::{self, say};
-use crate::{format, json, known_nodes};
+use crate::{format, known_nodes};
 
 /// How much is said beside results, warnings and errors.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -110,30 +110,24 @@ fn error_json(error: &Error) -> Value {
 /// Shows what a change to a file made of it.
 pub(crate) fn wrote(app: &mut App, path: &str, changed: &Changed) -> Result<()> {
     warn_all(&changed.warnings);
-    app.out.show(
-        || json::of(changed),
-        |_| match &changed.stat {
-            _ if voice() == Voice::Quiet => String::new(),
-            Some(stat) if !stat.is_dir() => {
-                let size = format::size(stat.size);
-                format!(
-                    "{path}: {size}, version {}, revision {}",
-                    stat.version, changed.revision
-                )
-            }
-            _ => format!("{path}: revision {}", changed.revision),
-        },
-    )
+    app.out.show_value(changed, |_| match &changed.stat {
+        _ if voice() == Voice::Quiet => String::new(),
+        Some(stat) if !stat.is_dir() => {
+            let size = format::size(stat.size);
+            format!(
+                "{path}: {size}, version {}, revision {}",
+                stat.version, changed.revision
+            )
+        }
+        _ => format!("{path}: revision {}", changed.revision),
+    })
 }
 
 /// Shows a change that leaves nothing to tell: silent for people, unless they ask.
 pub(crate) fn done(app: &mut App, path: &str, changed: &Changed) -> Result<()> {
     warn_all(&changed.warnings);
-    app.out.show(
-        || json::of(changed),
-        |_| match voice() {
-            Voice::Verbose => format::printable(&format!("{path}: revision {}", changed.revision)),
-            _ => String::new(),
-        },
-    )
+    app.out.show_value(changed, |_| match voice() {
+        Voice::Verbose => format::printable(&format!("{path}: revision {}", changed.revision)),
+        _ => String::new(),
+    })
 }

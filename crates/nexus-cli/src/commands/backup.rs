@@ -12,7 +12,7 @@ use crate::app::App;
 use crate::exit::Exit;
 use crate::style::Style;
 use crate::transfer::Progress;
-use crate::{format, json, report};
+use crate::{format, report};
 
 pub(crate) mod folder;
 
@@ -217,13 +217,13 @@ async fn status(app: &mut App) -> Result<()> {
         lines.extend(error.map(|error| format!("the last attempt failed: {error}")));
         format::printable_lines(lines)
     };
-    app.out.show(|| json::of(&status), text)
+    app.out.show_value(&status, text)
 }
 
 fn show(app: &mut App, backups: &[BackupInfo]) -> Result<()> {
     backups.iter().try_for_each(|backup| {
         let text = |style| format::printable_lines(lines(backup, style));
-        app.out.show(|| json::of(backup), text)
+        app.out.show_value(backup, text)
     })
 }
 
@@ -252,7 +252,7 @@ pub(crate) fn show_reports(app: &mut App, reports: &[RestoreReport], verb: &str)
         };
         let first = format!("{verb} zone {} {outcome}", one.zone);
         let text = |_| format::printable_lines(with_problems(first, &one.problems));
-        app.out.show(|| json::of(one), text)?;
+        app.out.show_value(one, text)?;
         if !one.problems.is_empty() {
             app.exit = Exit::Corrupt;
         }

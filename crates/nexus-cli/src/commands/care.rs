@@ -20,21 +20,17 @@ impl Whoami {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
         let identity = client.whoami().await?;
-        app.out.show(
-            || crate::json::of(&identity),
-            |_| {
-                let (kind, id) = (identity.kind.as_str(), &identity.id);
-                let mut text = format!("{kind}:{id} in zone {}", identity.zone);
-                text += &format!("\n  rights  {}", identity.rights.as_str());
-                let below =
-                    super::keys::reach(identity.prefix.as_deref(), &identity.other_prefixes);
-                text += &format!("\n  below   {below}");
-                if let Some(key_id) = &identity.key_id {
-                    text += &format!("\n  key     {key_id}");
-                }
-                text
-            },
-        )
+        app.out.show_value(&identity, |_| {
+            let (kind, id) = (identity.kind.as_str(), &identity.id);
+            let mut text = format!("{kind}:{id} in zone {}", identity.zone);
+            text += &format!("\n  rights  {}", identity.rights.as_str());
+            let below = super::keys::reach(identity.prefix.as_deref(), &identity.other_prefixes);
+            text += &format!("\n  below   {below}");
+            if let Some(key_id) = &identity.key_id {
+                text += &format!("\n  key     {key_id}");
+            }
+            text
+        })
     }
 }
 

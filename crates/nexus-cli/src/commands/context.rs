@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 use crate::app::App;
 use crate::format::printable;
 use crate::io::read_text;
-use crate::{json, points, report};
+use crate::{points, report};
 
 mod tool;
 
@@ -131,6 +131,6 @@ impl Context {
             )));
         }
         app.out
-            .show(|| json::of(&built), |_| built.text.trim_end().to_owned())
+            .show_value(&built, |_| built.text.trim_end().to_owned())
     }
 }

@@ -6,7 +6,6 @@ use nexus_client::{Cursor, CursorOwner, Durability, Result, Revision};
 
 use crate::app::App;
 use crate::format;
-use crate::json;
 use crate::points;
 use crate::style::{Paint, Style};
 
@@ -117,8 +116,7 @@ async fn list(app: &mut App, owner: Option<String>, all: bool) -> Result<()> {
 }
 
 fn show(app: &mut App, cursor: &Cursor) -> Result<()> {
-    app.out
-        .show(|| json::of(cursor), |style| line(cursor, style))
+    app.out.show_value(cursor, |style| line(cursor, style))
 }
 
 fn line(cursor: &Cursor, style: Style) -> String {

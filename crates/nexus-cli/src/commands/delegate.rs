@@ -6,7 +6,6 @@ use nexus_client::{Client, Error, Result, Rights};
 
 use super::keys::{line, show_secret};
 use crate::app::App;
-use crate::json;
 use crate::location::RemotePath;
 
 #[derive(Args, Debug)]
@@ -47,7 +46,7 @@ impl Delegate {
         let client = app.client().await?;
         let (Some(agent), Some(action), Some(path)) = (self.agent, self.action, self.path) else {
             for key in client.call(ListDelegations::default()).await?.keys {
-                app.out.show(|| json::of(&key), |style| line(&key, style))?;
+                app.out.show_value(&key, |style| line(&key, style))?;
             }
             return Ok(());
         };

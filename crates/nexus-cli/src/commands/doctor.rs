@@ -10,7 +10,7 @@ use serde::Serialize;
 use crate::app::App;
 use crate::exit::Exit;
 use crate::format::{self, printable_lines, shell_word};
-use crate::{json, zones};
+use crate::zones;
 
 mod personal;
 mod settings;
@@ -107,10 +107,9 @@ impl Doctor {
             risks.extend(settings::risks(app).await?);
         }
         for risk in &risks {
-            app.out.show(
-                || json::of(risk),
-                |_| printable_lines([&risk.problem, &format!("  fix: {}", risk.fix)]),
-            )?;
+            app.out.show_value(risk, |_| {
+                printable_lines([&risk.problem, &format!("  fix: {}", risk.fix)])
+            })?;
         }
         if !risks.is_empty() {
             app.exit = Exit::Failure;

@@ -9,7 +9,6 @@ use serde_json::Value;
 
 use crate::app::App;
 use crate::io::{io_error, is_standard};
-use crate::json;
 use crate::location::RemotePath;
 use crate::report::{aside, note};
 use crate::shared_args::DurabilityArgument;
@@ -72,7 +71,7 @@ impl Edit {
         let client = app.client().await?;
         let edited = client.edit(self.path.as_str(), edits, options).await?;
         app.out
-            .show(|| json::of(&edited), |style| style.diff(&edited.diff))?;
+            .show_value(&edited, |style| style.diff(&edited.diff))?;
         if !app.out.is_json() {
             edited.matches.iter().for_each(tell);
         }

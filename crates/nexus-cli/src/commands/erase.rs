@@ -8,7 +8,6 @@ use crate::app::App;
 use crate::exit::Exit;
 use crate::format::{count, printable_lines, size};
 use crate::io::io_error;
-use crate::json;
 use crate::location::RemotePath;
 
 #[derive(Args, Debug)]
@@ -48,7 +47,7 @@ impl Erase {
         if !report.unfinished.is_empty() {
             app.exit = Exit::Failure;
         }
-        app.out.show(|| json::of(&report), |_| text(&report))
+        app.out.show_value(&report, |_| text(&report))
     }
 }
 

@@ -7,7 +7,6 @@ use nexus_client::{Client, GlobQuery, GrepMatch, GrepQuery, Result};
 
 use crate::app::App;
 use crate::exit::Exit;
-use crate::json;
 use crate::location::PastPath;
 use crate::patterns::pattern;
 use crate::report::note;
@@ -101,7 +100,7 @@ impl Grep {
             } else if names_only {
                 show_name(&found, app)?;
             } else if app.out.is_json() {
-                app.out.show(|| json::of(&found), |_| String::new())?;
+                app.out.show_value(&found, |_| String::new())?;
             } else {
                 write(&lines.add(found), app)?;
             }

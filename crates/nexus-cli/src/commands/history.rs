@@ -5,7 +5,6 @@ use nexus_client::{Result, Version};
 
 use crate::app::App;
 use crate::format;
-use crate::json;
 use crate::location::RemotePath;
 use crate::points;
 use crate::report::wrote;
@@ -43,8 +42,7 @@ impl Versions {
             before = Some(last.version);
             left = left.saturating_sub(u32::try_from(page.len()).unwrap_or(u32::MAX));
             for version in &page {
-                app.out
-                    .show(|| json::of(version), |style| line(version, style))?;
+                app.out.show_value(version, |style| line(version, style))?;
             }
             if last.version <= 1 {
                 break;

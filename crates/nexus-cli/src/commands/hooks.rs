@@ -10,9 +10,9 @@ use nexus_client::Result;
 use super::workflow::spelt;
 use crate::app::App;
 use crate::format::printable;
+use crate::points;
 use crate::shared_args::named;
 use crate::style::Style;
-use crate::{json, points};
 
 #[derive(Args, Debug)]
 #[command(
@@ -219,17 +219,14 @@ impl Plugins {
                         arguments
                     }))
                     .await?;
-                app.out.show(
-                    || json::of(&output),
-                    |_| {
-                        output
-                            .text
-                            .lines()
-                            .map(printable)
-                            .collect::<Vec<_>>()
-                            .join("\n")
-                    },
-                )
+                app.out.show_value(&output, |_| {
+                    output
+                        .text
+                        .lines()
+                        .map(printable)
+                        .collect::<Vec<_>>()
+                        .join("\n")
+                })
             }
         }
     }

@@ -9,7 +9,6 @@ use nexus_client::{Client, Result};
 use crate::app::App;
 use crate::exit::Exit;
 use crate::format::{self, printable};
-use crate::json;
 use crate::style::Style;
 
 /// How long one request waits for a job.
@@ -132,8 +131,7 @@ impl Jobs {
                 app.exit = Exit::Failure;
             }
         }
-        app.out
-            .show(|| json::of(&job), |style| details(&job, style))
+        app.out.show_value(&job, |style| details(&job, style))
     }
 }
 

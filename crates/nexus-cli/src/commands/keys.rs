@@ -116,14 +116,14 @@ impl Keys {
             Action::List => {
                 let mut keys = client.keys();
                 while let Some(key) = keys.try_next().await? {
-                    app.out.show(|| json::of(&key), |style| line(&key, style))?;
+                    app.out.show_value(&key, |style| line(&key, style))?;
                 }
                 Ok(())
             }
             Action::Revoke { key_ids } => {
                 for key_id in key_ids {
                     let key = revoke(&client, &key_id).await?;
-                    app.out.show(|| json::of(&key), |style| line(&key, style))?;
+                    app.out.show_value(&key, |style| line(&key, style))?;
                 }
                 Ok(())
             }
@@ -181,7 +181,7 @@ impl Update {
             expires,
         };
         let key = app.client().await?.update_key(&self.key_id, update).await?;
-        app.out.show(|| json::of(&key), |style| line(&key, style))
+        app.out.show_value(&key, |style| line(&key, style))
     }
 }
 
@@ -192,7 +192,7 @@ impl Limit {
             burst: self.burst.unwrap_or(per_second.saturating_mul(2)),
         });
         let key = app.client().await?.limit_key(&self.key_id, rate).await?;
-        app.out.show(|| json::of(&key), |style| line(&key, style))
+        app.out.show_value(&key, |style| line(&key, style))
     }
 }
 

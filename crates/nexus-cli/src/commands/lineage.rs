@@ -7,7 +7,6 @@ use nexus_client::{
 
 use crate::app::App;
 use crate::format::{self, printable};
-use crate::json;
 use crate::location::PastPath;
 use crate::shared_args::AtArgument;
 use crate::style::{Paint, Style};
@@ -56,8 +55,7 @@ impl Lineage {
             cursor: None,
         };
         let page = client.lineage(self.path.as_str(), query).await?;
-        app.out
-            .show(|| json::of(&page), |style| drawing(&page, style))
+        app.out.show_value(&page, |style| drawing(&page, style))
     }
 }
 

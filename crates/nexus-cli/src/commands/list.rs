@@ -78,7 +78,7 @@ impl Ls {
         };
         let name = entry.path.clone();
         app.out
-            .show(|| json::of(&entry), |style| line(&entry, &name, style))
+            .show_value(&entry, |style| line(&entry, &name, style))
     }
 
     fn show(&self, entry: &DirEntry, app: &mut App) -> Result<()> {
@@ -87,8 +87,7 @@ impl Ls {
         } else {
             entry.name()
         };
-        app.out
-            .show(|| json::of(entry), |style| line(entry, name, style))
+        app.out.show_value(entry, |style| line(entry, name, style))
     }
 }
 
@@ -186,7 +185,7 @@ impl Tree {
         while let Some(entry) = entries.try_next().await? {
             let levels = below(&entry.path, self.path.as_str())?.split('/').count();
             if self.depth.is_none_or(|most| levels <= most) {
-                app.out.show(|| json::of(&entry), |_| String::new())?;
+                app.out.show_value(&entry, |_| String::new())?;
             }
         }
         Ok(())

@@ -8,7 +8,6 @@ use nexus_client::{AcquireOptions, Lease, LockMode, LockQuery, LockState, Result
 
 use crate::app::App;
 use crate::format;
-use crate::json;
 use crate::location::RemotePath;
 use crate::points;
 use crate::shared_args::DurabilityArgument;
@@ -152,8 +151,7 @@ impl Lock {
             Action::Release(release) => release.run(app).await,
             Action::Inspect { resource } => {
                 let state = app.client().await?.inspect_lock(&resource).await?;
-                app.out
-                    .show(|| json::of(&state), |style| whole(&state, style))
+                app.out.show_value(&state, |style| whole(&state, style))
             }
             Action::List(list) => list.run(app).await,
             Action::ForceUnlock(force) => force.run(app).await,
@@ -167,8 +165,7 @@ impl Acquire {
         let client = app.client().await?;
         let options = self.wanted.options(self.wait);
         let lease = client.acquire_lock(&self.resource, options).await?;
-        app.out
-            .show(|| json::of(&lease), |_| lease.fence().to_string())
+        app.out.show_value(&lease, |_| lease.fence().to_string())
     }
 }
 
@@ -178,8 +175,7 @@ impl Extend {
         let extended =
             client.extend_lock(&self.resource, self.token, self.ttl, self.durability.into());
         let lease = extended.await?;
-        app.out
-            .show(|| json::of(&lease), |style| held(&lease, style))
+        app.out.show_value(&lease, |style| held(&lease, style))
     }
 }
 
@@ -203,8 +199,7 @@ impl List {
         };
         let mut locks = app.client().await?.list_locks(query);
         while let Some(state) = locks.try_next().await? {
-            app.out
-                .show(|| json::of(&state), |style| whole(&state, style))?;
+            app.out.show_value(&state, |style| whole(&state, style))?;
         }
         Ok(())
     }
@@ -214,16 +209,13 @@ impl ForceUnlock {
     async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
         let forced = client.force_unlock(&self.resource, self.token).await?;
-        app.out.show(
-            || json::of(&forced),
-            |style| {
-                let ended = forced
-                    .leases
-                    .iter()
-                    .map(|lease| format!("ended {}", held(lease, style)));
-                ended.collect::<Vec<_>>().join("\n")
-            },
-        )
+        app.out.show_value(&forced, |style| {
+            let ended = forced
+                .leases
+                .iter()
+                .map(|lease| format!("ended {}", held(lease, style)));
+            ended.collect::<Vec<_>>().join("\n")
+        })
     }
 }
 

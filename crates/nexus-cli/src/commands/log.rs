@@ -7,7 +7,6 @@ use nexus_client::{Change, ChangeKind, LogQuery, Record, Result, Timestamp};
 
 use crate::app::App;
 use crate::format;
-use crate::json;
 use crate::location::RemotePath;
 use crate::points;
 use crate::style::{Paint, Style};
@@ -74,8 +73,7 @@ impl Log {
         let most = if self.all { usize::MAX } else { self.limit };
         let mut records = client.log_all(self.query(most, app.now)?).take(most);
         while let Some(record) = records.try_next().await? {
-            app.out
-                .show(|| json::of(&record), |style| text(&record, style))?;
+            app.out.show_value(&record, |style| text(&record, style))?;
         }
         Ok(())
     }

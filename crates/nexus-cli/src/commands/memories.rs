@@ -16,7 +16,7 @@ use crate::format::{count, printable, printable_lines};
 use crate::io::{STANDARD, read_text};
 use crate::location::RemotePath;
 use crate::shared_args::{WaitArgument, named};
-use crate::{json, points, report};
+use crate::{points, report};
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
@@ -259,10 +259,9 @@ impl RecallCommand {
         if found.memories.is_empty() {
             app.exit = Exit::Failure;
         }
-        app.out.show(
-            || json::of(&found),
-            |_| printable_lines(found.memories.iter().map(nexus_api::Memory::cited)),
-        )
+        app.out.show_value(&found, |_| {
+            printable_lines(found.memories.iter().map(nexus_api::Memory::cited))
+        })
     }
 }
 
@@ -452,8 +451,6 @@ async fn graph(app: &mut App, ask: GetMemoryGraph) -> Result<()> {
             told.relation.subject, told.relation.relation, told.relation.object, told.memory
         )
     });
-    app.out.show(
-        || json::of(&graph),
-        |_| printable_lines(entities.chain(relations)),
-    )
+    app.out
+        .show_value(&graph, |_| printable_lines(entities.chain(relations)))
 }

@@ -11,7 +11,6 @@ use nexus_client::{Client, Error, Result};
 
 use crate::app::App;
 use crate::format;
-use crate::json::of as json;
 use crate::points;
 use crate::report::aside;
 
@@ -88,24 +87,23 @@ impl MountStore {
                     fresh_ms
                 }));
                 let mounted = mounted.await?;
-                app.out.show(|| json(&mounted), |_| line(&mounted))
+                app.out.show_value(&mounted, |_| line(&mounted))
             }
             Some(Action::List) => {
                 for mounted in client.call(ListStores::default()).await? {
-                    app.out.show(|| json(&mounted), |_| line(&mounted))?;
+                    app.out.show_value(&mounted, |_| line(&mounted))?;
                 }
                 Ok(())
             }
             Some(Action::Sync { path, from }) => {
                 let found = sync(&client, path, from.as_deref().unwrap_or("/")).await?;
-                app.out.show(|| json(&found), |_| differences(&found))
+                app.out.show_value(&found, |_| differences(&found))
             }
             Some(Action::Remove { path }) => {
                 let gone = client.call(ask!(UnmountStore { path })).await?;
-                app.out.show(
-                    || json(&gone),
-                    |_| format!("{} shows there no more", format::printable(&gone.store)),
-                )
+                app.out.show_value(&gone, |_| {
+                    format!("{} shows there no more", format::printable(&gone.store))
+                })
             }
         }
     }

@@ -8,9 +8,9 @@ use crate::app::App;
 use crate::exit::Exit;
 use crate::format::{count, printable, printable_lines};
 use crate::location::{PastPath, RemotePath};
+use crate::report;
 use crate::shared_args::{AtArgument, WaitArgument, named};
 use crate::style::{Paint, Style};
-use crate::{json, report};
 
 /// Of a longer hit, those are shown that have a word of the query.
 const LINES_MAX: usize = 12;
@@ -76,7 +76,7 @@ impl Search {
                     wait_ms: wait.milliseconds()
                 }))
                 .await?;
-            return app.out.show(|| json::of(&status), |_| told(&status));
+            return app.out.show_value(&status, |_| told(&status));
         }
         let has_more = self.words.len() > 1;
         // After a question in quotes, whatever follows is a path.
@@ -119,17 +119,14 @@ impl Search {
         if found.hits.is_empty() {
             app.exit = Exit::Failure;
         }
-        app.out.show(
-            || json::of(&found),
-            |style| {
-                found
-                    .hits
-                    .iter()
-                    .map(|hit| shown(hit, style))
-                    .collect::<Vec<_>>()
-                    .join("\n\n")
-            },
-        )
+        app.out.show_value(&found, |style| {
+            found
+                .hits
+                .iter()
+                .map(|hit| shown(hit, style))
+                .collect::<Vec<_>>()
+                .join("\n\n")
+        })
     }
 }
 

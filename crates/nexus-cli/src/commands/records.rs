@@ -8,7 +8,7 @@ use nexus_client::{Result, Revision};
 
 use crate::app::App;
 use crate::exit::Exit;
-use crate::{format, json, points};
+use crate::{format, points};
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
@@ -62,7 +62,7 @@ impl Records {
                     .await?
             }
         };
-        app.out.show(|| json::of(&status), |_| text(&status))
+        app.out.show_value(&status, |_| text(&status))
     }
 }
 

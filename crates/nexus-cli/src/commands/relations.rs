@@ -13,7 +13,6 @@ use super::sharing::show_verdict;
 use crate::app::App;
 use crate::format::printable;
 use crate::io::read_text;
-use crate::json;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
@@ -104,10 +103,9 @@ impl Relations {
             }
             Action::Schema { file: None } => {
                 let schema = client.call(GetRelationSchema::default()).await?;
-                return app.out.show(
-                    || json::of(&schema),
-                    |_| schema.definitions.trim_end().to_owned(),
-                );
+                return app
+                    .out
+                    .show_value(&schema, |_| schema.definitions.trim_end().to_owned());
             }
             Action::Check(Question { question, facts }) => {
                 let verdicts = client
@@ -148,7 +146,7 @@ impl Relations {
                 return show_pages(app, page).await;
             }
         };
-        app.out.show(|| json::of(&changed), |_| String::new())
+        app.out.show_value(&changed, |_| String::new())
     }
 }
 
@@ -189,7 +187,7 @@ async fn show_pages<F: Future<Output = Result<RelationPage>>>(
                 .map(move |name| format!("{lead}{}", printable(name)))
         });
         app.out
-            .show(|| json::of(&page), |_| lines.collect::<Vec<_>>().join("\n"))?;
+            .show_value(&page, |_| lines.collect::<Vec<_>>().join("\n"))?;
         cursor = page.next;
         if cursor.is_none() {
             return Ok(());

@@ -10,7 +10,6 @@ use nexus_client::{At, DirEntry, FileKind, GlobQuery, Result};
 use crate::app::App;
 use crate::commands::metadata::key_and_value;
 use crate::format;
-use crate::json;
 use crate::location::{PastPath, RemotePath, below};
 use crate::patterns::{cannot_match, pattern};
 use crate::report::note;
@@ -63,7 +62,7 @@ async fn show_paths(mut found: BoxStream<'static, Result<DirEntry>>, app: &mut A
     let mut count = 0;
     while let Some(entry) = found.try_next().await? {
         app.out
-            .show(|| json::of(&entry), |_| format::printable(&entry.path))?;
+            .show_value(&entry, |_| format::printable(&entry.path))?;
         count += 1;
     }
     Ok(count)
@@ -158,17 +157,14 @@ impl FindDuplicates {
             .duplicates(self.path.as_str(), self.min_bytes, self.limit)
             .await?
         {
-            app.out.show(
-                || json::of(&set),
-                |style| {
-                    let head = format!("{} in {} files", format::size(set.size), set.paths.len());
-                    let paths = set
-                        .paths
-                        .iter()
-                        .map(|path| format!("\n  {}", format::printable(path)));
-                    style.paint(Paint::Strong, &head) + &paths.collect::<String>()
-                },
-            )?;
+            app.out.show_value(&set, |style| {
+                let head = format!("{} in {} files", format::size(set.size), set.paths.len());
+                let paths = set
+                    .paths
+                    .iter()
+                    .map(|path| format!("\n  {}", format::printable(path)));
+                style.paint(Paint::Strong, &head) + &paths.collect::<String>()
+            })?;
         }
         Ok(())
     }

@@ -10,7 +10,6 @@ use nexus_client::{Error, Result};
 use crate::app::App;
 use crate::exit::Exit;
 use crate::format::{printable, shell_word};
-use crate::json;
 use crate::location::RemotePath;
 use crate::report::note;
 use crate::style::Style;
@@ -218,10 +217,9 @@ impl Group {
             GroupAction::List => client.call(ListGroups::default()).await?,
         };
         for group in groups {
-            app.out.show(
-                || json::of(&group),
-                |_| printable(&format!("{}: {}", group.name, group.members.join(" "))),
-            )?;
+            app.out.show_value(&group, |_| {
+                printable(&format!("{}: {}", group.name, group.members.join(" ")))
+            })?;
         }
         Ok(())
     }
@@ -238,37 +236,34 @@ fn role(text: &str) -> Result<Role, &'static str> {
 }
 
 fn show(app: &mut App, sharing: &Sharing) -> Result<()> {
-    app.out.show(
-        || json::of(sharing),
-        |style| {
-            let mut text = printable(&match &sharing.restricted_at {
-                Some(top) if *top == sharing.path => format!("{top} is restricted"),
-                Some(top) => format!("{} is in {top}, which is restricted", sharing.path),
-                None => format!("{} is open to every key that is not denied", sharing.path),
-            });
-            text += &grant_lines(&sharing.grants, &sharing.path, style);
-            for link in &sharing.hard_links {
-                let name = link
-                    .path
-                    .as_deref()
-                    .unwrap_or("a path that is hidden from you");
-                let access = match link.restricted {
-                    true => "restricted",
-                    false => "open to every key that is not denied",
-                };
-                text += &format!(
-                    "\nit has a hard link at {}, which is {access}",
-                    printable(name)
-                );
-                text += &grant_lines(
-                    &link.grants,
-                    link.path.as_deref().unwrap_or_default(),
-                    style,
-                );
-            }
-            text
-        },
-    )
+    app.out.show_value(sharing, |style| {
+        let mut text = printable(&match &sharing.restricted_at {
+            Some(top) if *top == sharing.path => format!("{top} is restricted"),
+            Some(top) => format!("{} is in {top}, which is restricted", sharing.path),
+            None => format!("{} is open to every key that is not denied", sharing.path),
+        });
+        text += &grant_lines(&sharing.grants, &sharing.path, style);
+        for link in &sharing.hard_links {
+            let name = link
+                .path
+                .as_deref()
+                .unwrap_or("a path that is hidden from you");
+            let access = match link.restricted {
+                true => "restricted",
+                false => "open to every key that is not denied",
+            };
+            text += &format!(
+                "\nit has a hard link at {}, which is {access}",
+                printable(name)
+            );
+            text += &grant_lines(
+                &link.grants,
+                link.path.as_deref().unwrap_or_default(),
+                style,
+            );
+        }
+        text
+    })
 }
 
 fn grant_lines(grants: &[Grant], path: &str, style: Style) -> String {
@@ -302,5 +297,5 @@ pub(super) fn show_verdict(app: &mut App, verdict: &Verdict) -> Result<()> {
                 text + "\n  " + &printable(reason)
             })
     };
-    app.out.show(|| json::of(verdict), text)
+    app.out.show_value(verdict, text)
 }

@@ -9,7 +9,7 @@ use nexus_client::Result;
 use crate::app::App;
 use crate::io::{STANDARD, read_text};
 use crate::style::{Paint, Style};
-use crate::{format, json, points, report};
+use crate::{format, points, report};
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
@@ -61,9 +61,7 @@ impl Sql {
             Some(sql) => sql,
             None => {
                 let found = client.call(GetSqlSchema::default()).await?;
-                return app
-                    .out
-                    .show(|| json::of(&found), |style| schema(&found, style));
+                return app.out.show_value(&found, |style| schema(&found, style));
             }
         };
         let asked = ask!(AskSql {
@@ -80,7 +78,7 @@ impl Sql {
                 table(&answer, style)
             }
         };
-        app.out.show(|| json::of(&answer), text)?;
+        app.out.show_value(&answer, text)?;
         if answer.truncated && !app.out.is_json() {
             app.out.flush()?;
             report::warn(match answer.rows.len() == self.limit {

@@ -9,7 +9,6 @@ use nexus_client::Result;
 
 use crate::app::App;
 use crate::format::printable;
-use crate::json;
 use crate::style::Style;
 
 #[derive(Args, Debug)]
@@ -125,16 +124,13 @@ impl Trajectories {
             }
             Action::Show { id } => {
                 let one = client.call(ask!(GetTrajectory { id })).await?;
-                return app.out.show(
-                    || json::of(&one),
-                    |style| {
-                        one.events
-                            .iter()
-                            .map(|event| happened(event, style))
-                            .collect::<Vec<_>>()
-                            .join("\n")
-                    },
-                );
+                return app.out.show_value(&one, |style| {
+                    one.events
+                        .iter()
+                        .map(|event| happened(event, style))
+                        .collect::<Vec<_>>()
+                        .join("\n")
+                });
             }
         };
         let event = TrajectoryEvent {

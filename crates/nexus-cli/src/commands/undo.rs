@@ -10,7 +10,6 @@ use nexus_client::{
 
 use crate::app::App;
 use crate::format::{printable, shell_word};
-use crate::json;
 use crate::location::RemotePath;
 use crate::points;
 use crate::shared_args::DurabilityArgument;
@@ -165,13 +164,13 @@ impl Restore {
 
 pub(super) fn show(app: &mut App, report: &UndoReport, dry_run: bool) -> Result<()> {
     app.out
-        .show(|| json::of(report), |style| text(report, dry_run, style))
+        .show_value(report, |style| text(report, dry_run, style))
 }
 
 /// Why nothing was undone.
 fn show_conflicts(app: &mut App, report: &UndoReport) -> Result<()> {
     let lines = |style| conflict_lines(report, style).join("\n");
-    app.out.show(|| json::of(report), lines)
+    app.out.show_value(report, lines)
 }
 
 fn text(report: &UndoReport, dry_run: bool, style: Style) -> String {

@@ -366,7 +366,7 @@ fn show(app: &mut App, run: &WorkflowRun) -> Result<()> {
         lines.extend(fields(&run.outputs));
         printable_lines(&lines)
     };
-    app.out.show(|| json::of(run), text)
+    app.out.show_value(run, text)
 }
 
 /// A line for each field of an object, and for each further line of a text in it.

@@ -12,7 +12,6 @@ use nexus_client::{
 use crate::app::App;
 use crate::exit::Exit;
 use crate::format;
-use crate::json;
 use crate::location::RemotePath;
 use crate::points;
 use crate::shared_args::DurabilityArgument;
@@ -154,20 +153,17 @@ impl WorkspaceCommand {
             Action::Forks { path } => {
                 let mut all = client.forks(path.map(|path| path.to_string()));
                 while let Some(fork) = all.try_next().await? {
-                    app.out.show(
-                        || json::of(&fork),
-                        |style| {
-                            let of = fork.origin_path.as_deref().unwrap_or("what has gone");
-                            format!(
-                                "{}  of {} at r{}  {}  {}",
-                                style.paint(Paint::Strong, &format::printable(&fork.path)),
-                                format::printable(of),
-                                fork.base,
-                                format::printable(&fork.created_by),
-                                style.time(fork.created)
-                            )
-                        },
-                    )?;
+                    app.out.show_value(&fork, |style| {
+                        let of = fork.origin_path.as_deref().unwrap_or("what has gone");
+                        format!(
+                            "{}  of {} at r{}  {}  {}",
+                            style.paint(Paint::Strong, &format::printable(&fork.path)),
+                            format::printable(of),
+                            fork.base,
+                            format::printable(&fork.created_by),
+                            style.time(fork.created)
+                        )
+                    })?;
                 }
                 return Ok(());
             }
@@ -190,24 +186,21 @@ impl Register {
 }
 
 fn show(app: &mut App, workspace: &Workspace) -> Result<()> {
-    app.out.show(
-        || json::of(workspace),
-        |style| {
-            let mut line = style.paint(Paint::Strong, &format::printable(&workspace.path));
-            for text in [&workspace.name, &workspace.description]
-                .into_iter()
-                .flatten()
-            {
-                line.push_str("  ");
-                line.push_str(&format::printable(text));
-            }
-            for tag in &workspace.tags {
-                line.push_str("  #");
-                line.push_str(&format::printable(tag));
-            }
-            line
-        },
-    )
+    app.out.show_value(workspace, |style| {
+        let mut line = style.paint(Paint::Strong, &format::printable(&workspace.path));
+        for text in [&workspace.name, &workspace.description]
+            .into_iter()
+            .flatten()
+        {
+            line.push_str("  ");
+            line.push_str(&format::printable(text));
+        }
+        for tag in &workspace.tags {
+            line.push_str("  #");
+            line.push_str(&format::printable(tag));
+        }
+        line
+    })
 }
 
 impl Fork {
@@ -220,8 +213,7 @@ impl Fork {
         let (from, to) = (self.from.to_string(), self.to.to_string());
         let made = client.fork(&from, &to, options).await?;
         crate::report::warn_all(&made.warnings);
-        app.out
-            .show(|| json::of(&made), |_| format!("r{}", made.revision))
+        app.out.show_value(&made, |_| format!("r{}", made.revision))
     }
 }
 
@@ -245,7 +237,7 @@ pub(super) fn show_merge(app: &mut App, report: &MergeReport, flags: &str) -> Re
         app.exit = Exit::Conflict;
     }
     app.out
-        .show(|| json::of(report), |style| whole(report, style, flags))
+        .show_value(report, |style| whole(report, style, flags))
 }
 
 /// `flags` are those that decide conflicts.

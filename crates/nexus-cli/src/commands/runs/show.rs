@@ -54,10 +54,8 @@ pub(super) fn reply(app: &mut App, reply: &Reply) -> Result<()> {
     match reply {
         Reply::Summary(summary) => {
             warn_if_torn(summary.may_be_torn);
-            app.out.show(
-                || json::of(summary),
-                |style| whole(summary, None, Advice::None, style),
-            )
+            app.out
+                .show_value(summary, |style| whole(summary, None, Advice::None, style))
         }
         Reply::Diff(files) => files.iter().try_for_each(|file| diff(app, file)),
         Reply::Points(points) => app.out.show_each(points, |point, style| {
@@ -264,5 +262,5 @@ pub(super) fn outcome(app: &mut App, name: &str, outcome: &Outcome, way: Way) ->
         });
         text.join("\n")
     };
-    app.out.show(|| json::of(outcome), text)
+    app.out.show_value(outcome, text)
 }
