@@ -122,6 +122,17 @@ impl App {
         points::moment(when, now.unwrap_or(self.now))
     }
 
+    /// The same for an option that may be left out.
+    pub(crate) async fn optional_moment(
+        &mut self,
+        when: Option<&str>,
+    ) -> Result<Option<Timestamp>> {
+        match when {
+            Some(when) => self.moment(when).await.map(Some),
+            None => Ok(None),
+        }
+    }
+
     pub(crate) fn url(&self) -> &str {
         &self.connection.url
     }

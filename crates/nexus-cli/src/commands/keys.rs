@@ -133,10 +133,7 @@ impl Keys {
 
 impl Create {
     async fn run(self, app: &mut App) -> Result<()> {
-        let expires = match &self.expires {
-            Some(when) => Some(app.moment(when).await?),
-            None => None,
-        };
+        let expires = app.optional_moment(self.expires.as_deref()).await?;
         let prefixes: Vec<_> = self.prefix.iter().map(ToString::to_string).collect();
         let create = ask!(CreateKey {
             id: self.id.unwrap_or_else(|| self.name.clone()),

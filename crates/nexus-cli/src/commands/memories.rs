@@ -103,10 +103,7 @@ impl RememberCommand {
         } else {
             self.words.join(" ")
         };
-        let forget_after = match &self.ttl {
-            Some(when) => Some(app.moment(when).await?),
-            None => None,
-        };
+        let forget_after = app.optional_moment(self.ttl.as_deref()).await?;
         let valid_from = self
             .since
             .map(|when| points::past_moment(&when, app.now))

@@ -48,10 +48,7 @@ impl Share {
             .as_deref()
             .map_or(Ok(Role::Viewer), role)
             .map_err(Error::invalid)?;
-        let until = match &self.until {
-            Some(when) => Some(app.moment(when).await?),
-            None => None,
-        };
+        let until = app.optional_moment(self.until.as_deref()).await?;
         let asked = ask!(AskShare {
             path: self.path.to_string(),
             with: self.with,

@@ -179,10 +179,7 @@ impl Snapshot {
 
 impl Create {
     async fn run(self, app: &mut App) -> Result<()> {
-        let expires = match &self.expires {
-            Some(when) => Some(app.moment(when).await?),
-            None => None,
-        };
+        let expires = app.optional_moment(self.expires.as_deref()).await?;
         let new = NewSnapshot {
             name: self.name,
             description: self.description,

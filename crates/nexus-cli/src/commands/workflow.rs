@@ -232,10 +232,7 @@ impl Workflow {
 
 impl Run {
     async fn run(self, app: &mut App, client: &Client) -> Result<()> {
-        let at = match &self.at {
-            Some(when) => Some(app.moment(when).await?),
-            None => None,
-        };
+        let at = app.optional_moment(self.at.as_deref()).await?;
         let inputs = Some(self.inputs.into_iter().collect());
         let run = client
             .call(ask!(RunWorkflow {
