@@ -2,6 +2,7 @@
 
 use std::io::{BufWriter, Write};
 
+use futures::{Stream, TryStreamExt};
 use nexus_client::Result;
 use serde_json::Value;
 
@@ -85,6 +86,18 @@ impl Output {
                 crate::format::printable(line(one, style).trim_end())
             })
         })
+    }
+
+    /// Shows the items of a stream as they arrive.
+    pub(crate) async fn show_stream<T: serde::Serialize>(
+        &mut self,
+        mut all: impl Stream<Item = Result<T>> + Unpin,
+        text: impl Fn(&T, Style) -> String,
+    ) -> Result<()> {
+        while let Some(one) = all.try_next().await? {
+            self.show_value(&one, |style| text(&one, style))?;
+        }
+        Ok(())
     }
 
     /// Writes a line of text.

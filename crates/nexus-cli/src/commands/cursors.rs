@@ -1,7 +1,6 @@
 //! `cursors`.
 
 use clap::{Args, Subcommand};
-use futures::TryStreamExt;
 use nexus_client::{Cursor, CursorOwner, Durability, Result, Revision};
 
 use crate::app::App;
@@ -98,7 +97,7 @@ impl Cursors {
                 return Ok(());
             }
         };
-        show(app, &cursor)
+        app.out.show_value(&cursor, |style| line(&cursor, style))
     }
 }
 
@@ -108,15 +107,8 @@ async fn list(app: &mut App, owner: Option<String>, all: bool) -> Result<()> {
         (false, Some(owner)) => CursorOwner::Principal(owner),
         (false, None) => CursorOwner::Caller,
     };
-    let mut cursors = app.client().await?.cursors(of);
-    while let Some(cursor) = cursors.try_next().await? {
-        show(app, &cursor)?;
-    }
-    Ok(())
-}
-
-fn show(app: &mut App, cursor: &Cursor) -> Result<()> {
-    app.out.show_value(cursor, |style| line(cursor, style))
+    let cursors = app.client().await?.cursors(of);
+    app.out.show_stream(cursors, line).await
 }
 
 fn line(cursor: &Cursor, style: Style) -> String {

@@ -113,13 +113,7 @@ impl Keys {
             Action::Create(create) => create.run(app).await,
             Action::Update(update) => update.run(app).await,
             Action::Limit(limit) => limit.run(app).await,
-            Action::List => {
-                let mut keys = client.keys();
-                while let Some(key) = keys.try_next().await? {
-                    app.out.show_value(&key, |style| line(&key, style))?;
-                }
-                Ok(())
-            }
+            Action::List => app.out.show_stream(client.keys(), line).await,
             Action::Revoke { key_ids } => {
                 for key_id in key_ids {
                     let key = revoke(&client, &key_id).await?;

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use futures::TryStreamExt;
 use nexus_client::{AcquireOptions, Lease, LockMode, LockQuery, LockState, Result};
 
 use crate::app::App;
@@ -197,11 +196,8 @@ impl List {
             path_prefix: self.path.map(|path| path.to_string()),
             holder: self.holder,
         };
-        let mut locks = app.client().await?.list_locks(query);
-        while let Some(state) = locks.try_next().await? {
-            app.out.show_value(&state, |style| whole(&state, style))?;
-        }
-        Ok(())
+        let locks = app.client().await?.list_locks(query);
+        app.out.show_stream(locks, whole).await
     }
 }
 

@@ -1,7 +1,7 @@
 //! `log`.
 
 use clap::{Args, builder::PossibleValuesParser, builder::TypedValueParser};
-use futures::{StreamExt, TryStreamExt};
+use futures::StreamExt;
 use nexus_api::convert;
 use nexus_client::{Change, ChangeKind, LogQuery, Record, Result, Timestamp};
 
@@ -71,11 +71,8 @@ impl Log {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
         let most = if self.all { usize::MAX } else { self.limit };
-        let mut records = client.log_all(self.query(most, app.now)?).take(most);
-        while let Some(record) = records.try_next().await? {
-            app.out.show_value(&record, |style| text(&record, style))?;
-        }
-        Ok(())
+        let records = client.log_all(self.query(most, app.now)?).take(most);
+        app.out.show_stream(records, text).await
     }
 
     fn query(self, most: usize, now: Timestamp) -> Result<LogQuery> {

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use futures::TryStreamExt;
 use nexus_client::{
     ForkOptions, MergeOptions, MergeReport, MergeStrategy, NewWorkspace, Result, Workspace,
 };
@@ -143,32 +142,13 @@ impl WorkspaceCommand {
             }
             Action::Info { path } => client.workspace(&path.to_string()).await?,
             Action::Unregister { path } => client.unregister_workspace(&path.to_string()).await?,
-            Action::List => {
-                let mut all = client.workspaces();
-                while let Some(found) = all.try_next().await? {
-                    show(app, &found)?;
-                }
-                return Ok(());
-            }
+            Action::List => return app.out.show_stream(client.workspaces(), line).await,
             Action::Forks { path } => {
-                let mut all = client.forks(path.map(|path| path.to_string()));
-                while let Some(fork) = all.try_next().await? {
-                    app.out.show_value(&fork, |style| {
-                        let of = fork.origin_path.as_deref().unwrap_or("what has gone");
-                        format!(
-                            "{}  of {} at r{}  {}  {}",
-                            style.paint(Paint::Strong, &format::printable(&fork.path)),
-                            format::printable(of),
-                            fork.base,
-                            format::printable(&fork.created_by),
-                            style.time(fork.created)
-                        )
-                    })?;
-                }
-                return Ok(());
+                let forks = client.forks(path.map(|path| path.to_string()));
+                return app.out.show_stream(forks, fork_line).await;
             }
         };
-        show(app, &found)
+        app.out.show_value(&found, |style| line(&found, style))
     }
 }
 
@@ -185,22 +165,32 @@ impl Register {
     }
 }
 
-fn show(app: &mut App, workspace: &Workspace) -> Result<()> {
-    app.out.show_value(workspace, |style| {
-        let mut line = style.paint(Paint::Strong, &format::printable(&workspace.path));
-        for text in [&workspace.name, &workspace.description]
-            .into_iter()
-            .flatten()
-        {
-            line.push_str("  ");
-            line.push_str(&format::printable(text));
-        }
-        for tag in &workspace.tags {
-            line.push_str("  #");
-            line.push_str(&format::printable(tag));
-        }
-        line
-    })
+fn line(workspace: &Workspace, style: Style) -> String {
+    let mut line = style.paint(Paint::Strong, &format::printable(&workspace.path));
+    for text in [&workspace.name, &workspace.description]
+        .into_iter()
+        .flatten()
+    {
+        line.push_str("  ");
+        line.push_str(&format::printable(text));
+    }
+    for tag in &workspace.tags {
+        line.push_str("  #");
+        line.push_str(&format::printable(tag));
+    }
+    line
+}
+
+fn fork_line(fork: &nexus_client::Fork, style: Style) -> String {
+    let of = fork.origin_path.as_deref().unwrap_or("what has gone");
+    format!(
+        "{}  of {} at r{}  {}  {}",
+        style.paint(Paint::Strong, &format::printable(&fork.path)),
+        format::printable(of),
+        fork.base,
+        format::printable(&fork.created_by),
+        style.time(fork.created)
+    )
 }
 
 impl Fork {
