@@ -91,26 +91,15 @@ impl Hooks {
                     (None, Some(add.target))
                 };
                 let timeout_ms = u64::try_from(points::length(&add.timeout)?.as_millis()).ok();
-                let Add {
-                    name,
-                    paths,
-                    order,
-                    on_failure,
-                    ..
-                } = add;
-                let hook = client
-                    .call(ask!(AddHook {
-                        name,
-                        when,
-                        actions,
-                        paths,
-                        url,
-                        program,
-                        order,
-                        timeout_ms,
-                        on_failure
-                    }))
-                    .await?;
+                let request = ask!(AddHook {
+                    when,
+                    actions,
+                    url,
+                    program,
+                    timeout_ms,
+                    ..add.{name, paths, order, on_failure}
+                });
+                let hook = client.call(request).await?;
                 app.out.show_each(&[hook], |hook, style| {
                     hook.secret.clone().unwrap_or_else(|| line(hook, style))
                 })

@@ -108,38 +108,15 @@ impl RememberCommand {
             .since
             .map(|when| points::past_moment(&when, app.now))
             .transpose()?;
-        let Self {
-            name,
-            kind,
-            importance,
-            pending,
-            source,
-            tags,
-            entities,
-            relations,
-            ..
-        } = self;
-        let (scope, directory, supersedes) = (
-            self.scope.unwrap_or_default(),
-            text_of(self.directory),
-            text_of(self.supersedes),
-        );
         let new = ask!(Remember {
             text,
-            scope,
-            directory,
-            name,
-            kind,
-            importance,
-            pending,
-            source,
-            tags,
-            entities,
-            relations,
-            supersedes,
+            scope: self.scope.unwrap_or_default(),
+            directory: text_of(self.directory),
+            supersedes: text_of(self.supersedes),
             valid_from,
             forget_after,
-            pinned: self.pin
+            pinned: self.pin,
+            ..self.{name, kind, importance, pending, source, tags, entities, relations}
         });
         let done = app.client().await?.call(new).await?;
         match done.outcome {
@@ -216,31 +193,14 @@ impl RecallCommand {
         } else {
             MemoryState::Active
         };
-        let Self {
-            kind,
-            tags,
-            entity,
-            limit,
-            tokens,
-            ..
-        } = self;
-        let (query, scope, directory) = (
-            Some(self.words.join(" ")),
-            self.scope.unwrap_or_default(),
-            text_of(self.directory),
-        );
         let recall = ask!(Recall {
-            query,
-            scope,
-            directory,
-            kind,
-            tags,
-            entity,
+            query: Some(self.words.join(" ")),
+            scope: self.scope.unwrap_or_default(),
+            directory: text_of(self.directory),
             state,
             at,
-            limit,
-            tokens,
-            wait_ms: self.wait.milliseconds()
+            wait_ms: self.wait.milliseconds(),
+            ..self.{kind, tags, entity, limit, tokens}
         });
         let found = app.client().await?.call(recall).await?;
         found

@@ -94,24 +94,17 @@ impl Search {
             ));
         }
         let Ok(mut path) = place.as_deref().unwrap_or("/").parse::<PastPath>();
-        let (at, query, limit) = (
-            self.at.of(&mut path, app).await?,
-            self.words.join(" "),
-            Some(self.limit.into()),
-        );
-        let (path, wait_ms) = (Some(path.as_str().to_owned()), self.wait.milliseconds());
-        let found = client
-            .call(ask!(SearchPassages {
-                query,
-                path,
-                at,
-                limit,
-                wait_ms,
-                include: self.include,
-                one_per_file: self.files,
-                mode: self.by
-            }))
-            .await?;
+        let request = ask!(SearchPassages {
+            at: self.at.of(&mut path, app).await?,
+            path: Some(path.as_str().to_owned()),
+            query: self.words.join(" "),
+            limit: Some(self.limit.into()),
+            wait_ms: self.wait.milliseconds(),
+            include: self.include,
+            one_per_file: self.files,
+            mode: self.by
+        });
+        let found = client.call(request).await?;
         found
             .missing
             .iter()

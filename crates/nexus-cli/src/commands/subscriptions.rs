@@ -99,24 +99,12 @@ impl Webhooks {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
         let with_secret = match self.action {
-            WebhookAction::Add(New {
-                name,
-                address,
-                paths,
-                kinds,
-                actor,
-                after,
-            }) => {
-                client
-                    .call(ask!(CreateWebhook {
-                        name,
-                        url: address,
-                        paths,
-                        kinds,
-                        actor,
-                        after
-                    }))
-                    .await?
+            WebhookAction::Add(new) => {
+                let request = ask!(CreateWebhook {
+                    url: new.address,
+                    ..new.{name, paths, kinds, actor, after}
+                });
+                client.call(request).await?
             }
             WebhookAction::Rotate { name, overlap } => {
                 let overlap_seconds = Some(points::length(&overlap)?.as_secs());
@@ -194,26 +182,13 @@ impl Exporters {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
         match self.action {
-            ExporterAction::Add(New {
-                name,
-                address,
-                paths,
-                kinds,
-                actor,
-                after,
-            }) => app.out.show_each(
-                &[client
-                    .call(ask!(CreateExporter {
-                        name,
-                        url: address,
-                        paths,
-                        kinds,
-                        actor,
-                        after
-                    }))
-                    .await?],
-                line,
-            ),
+            ExporterAction::Add(new) => {
+                let request = ask!(CreateExporter {
+                    url: new.address,
+                    ..new.{name, paths, kinds, actor, after}
+                });
+                app.out.show_each(&[client.call(request).await?], line)
+            }
             ExporterAction::List => app.out.show_each(
                 &client.call(ListExporters::default()).await?.exporters,
                 line,

@@ -80,36 +80,14 @@ impl Users {
         };
         let users = match self.action {
             Action::List => client.call(ListUsers::default()).await?,
-            Action::Add(Account {
-                name,
-                email,
-                subject,
-                rights,
-            }) => vec![
-                client
-                    .call(ask!(CreateUser {
-                        name,
-                        email,
-                        subject,
-                        rights
-                    }))
-                    .await?,
-            ],
-            Action::Set(Account {
-                name,
-                email,
-                subject,
-                rights,
-            }) => vec![
-                client
-                    .call(ask!(UpdateUser {
-                        name,
-                        email,
-                        subject,
-                        rights
-                    }))
-                    .await?,
-            ],
+            Action::Add(account) => {
+                let request = ask!(CreateUser { ..account.{name, email, subject, rights} });
+                vec![client.call(request).await?]
+            }
+            Action::Set(account) => {
+                let request = ask!(UpdateUser { ..account.{name, email, subject, rights} });
+                vec![client.call(request).await?]
+            }
             Action::Password { name } => vec![set_password(&client, name).await?],
             Action::Disable(Named { name }) => vec![keep_out(name, true).await?],
             Action::Enable(Named { name }) => vec![keep_out(name, false).await?],
