@@ -9,7 +9,7 @@ use nexus_client::Result;
 
 use super::workflow::spelt;
 use crate::app::App;
-use crate::format::printable;
+use crate::format::printable_lines;
 use crate::points;
 use crate::shared_args::named;
 use crate::style::Style;
@@ -208,14 +208,8 @@ impl Plugins {
                         arguments
                     }))
                     .await?;
-                app.out.show_value(&output, |_| {
-                    output
-                        .text
-                        .lines()
-                        .map(printable)
-                        .collect::<Vec<_>>()
-                        .join("\n")
-                })
+                app.out
+                    .show_value(&output, |_| printable_lines(output.text.lines()))
             }
         }
     }

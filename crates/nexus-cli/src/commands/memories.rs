@@ -203,10 +203,7 @@ impl RecallCommand {
             ..self.{kind, tags, entity, limit, tokens}
         });
         let found = app.client().await?.call(recall).await?;
-        found
-            .missing
-            .iter()
-            .for_each(|missing| report::warn(&printable(missing)));
+        report::warn_all(&found.missing);
         if found.left_out > 0 {
             report::warn(&format!(
                 "there was no room for {} more; raise --tokens",

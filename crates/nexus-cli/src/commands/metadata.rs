@@ -5,7 +5,7 @@ use clap::{Args, Subcommand};
 use nexus_client::{Error, Result};
 
 use crate::app::App;
-use crate::format::{printable, printable_lines};
+use crate::format::printable_lines;
 use crate::json;
 use crate::location::{PastPath, RemotePath};
 use crate::report::done;
@@ -91,19 +91,10 @@ impl Meta {
 
 fn show_metadata(values: &[(String, Bytes)], key: Option<&str>, app: &mut App) -> Result<()> {
     let Some(key) = key else {
-        return app.out.show(
-            || json::metadata(values),
-            |_| {
-                let line = |(key, value): &(String, Bytes)| {
-                    format!(
-                        "{}={}",
-                        printable(key),
-                        printable(&String::from_utf8_lossy(value))
-                    )
-                };
-                values.iter().map(line).collect::<Vec<_>>().join("\n")
-            },
-        );
+        let line =
+            |(key, value): &(String, Bytes)| format!("{key}={}", String::from_utf8_lossy(value));
+        let text = |_| printable_lines(values.iter().map(line));
+        return app.out.show(|| json::metadata(values), text);
     };
     let value = values.iter().find(|(name, _)| name == key);
     let pair = value.ok_or_else(|| {

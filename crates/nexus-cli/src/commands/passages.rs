@@ -105,10 +105,7 @@ impl Search {
             mode: self.by
         });
         let found = client.call(request).await?;
-        found
-            .missing
-            .iter()
-            .for_each(|missing| report::warn(&printable(missing)));
+        report::warn_all(&found.missing);
         if found.hits.is_empty() {
             app.exit = Exit::Failure;
         }

@@ -8,7 +8,7 @@ use nexus_api::{
 use nexus_client::Result;
 
 use crate::app::App;
-use crate::format::printable;
+use crate::format::printable_lines;
 use crate::style::Style;
 
 #[derive(Args, Debug)]
@@ -125,11 +125,7 @@ impl Trajectories {
             Action::Show { id } => {
                 let one = client.call(ask!(GetTrajectory { id })).await?;
                 return app.out.show_value(&one, |style| {
-                    one.events
-                        .iter()
-                        .map(|event| happened(event, style))
-                        .collect::<Vec<_>>()
-                        .join("\n")
+                    printable_lines(one.events.iter().map(|event| happened(event, style)))
                 });
             }
         };
@@ -168,5 +164,5 @@ fn happened(event: &TrajectoryEvent, style: Style) -> String {
         event.score.map(|score| score.to_string()),
         event.text.clone(),
     ];
-    printable(&parts.into_iter().flatten().collect::<Vec<_>>().join("  "))
+    parts.into_iter().flatten().collect::<Vec<_>>().join("  ")
 }

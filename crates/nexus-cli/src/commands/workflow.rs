@@ -164,10 +164,7 @@ impl Workflow {
             Action::List { path } => client.call(ask!(ListWorkflows { path })).await?,
             Action::Enable { path, if_match } => {
                 let enabled = client.call(ask!(EnableWorkflow { path, if_match })).await?;
-                enabled
-                    .warnings
-                    .iter()
-                    .for_each(|it| crate::report::warn(it));
+                crate::report::warn_all(&enabled.warnings);
                 vec![enabled]
             }
             Action::Disable { workflow } => {
