@@ -2,7 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use nexus_client::{Change, Record, Stat, Usage};
+use nexus_client::{Change, Record};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
@@ -14,20 +14,10 @@ pub(crate) fn of(noun: &impl Serialize) -> Value {
 }
 
 /// The same, of a path that was asked for.
-fn at_path(path: &str, noun: &impl Serialize) -> Value {
+pub(crate) fn at_path(path: &str, noun: &impl Serialize) -> Value {
     let mut value = of(noun);
     value["path"] = path.into();
     value
-}
-
-/// The attributes of a path.
-pub(crate) fn stat(path: &str, stat: &Stat) -> Value {
-    at_path(path, stat)
-}
-
-/// What is below a path.
-pub(crate) fn usage(path: &str, usage: &Usage) -> Value {
-    at_path(path, usage)
 }
 
 /// An object without its nulls.

@@ -244,7 +244,7 @@ impl Du {
             let at = self.at.of(&mut path, app).await?;
             let usage = client.usage(path.as_str(), at).await?;
             app.out.show(
-                || json::usage(path.as_str(), &usage),
+                || json::at_path(path.as_str(), &usage),
                 |_| {
                     let files = format::count(usage.files, "file");
                     let directories = format::count(usage.directories, "directory");

@@ -150,7 +150,7 @@ impl Stat {
                 false => client.lstat(path.as_str(), at).await?,
             };
             app.out.show(
-                || json::stat(path.as_str(), &stat),
+                || json::at_path(path.as_str(), &stat),
                 |style| text(&path, &stat, style),
             )?;
         }

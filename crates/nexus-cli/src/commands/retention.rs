@@ -144,7 +144,7 @@ fn document(policy: &RetentionPolicy) -> Value {
 }
 
 fn line(policy: &RetentionPolicy) -> String {
-    let age = policy.limits.max_age.map(|age| Age(age).to_string());
+    let age = policy.limits.max_age.map(age_text);
     let versions = policy.limits.max_versions;
     let versions = versions.map(|most| format::count(most, "version"));
     let limits: Vec<String> = age.into_iter().chain(versions).collect();
@@ -156,16 +156,12 @@ fn line(policy: &RetentionPolicy) -> String {
 }
 
 /// An age in its largest whole unit.
-struct Age(Duration);
-
-impl std::fmt::Display for Age {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let seconds = self.0.as_secs();
-        for (unit, name) in [(86_400, "d"), (3_600, "h"), (60, "m")] {
-            if seconds >= unit && seconds.is_multiple_of(unit) {
-                return write!(f, "{}{name}", seconds / unit);
-            }
+fn age_text(age: Duration) -> String {
+    let seconds = age.as_secs();
+    for (unit, name) in [(86_400, "d"), (3_600, "h"), (60, "m")] {
+        if seconds >= unit && seconds.is_multiple_of(unit) {
+            return format!("{}{name}", seconds / unit);
         }
-        write!(f, "{seconds}s")
     }
+    format!("{seconds}s")
 }
