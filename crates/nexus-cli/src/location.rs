@@ -139,6 +139,14 @@ impl FromStr for Location {
     }
 }
 
+/// The answer about a path, or none if the path does not exist.
+pub(crate) fn if_found<T>(answer: Result<T>) -> Result<Option<T>> {
+    match answer {
+        Err(error) if error.kind() == Kind::NotFound => Ok(None),
+        answer => answer.map(Some),
+    }
+}
+
 /// `name` below the directory `parent`, both on the node; the top itself for an empty name.
 pub(crate) fn join(parent: &str, name: &str) -> String {
     match name {

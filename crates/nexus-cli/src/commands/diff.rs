@@ -1,13 +1,13 @@
 //! `diff`: how files and trees differ.
 
 use clap::Args;
-use nexus_client::{At, Client, DiffMode, Error, FileDiff, FileKind, Kind, Result, VersionAt};
+use nexus_client::{At, Client, DiffMode, Error, FileDiff, FileKind, Result, VersionAt};
 use serde_json::{Value, json};
 
 use crate::app::App;
 use crate::exit::Exit;
 use crate::format::printable;
-use crate::location::PastPath;
+use crate::location::{PastPath, if_found};
 use crate::points;
 use crate::style::{Paint, Style};
 
@@ -273,11 +273,8 @@ async fn is_tree(client: &Client, side: &Side) -> Result<bool> {
     let VersionAt::At(at) = &side.at else {
         return Ok(false);
     };
-    match client.stat(&side.path, at.clone()).await {
-        Ok(stat) => Ok(stat.kind == FileKind::Directory),
-        Err(error) if error.kind() == Kind::NotFound => Ok(false),
-        Err(error) => Err(error),
-    }
+    let stat = if_found(client.stat(&side.path, at.clone()).await)?;
+    Ok(stat.is_some_and(|stat| stat.kind == FileKind::Directory))
 }
 
 async fn previous(client: &Client, path: &str) -> Result<VersionAt> {

@@ -11,7 +11,7 @@ use nexus_client::{At, Client, Error, Key, KeyUpdate, Kind, PrincipalKind, Rate,
 use crate::app::App;
 use crate::format;
 use crate::json;
-use crate::location::RemotePath;
+use crate::location::{RemotePath, if_found};
 use crate::report::note;
 use crate::style::{Paint, Style};
 
@@ -149,7 +149,8 @@ impl Create {
             note("this node is too old for several prefixes: the key reaches only the first");
         }
         for prefix in prefixes {
-            if !app.out.is_json() && !exists(&client, &prefix).await? {
+            if !app.out.is_json() && if_found(client.lstat(&prefix, At::latest()).await)?.is_none()
+            {
                 note(&format!(
                     "there is no {prefix} yet, and the key cannot make what leads there; \
                      `nexus mkdir -p {prefix}` does"
@@ -236,14 +237,6 @@ pub(super) fn show_secret(app: &mut App, made: &nexus_api::NewKey) -> Result<()>
         "it is kept nowhere, so store it now; `nexus keys revoke {id}` ends it{end}"
     ));
     Ok(())
-}
-
-async fn exists(client: &Client, path: &str) -> Result<bool> {
-    match client.lstat(path, At::latest()).await {
-        Ok(_) => Ok(true),
-        Err(error) if error.kind() == Kind::NotFound => Ok(false),
-        Err(error) => Err(error),
-    }
 }
 
 /// The id of a key, which is also in the key itself: `sk-ID-SECRET`.

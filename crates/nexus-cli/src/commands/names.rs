@@ -6,7 +6,7 @@ use nexus_client::{
 };
 
 use crate::app::App;
-use crate::location::{RemotePath, join};
+use crate::location::{RemotePath, if_found, join};
 use crate::modes::Mode;
 use crate::report::done;
 use crate::shared_args::{self, DurabilityArgument};
@@ -82,11 +82,8 @@ pub(crate) async fn destination(
 
 /// Whether a directory is there now.
 pub(crate) async fn is_directory(client: &Client, path: &str) -> Result<bool> {
-    match client.stat(path, At::latest()).await {
-        Ok(stat) => Ok(stat.is_dir()),
-        Err(error) if error.kind() == Kind::NotFound => Ok(false),
-        Err(error) => Err(error),
-    }
+    let stat = if_found(client.stat(path, At::latest()).await)?;
+    Ok(stat.is_some_and(|stat| stat.is_dir()))
 }
 
 #[derive(Args, Debug)]

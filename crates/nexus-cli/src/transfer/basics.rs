@@ -1,9 +1,10 @@
 //! What all transfers share: how they are counted, and what they read.
 
-use nexus_client::{At, Client, Kind, Result};
+use nexus_client::{At, Client, Result};
 use serde_json::{Value, json};
 
 use crate::format;
+use crate::location::if_found;
 
 /// A file of at most this size travels whole; a larger one as a stream.
 pub(super) const SMALL_BYTES_MAX: u64 = 1 << 20;
@@ -74,10 +75,7 @@ impl Summary {
 pub(super) async fn pin(client: &Client, path: &str, at: At) -> Result<At> {
     if at == At::latest() {
         // Of a mounted store a state has only what was looked at before. A link may lead nowhere.
-        match client.usage(path, at).await {
-            Err(error) if error.kind() != Kind::NotFound => return Err(error),
-            _ => {}
-        }
+        if_found(client.usage(path, at).await)?;
         client.revision().await.map(At::revision)
     } else {
         Ok(at)

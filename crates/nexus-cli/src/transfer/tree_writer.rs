@@ -14,7 +14,7 @@ use super::origin;
 use super::prepare::{Attributes, Planned, Source, Step, send_batch, send_large};
 use super::progress::Progress;
 use super::tasks::Tasks;
-use crate::location::join;
+use crate::location::{if_found, join};
 
 /// Files of one commit, and their bytes.
 const BATCH_STEPS: usize = 256;
@@ -248,16 +248,13 @@ impl TreeWriter {
                 .cloned());
         }
         let path = join(&self.top, path);
-        match self.client.lstat(&path, At::latest()).await {
-            Ok(stat) => Ok(Some(DirEntry {
-                path,
-                ino: stat.ino,
-                kind: stat.kind,
-                stat: Some(stat),
-            })),
-            Err(error) if error.kind() == Kind::NotFound => Ok(None),
-            Err(error) => Err(error),
-        }
+        let stat = if_found(self.client.lstat(&path, At::latest()).await)?;
+        Ok(stat.map(|stat| DirEntry {
+            path,
+            ino: stat.ino,
+            kind: stat.kind,
+            stat: Some(stat),
+        }))
     }
 
     /// What is in a directory; none if there is no directory.
@@ -268,11 +265,7 @@ impl TreeWriter {
         };
         let entries = self.client.list_all(&join(&self.top, path), options);
         let named = entries.map_ok(|entry| (entry.name().to_owned(), entry));
-        match named.try_collect().await {
-            Ok(names) => Ok(Some(names)),
-            Err(error) if error.kind() == Kind::NotFound => Ok(None),
-            Err(error) => Err(error),
-        }
+        if_found(named.try_collect().await)
     }
 
     async fn push(&mut self, step: Step, bytes: u64) -> Result<()> {
