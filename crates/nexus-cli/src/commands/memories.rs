@@ -316,55 +316,28 @@ enum Action {
 impl Memories {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
+        let set_state = |state| ask!(UpdateMemory { state: Some(state) });
+        let set_pinned = |pin| ask!(UpdateMemory { pinned: Some(pin) });
         let (Paths { paths }, change) = match self.action {
-            Action::Approve(paths) => (
-                paths,
-                ask!(UpdateMemory {
-                    state: Some(MemoryState::Active)
-                }),
-            ),
-            Action::Hold(paths) => (
-                paths,
-                ask!(UpdateMemory {
-                    state: Some(MemoryState::Pending)
-                }),
-            ),
-            Action::Pin(paths) => (paths, ask!(UpdateMemory { pinned: Some(true) })),
-            Action::Unpin(paths) => (
-                paths,
-                ask!(UpdateMemory {
-                    pinned: Some(false)
-                }),
-            ),
-            Action::Weigh { importance, paths } => (
-                paths,
-                ask!(UpdateMemory {
-                    importance: Some(importance)
-                }),
-            ),
+            Action::Approve(paths) => (paths, set_state(MemoryState::Active)),
+            Action::Hold(paths) => (paths, set_state(MemoryState::Pending)),
+            Action::Pin(paths) => (paths, set_pinned(true)),
+            Action::Unpin(paths) => (paths, set_pinned(false)),
+            Action::Weigh { importance, paths } => {
+                let importance = Some(importance);
+                (paths, ask!(UpdateMemory { importance }))
+            }
             Action::Graph { entity, depth } => {
                 return graph(app, ask!(GetMemoryGraph { entity, depth })).await;
             }
             Action::Register { path, description } => {
-                return list(
-                    app,
-                    &client
-                        .call(ask!(RegisterMemories {
-                            path: path.to_string(),
-                            description
-                        }))
-                        .await?,
-                );
+                let path = path.to_string();
+                let request = ask!(RegisterMemories { path, description });
+                return list(app, &client.call(request).await?);
             }
             Action::Unregister { path } => {
-                return list(
-                    app,
-                    &client
-                        .call(ask!(UnregisterMemories {
-                            path: path.to_string()
-                        }))
-                        .await?,
-                );
+                let path = path.to_string();
+                return list(app, &client.call(ask!(UnregisterMemories { path })).await?);
             }
             Action::Directories => {
                 return list(app, &client.call(ListMemoryDirectories::default()).await?);

@@ -55,37 +55,30 @@ enum MetaAction {
 impl Meta {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
-        match self.action {
+        let (path, set, remove, durability) = match self.action {
             MetaAction::Get { mut path, name, at } => {
                 let at = at.of(&mut path, app).await?;
                 let values = client.metadata(path.as_str(), at).await?;
-                show_metadata(&values, name.as_deref(), app)
+                return show_metadata(&values, name.as_deref(), app);
             }
             MetaAction::Set {
                 path,
                 pairs,
                 durability,
             } => {
-                let set = pairs
-                    .into_iter()
-                    .map(|(key, value)| (key, value.into()))
-                    .collect();
-                let changed = client
-                    .set_metadata(path.as_str(), set, Vec::new(), durability.into())
-                    .await?;
-                done(app, path.as_str(), &changed)
+                let set = pairs.into_iter().map(|(key, value)| (key, value.into()));
+                (path, set.collect(), Vec::new(), durability)
             }
             MetaAction::Rm {
                 path,
                 keys,
                 durability,
-            } => {
-                let changed = client
-                    .set_metadata(path.as_str(), Vec::new(), keys, durability.into())
-                    .await?;
-                done(app, path.as_str(), &changed)
-            }
-        }
+            } => (path, Vec::new(), keys, durability),
+        };
+        let changed = client
+            .set_metadata(path.as_str(), set, remove, durability.into())
+            .await?;
+        done(app, path.as_str(), &changed)
     }
 }
 

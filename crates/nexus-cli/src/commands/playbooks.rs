@@ -80,7 +80,7 @@ enum Action {
 impl Playbooks {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
-        let (kind, Entries { name, ids }, text, section) = match self.action {
+        let (kind, name, ids, text, section) = match self.action {
             Action::List => {
                 let all = client.call(ListPlaybooks::default()).await?.playbooks;
                 return app.out.show_each(&all, |book, _| {
@@ -99,43 +99,25 @@ impl Playbooks {
                 name,
                 text,
                 section,
-            } => (
-                DeltaKind::Add,
-                Entries {
-                    name,
-                    ids: Vec::new(),
-                },
-                Some(text),
-                section,
-            ),
-            Action::Update { name, id, text } => (
-                DeltaKind::Update,
-                Entries {
-                    name,
-                    ids: vec![id],
-                },
-                Some(text),
-                None,
-            ),
-            Action::Merge { entries, text } => (DeltaKind::Merge, entries, text, None),
-            Action::Delete(entries) => (DeltaKind::Delete, entries, None, None),
-            Action::Helpful(entries) => (DeltaKind::Helpful, entries, None, None),
-            Action::Harmful(entries) => (DeltaKind::Harmful, entries, None, None),
+            } => (DeltaKind::Add, name, Vec::new(), Some(text), section),
+            Action::Update { name, id, text } => {
+                (DeltaKind::Update, name, vec![id], Some(text), None)
+            }
+            Action::Merge { entries, text } => {
+                (DeltaKind::Merge, entries.name, entries.ids, text, None)
+            }
+            Action::Delete(Entries { name, ids }) => (DeltaKind::Delete, name, ids, None, None),
+            Action::Helpful(Entries { name, ids }) => (DeltaKind::Helpful, name, ids, None, None),
+            Action::Harmful(Entries { name, ids }) => (DeltaKind::Harmful, name, ids, None, None),
         };
-        show(
-            app,
-            &client
-                .call(ask!(UpdatePlaybook {
-                    name,
-                    deltas: vec![PlaybookDelta {
-                        kind,
-                        ids,
-                        text,
-                        section
-                    }]
-                }))
-                .await?,
-        )
+        let deltas = vec![PlaybookDelta {
+            kind,
+            ids,
+            text,
+            section,
+        }];
+        let book = client.call(ask!(UpdatePlaybook { name, deltas })).await?;
+        show(app, &book)
     }
 }
 

@@ -70,19 +70,13 @@ impl Cat {
             let Ok(mut path) = text.parse::<PastPath>();
             let at = self.at.of(&mut path, app).await?;
             if as_text {
-                let text = client
-                    .call(ask!(ReadText {
-                        path: path.as_str().to_owned(),
-                        at
-                    }))
-                    .await?
-                    .text;
-                print(
-                    app,
-                    path.as_str(),
-                    Box::pin(futures::stream::iter([Ok(text.into())])),
-                )
-                .await?;
+                let request = ask!(ReadText {
+                    path: path.to_string(),
+                    at
+                });
+                let text = client.call(request).await?.text;
+                let body = futures::stream::iter([Ok(text.into())]);
+                print(app, path.as_str(), Box::pin(body)).await?;
                 continue;
             }
             let options = ReadOptions {

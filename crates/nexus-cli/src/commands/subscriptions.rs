@@ -116,22 +116,16 @@ impl Webhooks {
                     .await?
             }
             WebhookAction::List => {
-                return app
-                    .out
-                    .show_each(&client.call(ListWebhooks::default()).await?, line);
+                let all = client.call(ListWebhooks::default()).await?;
+                return app.out.show_each(&all, line);
             }
             WebhookAction::Remove { name } => {
-                return app
-                    .out
-                    .show_each(&[client.call(ask!(RemoveWebhook { name })).await?], removed);
+                let gone = client.call(ask!(RemoveWebhook { name })).await?;
+                return app.out.show_each(&[gone], removed);
             }
             WebhookAction::Replay { name, after, dead } => {
-                return app.out.show_each(
-                    &[client
-                        .call(ask!(ReplayWebhook { name, after, dead }))
-                        .await?],
-                    line,
-                );
+                let request = ask!(ReplayWebhook { name, after, dead });
+                return app.out.show_each(&[client.call(request).await?], line);
             }
             WebhookAction::Deliveries { name, state, limit } => {
                 let page = client

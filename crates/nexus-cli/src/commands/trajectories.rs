@@ -83,30 +83,18 @@ enum Action {
 impl Trajectories {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
-        let (
-            kind,
-            Event {
-                id,
-                text,
-                label,
-                score,
-            },
-        ) = match self.action {
+        let (kind, given) = match self.action {
             Action::Step(event) => (Happened::Step, event),
             Action::End(event) => (Happened::End, event),
             Action::Feedback(event) => (Happened::Feedback, event),
             Action::Relearn(event) => (Happened::Relearn, event),
             Action::Start { task, kind } => {
-                return app.out.show_each(
-                    &[client.call(ask!(StartTrajectory { task, kind })).await?],
-                    |new, _| new.id.clone(),
-                );
+                let new = client.call(ask!(StartTrajectory { task, kind })).await?;
+                return app.out.show_each(&[new], |new, _| new.id.clone());
             }
             Action::Reflect { id } => {
-                return app.out.show_each(
-                    &client.call(ask!(Reflect { id })).await?.memories,
-                    |lesson, _| lesson.cited(),
-                );
+                let lessons = client.call(ask!(Reflect { id })).await?.memories;
+                return app.out.show_each(&lessons, |lesson, _| lesson.cited());
             }
             Action::List {
                 status,
@@ -129,17 +117,13 @@ impl Trajectories {
                 });
             }
         };
-        let event = TrajectoryEvent {
+        let event = ask!(TrajectoryEvent {
             kind,
-            label,
-            text,
-            score,
-            ..TrajectoryEvent::default()
-        };
-        app.out.show_each(
-            &[client.call(ask!(AddToTrajectory { id, event })).await?],
-            line,
-        )
+            ..given.{label, text, score}
+        });
+        let id = given.id;
+        let added = client.call(ask!(AddToTrajectory { id, event })).await?;
+        app.out.show_each(&[added], line)
     }
 }
 

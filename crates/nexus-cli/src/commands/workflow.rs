@@ -190,9 +190,8 @@ impl Workflow {
             }
             Action::Logs { run, follow } => return logs(app, &client, run, follow).await,
             Action::Cancel { run } => {
-                return app
-                    .out
-                    .show_each(&[client.call(ask!(CancelRun { id: run })).await?], headline);
+                let cancelled = client.call(ask!(CancelRun { id: run })).await?;
+                return app.out.show_each(&[cancelled], headline);
             }
             Action::Retry { run } => {
                 return to_its_end(app, &client, client.call(ask!(RetryRun { id: run })).await?)
