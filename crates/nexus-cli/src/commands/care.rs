@@ -96,29 +96,21 @@ pub struct Gc {
 impl Gc {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let report = app.client().await?.gc(self.dry_run).await?;
-        app.out.show(
-            || {
-                json!({
-                    "rows": report.rows, "versions": report.versions,
-                    "blobs": report.blobs, "bytes": report.bytes, "dry_run": report.dry_run,
-                })
-            },
-            |_| {
-                let verb = if report.dry_run {
-                    "would remove"
-                } else {
-                    "removed"
-                };
-                let blobs = format::count(report.blobs, "blob");
-                let size = format::size(report.bytes);
-                if report.rows == 0 {
-                    return format!("{verb} {blobs}, {size}");
-                }
-                let rows = format::count(report.rows, "row");
-                let versions = format::count(report.versions, "version");
-                format!("{verb} {blobs}, {size}, and {rows} of history with {versions}")
-            },
-        )
+        app.out.show_value(&report, |_| {
+            let verb = if report.dry_run {
+                "would remove"
+            } else {
+                "removed"
+            };
+            let blobs = format::count(report.blobs, "blob");
+            let size = format::size(report.bytes);
+            if report.rows == 0 {
+                return format!("{verb} {blobs}, {size}");
+            }
+            let rows = format::count(report.rows, "row");
+            let versions = format::count(report.versions, "version");
+            format!("{verb} {blobs}, {size}, and {rows} of history with {versions}")
+        })
     }
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use nexus_client::{Result, RetentionLimits, RetentionPolicy};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::app::App;
 use crate::format;
@@ -96,16 +96,7 @@ impl Retention {
 
 async fn run(app: &mut App, dry_run: bool) -> Result<()> {
     let report = app.client().await?.run_retention(dry_run).await?;
-    let document = || {
-        json!({
-            "rows": report.rows,
-            "versions": report.versions,
-            "snapshots": report.snapshots,
-            "oldest_readable": report.oldest_readable.0,
-            "dry_run": report.dry_run,
-        })
-    };
-    app.out.show(document, |_| {
+    app.out.show_value(&report, |_| {
         let verb = if dry_run { "would remove" } else { "removed" };
         let mut text = format!(
             "{verb} {} of history with {}",
@@ -124,23 +115,7 @@ async fn run(app: &mut App, dry_run: bool) -> Result<()> {
 }
 
 fn show(app: &mut App, policy: &RetentionPolicy) -> Result<()> {
-    app.out.show(|| document(policy), |_| line(policy))
-}
-
-/// As the REST interface shows it.
-fn document(policy: &RetentionPolicy) -> Value {
-    let mut value = json!({
-        "pattern": policy.pattern,
-        "actor": policy.actor,
-        "time": format::rfc3339(policy.time),
-    });
-    if let Some(age) = policy.limits.max_age {
-        value["max_age_ms"] = u64::try_from(age.as_millis()).unwrap_or(u64::MAX).into();
-    }
-    if let Some(versions) = policy.limits.max_versions {
-        value["max_versions"] = versions.into();
-    }
-    value
+    app.out.show_value(policy, |_| line(policy))
 }
 
 fn line(policy: &RetentionPolicy) -> String {

@@ -1,9 +1,7 @@
 //! `snapshot`.
 
 use clap::{Args, Subcommand};
-use futures::TryStreamExt;
 use nexus_client::{At, NewSnapshot, RestoreOptions, Result, SnapshotQuery, SnapshotUpdate};
-use serde_json::{Value, json};
 
 use crate::app::App;
 use crate::commands::diff::Diff;
@@ -166,10 +164,9 @@ impl Snapshot {
             Action::Delete { names } => {
                 for name in names {
                     let gone = app.client().await?.delete_snapshot(&name).await?;
-                    app.out.show(
-                        || document(&gone),
-                        |_| format!("deleted {}, r{} of {}", gone.name, gone.revision, gone.path),
-                    )?;
+                    app.out.show_value(&gone, |_| {
+                        format!("deleted {}, r{} of {}", gone.name, gone.revision, gone.path)
+                    })?;
                 }
                 Ok(())
             }
@@ -199,12 +196,8 @@ impl List {
             path: self.path.as_ref().map(ToString::to_string),
             tag: self.tag,
         };
-        let mut snapshots = app.client().await?.snapshots(query);
-        while let Some(snapshot) = snapshots.try_next().await? {
-            app.out
-                .show(|| document(&snapshot), |style| line(&snapshot, style))?;
-        }
-        Ok(())
+        let snapshots = app.client().await?.snapshots(query);
+        app.out.show_stream(snapshots, line).await
     }
 }
 
@@ -252,28 +245,7 @@ async fn pin(app: &mut App, name: &str, pinned: bool) -> Result<()> {
 }
 
 fn show(app: &mut App, snapshot: &nexus_client::Snapshot) -> Result<()> {
-    app.out
-        .show(|| document(snapshot), |style| whole(snapshot, style))
-}
-
-/// As the REST interface shows it.
-fn document(snapshot: &nexus_client::Snapshot) -> Value {
-    let mut value = json!({
-        "name": snapshot.name,
-        "number": snapshot.number,
-        "directory": snapshot.directory,
-        "path": snapshot.path,
-        "revision": snapshot.revision.0,
-        "description": snapshot.description,
-        "tags": snapshot.tags,
-        "actor": snapshot.actor,
-        "time": format::rfc3339(snapshot.time),
-        "pinned": snapshot.pinned,
-    });
-    if let Some(expires) = snapshot.expires {
-        value["expires"] = format::rfc3339(expires).into();
-    }
-    value
+    app.out.show_value(snapshot, |style| whole(snapshot, style))
 }
 
 fn line(snapshot: &nexus_client::Snapshot, style: Style) -> String {
