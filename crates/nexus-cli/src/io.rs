@@ -5,7 +5,8 @@ use std::path::Path;
 
 use futures::StreamExt;
 use nexus_client::{ByteStream, Error, Kind, Result};
-use tokio::io::AsyncReadExt;
+use tokio::fs::File;
+use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio_util::io::ReaderStream;
 
 /// What means standard input or output in place of a file; `./-` is the file of that name.
@@ -25,28 +26,26 @@ pub(crate) fn standard_input() -> ByteStream {
         .boxed()
 }
 
+/// Reads to the end of the input, or until it has so many bytes.
+pub(crate) async fn read_at_most(
+    input: impl AsyncRead + Unpin,
+    bytes_max: u64,
+) -> std::io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    input.take(bytes_max).read_to_end(&mut bytes).await?;
+    Ok(bytes)
+}
+
 /// A short text from a file or standard input: in UTF-8, or in UTF-16 as Windows saves it.
 pub(crate) async fn read_text(file: &Path) -> Result<String> {
     const BYTES_MAX: u64 = 1 << 20;
     let failed = |why| io_error("could not read the text", &why).with("file", file.display());
-    let mut bytes = Vec::new();
     let read = match is_standard(file) {
-        true => {
-            tokio::io::stdin()
-                .take(BYTES_MAX)
-                .read_to_end(&mut bytes)
-                .await
-        }
-        false => {
-            tokio::fs::File::open(file)
-                .await
-                .map_err(failed)?
-                .take(BYTES_MAX)
-                .read_to_end(&mut bytes)
-                .await
-        }
+        true => read_at_most(tokio::io::stdin(), BYTES_MAX).await,
+        false => read_at_most(File::open(file).await.map_err(failed)?, BYTES_MAX).await,
     };
-    if read.map_err(failed)? as u64 == BYTES_MAX {
+    let bytes = read.map_err(failed)?;
+    if bytes.len() as u64 == BYTES_MAX {
         return Err(
             Error::limit("the text has a megabyte or more; is it the right file?")
                 .with("file", file.display()),

@@ -8,12 +8,12 @@ use nexus_api::{
     PublishSkill, Skill, SkillProposal, SkillTier, ask,
 };
 use nexus_client::{Client, Error, Result};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::AsyncWriteExt;
 
 use crate::app::App;
 use crate::exit::Exit;
 use crate::format::printable;
-use crate::io::io_error;
+use crate::io::{io_error, read_at_most};
 use crate::location::RemotePath;
 use crate::report;
 use crate::shared_args::named;
@@ -242,19 +242,12 @@ async fn write(file: PathBuf, zip: &[u8]) -> Result<()> {
 }
 
 async fn read(file: PathBuf) -> Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    let read = async {
-        tokio::fs::File::open(&file)
-            .await?
-            .take(ARCHIVE_BYTES_MAX)
-            .read_to_end(&mut bytes)
-            .await
-    };
-    match read
+    let failed = |why| io_error("could not read the archive", &why).with("file", file.display());
+    let input = tokio::fs::File::open(&file).await.map_err(failed)?;
+    let bytes = read_at_most(input, ARCHIVE_BYTES_MAX)
         .await
-        .map_err(|why| io_error("could not read the archive", &why).with("file", file.display()))?
-        as u64
-    {
+        .map_err(failed)?;
+    match bytes.len() as u64 {
         ARCHIVE_BYTES_MAX => {
             Err(Error::limit("an archive of skills has at most 16 MiB")
                 .with("file", file.display()))
