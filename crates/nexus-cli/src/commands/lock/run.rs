@@ -53,17 +53,12 @@ impl Run {
         let released = released.await;
         let status = ended?;
         match released {
-            Err(error) if status.success() => Err(lost(&lease, error)),
-            Err(error) => {
-                warn(&format!("the lock was lost or not released: {error}"));
-                app.exit = status.into();
-                Ok(())
-            }
-            Ok(_) => {
-                app.exit = status.into();
-                Ok(())
-            }
+            Err(error) if status.success() => return Err(lost(&lease, error)),
+            Err(error) => warn(&format!("the lock was lost or not released: {error}")),
+            Ok(_) => {}
         }
+        app.exit = status.into();
+        Ok(())
     }
 
     /// Runs the command to its end, and keeps the lease meanwhile.
