@@ -90,14 +90,7 @@ fn contents(table: &mut Table) {
         call.files.remove(&ask.path, options).await.map(Into::into)
     });
     table.serve_message(|call, ask: ChangeAttributes| async move {
-        let set = SetAttributes {
-            mode: ask.mode,
-            uid: ask.uid,
-            gid: ask.gid,
-            modified: ask.modified,
-            size: ask.size,
-            ..SetAttributes::default()
-        };
+        let set = ask!(SetAttributes { ..ask.{mode, uid, gid, modified, size} });
         let changed = call.files.set_attributes(&ask.path, set, ask.durability);
         changed.await.map(Into::into)
     });

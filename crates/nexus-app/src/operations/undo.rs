@@ -9,13 +9,10 @@ use super::Table;
 
 pub(super) fn serve(table: &mut Table) {
     table.serve(|call, ask: Undo| async move {
-        let options = UndoOptions {
+        let options = convert!(UndoOptions {
             what: what(&ask)?,
-            dry_run: ask.dry_run,
-            on_conflict: ask.on_conflict,
-            path_prefix: ask.path_prefix,
-            durability: ask.durability,
-        };
+            ..ask.{dry_run, on_conflict, path_prefix, durability}
+        });
         let undone = call.files.undo_discarding(options, &ask.discard);
         undone.await.map(Into::into)
     });

@@ -33,10 +33,7 @@ pub(super) fn serve(table: &mut Table) {
         page.await.map(Into::into)
     });
     table.change(|call, ask: MakeFork| async move {
-        let options = ForkOptions {
-            parents: ask.parents,
-            durability: ask.durability,
-        };
+        let options = convert!(ForkOptions { ..ask.{parents, durability} });
         let made = call.files.fork(&ask.from, &ask.to, options);
         made.await.map(Into::into)
     });
