@@ -30,7 +30,7 @@ use crate::shared::Shared;
 mod archive;
 mod content;
 mod operations;
-mod watch;
+pub(crate) mod watch;
 
 /// Carries an encoded [`ErrorDetail`].
 const ERROR_DETAIL: &str = "nexus-error-bin";

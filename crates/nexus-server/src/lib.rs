@@ -56,6 +56,7 @@ pub use tls::Stream;
 pub mod for_tests {
     pub use crate::auth::{deadline, named};
     pub use crate::credential::bearer;
+    pub use crate::grpc::watch::{Messages, encoded};
     pub use crate::mcp::halves::replaced;
     pub use crate::prompt::{PREFACE, Prompt};
     pub use crate::rest::conditions::{if_match, not_modified, precondition, range_applies};

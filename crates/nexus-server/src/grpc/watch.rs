@@ -43,9 +43,10 @@ pub(super) async fn watch(shared: Shared, request: Request<Bytes>) -> Result<Ans
 }
 
 /// The commits of a batch, each as a message.
-struct Messages(Vec<Bytes>);
+pub struct Messages(pub Vec<Bytes>);
 
-fn encoded(batch: &FeedBatch) -> Arc<Messages> {
+/// Subscribers that get the same batch share one encoding of it.
+pub fn encoded(batch: &FeedBatch) -> Arc<Messages> {
     batch.derived(|records| Messages(records.into_iter().map(Wire::encode).collect()))
 }
 

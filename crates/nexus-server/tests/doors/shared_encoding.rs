@@ -2,20 +2,16 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use nexus_app::Local;
 use nexus_dispatch::ZoneClient;
-use nexus_dispatch::requests::{FeedBatch, Watch};
+use nexus_dispatch::requests::Watch;
 use nexus_fs::MkdirOptions;
 use nexus_kernel::Revision;
 use nexus_proto::{Wire, v1};
+use nexus_server::for_tests::encoded;
 use nexus_service_api::Context;
 
 use crate::support::Server;
-
-fn encoded(batch: &FeedBatch) -> Arc<Vec<Bytes>> {
-    batch.derived(|records| records.into_iter().map(Wire::encode).collect())
-}
 
 #[tokio::test]
 async fn a_commit_is_encoded_once_for_all_who_are_told_the_same() {
@@ -34,7 +30,9 @@ async fn a_commit_is_encoded_once_for_all_who_are_told_the_same() {
             files.mkdir(&path, MkdirOptions::default())
         );
         made.unwrap();
-        if Arc::ptr_eq(&encoded(&one.unwrap()), &encoded(&other.unwrap())) {
+        let (one, other) = (one.unwrap(), other.unwrap());
+        assert!(Arc::ptr_eq(&encoded(&one), &encoded(&one)));
+        if Arc::ptr_eq(&encoded(&one), &encoded(&other)) {
             return;
         }
     }
