@@ -249,14 +249,7 @@ outputs: {{said: '{{{{ steps.mcp.text }}}}'}}",
         ),
         (&json!("workflow_note"), &json!("string"))
     );
-    // A node that forwards MCP asks for the same tools over gRPC.
-    let forwarded = tokio::runtime::Runtime::new().unwrap().block_on(async {
-        let client = nexus_client::Client::connect(node.url(), node.key()).await?;
-        client.call(nexus_api::ListWorkflowTools::default()).await
-    });
-    let forwarded = forwarded.unwrap().pop().unwrap();
-    assert_eq!(forwarded.name, "workflow_note");
-    assert_eq!(forwarded.inputs["properties"]["word"]["type"], "string");
+    assert_listed_over_grpc(&node);
     let answer = agent.ask(
         "tools/call",
         &json!({ "name": "workflow_note", "arguments": { "word": "called" } }),
@@ -272,6 +265,17 @@ outputs: {{said: '{{{{ steps.mcp.text }}}}'}}",
         node.http().get("/api/v2/workflows/runs/2").json()["state"],
         "succeeded"
     );
+}
+
+/// A node that forwards MCP asks for the same tools over gRPC.
+fn assert_listed_over_grpc(node: &nexus_tests::Node<'_>) {
+    let forwarded = tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let client = nexus_client::Client::connect(node.url(), node.key()).await?;
+        client.call(nexus_api::ListWorkflowTools::default()).await
+    });
+    let forwarded = forwarded.unwrap().pop().unwrap();
+    assert_eq!(forwarded.name, "workflow_note");
+    assert_eq!(forwarded.inputs["properties"]["word"]["type"], "string");
 }
 
 const COUNTS: &str = "

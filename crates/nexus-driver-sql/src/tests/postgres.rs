@@ -2,7 +2,7 @@ use nexus_kernel::Kind;
 use nexus_store_api::{Cell, QueryLimits, RecordStore};
 use nexus_testkit::postgres_server::PostgresServer;
 
-use super::{LIMITS, assert_fenced, cells, contract, edit, tagged, update};
+use super::{LIMITS, assert_fenced, cells, contract, edit, tagged};
 use crate::{PostgresConfig, SqlRecordStore};
 
 fn store(server: &PostgresServer, writer: &str, reader: &str) -> SqlRecordStore {

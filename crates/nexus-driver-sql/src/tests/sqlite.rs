@@ -1,7 +1,7 @@
 use nexus_kernel::Kind;
 use nexus_store_api::RecordStore;
 
-use super::{assert_fenced, cells, contract, edit, tagged, update};
+use super::{assert_fenced, cells, contract, edit, tagged};
 use crate::{SqlRecordStore, SqliteConfig};
 
 #[tokio::test]
