@@ -32,6 +32,7 @@ const MADE_BY: &str = "nexus_put";
 /// The metadata by which blobfuse, Hadoop and Data Lake Storage mark an empty blob as a folder.
 pub(crate) const IS_FOLDER: &str = "hdi_isfolder";
 
+#[derive(nexus_macros::SendSync)]
 pub(crate) struct Container {
     pub(crate) client: BlobContainerClient,
     /// For lists, of which the client has only those without folders.

@@ -27,6 +27,7 @@ pub struct AzureStore {
     container: Arc<Container>,
 }
 
+#[nexus_macros::compile_once]
 impl AzureStore {
     /// Connects, and tries whether blobs can be stored.
     ///

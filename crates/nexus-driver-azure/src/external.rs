@@ -24,6 +24,7 @@ pub struct AzureContainer {
     container: Arc<Container>,
 }
 
+#[nexus_macros::compile_once]
 impl AzureContainer {
     /// Connects, and tries whether objects can be stored.
     ///

@@ -33,6 +33,7 @@ pub(crate) const ATTEMPTS: u32 = 4;
 const OPEN_WITHIN: Duration = Duration::from_secs(10);
 
 /// A bucket that can be reached.
+#[derive(nexus_macros::SendSync)]
 pub(crate) struct Bucket {
     /// `gs://bucket/prefix`, for people.
     pub(crate) address: String,

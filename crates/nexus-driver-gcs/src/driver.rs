@@ -29,6 +29,7 @@ pub struct GcsStore {
     bucket: Arc<Bucket>,
 }
 
+#[nexus_macros::compile_once]
 impl GcsStore {
     /// Connects, and tries whether blobs can be stored.
     ///

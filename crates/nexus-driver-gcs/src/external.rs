@@ -22,6 +22,7 @@ pub struct GcsBucket {
     bucket: Arc<Bucket>,
 }
 
+#[nexus_macros::compile_once]
 impl GcsBucket {
     /// Connects, and tries whether objects can be stored.
     ///

@@ -16,7 +16,7 @@ use crate::room::DiskRoom;
 use crate::segments::Segments;
 use crate::stats::Counters;
 
-#[derive(Debug)]
+#[derive(Debug, nexus_macros::SendSync)]
 pub(crate) struct Core {
     pub(crate) config: LocalConfig,
     pub(crate) disk: Arc<dyn Disk>,

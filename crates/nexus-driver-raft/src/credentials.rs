@@ -69,6 +69,7 @@ fn trusting(
     Ok(builder.with_root_certificates(roots(authority)?))
 }
 
+#[nexus_macros::compile_once]
 impl Credentials {
     /// Of the first member of a new cluster.
     pub(crate) fn first(id: u64, address: &str) -> Result<Self> {

@@ -26,12 +26,14 @@ use crate::replica::Tasks;
 const HAND_OVER_WITHIN: Duration = Duration::from_secs(1);
 
 /// This node's part in its cluster. Dropped, it stops as in a crash.
+#[derive(nexus_macros::SendSync)]
 pub struct Cluster {
     host: Host,
     doors: Arc<Doors>,
     tasks: Mutex<Tasks>,
 }
 
+#[nexus_macros::compile_once]
 impl Cluster {
     /// Takes part in the cluster that the disk was [founded](crate::found) as or has [joined](crate::join).
     ///

@@ -24,6 +24,7 @@ pub struct Following {
     view: Arc<View>,
 }
 
+#[nexus_macros::compile_once]
 impl Following {
     pub(crate) async fn of(replica: Replica) -> Result<Self> {
         let (reply, answer) = oneshot::channel();

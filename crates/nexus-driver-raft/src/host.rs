@@ -32,7 +32,7 @@ const FIRST_TRY: Duration = Duration::from_millis(400);
 const ID_BYTES_MAX: usize = 128;
 
 /// Cheap to clone.
-#[derive(Clone)]
+#[derive(Clone, nexus_macros::SendSync)]
 pub(crate) struct Host {
     pub(crate) root: Replica,
     id: u64,

@@ -28,6 +28,7 @@ pub struct Leadership {
     pub(crate) term: Term,
 }
 
+#[nexus_macros::compile_once]
 impl Leadership {
     /// Waits until the node knows that it leads no longer.
     pub async fn ended(&self) {

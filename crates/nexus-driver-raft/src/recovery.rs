@@ -32,6 +32,7 @@ pub struct RecoveredZone {
     pub last: u64,
 }
 
+#[nexus_macros::compile_once]
 impl Recovery {
     /// Changes nothing.
     ///

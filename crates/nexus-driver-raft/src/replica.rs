@@ -29,7 +29,7 @@ const CHANGE_TICKS_MAX: u32 = 100;
 type Call = Box<dyn FnOnce(&mut Group) + Send>;
 
 /// The way to a running replica. Cheap to clone.
-#[derive(Clone)]
+#[derive(Clone, nexus_macros::SendSync)]
 pub(crate) struct Replica {
     calls: mpsc::UnboundedSender<Call>,
     pub(crate) zone: Arc<str>,

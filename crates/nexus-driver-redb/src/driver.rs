@@ -30,6 +30,7 @@ const ITEM_BYTES: usize = 64;
 /// A [`Metastore`] in one redb file.
 ///
 /// Dropping the store closes it as [`close`](Self::close) does, and waits for that.
+#[derive(nexus_macros::SendSync)]
 pub struct RedbMetastore {
     view: Shared,
     barrier: Arc<Barrier>,

@@ -34,6 +34,7 @@ pub struct RedisCacheStore {
     channels: Channels,
 }
 
+#[nexus_macros::compile_once]
 impl RedisCacheStore {
     /// Connects, or goes on trying to in the background if the server is not there yet.
     ///

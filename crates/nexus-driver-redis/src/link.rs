@@ -17,6 +17,7 @@ const REST: Duration = Duration::from_secs(1);
 /// An address that still leads to a replica is tried again after so long.
 const SEEK_PRIMARY_EVERY: Duration = Duration::from_secs(5);
 
+#[derive(nexus_macros::SendSync)]
 pub(crate) struct Link {
     client: Client,
     deadline: Duration,

@@ -35,7 +35,7 @@ const CONNECT_WITHIN: Duration = Duration::from_secs(5);
 /// Whoever starts a node with a wrong address wants to know soon.
 const OPEN_WITHIN: Duration = Duration::from_secs(10);
 
-#[derive(Clone)]
+#[derive(Clone, nexus_macros::SendSync)]
 pub(crate) struct Bucket {
     pub(crate) s3: Client,
     pub(crate) calls: Calls,

@@ -41,7 +41,7 @@ const OF_CREDENTIALS: [&str; 7] = [
 ];
 
 /// Sends requests.
-#[derive(Clone)]
+#[derive(Clone, nexus_macros::SendSync)]
 pub(crate) struct Calls {
     pub(crate) deadline: Duration,
     pub(crate) entropy: Arc<dyn Entropy>,

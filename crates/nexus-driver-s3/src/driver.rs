@@ -27,6 +27,7 @@ pub struct S3Store {
     pub(crate) bucket: Arc<Bucket>,
 }
 
+#[nexus_macros::compile_once]
 impl S3Store {
     /// Connects, and tries whether blobs can be stored.
     ///

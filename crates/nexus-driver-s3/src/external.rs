@@ -26,6 +26,7 @@ pub struct S3Bucket {
     pub(crate) bucket: Arc<Bucket>,
 }
 
+#[nexus_macros::compile_once]
 impl S3Bucket {
     /// Connects, and tries whether objects can be stored.
     ///

@@ -26,6 +26,7 @@ const CLOSE_WITHIN: Duration = Duration::from_secs(1);
 const NO_FENCE: i64 = -1;
 
 /// The tables of one zone in one database. It must be made inside a runtime of tokio.
+#[derive(nexus_macros::SendSync)]
 pub struct SqlRecordStore {
     writer: DatabaseConnection,
     engine: Box<dyn Engine>,

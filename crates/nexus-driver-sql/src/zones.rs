@@ -44,7 +44,7 @@ const WRITER_SETTINGS: Settings = &[
 ];
 
 /// All zones of a deployment, in the first schema of the role's search path. Cheap to clone; the last one lets go of the lock.
-#[derive(Clone)]
+#[derive(Clone, nexus_macros::SendSync)]
 pub struct ZoneDatabase {
     writer: Writer,
     readers: Arc<Readers>,

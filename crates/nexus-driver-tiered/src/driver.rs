@@ -53,6 +53,7 @@ pub struct TieredStats {
     pub protected_bytes: u64,
 }
 
+#[derive(nexus_macros::SendSync)]
 pub(crate) struct Core {
     pub(crate) near: Arc<dyn ObjectStore>,
     pub(crate) far: Arc<dyn ObjectStore>,
