@@ -20,12 +20,12 @@ fn is_readable_and_read_only(root: &Path) {
     let top = root.join("__sys__");
     assert_eq!(
         sh(root, "ls __sys__"),
-        "cluster-member\nfeatures\ninstance\nsettings\nversion\n"
+        "cluster-member\nfeatures\ninstance\nsettings\nversion"
     );
-    assert_eq!(sh(root, "cat __sys__/version"), VERSION);
+    assert_eq!(sh(root, "cat __sys__/version"), VERSION.trim());
     assert_eq!(
         sh(&top, "cd settings; cat log.slow ../cluster-member"),
-        "1s\nfalse\n"
+        "1s\nfalse"
     );
     let version = fs::metadata(top.join("version")).expect("it is shown");
     assert_eq!(
@@ -51,7 +51,7 @@ fn is_readable_and_read_only(root: &Path) {
     }
     assert_eq!(kind(fs::create_dir(&top)), ErrorKind::AlreadyExists);
     assert_eq!(kind(fs::write(&top, "text")), ErrorKind::IsADirectory);
-    assert_eq!(sh(root, "ls -A"), "a\n");
+    assert_eq!(sh(root, "ls -A"), "a");
     assert!(!root.join(".nexus/at/latest/__sys__").exists());
 }
 
@@ -96,7 +96,7 @@ fn only_administrators_see_them_and_a_stored_directory_hides_them() {
     eventually("the stored file shows", || reads(&version, "mine"));
     assert_eq!(
         sh(admin.root(), "ls . __sys__"),
-        ".:\n__sys__\n\n__sys__:\nversion\n"
+        ".:\n__sys__\n\n__sys__:\nversion"
     );
     sh(admin.root(), "mv __sys__ old");
     eventually("the node's file shows again", || reads(&version, VERSION));
