@@ -56,7 +56,7 @@ pub(crate) fn plugins(cargo: Cargo) -> Result<()> {
     });
     steps.step("build", || {
         cargo.run(&format!(
-            "build --workspace --features nexus-node/driver-wasm --bins --test main {BY_CLIPPY}"
+            "build --profile test --workspace --features nexus-node/driver-wasm --bins --test main {BY_CLIPPY}"
         ))
     });
     steps.step("node", || cargo.run(&tests));
@@ -77,7 +77,7 @@ fn build_command(workspace: &Workspace) -> String {
     let built = workspace.targets().filter(is_built);
     let options: Vec<_> = built.map(|(_, target)| target.option()).collect();
     let options = options.join(" ");
-    format!("build --workspace --tests {options} {BY_CLIPPY}")
+    format!("build --profile test --workspace --tests {options} {BY_CLIPPY}")
 }
 
 fn test_steps(steps: &mut Steps, cargo: Cargo, options: &[String]) {

@@ -102,7 +102,7 @@ fn read(path: &str) -> Option<String> {
 /// nextest covers several calls of cargo.
 fn build(cargo: Cargo, nextest: &Path, selection: &Selection, binaries: &Path) -> Result<()> {
     if let Some(programs) = selection.programs() {
-        cargo.run(&format!("build {programs} {BY_CLIPPY}"))?;
+        cargo.run(&format!("build --profile test {programs} {BY_CLIPPY}"))?;
     }
     let mut all = Value::Null;
     for targets in selection.builds() {
