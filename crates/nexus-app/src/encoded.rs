@@ -44,7 +44,10 @@ pub struct Served {
     schemas: Option<Schemas>,
 }
 
-type Schemas = fn(&mut SchemaGenerator, &mut SchemaGenerator) -> (Schema, Schema);
+struct Schemas {
+    request: fn(&mut SchemaGenerator) -> Schema,
+    answer: fn(&mut SchemaGenerator) -> Schema,
+}
 
 /// Decodes a request, and encodes its answer as an `A`.
 pub struct Codec<A> {
@@ -96,7 +99,7 @@ impl Catalog {
         revision: fn(&O::Answer) -> Option<Revision>,
     ) {
         let served = self.entry(O::ROW, O::POLICY);
-        served.schemas = Some(schemas_of::<O, O::Answer>);
+        served.schemas = Some(schemas_of::<O, O::Answer>());
         let encode = json_encoder(revision);
         served.json = Some(Codec { decode, encode });
     }
@@ -110,7 +113,7 @@ impl Catalog {
 
     pub(crate) fn add_stream<O: Streamed<Item: Wire + ToJson> + Wire + FromJson>(&mut self) {
         let served = self.entry(O::ROW, O::POLICY);
-        served.schemas.get_or_insert(schemas_of::<O, O::Item>);
+        served.schemas.get_or_insert_with(schemas_of::<O, O::Item>);
         served.json_items = Some(Codec {
             decode: |bytes| Ok(AnyRequest::new(Items(from_json::<O>(&bytes)?))),
             encode: Box::new(|items| encode_items::<O::Item>(items, |item| to_json(&item))),
@@ -185,9 +188,9 @@ fn encode_items<I: 'static>(items: AnyAnswer, encode: fn(I) -> Bytes) -> Encoded
     items.map(move |item| item.map(encode)).boxed()
 }
 
-fn schemas_of<O: JsonSchema, A: JsonSchema>(
-    request: &mut SchemaGenerator,
-    answer: &mut SchemaGenerator,
-) -> (Schema, Schema) {
-    (request.subschema_for::<O>(), answer.subschema_for::<A>())
+fn schemas_of<O: JsonSchema, A: JsonSchema>() -> Schemas {
+    Schemas {
+        request: SchemaGenerator::subschema_for::<O>,
+        answer: SchemaGenerator::subschema_for::<A>,
+    }
 }

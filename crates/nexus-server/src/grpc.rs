@@ -1,8 +1,5 @@
 //! gRPC: the services of `proto/nexus/v1`.
 
-use std::collections::BTreeSet;
-use std::sync::LazyLock;
-
 use axum::body::Body;
 use axum::extract::State;
 use axum::response::Response as AnyResponse;
@@ -16,7 +13,6 @@ use nexus_kernel::{Error, Outcome, Result};
 use nexus_proto::Encoded;
 use nexus_proto::v1::{ErrorDetail, Fact};
 use prost::Message;
-use prost_types::{FileDescriptorSet, MethodDescriptorProto};
 use tonic::codec::Codec;
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::server::Grpc;
@@ -101,24 +97,10 @@ fn too_large(refused: &Status) -> Error {
         .with("reason", refused.message())
 }
 
-/// The method a path names, as `Service/Method`; `unknown` if there is none.
-pub(crate) fn operation(path: &str) -> &'static str {
-    static METHODS: LazyLock<BTreeSet<String>> = LazyLock::new(methods);
-    let name = path
-        .strip_prefix("/nexus.v1.")
-        .and_then(|name| METHODS.get(name));
-    name.map_or("unknown", String::as_str)
-}
-
-fn methods() -> BTreeSet<String> {
-    let descriptors = FileDescriptorSet::decode(nexus_proto::DESCRIPTORS)
-        .expect("the build wrote the interface's description");
-    let mut methods = BTreeSet::new();
-    for service in descriptors.file.iter().flat_map(|file| &file.service) {
-        let names = service.method.iter().map(MethodDescriptorProto::name);
-        methods.extend(names.map(|name| format!("{}/{name}", service.name())));
-    }
-    methods
+/// The method that a route serves, as `Service/Method`; none for the route of unknown methods.
+pub(crate) fn operation(route: &str) -> Option<&str> {
+    let name = route.strip_prefix("/nexus.v1.");
+    name.filter(|name| !name.ends_with('}'))
 }
 
 /// An error as gRPC says it.

@@ -115,10 +115,14 @@ async fn caught(door: Door, answer: impl Future<Output = Response>) -> Response 
 /// What the request asks for, out of a bounded set of names.
 fn operation(door: Door, request: &Request) -> Cow<'static, str> {
     let path = request.uri().path();
+    let route = request.extensions().get::<MatchedPath>();
     match door {
-        Door::Grpc => grpc::operation(path).into(),
+        Door::Grpc => match route.and_then(|route| grpc::operation(route.as_str())) {
+            Some(method) => method.to_owned().into(),
+            None => "unknown".into(),
+        },
         Door::JsonRpc => rpc::operation(path).into(),
-        Door::Rest | Door::Mcp | Door::Plain => match request.extensions().get::<MatchedPath>() {
+        Door::Rest | Door::Mcp | Door::Plain => match route {
             Some(matched) => format!("{} {}", known(request.method()), matched.as_str()).into(),
             None => "unknown".into(),
         },

@@ -1,5 +1,7 @@
 //! REST: files under their paths, everything else under its name, described by OpenAPI.
 
+use std::sync::LazyLock;
+
 use axum::routing::get;
 use axum::{Router, middleware};
 use bytes::Bytes;
@@ -11,7 +13,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::shared::Shared;
-use nexus_app::encoded::Served;
+use nexus_app::encoded::catalog;
 
 mod archive;
 pub(crate) mod conditions;
@@ -48,9 +50,20 @@ pub(crate) use uploads::{METHOD_OVERRIDE, TUS_RESUMABLE, VERSION as TUS_SPOKEN};
 )]
 struct Description;
 
-/// The routes that need a key, and the one that describes them, which needs none.
-pub(crate) fn router(table: &'static [Served]) -> (Router<Shared>, Router<Shared>) {
-    let (routes, mut api) = OpenApiRouter::with_openapi(Description::openapi())
+/// The routes that need a key.
+pub(crate) fn router() -> Router<Shared> {
+    operations::add(routes().split_for_parts().0, catalog())
+}
+
+/// The route of the OpenAPI document, which needs no key. The first request builds the document.
+pub(crate) fn described() -> Router<Shared> {
+    static JSON: LazyLock<Bytes> = LazyLock::new(document);
+    let describe = || async { ([(CONTENT_TYPE, "application/json")], JSON.clone()) };
+    Router::new().route("/api/v2/openapi.json", get(describe))
+}
+
+fn document() -> Bytes {
+    let (_, mut api) = OpenApiRouter::with_openapi(Description::openapi())
         .merge(routes())
         .split_for_parts();
     let key = SecurityScheme::Http(HttpBuilder::new().scheme(HttpAuthScheme::Bearer).build());
@@ -59,15 +72,10 @@ pub(crate) fn router(table: &'static [Served]) -> (Router<Shared>, Router<Shared
         .add_security_scheme("key", key);
     api.paths = plain_paths(api.paths);
     let mut api = serde_json::to_value(api).expect("the description is plain data");
-    description::describe(&mut api, table);
+    description::describe(&mut api, catalog());
     headers::describe(&mut api);
     generators::describe(&mut api);
-    let json = Bytes::from(api.to_string());
-    let describe = get(|| async move { ([(CONTENT_TYPE, "application/json")], json) });
-    (
-        routes.merge(operations::router(table)),
-        Router::new().route("/api/v2/openapi.json", describe),
-    )
+    api.to_string().into()
 }
 
 fn routes() -> OpenApiRouter<Shared> {

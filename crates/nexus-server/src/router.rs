@@ -29,11 +29,10 @@ pub fn router(app: App) -> Router {
 
 pub(crate) fn routes(shared: Shared) -> Router {
     // Made once: a node may have a thousand zones.
-    static REST: LazyLock<(Router<Shared>, Router<Shared>)> =
-        LazyLock::new(|| rest::router(catalog()));
-    let (rest, described) = REST.clone();
-    let keyed = Router::new()
-        .merge(rest)
+    static REST: LazyLock<Router<Shared>> = LazyLock::new(rest::router);
+    // `merge` inserts each route of its argument again, so the large router comes first.
+    let keyed = REST
+        .clone()
         .merge(rpc::router())
         .layer(json_compression())
         .merge(mcp::router(&shared))
@@ -44,10 +43,9 @@ pub(crate) fn routes(shared: Shared) -> Router {
         .merge(grpc::router(catalog()))
         .layer(middleware::from_fn(request_headers::check))
         .layer(middleware::from_fn_with_state(shared.clone(), require_key));
-    let all = Router::new()
-        .merge(keyed)
+    let all = keyed
         .merge(health::router())
-        .merge(described)
+        .merge(rest::described())
         .merge(rpc::described())
         .fallback(unknown)
         .method_not_allowed_fallback(wrong_method)

@@ -3,29 +3,26 @@
 use schemars::generate::{Contract, SchemaSettings};
 use schemars::{Schema, SchemaGenerator};
 
-use super::Served;
+use super::{Schemas, Served};
 
 /// The schema of a request, whole.
 pub fn schema_of_request(served: &Served) -> Schema {
-    let mut whole = generator(Contract::Deserialize, true);
-    schemas(
-        served,
-        &mut whole,
-        &mut generator(Contract::Serialize, true),
-    )
-    .0
+    request_schema(served, &mut generator(Contract::Deserialize, true))
 }
 
-/// The schemas of a request and of its answer, which may refer to what the generators have collected.
-pub fn schemas(
-    served: &Served,
-    asked: &mut SchemaGenerator,
-    answered: &mut SchemaGenerator,
-) -> (Schema, Schema) {
-    let schemas = served
-        .schemas
-        .expect("what has an address is offered in JSON");
-    schemas(asked, answered)
+/// The schema of a request, which may refer to what the generator has collected.
+pub fn request_schema(served: &Served, generator: &mut SchemaGenerator) -> Schema {
+    (schemas(served).request)(generator)
+}
+
+/// The same for its answer.
+pub fn answer_schema(served: &Served, generator: &mut SchemaGenerator) -> Schema {
+    (schemas(served).answer)(generator)
+}
+
+fn schemas(served: &Served) -> &Schemas {
+    let schemas = served.schemas.as_ref();
+    schemas.expect("what has an address is offered in JSON")
 }
 
 /// A generator for OpenAPI. With `whole`, no schema refers to another.

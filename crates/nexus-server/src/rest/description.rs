@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::ndjson::NDJSON;
 use nexus_app::encoded::Served;
-use nexus_app::encoded::schemas::{generator, schema_of_request, schemas};
+use nexus_app::encoded::schemas::{answer_schema, generator, request_schema, schema_of_request};
 
 /// Carries the commit that made what is answered.
 pub(super) const REVISION: HeaderName = HeaderName::from_static("x-nexus-revision");
@@ -30,13 +30,11 @@ pub(super) fn describe(api: &mut Value, table: &'static [Served]) {
         });
         tell(&mut operation, served, &request);
         // Only a request that is all in the body becomes a named schema.
-        let (ask, answer) = match served.row.asks {
-            Asks::Body if parameters.is_empty() => schemas(served, &mut asked, &mut answered),
-            _ => {
-                let mut inline = generator(Contract::Deserialize, true);
-                (request, schemas(served, &mut inline, &mut answered).1)
-            }
+        let ask = match served.row.asks {
+            Asks::Body if parameters.is_empty() => request_schema(served, &mut asked),
+            _ => request,
         };
+        let answer = answer_schema(served, &mut answered);
         if served.row.asks == Asks::Body {
             let content = json!({ "application/json": { "schema": without(ask, &parameters) } });
             operation["requestBody"] = json!({ "required": true, "content": content });

@@ -21,7 +21,6 @@ use super::ndjson::{NDJSON, ndjson};
 use super::parameters::Parameters;
 use super::problem::Problem;
 use crate::shared::Shared;
-use nexus_app::encoded::schemas::schema_of_request;
 use nexus_app::encoded::{Answer, Served, WRONG_JSON};
 
 /// One operation at its address.
@@ -31,13 +30,12 @@ struct Place {
     parameters: Parameters,
 }
 
-pub(super) fn router(table: &'static [Served]) -> Router<Shared> {
-    let mut router = Router::new();
+pub(super) fn add(mut router: Router<Shared>, table: &'static [Served]) -> Router<Shared> {
     let addresses = table.iter().filter(|served| !served.row.address.is_empty());
     for served in addresses {
         let place = Arc::new(Place {
             served,
-            parameters: Parameters::of(&schema_of_request(served)),
+            parameters: Parameters::of(served),
         });
         let serve = move |State(shared), request| async move { place.serve(shared, request).await };
         let address = served.row.address;

@@ -1,29 +1,28 @@
 //! What an address says, as the JSON of a request.
 
 use std::collections::BTreeSet;
+use std::sync::OnceLock;
 
 use bytes::Bytes;
+use nexus_app::encoded::Served;
+use nexus_app::encoded::schemas::schema_of_request;
 use nexus_kernel::{Error, Result};
-use schemars::Schema;
 use serde_json::{Map, Value};
 
 use super::extract::wrong_parameters;
 
 /// The fields of a request that an address may name.
 pub(super) struct Parameters {
-    /// Those that are no text: numbers, and true or false.
-    bare: BTreeSet<String>,
+    served: &'static Served,
+    /// Those that are no text: numbers, and true or false. Read from the schema at first use.
+    bare: OnceLock<BTreeSet<String>>,
 }
 
 impl Parameters {
-    /// Those of a request.
-    pub(super) fn of(request: &Schema) -> Self {
-        let fields = request.get("properties").and_then(Value::as_object);
-        let bare = fields.into_iter().flatten();
-        let bare = bare.filter(|(_, schema)| is_bare(schema));
-        Self {
-            bare: bare.map(|(name, _)| name.clone()).collect(),
-        }
+    /// Those of an operation's request.
+    pub(super) fn of(served: &'static Served) -> Self {
+        let bare = OnceLock::new();
+        Self { served, bare }
     }
 
     /// An object of these fields. What is there twice is refused by whoever reads it.
@@ -61,7 +60,8 @@ impl Parameters {
     }
 
     fn value(&self, name: &str, text: String) -> Result<Value> {
-        if !self.bare.contains(name) {
+        let bare = self.bare.get_or_init(|| bare_fields(self.served));
+        if !bare.contains(name) {
             return Ok(text.into());
         }
         let value = serde_json::from_str(&text).ok();
@@ -72,6 +72,14 @@ impl Parameters {
                 wrong_parameters(&format!("{name}: `{text}` is no number, nor true or false"))
             })
     }
+}
+
+fn bare_fields(served: &Served) -> BTreeSet<String> {
+    let request = schema_of_request(served);
+    let fields = request.get("properties").and_then(Value::as_object);
+    let bare = fields.into_iter().flatten();
+    let bare = bare.filter(|(_, schema)| is_bare(schema));
+    bare.map(|(name, _)| name.clone()).collect()
 }
 
 fn is_bare(schema: &Value) -> bool {
