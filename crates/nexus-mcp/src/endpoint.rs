@@ -93,6 +93,9 @@ impl Endpoint {
         let evicted: Vec<SessionId> = {
             let open = self.manager.sessions.read().await;
             let mut sessions = self.sessions.lock();
+            if open.len().max(sessions.count()) <= SESSIONS_MAX {
+                return;
+            }
             sessions.retain(|id| open.contains_key(id));
             // A client that hung up during `initialize` has left a session without an owner.
             for id in open.keys() {

@@ -59,6 +59,10 @@ impl<K: Clone + Eq + Hash, V: Default> Shares<K, V> {
         value
     }
 
+    pub(crate) fn count(&self) -> usize {
+        self.entries.len()
+    }
+
     pub(crate) fn contains(&self, key: &K) -> bool {
         self.entries.contains_key(key)
     }
