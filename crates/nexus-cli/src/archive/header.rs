@@ -70,11 +70,8 @@ fn with(kind: EntryType, size: u64, name: &[u8]) -> Header {
 /// Reads a header block.
 pub(super) fn parse(block: &[u8; BLOCK]) -> Result<(EntryType, Header)> {
     let header = Header::from_byte_slice(block).clone();
-    let sum: u64 = block[..148]
-        .iter()
-        .chain(&block[156..])
-        .map(|&b| u64::from(b))
-        .sum();
+    let add = |sum: u64, &byte: &u8| sum + u64::from(byte);
+    let sum = block[..148].iter().chain(&block[156..]).fold(0, add);
     let stated = header.cksum().map(u64::from);
     if stated.ok() != Some(sum + 8 * u64::from(b' ')) {
         return Err(damaged(

@@ -15,14 +15,23 @@ const TYPES: [&str; 14] = [
 
 /// What was said to a request in words that only the program's source explains.
 #[derive(Default)]
-struct Odd(Vec<String>);
+struct Odd {
+    found: Vec<String>,
+    /// Messages that have passed. Most come many times, and searching them is slow.
+    plain: BTreeSet<String>,
+}
 
 impl Odd {
     fn look(&mut self, said: &str, request: impl Display) {
+        if self.plain.contains(said) {
+            return;
+        }
         // That is a parameter of JSON-RPC.
         let words = said.replace("`tuple_id`", "");
         if TYPES.iter().any(|name| words.contains(name)) {
-            self.0.push(format!("{request}: {said}"));
+            self.found.push(format!("{request}: {said}"));
+        } else {
+            self.plain.insert(said.to_owned());
         }
     }
 }
@@ -75,7 +84,7 @@ async fn no_refusal_of_json_speaks_of_types_of_the_program() {
         }
     }
     assert!(tried > 500, "{tried}");
-    assert!(odd.0.is_empty(), "{:#?}", odd.0);
+    assert!(odd.found.is_empty(), "{:#?}", odd.found);
     let blob = json!({ "path": "/a", "set": { "reviewed": 1 } });
     let refused = server.post("/api/v2/metadata", blob).await;
     let said = std::str::from_utf8(&refused.body).unwrap();
@@ -94,14 +103,15 @@ async fn no_refusal_of_a_call_speaks_of_types_of_the_program() {
     ];
     let mut odd = Odd::default();
     for method in methods.iter().map(|method| method.as_str().unwrap()) {
+        let mut usual = json!({ "path": "/a", "content": "x" });
+        // Or the method would refuse these, and not look at the value.
+        let own = status["parameters"][method].as_array();
+        let is_own = |name: &str| own.is_some_and(|own| own.contains(&json!(name)));
+        let given = usual.as_object_mut().unwrap();
+        given.retain(|name, _| is_own(name));
         for name in names {
             for value in values() {
-                let mut params = json!({ "path": "/a", "content": "x" });
-                // Or the method would refuse these, and not look at the value.
-                let own = status["parameters"][method].as_array();
-                let is_own = |name: &str| own.is_some_and(|own| own.contains(&json!(name)));
-                let given = params.as_object_mut().unwrap();
-                given.retain(|name, _| is_own(name));
+                let mut params = usual.clone();
                 params[name] = value;
                 let answer = server.rpc(method, params.clone()).await;
                 let said = answer["error"]["message"].as_str().unwrap_or_default();
@@ -109,5 +119,5 @@ async fn no_refusal_of_a_call_speaks_of_types_of_the_program() {
             }
         }
     }
-    assert!(odd.0.is_empty(), "{:#?}", odd.0);
+    assert!(odd.found.is_empty(), "{:#?}", odd.found);
 }
