@@ -58,7 +58,7 @@ pub fn check_name(name: &str) -> Result<()> {
         "." | ".." => Err(Error::invalid(
             "the names . and .. are not allowed; give the path itself",
         )),
-        _ if name.contains(['/', '\0']) => {
+        _ if name.as_bytes().contains(&b'/') || name.as_bytes().contains(&0) => {
             Err(Error::invalid("a name contains a slash or NUL").with("name", shown(name)))
         }
         _ => Ok(()),
