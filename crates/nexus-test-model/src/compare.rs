@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use nexus_fs::{At, DirEntry, FileKind, Ino, ListOptions, LogQuery, Session, Stat};
+use nexus_fs::{At, DirEntry, Etag, FileKind, Ino, ListOptions, LogQuery, Session, Stat};
 use nexus_kernel::{Result, Revision};
 use rand::Rng;
 use rand::rngs::StdRng;
@@ -23,6 +23,26 @@ pub struct Comparison<'a> {
 
 /// Says where the two first differ.
 pub type Difference = String;
+
+/// What is compared of one path. Times are in ticks.
+#[derive(Debug, PartialEq)]
+struct Line {
+    path: String,
+    /// The first path that names the same inode.
+    first: String,
+    kind: FileKind,
+    version: u64,
+    size: u64,
+    etag: Option<Etag>,
+    links: u32,
+    mode: u32,
+    uid: u32,
+    created: i64,
+    modified: i64,
+    changed: i64,
+    target: Option<String>,
+    metadata: BTreeMap<String, Bytes>,
+}
 
 impl Comparison<'_> {
     /// Every path with its attributes and metadata.
@@ -139,7 +159,7 @@ impl Comparison<'_> {
         Ok(())
     }
 
-    async fn lines(&mut self) -> Result<Vec<String>> {
+    async fn lines(&mut self) -> Result<Vec<Line>> {
         let root = self.session.stat("/", self.at.clone()).await?;
         let mut lines = vec![self.line("/", "/", &root).await?];
         let mut first: BTreeMap<u64, String> = BTreeMap::new();
@@ -151,7 +171,7 @@ impl Comparison<'_> {
         Ok(lines)
     }
 
-    async fn line(&self, path: &str, first: &str, stat: &Stat) -> Result<String> {
+    async fn line(&self, path: &str, first: &str, stat: &Stat) -> Result<Line> {
         let mut metadata = Vec::new();
         if stat.kind != FileKind::Symlink {
             metadata = self.session.metadata(path, self.at.clone()).await?;
@@ -161,24 +181,25 @@ impl Comparison<'_> {
                     .map(|tag| (format!("tag:{tag}"), Bytes::new())),
             );
         }
-        let metadata: BTreeMap<_, _> = metadata.into_iter().collect();
-        Ok(format!(
-            "{path} (as {first}) {:?} v{} {} bytes {:?} links {} mode {:o} uid {} created {} modified {} changed {} to {:?} {metadata:?}",
-            stat.kind,
-            stat.version,
-            stat.size,
-            stat.etag,
-            stat.links,
-            stat.mode,
-            stat.uid,
-            stat.created.0 / TICK,
-            stat.modified.0 / TICK,
-            stat.changed.0 / TICK,
-            stat.target,
-        ))
+        Ok(Line {
+            path: path.to_owned(),
+            first: first.to_owned(),
+            kind: stat.kind,
+            version: stat.version,
+            size: stat.size,
+            etag: stat.etag,
+            links: stat.links,
+            mode: stat.mode,
+            uid: stat.uid,
+            created: stat.created.0 / TICK,
+            modified: stat.modified.0 / TICK,
+            changed: stat.changed.0 / TICK,
+            target: stat.target.clone(),
+            metadata: metadata.into_iter().collect(),
+        })
     }
 
-    fn expected_lines(&self) -> Vec<String> {
+    fn expected_lines(&self) -> Vec<Line> {
         let mut first: BTreeMap<Id, String> = BTreeMap::new();
         let mut paths = vec![("/".to_owned(), ROOT)];
         paths.extend(self.tree.paths());
@@ -189,7 +210,7 @@ impl Comparison<'_> {
         lines.collect()
     }
 
-    fn expected_line(&self, path: &str, first: &str, node: &Node) -> String {
+    fn expected_line(&self, path: &str, first: &str, node: &Node) -> Line {
         let content = match node.kind {
             FileKind::Symlink => Bytes::from(node.target.clone()),
             _ => node.content(),
@@ -199,21 +220,22 @@ impl Comparison<'_> {
             At::Latest | At::AtLeast(_) => node.names_changed,
             _ => 0,
         };
-        let target = (node.kind == FileKind::Symlink).then_some(&node.target);
-        let etag = (!node.is_dir()).then(|| etag(&content));
-        format!(
-            "{path} (as {first}) {:?} v{} {} bytes {etag:?} links {} mode {:o} uid {} created {} modified {} changed {} to {target:?} {:?}",
-            node.kind,
-            node.version,
-            content.len(),
-            node.links,
-            node.mode,
-            node.uid,
-            node.created / TICK,
-            node.modified.max(names_changed) / TICK,
-            node.changed.max(names_changed) / TICK,
-            node.metadata,
-        )
+        Line {
+            path: path.to_owned(),
+            first: first.to_owned(),
+            kind: node.kind,
+            version: node.version,
+            size: content.len() as u64,
+            etag: (!node.is_dir()).then(|| etag(&content)),
+            links: node.links,
+            mode: node.mode,
+            uid: node.uid,
+            created: node.created / TICK,
+            modified: node.modified.max(names_changed) / TICK,
+            changed: node.changed.max(names_changed) / TICK,
+            target: (node.kind == FileKind::Symlink).then(|| node.target.clone()),
+            metadata: node.metadata.clone(),
+        }
     }
 
     /// A listing in pages of random size.

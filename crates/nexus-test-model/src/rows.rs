@@ -69,6 +69,7 @@ type Name = (u64, String);
 
 /// The rows of a zone and what was found wrong with them.
 struct Check {
+    /// In the order of their keys.
     rows: Vec<Entry>,
     inodes: BTreeMap<u64, (Inode, u64)>,
     /// The names of each inode.
@@ -118,6 +119,7 @@ async fn all_rows(metastore: &dyn Metastore) -> Vec<Entry> {
         let page = metastore.scan(scan, Freshness::Linearizable).await.unwrap();
         rows.extend(page.entries);
         if !page.more {
+            assert!(rows.is_sorted_by(|a, b| a.key[0] <= b.key[0]));
             return rows;
         }
         let mut next = rows.last().unwrap().key.to_vec();
@@ -165,7 +167,9 @@ impl Check {
     }
 
     fn tagged(&self, tag: u8) -> impl Iterator<Item = &Entry> {
-        self.rows.iter().filter(move |row| row.key[0] == tag)
+        let start = self.rows.partition_point(|row| row.key[0] < tag);
+        let end = self.rows.partition_point(|row| row.key[0] <= tag);
+        self.rows[start..end].iter()
     }
 
     fn load(&mut self) {
@@ -239,15 +243,17 @@ impl Check {
 
     /// Every inode can be reached from the root.
     fn reachability(&mut self) {
-        for (ino, mut names) in self.names.clone() {
-            let mut steps = 0;
-            while let Some((parent, _)) = names.first().cloned() {
+        let first = |(ino, names): (&u64, &BTreeSet<Name>)| Some((*ino, names.first()?.0));
+        let parents: BTreeMap<u64, u64> = self.names.iter().filter_map(first).collect();
+        for ino in parents.keys() {
+            let (mut next, mut steps) = (parents.get(ino), 0);
+            while let Some(parent) = next {
                 steps += 1;
-                if parent == ROOT {
+                if *parent == ROOT {
                     break;
                 }
-                names = self.names.get(&parent).cloned().unwrap_or_default();
-                self.expect(!names.is_empty() && steps < 2000, || {
+                next = parents.get(parent);
+                self.expect(next.is_some() && steps < 2000, || {
                     format!("inode {ino} cannot be reached from the root")
                 });
                 if steps >= 2000 {

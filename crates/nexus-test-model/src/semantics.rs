@@ -1,6 +1,7 @@
 //! What each operation means, on the model.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use nexus_fs::{Etag, FileKind, HashAlgorithm, MkdirOptions, MoveOptions, Precondition, Replace};
@@ -28,7 +29,11 @@ impl Tree {
 
     /// A content that a later step of the same commit replaced never was a version.
     fn forget_versions_within(&mut self) {
-        for node in self.nodes.values_mut() {
+        let written = self
+            .nodes
+            .values_mut()
+            .filter(|node| !node.fresh.is_empty());
+        for node in written.map(Arc::make_mut) {
             let (current, fresh) = (node.version, std::mem::take(&mut node.fresh));
             node.versions
                 .retain(|version, _| !fresh.contains(version) || *version == current);

@@ -1,6 +1,7 @@
 //! A filesystem as simple as it can be: a map of nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use nexus_fs::FileKind;
@@ -36,7 +37,8 @@ pub struct Node {
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Tree {
-    pub nodes: BTreeMap<Id, Node>,
+    /// Clones of a tree share each node until it changes.
+    pub nodes: BTreeMap<Id, Arc<Node>>,
     next: Id,
     pub now: i64,
 }
@@ -145,7 +147,7 @@ impl Tree {
     pub fn new(now: i64) -> Self {
         let root = Node::new(FileKind::Directory, 0o755, now);
         Self {
-            nodes: BTreeMap::from([(ROOT, root)]),
+            nodes: BTreeMap::from([(ROOT, Arc::new(root))]),
             next: ROOT + 1,
             now,
         }
@@ -156,13 +158,13 @@ impl Tree {
     }
 
     pub fn node_mut(&mut self, id: Id) -> &mut Node {
-        self.nodes.get_mut(&id).expect("ids come from the tree")
+        Arc::make_mut(self.nodes.get_mut(&id).expect("ids come from the tree"))
     }
 
     pub fn add(&mut self, node: Node) -> Id {
         let id = self.next;
         self.next += 1;
-        self.nodes.insert(id, node);
+        self.nodes.insert(id, Arc::new(node));
         id
     }
 

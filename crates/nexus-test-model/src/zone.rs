@@ -75,15 +75,13 @@ pub async fn problems(session: &Session) -> Vec<String> {
 /// Waits until every tree that was deleted has been cleared away.
 pub async fn purged(stores: &Stores) {
     let queue = || Scan::forward(KeyRange::prefix("q"), 1);
-    while !stores
-        .metastore
-        .scan(queue(), Freshness::Linearizable)
-        .await
-        .unwrap()
-        .entries
-        .is_empty()
-    {
-        tokio::task::yield_now().await;
+    loop {
+        let page = stores.metastore.scan(queue(), Freshness::Linearizable);
+        let page = page.await.unwrap();
+        if page.entries.is_empty() {
+            return;
+        }
+        stores.metastore.changed(page.revision).await.unwrap();
     }
 }
 

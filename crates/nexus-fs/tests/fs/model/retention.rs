@@ -23,6 +23,8 @@ const PATTERNS: [&str; 3] = ["/**/*.b", "/**/a", "/**"];
 
 type Failure = String;
 type Policies = BTreeMap<&'static str, RetentionLimits>;
+/// What the row of an inode tells: what ends when this changes.
+type Facets = (Node, BTreeSet<(Id, String)>);
 
 /// Whatever changes, snapshots, policies and collections come in whatever order: what is kept reads
 /// as it was, what is not is told of, and contents are counted right.
@@ -96,6 +98,8 @@ struct Past {
     /// Of the commit of the step, if it made one.
     commit: Option<Revision>,
     tree: Tree,
+    /// The state of each inode, and the step since which it has had that state.
+    inodes: BTreeMap<Id, (Facets, usize)>,
 }
 
 /// What the model knows of a collection.
@@ -170,10 +174,21 @@ impl Run {
 
     async fn remember(&mut self, commit: Option<Revision>) {
         let revision = self.subject.session.revision().await.unwrap();
+        let last = self.past.last();
+        let inodes = self.tree.nodes.keys().map(|id| {
+            let now = facets(&self.tree, *id);
+            let since = match last.and_then(|last| last.inodes.get(id)) {
+                Some((before, since)) if *before == now => *since,
+                _ => self.past.len(),
+            };
+            (*id, (now, since))
+        });
+        let inodes = inodes.collect();
         self.past.push(Past {
             revision,
             commit,
             tree: self.tree.clone(),
+            inodes,
         });
     }
 
@@ -344,14 +359,13 @@ impl Run {
 
     /// Whether the state that an inode had at a step is kept.
     fn verdict(&self, step: usize, id: Id) -> Verdict {
-        let state = self.facets(step, id);
-        let same = |other: &usize| self.facets(*other, id) == state;
-        let end = (step..self.past.len()).find(|other| !same(other));
+        let since = |step: usize| self.past[step].inodes.get(&id).map(|(_, since)| *since);
+        let begin = since(step).unwrap();
+        let end = (step..self.past.len()).find(|other| since(*other) != Some(begin));
         let Some(end) = end.filter(|_| !self.past[step].tree.node(id).is_dir()) else {
             return Verdict::Kept;
         };
-        let begin = (0..step).rev().find(|other| !same(other));
-        let span = begin.map_or(0, |before| before + 1)..end;
+        let span = begin..end;
         let mut verdict = Verdict::Kept;
         for collection in self.collections.iter().filter(|c| end <= c.step) {
             if collection.pins.range(span.clone()).next().is_some() {
@@ -409,17 +423,15 @@ impl Run {
             _ => Verdict::Kept,
         }
     }
+}
 
-    /// What the row of an inode tells: what ends when this changes.
-    fn facets(&self, step: usize, id: Id) -> Option<(Node, BTreeSet<(Id, String)>)> {
-        let tree = &self.past[step].tree;
-        let mut node = tree.nodes.get(&id)?.clone();
-        node.children.clear();
-        node.metadata.clear();
-        node.versions.clear();
-        node.names_changed = 0;
-        Some((node, names(tree, id)))
-    }
+fn facets(tree: &Tree, id: Id) -> Facets {
+    let mut node = tree.node(id).clone();
+    node.children.clear();
+    node.metadata.clear();
+    node.versions.clear();
+    node.names_changed = 0;
+    (node, names(tree, id))
 }
 
 fn policy<'c>(collection: &'c Collection, name: &str) -> Option<&'c RetentionLimits> {

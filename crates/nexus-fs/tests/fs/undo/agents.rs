@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use nexus_fs::{At, ChangeKind, FileKind, LogQuery, OnConflict, Session, UndoOptions};
+use nexus_fs::{At, ChangeKind, FileKind, ListOptions, LogQuery, OnConflict, Session, UndoOptions};
 use nexus_kernel::{Kind, Revision};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -53,8 +53,9 @@ impl Story {
     }
 
     /// Changes lines of a file, and writes it as an editor does, or puts a new one in its place.
-    async fn edit(&mut self, who: &str, file: &Entry, may_replace: bool) {
-        let mut lines = lines_of(file);
+    async fn edit(&mut self, who: &str, path: &str, may_replace: bool) {
+        let files = self.agent(who);
+        let mut lines = lines_at(&files, path).await;
         for _ in 0..self.random.random_range(1..4) {
             let at = self.random.random_range(0..=lines.len());
             let new = self.line(who);
@@ -64,27 +65,31 @@ impl Story {
                 _ => lines.insert(at, new),
             }
         }
-        let files = self.agent(who);
         if self.random.random_ratio(1, 4) {
-            let new = format!("{}.new", file.path);
+            let new = format!("{path}.new");
             put(&files, &new, &text_of(&lines)).await;
-            rename(&files, &new, &file.path).await;
+            rename(&files, &new, path).await;
         } else {
-            put(&files, &file.path, &text_of(&lines)).await;
+            put(&files, path, &text_of(&lines)).await;
         }
     }
 
     async fn work(&mut self, who: &str) {
         let files = self.agent(who);
-        let there = everything(&files).await;
-        let chosen = there.choose(&mut self.random).cloned();
+        let all = ListOptions {
+            recursive: true,
+            limit: 10_000,
+            ..ListOptions::default()
+        };
+        let there = files.list("/", all).await.unwrap().entries;
+        let chosen = there.choose(&mut self.random);
         let folder = *FOLDERS.choose(&mut self.random).unwrap();
         let name = self.random.random_range(0..4);
         let path = format!("{folder}/{name}");
         let is_free = !there.iter().any(|entry| entry.path == path);
         match (self.random.random_range(0..20), chosen) {
             (0..10, Some(entry)) if entry.kind == FileKind::File => {
-                self.edit(who, &entry, true).await;
+                self.edit(who, &entry.path, true).await;
             }
             (10, Some(entry)) => drop(remove(&files, &entry.path).await),
             (11 | 12, Some(entry)) if is_free && !path.starts_with(&entry.path) => {
@@ -203,6 +208,10 @@ fn text_of(lines: &[String]) -> String {
     lines.iter().map(|line| format!("{line}\n")).collect()
 }
 
+async fn lines_at(files: &Session, path: &str) -> Vec<String> {
+    text(files, path).await.lines().map(str::to_owned).collect()
+}
+
 fn lines_of(file: &Entry) -> Vec<String> {
     let content = file.content.clone().unwrap_or_default();
     let text = String::from_utf8(content.into()).unwrap();
@@ -286,9 +295,7 @@ async fn what_two_only_add_to_a_text_is_told_apart() {
                 "others"
             };
             let files = story.agent(who);
-            let there = everything(&files).await;
-            let file = there.iter().find(|entry| entry.path == "/old").unwrap();
-            let mut lines = lines_of(file);
+            let mut lines = lines_at(&files, "/old").await;
             let at = story.random.random_range(0..=lines.len());
             let line = story.line(who);
             lines.insert(at, line);

@@ -1,5 +1,7 @@
 //! What a zone owes: kept by whoever hears its answers.
 
+use std::collections::BTreeSet;
+
 use nexus_fs::MkdirOptions;
 use nexus_kernel::{Durability, Error, Outcome, Result, Revision};
 use nexus_test_model::ops::Op;
@@ -188,7 +190,8 @@ impl Books {
         let replayed = self.replay();
         let mut known = self.commits.clone();
         known.extend(replayed.iter().map(|(revision, _)| *revision));
-        let missing = known.iter().any(|revision| !logged.contains(revision));
+        let in_log: BTreeSet<Revision> = logged.iter().copied().collect();
+        let missing = known.iter().any(|revision| !in_log.contains(revision));
         if missing || logged.len() != known.len() + state.more_commits {
             let more = state.more_commits;
             return Err(format!(
@@ -197,7 +200,8 @@ impl Books {
         }
         // A change whose answer was lost may be older than acknowledged ones, as a write is whose `fsync`
         // failed: it is missing in the states replayed since.
-        let doubted = logged.iter().filter(|revision| !known.contains(revision));
+        let known: BTreeSet<Revision> = known.into_iter().collect();
+        let doubted = in_log.difference(&known);
         let doubted = doubted.min().copied().unwrap_or(Revision(u64::MAX));
         let replayed = replayed.into_iter();
         let sure = replayed.take_while(|(revision, _)| *revision < doubted);

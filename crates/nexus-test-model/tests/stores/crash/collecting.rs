@@ -22,8 +22,14 @@ const HOUR: i64 = 3_600_000_000_000;
 /// next one goes on to the end.
 #[test]
 fn a_collection_that_is_cut_off_anywhere_leaves_all_sound() {
+    let mut random = StdRng::seed_from_u64(0);
+    let clock = Arc::<ManualClock>::default();
+    let mut filled = Disks::new(&mut random, Lie::None);
+    filled.create_database(&mut random);
+    clock.set(HOUR);
+    runtime().block_on(fill(&filled, &clock));
     for operations in 0.. {
-        if !is_cut_off(operations) {
+        if !is_cut_off(&filled, operations) {
             assert!(operations > 20, "it took {operations} operations");
             return;
         }
@@ -31,14 +37,10 @@ fn a_collection_that_is_cut_off_anywhere_leaves_all_sound() {
 }
 
 /// Whether the power went off before the collection had ended.
-fn is_cut_off(operations: u64) -> bool {
+fn is_cut_off(filled: &Disks, operations: u64) -> bool {
     let mut random = StdRng::seed_from_u64(operations);
     let clock = Arc::<ManualClock>::default();
-    let mut disks = Disks::new(&mut random, Lie::None);
-    disks.create_database(&mut random);
-    clock.set(HOUR);
-    runtime().block_on(fill(&disks, &clock));
-    disks = disks.after_power_loss(&mut random);
+    let mut disks = filled.after_power_loss(&mut random);
     clock.set(10 * HOUR);
     let cut = runtime().block_on(async {
         let (_stores, zone, session) = start(&disks, &clock).await;

@@ -98,6 +98,14 @@ impl Disks {
             .with_values_up_to(self.value_bytes_max)
     }
 
+    /// Another machine with the same on its disks. The databases must be closed, and these disks are
+    /// only good for more copies afterwards.
+    pub(crate) fn copy(&self) -> Self {
+        let (metadata, index) = (self.metadata.restart(), self.index.restart());
+        Self::with(metadata, self.objects.after_kill(), index, self.lie)
+            .with_values_up_to(self.value_bytes_max)
+    }
+
     /// From now on one of them loses what a flush held.
     pub(crate) fn begin_to_fail(&mut self, random: &mut StdRng) {
         match random.random() {

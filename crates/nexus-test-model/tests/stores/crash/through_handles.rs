@@ -26,7 +26,7 @@ const SEEDS: u64 = 300;
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 const RELAXED: Durability = Durability::Relaxed;
 
-type Tree = BTreeMap<&'static str, Vec<u8>>;
+type Tree = BTreeMap<&'static str, Bytes>;
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -57,7 +57,7 @@ impl Step {
 /// What the files are, by the number of their inode in the order they were made.
 #[derive(Default)]
 struct Model {
-    stored: Vec<Vec<u8>>,
+    stored: Vec<Bytes>,
     drafts: Vec<Option<Vec<u8>>>,
     names: BTreeMap<&'static str, usize>,
     handles: Vec<usize>,
@@ -87,7 +87,7 @@ impl Model {
             Step::Create(name) => {
                 self.names.insert(name, self.stored.len());
                 self.handles.push(self.stored.len());
-                self.stored.push(Vec::new());
+                self.stored.push(Bytes::new());
                 self.drafts.push(None);
             }
             Step::Open(name) => self.handles.push(self.names[name]),
@@ -110,13 +110,15 @@ impl Model {
         match deed {
             Deed::Write(offset, bytes) => {
                 let (content, end) = (self.draft(inode), offset + bytes.len());
-                content.resize(content.len().max(end), 0);
+                // `resize` fills byte by byte in an unoptimised build.
+                let zeros = vec![0; end.saturating_sub(content.len())];
+                content.extend_from_slice(&zeros);
                 content[*offset..end].copy_from_slice(bytes);
             }
             Deed::Truncate(size) => self.draft(inode).resize(*size, 0),
             Deed::Flush | Deed::Fsync | Deed::Close => {
                 if let Some(content) = self.drafts[inode].take() {
-                    self.stored[inode] = content;
+                    self.stored[inode] = content.into();
                 }
             }
         }
@@ -124,7 +126,7 @@ impl Model {
 
     fn draft(&mut self, inode: usize) -> &mut Vec<u8> {
         let stored = &self.stored[inode];
-        self.drafts[inode].get_or_insert_with(|| stored.clone())
+        self.drafts[inode].get_or_insert_with(|| stored.to_vec())
     }
 
     fn tree(&self) -> Tree {
@@ -255,7 +257,7 @@ async fn found(disks: &Disks, clock: &Arc<ManualClock>) -> (Tree, Vec<String>) {
             .into_iter()
             .find(|name| entry.path == format!("/{name}"));
         let content = files.read(&entry.path, At::Latest).await.unwrap();
-        tree.insert(name.unwrap(), content.bytes.to_vec());
+        tree.insert(name.unwrap(), content.bytes);
     }
     let mut wrong = problems(&files).await;
     wrong.extend(rows::problems(&*stores.metastore).await);

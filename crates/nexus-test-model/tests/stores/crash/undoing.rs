@@ -122,9 +122,10 @@ impl Step {
 /// feed tells what the log holds, and the story goes on from there to the same end.
 #[test]
 fn an_undo_that_is_cut_off_anywhere_is_done_or_not() {
-    let states = whole_story();
+    let (disks, point) = after_a_run(&mut StdRng::seed_from_u64(0));
+    let states = whole_story(disks.copy(), point);
     for operations in 0.. {
-        if !is_cut_off(operations, &states) {
+        if !is_cut_off(disks.copy(), point, operations, &states) {
             assert!(operations > 15, "it took {operations} operations");
             return;
         }
@@ -132,8 +133,7 @@ fn an_undo_that_is_cut_off_anywhere_is_done_or_not() {
 }
 
 /// The states before the first step and after each.
-fn whole_story() -> Vec<State> {
-    let (disks, point) = after_a_run(&mut StdRng::seed_from_u64(0));
+fn whole_story(disks: Disks, point: Revision) -> Vec<State> {
     runtime().block_on(async {
         let (stores, _zone, files) = start(&disks).await;
         let mut states = vec![state(&files, &stores).await];
@@ -150,9 +150,8 @@ fn whole_story() -> Vec<State> {
 }
 
 /// Whether the power went off before the story had ended.
-fn is_cut_off(operations: u64, states: &[State]) -> bool {
+fn is_cut_off(disks: Disks, point: Revision, operations: u64, states: &[State]) -> bool {
     let mut random = StdRng::seed_from_u64(operations);
-    let (disks, point) = after_a_run(&mut random);
     let done = runtime().block_on(async {
         let (_stores, _zone, files) = start(&disks).await;
         disks.power.off_after(operations);
