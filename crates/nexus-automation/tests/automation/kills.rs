@@ -12,8 +12,9 @@ use nexus_testkit::widened;
 
 use crate::world::{Lasting, World, header, pass};
 
+/// Every restart reads it again, so it watches a directory: a glob with a wildcard takes long to compile.
 const WORKFLOW: &str = "
-on: {files: in/*}
+on: {files: in}
 steps:
   - {retry: &again {attempts: 100, delay_max: 2s}, write: {path: first, append: true, content: '{{ event.name }} '}}
   - {retry: *again, http: {url: 'http://step/{{ event.name }}'}}

@@ -8,10 +8,18 @@ use nexus_testkit::object_store::body;
 use super::*;
 use crate::container::Container;
 
-/// A leased blob is neither changed nor removed, and the error names the lease.
+/// A leased or protected blob is neither changed nor removed, and the error says why. An empty folder is
+/// the marker that blobfuse writes.
 #[tokio::test]
-async fn a_leased_blob_is_reported_as_leased() {
+async fn leases_refusals_and_markers_are_understood() {
     let server = Azurite::shared().await;
+    Box::pin(a_leased_blob_is_reported_as_leased(&server)).await;
+    Box::pin(a_refusal_of_an_unchanged_blob_is_an_error(&server)).await;
+    Box::pin(a_marker_is_a_folder(&server)).await;
+}
+
+/// A leased blob is neither changed nor removed, and the error names the lease.
+async fn a_leased_blob_is_reported_as_leased(server: &Azurite) {
     let config = config(server.address, &server.new_container().await);
     let other = Container::open(&config, false).await.unwrap().blob("k");
     let store = AzureContainer::open(config).await.unwrap();
@@ -32,9 +40,7 @@ async fn a_leased_blob_is_reported_as_leased() {
 }
 
 /// Any other 412 for a blob that has not changed ends the request, too.
-#[tokio::test]
-async fn a_refusal_of_an_unchanged_blob_is_an_error() {
-    let server = Azurite::shared().await;
+async fn a_refusal_of_an_unchanged_blob_is_an_error(server: &Azurite) {
     let link = FaultyLink::to(server.address).await;
     let config = config(link.address(), &server.new_container().await);
     let store = AzureContainer::open(config).await.unwrap();
@@ -54,9 +60,7 @@ async fn a_refusal_of_an_unchanged_blob_is_an_error() {
 }
 
 /// An empty folder is the marker that blobfuse writes. An empty file is no folder.
-#[tokio::test]
-async fn a_marker_is_a_folder() {
-    let server = Azurite::shared().await;
+async fn a_marker_is_a_folder(server: &Azurite) {
     let config = config(server.address, &server.new_container().await);
     let other = Container::open(&config, false).await.unwrap();
     let store = AzureContainer::open(config).await.unwrap();

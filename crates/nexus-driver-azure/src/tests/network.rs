@@ -25,19 +25,27 @@ const ALL: [Fault; 6] = [
 /// Long enough for two blocks, the last of them short.
 const LARGE: usize = (8 << 20) + 12_345;
 
-async fn behind_a_link() -> (Store, FaultyLink, Arc<Azurite>) {
-    let server = Azurite::shared().await;
+async fn behind_a_link(server: &Azurite) -> (Store, FaultyLink) {
     let link = FaultyLink::to(server.address).await;
     let config = config(link.address(), &server.new_container().await);
     let store = AzureStore::open(config.deadline(Duration::from_secs(8))).await;
-    (Arc::new(store.unwrap()), link, server)
+    (Arc::new(store.unwrap()), link)
+}
+
+/// A change is made once however its requests fail, no reader gets a mixture of two objects, and a
+/// transfer may take longer than the deadline as long as bytes move.
+#[tokio::test]
+async fn broken_and_slow_connections_do_no_harm() {
+    let server = Azurite::shared().await;
+    Box::pin(a_change_is_made_once_however_its_requests_fail(&server)).await;
+    Box::pin(a_cut_read_of_a_replaced_object_is_a_conflict(&server)).await;
+    Box::pin(a_slow_line_carries_everything(&server)).await;
 }
 
 /// Whoever creates, copies or deletes an object is told so, however the requests for it fail, and reads
 /// what was stored.
-#[tokio::test]
-async fn a_change_is_made_once_however_its_requests_fail() {
-    let (store, link, _server) = behind_a_link().await;
+async fn a_change_is_made_once_however_its_requests_fail(server: &Azurite) {
+    let (store, link) = behind_a_link(server).await;
     for fault in ALL {
         // Every second request fails.
         link.choose(move |asked| {
@@ -74,9 +82,8 @@ async fn a_change_is_made_once_however_its_requests_fail() {
 }
 
 /// A stream that is cut ends with an error when the object has been replaced: no reader gets a mixture.
-#[tokio::test]
-async fn a_cut_read_of_a_replaced_object_is_a_conflict() {
-    let (store, link, _server) = behind_a_link().await;
+async fn a_cut_read_of_a_replaced_object_is_a_conflict(server: &Azurite) {
+    let (store, link) = behind_a_link(server).await;
     put(&store, "k", pattern(1, LARGE)).await;
     link.next([Fault::HalfAnswered]);
     let open = store.get(&key("k"), None).await.unwrap();
@@ -87,9 +94,7 @@ async fn a_cut_read_of_a_replaced_object_is_a_conflict() {
 }
 
 /// A transfer that takes longer than the deadline succeeds as long as bytes move.
-#[tokio::test]
-async fn a_slow_line_carries_everything() {
-    let server = Azurite::shared().await;
+async fn a_slow_line_carries_everything(server: &Azurite) {
     let line = SlowLine::to(server.address);
     let config = config(line.address(), &server.new_container().await);
     let store = AzureStore::open(config.deadline(DEADLINE)).await;

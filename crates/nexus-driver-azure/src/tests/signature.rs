@@ -41,10 +41,16 @@ fn signature(permissions: &str) -> AzureCredentials {
     AzureCredentials::Signature(url.query().unwrap().to_owned())
 }
 
-/// Whoever has a signed address reads, stores, copies and removes with nothing else.
+/// Whoever has a signed address needs nothing else, and may do only what the signature permits.
 #[tokio::test]
-async fn a_signature_is_enough() {
+async fn a_signature_gives_what_it_permits() {
     let server = Azurite::shared().await;
+    Box::pin(a_signature_is_enough(&server)).await;
+    Box::pin(a_signature_to_read_opens_to_read(&server)).await;
+}
+
+/// Whoever has a signed address reads, stores, copies and removes with nothing else.
+async fn a_signature_is_enough(server: &Azurite) {
     let config = config(server.address, &server.new_container().await);
     let store = AzureStore::open(config.credentials(signature("rwdlac"))).await;
     let store: Store = Arc::new(store.unwrap());
@@ -67,9 +73,7 @@ async fn a_signature_is_enough() {
 }
 
 /// A signature that lets its holder only read opens the container to read, and a write is refused.
-#[tokio::test]
-async fn a_signature_to_read_opens_to_read() {
-    let server = Azurite::shared().await;
+async fn a_signature_to_read_opens_to_read(server: &Azurite) {
     let name = server.new_container().await;
     let owner = AzureStore::open(config(server.address, &name))
         .await

@@ -223,10 +223,9 @@ impl Disk for SimDisk {
     fn list(&self, dir: &str) -> io::Result<Vec<Item>> {
         let state = self.0.lock();
         let inode = state.find(dir)?;
-        let names = state.dir(inode)?.now.clone();
-        let items = names.into_iter().map(|(name, inode)| Item {
-            name,
-            is_dir: state.dir(inode).is_ok(),
+        let items = state.dir(inode)?.now.iter().map(|(name, inode)| Item {
+            name: name.clone(),
+            is_dir: state.dir(*inode).is_ok(),
         });
         Ok(items.collect())
     }

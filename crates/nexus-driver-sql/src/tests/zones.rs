@@ -28,6 +28,9 @@ async fn new_zone(
         Some(running) => running,
         None => {
             let server = PostgresServer::start();
+            // The contracts commit thousands of times, and no clause takes the server's power.
+            server.psql("boss", "ALTER SYSTEM SET fsync = off");
+            server.psql("boss", "SELECT pg_reload_conf()");
             Arc::new((take(&server).await.unwrap(), server))
         }
     };

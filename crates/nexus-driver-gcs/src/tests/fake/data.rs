@@ -113,13 +113,13 @@ fn parts(head: &Parts, body: &Bytes) -> (Value, Bytes) {
             .position(|window| window == text.as_bytes())
             .unwrap()
     };
-    let part = |from: usize| {
-        let begin = find(from, "\r\n\r\n") + 4;
-        // A part without a byte ends with the line break of its own head.
-        begin..find(begin - 2, &boundary).max(begin)
-    };
-    let metadata = part(0);
-    let content = part(metadata.end);
+    let begin = |from: usize| find(from, "\r\n\r\n") + 4;
+    let metadata = begin(0)..find(begin(0), &boundary);
+    // The content may be large, so the closing boundary is looked for at the end of the body.
+    let tail = body.len() - boundary.len() - "--\r\n".len();
+    let content = begin(metadata.end);
+    // A part without a byte ends with the line break of its own head.
+    let content = content..find(tail, &format!("{boundary}--")).max(content);
     (
         serde_json::from_slice(&body[metadata]).unwrap(),
         body.slice(content),

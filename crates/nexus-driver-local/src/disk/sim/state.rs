@@ -283,15 +283,16 @@ impl FileNode {
 
     /// What fails to get to the disk is not tried again: for the machine it is done.
     fn write_back(&mut self, trouble: Trouble, seed: u64) {
-        let mut random = StdRng::seed_from_u64(seed);
-        let fails = match trouble {
-            Trouble::SyncFails => true,
-            Trouble::SomeSyncsFail => random.random_ratio(1, 5),
-            _ => false,
+        if self.writes.is_empty() {
+            return;
+        }
+        let mut random = (trouble == Trouble::SomeSyncsFail).then(|| StdRng::seed_from_u64(seed));
+        let fails = match &mut random {
+            Some(random) => random.random_ratio(1, 5),
+            None => trouble == Trouble::SyncFails,
         };
-        let loses = fails && !self.writes.is_empty();
-        self.failures += u64::from(loses);
-        self.store(|| !fails || (trouble == Trouble::SomeSyncsFail && random.random()));
+        self.failures += u64::from(fails);
+        self.store(|| !fails || random.as_mut().is_some_and(Rng::random::<bool>));
     }
 
     fn lose(&mut self, stays: &mut impl FnMut() -> bool) {
