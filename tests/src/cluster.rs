@@ -2,12 +2,11 @@
 
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Instant;
 
 use serde_json::Value;
 
 use crate::node::bare;
-use crate::{Cli, Home, Http, Process, WAIT_MAX, binary, run};
+use crate::{Cli, Home, Http, Polling, Process, WAIT_MAX, binary, run};
 
 /// Nodes by their numbers. Each has an address of the loopback network to itself, so that it finds its ports free again.
 pub struct Cluster {
@@ -178,7 +177,7 @@ impl Cluster {
     /// Asks a node until it tells of a member that is so; answers which.
     #[track_caller]
     fn wait_for(&self, asked: usize, is_so: impl Fn(usize, &Value) -> bool) -> usize {
-        let begin = Instant::now();
+        let polling = Polling::by_process();
         loop {
             let status: Value =
                 serde_json::from_str(&run(&mut self.command(asked, &["status", "--json"])))
@@ -192,11 +191,20 @@ impl Cluster {
             if let Some(node) = (0..self.members.len()).find(is_it) {
                 return node;
             }
-            assert!(
-                begin.elapsed() < WAIT_MAX,
-                "{status}\n{}",
-                self.process(asked).log()
-            );
+            assert!(polling.pause(), "{status}\n{}", self.process(asked).log());
+        }
+    }
+
+    /// Until the status that a node prints has these words.
+    #[track_caller]
+    pub fn wait_for_status(&self, asked: usize, words: &str) {
+        let polling = Polling::by_process();
+        loop {
+            let status = run(&mut self.command(asked, &["status"]));
+            if status.contains(words) {
+                return;
+            }
+            assert!(polling.pause(), "{status}");
         }
     }
 

@@ -174,6 +174,8 @@ impl Request {
     /// Sends it with a body of `length` bytes that is made as it goes.
     #[track_caller]
     pub fn send_stream(self, length: u64, body: impl Read) -> Answer {
+        // `io::copy` alone would write 8 KiB at a time.
+        let body = BufReader::with_capacity(256 << 10, body);
         let reply = exchange(&self.address, &self.head, length, body);
         reply.and_then(Reply::whole).expect(ANSWERS)
     }

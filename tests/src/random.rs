@@ -38,8 +38,12 @@ impl Random {
     }
 
     fn fill(&mut self, bytes: &mut [u8]) {
-        for piece in bytes.chunks_mut(8) {
-            piece.copy_from_slice(&self.number().to_le_bytes()[..piece.len()]);
+        let (words, rest) = bytes.as_chunks_mut::<8>();
+        for word in words {
+            *word = self.number().to_le_bytes();
+        }
+        if !rest.is_empty() {
+            rest.copy_from_slice(&self.number().to_le_bytes()[..rest.len()]);
         }
     }
 }

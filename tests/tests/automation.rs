@@ -5,11 +5,12 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 use std::sync::mpsc;
-use std::time::Instant;
 
 use axum::http::HeaderMap;
 use nexus_driver_nats::testing::Server;
-use nexus_tests::{Cli, Cluster, Home, WAIT_MAX, installed_tools, python_with_client, run};
+use nexus_tests::{
+    Cli, Cluster, Home, Polling, WAIT_MAX, installed_tools, python_with_client, run,
+};
 use serde_json::{Value, json};
 
 use crate::mcp::Program;
@@ -56,7 +57,7 @@ pub(crate) fn enable(cli: &Cli, path: &str, text: &str) -> String {
 /// Asks until the answer is so.
 #[track_caller]
 pub(crate) fn until(cli: &Cli, line: &str, is_so: impl Fn(&str) -> bool) -> String {
-    let begun = Instant::now();
+    let polling = Polling::by_process();
     loop {
         let output = cli.run(line.split(' '));
         let said = String::from_utf8_lossy(&output.stdout);
@@ -64,7 +65,7 @@ pub(crate) fn until(cli: &Cli, line: &str, is_so: impl Fn(&str) -> bool) -> Stri
             return said.into_owned();
         }
         assert!(
-            begun.elapsed() < WAIT_MAX,
+            polling.pause(),
             "{line}: {said}{}",
             String::from_utf8_lossy(&output.stderr)
         );

@@ -5,10 +5,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::time::Instant;
 
 use nexus_tests::http::{Answer, file};
-use nexus_tests::{Cli, Cluster, Home, Http, Process, Random, WAIT_MAX, run, widened};
+use nexus_tests::{Cli, Cluster, Home, Http, Polling, Process, Random, WAIT_MAX, run, widened};
 use rustix::process::{Pid, Signal, kill_process};
 
 mod care;
@@ -21,15 +20,11 @@ mod zones;
 /// Until a node has answered, with anything but that it cannot.
 #[track_caller]
 fn ask(http: &Http, method: &str, target: &str, body: &[u8]) -> Answer {
-    let begin = Instant::now();
+    let polling = Polling::by_request();
     loop {
         match http.request(method, target).body(body).try_send() {
             Ok(answer) if answer.status != 503 => return answer,
-            failed => assert!(
-                begin.elapsed() < WAIT_MAX,
-                "{:?}",
-                failed.map(|answer| answer.text())
-            ),
+            failed => assert!(polling.pause(), "{:?}", failed.map(|answer| answer.text())),
         }
     }
 }
@@ -136,6 +131,9 @@ fn keep_writing(
             );
             acknowledged.insert(path, revision);
             count.fetch_add(1, Ordering::Relaxed);
+        } else {
+            // The test's own wait for acknowledgements is bounded.
+            let _ = Polling::by_request().pause();
         }
     }
     acknowledged
@@ -186,9 +184,9 @@ fn what_was_acknowledged_is_there_after_kills_and_restarts_under_load() {
         AtomicBool::new(false),
     );
     let goes_on = || {
-        let (before, begin) = (count.load(Ordering::Relaxed), Instant::now());
+        let (before, polling) = (count.load(Ordering::Relaxed), Polling::by_request());
         while count.load(Ordering::Relaxed) < before + 20 {
-            assert!(begin.elapsed() < WAIT_MAX, "no writes are acknowledged");
+            assert!(polling.pause(), "no writes are acknowledged");
             ask(&nodes[0], "GET", "/health", b"");
         }
     };

@@ -1,9 +1,7 @@
 //! How often keys may ask, and the store in which nodes count that together.
 
-use std::time::Instant;
-
 use nexus_testkit::redis_server::RedisServer;
-use nexus_tests::{Home, Node, WAIT_MAX};
+use nexus_tests::{Home, Node, Polling};
 use serde_json::json;
 
 /// What `/metrics` says of a figure.
@@ -18,9 +16,9 @@ fn figure(node: &Node<'_>, name: &str) -> f64 {
 
 /// Asks until it holds; each time takes a request.
 pub(crate) fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
-    let began = Instant::now();
+    let polling = Polling::by_request();
     while !holds() {
-        assert!(began.elapsed() < WAIT_MAX, "waited in vain: {what}");
+        assert!(polling.pause(), "waited in vain: {what}");
     }
 }
 

@@ -8,7 +8,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use nexus_tests::{Cli, Home, ripgrep};
+use nexus_tests::{Cli, Home, Node, ripgrep};
 use tempfile::TempDir;
 
 mod snapshot;
@@ -66,14 +66,6 @@ fn clone(folder: &TempDir) -> PathBuf {
     ];
     git(folder.path(), arguments);
     clone
-}
-
-/// The files of this project, without `.git`.
-#[track_caller]
-fn project(folder: &TempDir) -> PathBuf {
-    let project = clone(folder);
-    fs::remove_dir_all(project.join(".git")).expect("a clone has it");
-    project
 }
 
 /// A tree that nobody made for a test. Which one there is depends on the machine; the sources of
@@ -200,8 +192,11 @@ fn what_is_odd_about_files_comes_back() {
     assert_eq!(inode("/odd/long"), inode("/odd/long too"));
 }
 
+/// A repository comes back whole after a kill, grep and glob find in it what ripgrep and find do,
+/// and after many changes it is still read as it was.
 #[test]
-fn a_repository_comes_back_whole() {
+fn a_repository_is_kept_searched_and_read_as_it_was() {
+    // The import is the expensive part, so all checks share one.
     let folder = temporary();
     let project = clone(&folder);
     let original = Snapshot::of(&project);
@@ -210,13 +205,31 @@ fn a_repository_comes_back_whole() {
     import(&node.cli(), &project, "/project");
     node.kill();
     let node = home.start();
-    let back = folder.path().join("back");
-    copy_back(&node.cli(), "/project", &back);
-    Snapshot::of(&back).assert_same(&original);
+    let cli = node.cli();
+    a_repository_comes_back_whole(&cli, &project, &original);
+    let past = Past::of(&node);
+
+    fs::remove_dir_all(project.join(".git")).expect("a clone has it");
+    cli.ok(["rm", "-r", "/project/.git"]);
+    glob_finds_what_find_finds(&cli, &project);
+    grep_finds_what_ripgrep_finds(&cli, &project);
+
+    change_much(&cli);
+    past.assert_unchanged(&cli, &original);
+    node.kill();
+    let node = home.start();
+    past.assert_unchanged(&node.cli(), &original);
+    assert!(node.cli().ok(["verify"]).contains("all is well"));
+}
+
+fn a_repository_comes_back_whole(cli: &Cli, project: &Path, original: &Snapshot) {
+    let back = project.with_file_name("back");
+    copy_back(cli, "/project", &back);
+    Snapshot::of(&back).assert_same(original);
     assert_eq!(git(&back, ["status", "--porcelain"]), "");
     git(&back, ["fsck", "--full"]);
     let head = ["rev-parse", "HEAD"];
-    assert_eq!(git(&back, head), git(&project, head));
+    assert_eq!(git(&back, head), git(project, head));
 }
 
 /// What `nexus grep` prints, each line from the top of the tree, sorted. What it says of a binary
@@ -232,16 +245,14 @@ fn lines(said: &str, top: &str) -> BTreeSet<String> {
         .collect()
 }
 
-#[test]
-fn grep_finds_what_ripgrep_finds() {
-    let folder = temporary();
-    let project = project(&folder);
-    fs::write(project.join(".hidden"), "fn hidden() {}\n").expect("it can be written");
-    fs::write(project.join("binary"), b"fn binary() {}\0\n").expect("it can be written");
-    let home = Home::new();
-    let node = home.start();
-    let cli = node.cli();
-    import(&cli, &project, "/project");
+fn grep_finds_what_ripgrep_finds(cli: &Cli, project: &Path) {
+    for (name, content) in [
+        (".hidden", "fn hidden() {}\n"),
+        ("binary", "fn binary() {}\0\n"),
+    ] {
+        fs::write(project.join(name), content).expect("it can be written");
+        cli.ok_with_input(["write", &format!("/project/{name}")], content.as_bytes());
+    }
     let cases: [&[&str]; 13] = [
         &["fn main"],
         &["-i", "error"],
@@ -258,8 +269,8 @@ fn grep_finds_what_ripgrep_finds() {
         &["no such thing anywhere: [0-9]{40}x"],
     ];
     for arguments in cases {
-        let theirs = output(rg().args(arguments).arg(&project));
-        let ours = run_grep(&cli, arguments, "/project");
+        let theirs = output(rg().args(arguments).arg(project));
+        let ours = run_grep(cli, arguments, "/project");
         compare(
             &lines(&ours, "/project"),
             &lines(&theirs, project.to_str().expect("ours is text")),
@@ -273,8 +284,8 @@ fn grep_finds_what_ripgrep_finds() {
         "[a-d]*.rs",
         "crates/*/src/*.rs",
     ] {
-        let theirs = output(rg().args(["-g", glob, "in"]).arg(".").current_dir(&project));
-        let ours = run_grep(&cli, &["--include", glob, "in"], "/project");
+        let theirs = output(rg().args(["-g", glob, "in"]).arg(".").current_dir(project));
+        let ours = run_grep(cli, &["--include", glob, "in"], "/project");
         compare(&lines(&ours, "/project"), &lines(&theirs, "."), &[glob]);
     }
 }
@@ -310,14 +321,7 @@ fn compare(ours: &BTreeSet<String>, theirs: &BTreeSet<String>, case: &[&str]) {
     );
 }
 
-#[test]
-fn glob_finds_what_find_finds() {
-    let folder = temporary();
-    let project = project(&folder);
-    let home = Home::new();
-    let node = home.start();
-    let cli = node.cli();
-    import(&cli, &project, "/project");
+fn glob_finds_what_find_finds(cli: &Cli, project: &Path) {
     let cases: [(&str, &[&str]); 11] = [
         ("**", &[]),
         ("*", &["-maxdepth", "1"]),
@@ -351,41 +355,44 @@ fn glob_finds_what_find_finds() {
         find.args([".", "-mindepth", "1", "("])
             .env("LC_ALL", "C.UTF-8");
         find.args(if tests.is_empty() { &["-true"] } else { tests });
-        let theirs = output(find.arg(")").current_dir(&project));
+        let theirs = output(find.arg(")").current_dir(project));
         let ours = cli.ok(["glob", pattern, "/project"]);
         compare(&lines(&ours, "/project"), &lines(&theirs, "."), &[pattern]);
     }
 }
 
-#[test]
-fn what_was_before_is_read_as_it_was() {
-    let folder = temporary();
-    let project = project(&folder);
-    let original = Snapshot::of(&project);
-    let home = Home::new();
-    let node = home.start();
-    import(&node.cli(), &project, "/project");
-    let before = node.http().revision().to_string();
-    let questions: [&[&str]; 5] = [
-        &["cat", "/project/Cargo.toml", "/project/README.md"],
-        &["ls", "-lR", "/project"],
-        &["glob", "**/*.rs", "/project"],
-        &["grep", "fn main", "/project"],
-        &["du", "/project"],
-    ];
-    let answers = questions
-        .each_ref()
-        .map(|question| node.cli().ok(*question));
-    change_much(&node.cli());
-    let then = |cli: &Cli| {
-        for (question, answer) in questions.iter().zip(&answers) {
+const QUESTIONS: [&[&str]; 5] = [
+    &["cat", "/project/Cargo.toml", "/project/README.md"],
+    &["ls", "-lR", "/project"],
+    &["glob", "**/*.rs", "/project"],
+    &["grep", "fn main", "/project"],
+    &["du", "/project"],
+];
+
+/// A revision, and the answers to [`QUESTIONS`] while it was the latest.
+struct Past {
+    revision: String,
+    answers: [String; 5],
+}
+
+impl Past {
+    fn of(node: &Node<'_>) -> Self {
+        Self {
+            revision: node.http().revision().to_string(),
+            answers: QUESTIONS.map(|question| node.cli().ok(question)),
+        }
+    }
+
+    fn assert_unchanged(&self, cli: &Cli, original: &Snapshot) {
+        let before = self.revision.as_str();
+        for (question, answer) in QUESTIONS.iter().zip(&self.answers) {
             let now = cli.run(*question);
             assert_ne!(
                 String::from_utf8_lossy(&now.stdout),
                 *answer,
                 "{question:?}"
             );
-            let asked = question.iter().copied().chain(["--at", &before]);
+            let asked = question.iter().copied().chain(["--at", before]);
             assert_eq!(cli.ok(asked), *answer, "{question:?}");
         }
         assert_eq!(
@@ -394,15 +401,10 @@ fn what_was_before_is_read_as_it_was() {
         );
         let back = temporary();
         let to = back.path().join("back");
-        let copy = ["cp", "-r", "nx:/project", "--at", &before];
+        let copy = ["cp", "-r", "nx:/project", "--at", before];
         cli.ok(copy.iter().map(OsStr::new).chain([to.as_os_str()]));
-        Snapshot::of(&to).assert_same(&original);
-    };
-    then(&node.cli());
-    node.kill();
-    let node = home.start();
-    then(&node.cli());
-    assert!(node.cli().ok(["verify"]).contains("all is well"));
+        Snapshot::of(&to).assert_same(original);
+    }
 }
 
 fn change_much(cli: &Cli) {

@@ -1,9 +1,7 @@
 //! Backups in buckets, and the restore drill of a machine that is lost.
 
-use std::time::Instant;
-
 use nexus_test_s3::Server;
-use nexus_tests::{Cli, Home, WAIT_MAX, run};
+use nexus_tests::{Cli, Home, Polling, WAIT_MAX, run};
 use serde_json::Value;
 use tokio::runtime::Runtime;
 
@@ -51,9 +49,9 @@ impl S3 {
 
 #[track_caller]
 fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
-    let begin = Instant::now();
+    let polling = Polling::by_process();
     while !is_so() {
-        assert!(begin.elapsed() < WAIT_MAX, "still waiting for {what}");
+        assert!(polling.pause(), "still waiting for {what}");
     }
 }
 

@@ -2,10 +2,9 @@
 
 use std::sync::mpsc::{self, Receiver};
 use std::thread;
-use std::time::Instant;
 
 use nexus_testkit::faults::{Fault, FaultyLink};
-use nexus_tests::{Home, Node, Random, WAIT_MAX};
+use nexus_tests::{Home, Node, Polling, Random, WAIT_MAX};
 
 use super::{CREDENTIALS, Files, S3, lose_cache, uri};
 
@@ -88,9 +87,9 @@ fn what_was_written_while_a_bucket_was_away_reaches_it() {
     bucket.link.heal();
     let node = bucket.node(&home, "journal");
     let metrics = || node.http().get("/metrics").ok().text();
-    let began = Instant::now();
+    let polling = Polling::by_request();
     while !metrics().contains("bucket_waiting_blobs 0.0\n") {
-        assert!(began.elapsed() < WAIT_MAX, "{}", metrics());
+        assert!(polling.pause(), "{}", metrics());
     }
     node.kill();
     lose_cache(&home);

@@ -39,7 +39,7 @@ fn a_drained_node_leaves_leading_and_clients_to_the_others() {
     for _ in 0..3 {
         cluster.cli_at_any().ok(["write", "/a", "b"]);
     }
-    while !run(&mut cluster.command(other, &["status"])).contains("drained") {}
+    cluster.wait_for_status(other, "drained");
     refused(
         &cluster,
         other,

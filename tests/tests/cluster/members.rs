@@ -108,7 +108,7 @@ fn no_removal_takes_the_quorum_and_a_lost_one_is_recovered_from() {
     write(&cluster, 0, "/a", b"kept");
     cluster.wait_until_up_to_date(0, 0);
     cluster.take(2).kill();
-    while !run(&mut cluster.command(0, &["status"])).contains("does not answer") {}
+    cluster.wait_for_status(0, "does not answer");
     refused(
         &cluster,
         0,
@@ -118,7 +118,7 @@ fn no_removal_takes_the_quorum_and_a_lost_one_is_recovered_from() {
     refused(&cluster, 0, &["remove", "nobody"], "no member has this id");
 
     cluster.take(1).kill();
-    while !run(&mut cluster.command(0, &["status"])).contains("no leader") {}
+    cluster.wait_for_status(0, "no leader");
     assert_eq!(
         run(&mut cluster.command(0, &["status"]))
             .matches("does not answer")

@@ -1,10 +1,9 @@
 //! Requests whose answers are lost.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::time::Instant;
 
 use nexus_client::{Client, WriteOptions};
-use nexus_tests::{Cluster, WAIT_MAX, run, widened};
+use nexus_tests::{Cluster, Polling, run, widened};
 use serde_json::json;
 
 use super::{Stop, ask, read, strike};
@@ -46,9 +45,9 @@ fn no_append_is_lost_or_made_twice_while_nodes_come_and_go() {
         ["/a", "/b", "/c", "/d"],
     );
     let goes_on = || {
-        let (before, begin) = (count.load(Ordering::Relaxed), Instant::now());
+        let (before, polling) = (count.load(Ordering::Relaxed), Polling::by_request());
         while count.load(Ordering::Relaxed) < before + 20 {
-            assert!(begin.elapsed() < WAIT_MAX, "no appends are acknowledged");
+            assert!(polling.pause(), "no appends are acknowledged");
             ask(&http, "GET", "/health", b"");
         }
     };

@@ -1,9 +1,8 @@
 //! Zones beside the root zone.
 
 use std::process::Command;
-use std::time::Instant;
 
-use nexus_tests::{Cli, Cluster, Home, Process, Random, WAIT_MAX, binary, run};
+use nexus_tests::{Cli, Cluster, Home, Polling, Process, Random, WAIT_MAX, binary, run};
 
 use super::{ask, patiently};
 
@@ -46,9 +45,9 @@ fn all_zones_outlive_the_node_that_they_began_on() {
     patiently(&cli, "zone destroy old --confirm old");
     cluster.start(0);
     cluster.wait_until_up_to_date(1, 0);
-    let begin = Instant::now();
+    let polling = Polling::by_process();
     while (0..3).any(|node| zones_on_disk(&cluster, node) != 1) {
-        assert!(begin.elapsed() < WAIT_MAX, "a destroyed zone stays");
+        assert!(polling.pause(), "a destroyed zone stays");
         cluster.wait_until_up_to_date(1, 0);
     }
 

@@ -1,6 +1,6 @@
 //! What can be done on a full disk, and that it helps.
 
-use std::time::Instant;
+use nexus_tests::Polling;
 
 use super::full_disk::{Ballast, may_mount, over_a_disk_of};
 use super::*;
@@ -39,7 +39,7 @@ fn fill(node: &Node<'_>) -> Vec<String> {
 /// Collects until what was removed has made room for a write.
 #[track_caller]
 fn collect_until_written(node: &Node<'_>, bytes: usize) {
-    let begin = Instant::now();
+    let polling = Polling::by_process();
     loop {
         node.cli().ok(["retention", "run"]);
         node.cli().ok(["gc"]);
@@ -48,7 +48,7 @@ fn collect_until_written(node: &Node<'_>, bytes: usize) {
             return;
         }
         refused(&answer, 413, "limit_exceeded", &["nearly full"]);
-        assert!(begin.elapsed() < WAIT_MAX, "there is never room again");
+        assert!(polling.pause(), "there is never room again");
     }
 }
 

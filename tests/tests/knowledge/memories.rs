@@ -1,8 +1,6 @@
 //! Memories, trajectories and playbooks.
 
-use std::time::Instant;
-
-use nexus_tests::{Cli, Home, WAIT_MAX};
+use nexus_tests::{Cli, Home, Polling};
 use serde_json::json;
 
 use super::{answer, each, found, write};
@@ -269,9 +267,9 @@ fn a_memory_whose_time_is_over_goes_though_it_is_pinned() {
     );
     let then = node.http().revision();
     assert_eq!(recalled(&cli, "code --at 2019-01-01"), [""; 0]);
-    let start = Instant::now();
+    let polling = Polling::by_process();
     while !ok(&cli, &format!("cat /memories/door.md --at {then}")).is_empty() {
-        assert!(start.elapsed() < WAIT_MAX, "it is not erased");
+        assert!(polling.pause(), "it is not erased");
     }
     refused(&cli, "cat /memories/door.md", "no such file");
 }

@@ -5,7 +5,7 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use nexus_tests::{Home, WAIT_MAX, installed_tools};
+use nexus_tests::{Home, Polling, installed_tools};
 use serde_json::{Value, json};
 
 use super::{answer, each, found, write};
@@ -243,9 +243,9 @@ fn a_rate_limit_is_waited_for_and_no_vector_is_bought_twice() {
         "/long.md",
         &(0..80).map(section).collect::<String>(),
     );
-    let began = Instant::now();
+    let polling = Polling::by_process();
     while !ok(&node.cli(), "search status --wait --json").contains("limiting requests") {
-        assert!(began.elapsed() < WAIT_MAX, "the limit is not reported");
+        assert!(polling.pause(), "the limit is not reported");
     }
     assert_eq!(found(&node.cli(), "dog").first().unwrap(), "/long.md");
     node.stop();

@@ -1,0 +1,42 @@
+//! Pauses between questions, where nothing announces the awaited state.
+
+use std::time::{Duration, Instant};
+
+use crate::process::WAIT_MAX;
+
+/// Paces a loop that asks until the answer is right, and bounds it by [`WAIT_MAX`].
+/// Without pauses such a loop takes the processor from the node that it waits for.
+#[derive(Debug)]
+pub struct Polling {
+    began: Instant,
+    interval: Duration,
+}
+
+impl Polling {
+    /// For a loop that sends a request, or does less.
+    #[must_use]
+    pub fn by_request() -> Self {
+        Self::every(Duration::from_millis(20))
+    }
+
+    /// For a loop that starts a process.
+    #[must_use]
+    pub fn by_process() -> Self {
+        Self::every(Duration::from_millis(200))
+    }
+
+    fn every(interval: Duration) -> Self {
+        Self {
+            began: Instant::now(),
+            interval,
+        }
+    }
+
+    /// Pauses before the next try. Returns false if the time is over.
+    #[must_use]
+    #[expect(clippy::disallowed_methods, reason = "the caller waits for a state")]
+    pub fn pause(&self) -> bool {
+        std::thread::sleep(self.interval);
+        self.began.elapsed() < WAIT_MAX
+    }
+}
