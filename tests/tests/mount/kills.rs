@@ -51,7 +51,7 @@ impl Writer {
 
     fn start(&self, mounted: &Mounted, seed: u64) -> Process {
         let mut python = Command::new("python3");
-        python.args(["-c", include_str!("kills/writer.py")]);
+        python.args(["-S", "-c", include_str!("kills/writer.py")]);
         python.arg(mounted.path(&self.folder)).arg(seed.to_string());
         Process::start(&mut python)
     }
@@ -131,7 +131,8 @@ fn holds(path: &Path, state: State) -> bool {
     match (fs::read(path), state) {
         (Ok(found), Some((number, length))) => {
             let piece = format!("{number} ");
-            found.len() == length && piece.bytes().cycle().zip(&found).all(|(a, b)| a == *b)
+            let expected = piece.as_bytes().repeat(length.div_ceil(piece.len()));
+            found == expected[..length]
         }
         (Err(error), None) => error.kind() == std::io::ErrorKind::NotFound,
         _ => false,

@@ -3,7 +3,7 @@
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use nexus_tests::{Cli, Home, Process, WAIT_MAX};
 use rustix::mount::{UnmountFlags, unmount};
@@ -84,11 +84,12 @@ const EROFS: i32 = 30;
 
 /// Waits until it is so, and not for ever.
 #[track_caller]
+#[expect(clippy::disallowed_methods, reason = "a pause between two checks")]
 pub(super) fn eventually(what: &str, is_so: impl Fn() -> bool) {
     let begin = Instant::now();
     while !is_so() {
         assert!(begin.elapsed() < WAIT_MAX, "{what}");
-        std::thread::yield_now();
+        std::thread::sleep(Duration::from_millis(1));
     }
 }
 

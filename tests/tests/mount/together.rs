@@ -139,7 +139,7 @@ fn a_file_that_another_mount_replaces_is_there_all_the_time() {
 fn at_once(here: &Path, there: &Path, program: &str) {
     let start = |directory: &Path| {
         let mut python = Command::new("python3");
-        Process::start(python.args(["-c", program]).current_dir(directory))
+        Process::start(python.args(["-S", "-c", program]).current_dir(directory))
     };
     let both = [here, there].map(start);
     for process in both {

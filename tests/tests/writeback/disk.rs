@@ -1,8 +1,8 @@
 //! A thin volume: it promises more room than there is.
 
-use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Write};
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -117,22 +117,26 @@ fn give_room_to_metadata(image: &Path, bytes: u64) {
     let file = file.expect("it was just made");
     let mut block = vec![0; BLOCK_BYTES];
     let free = free_blocks(&run(Command::new("dumpe2fs").arg(image)));
-    for number in (0..bytes / BLOCK_BYTES as u64).filter(|number| !free.contains(number)) {
+    let starts = [0].into_iter().chain(free.iter().map(|free| free.end));
+    let ends = free.iter().map(|free| free.start);
+    let used = starts.zip(ends.chain([bytes / BLOCK_BYTES as u64]));
+    for number in used.flat_map(|(start, end)| start..end) {
         let offset = number * BLOCK_BYTES as u64;
         file.read_exact_at(&mut block, offset).expect("it is there");
         file.write_all_at(&block, offset).expect("there is room");
     }
 }
 
-/// The blocks in lines such as `  Free blocks: 12-90, 95`.
-fn free_blocks(description: &str) -> BTreeSet<u64> {
+/// The blocks in lines such as `  Free blocks: 12-90, 95`, in ascending order.
+fn free_blocks(description: &str) -> Vec<Range<u64>> {
     let lines = description.lines();
-    let lists = lines.filter_map(|line| line.trim().strip_prefix("Free blocks:"));
+    // The line without indentation has their count.
+    let lists = lines.filter_map(|line| line.strip_prefix("  Free blocks:"));
     let ranges = lists.flat_map(|list| list.split(',')).map(str::trim);
     let block = |number: &str| number.parse::<u64>().expect("dumpe2fs prints numbers");
-    let blocks = ranges.filter(|range| !range.is_empty()).flat_map(|range| {
+    let blocks = ranges.filter(|range| !range.is_empty()).map(|range| {
         let (first, last) = range.split_once('-').unwrap_or((range, range));
-        block(first)..=block(last)
+        block(first)..block(last) + 1
     });
     blocks.collect()
 }

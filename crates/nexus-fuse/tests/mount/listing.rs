@@ -1,9 +1,13 @@
 use std::collections::HashSet;
 use std::fs::{self, File};
 
+use bytes::Bytes;
+use nexus_fs::{BatchStep, Stores, WriteOptions};
+use nexus_kernel::Durability;
+use nexus_service_api::Context;
 use rustix::fs::Dir;
 
-use crate::support::{Mounted, names};
+use crate::support::{Mounted, memory_stores, names, open, runtime};
 
 #[test]
 fn a_directory_is_listed_with_itself_and_the_one_above() {
@@ -29,13 +33,28 @@ fn a_directory_is_listed_with_itself_and_the_one_above() {
     assert_eq!(of(&inner, "."), of(&root, "d"));
 }
 
+/// Stores whose zone has `count` empty files in its root.
+fn stores_with_files(count: usize) -> Stores {
+    let (stores, runtime) = (memory_stores(), runtime());
+    let zone = runtime.block_on(open(&stores));
+    let session = zone.session(Context::system());
+    let write = |n: usize| BatchStep::Write {
+        path: format!("/{n:05}"),
+        content: Bytes::new(),
+        options: WriteOptions::default(),
+    };
+    let steps: Vec<_> = (0..count).map(write).collect();
+    for steps in steps.chunks(250) {
+        let batch = session.batch(steps.to_vec(), Durability::Sync);
+        runtime.block_on(batch).unwrap();
+    }
+    stores
+}
+
 #[test]
 fn nothing_is_missed_while_a_directory_shrinks() {
-    let mounted = Mounted::in_memory();
     let count = 5_000;
-    for n in 0..count {
-        fs::write(mounted.path(&format!("{n:05}")), "").unwrap();
-    }
+    let mounted = Mounted::new(&stores_with_files(count));
     let mut seen = HashSet::new();
     for entry in fs::read_dir(mounted.root()).unwrap() {
         let entry = entry.unwrap();

@@ -63,7 +63,10 @@ fn op(random: &mut StdRng) -> Op {
 }
 
 fn content(step: usize, length: usize) -> Vec<u8> {
-    (0..length).map(|i| (i + step) as u8).collect()
+    let period: Vec<u8> = (step..step + 256).map(|at| at as u8).collect();
+    let mut content = period.repeat(length.div_ceil(period.len()));
+    content.truncate(length);
+    content
 }
 
 fn apply(root: &Path, op: &Op, step: usize) -> io::Result<()> {
@@ -94,32 +97,39 @@ fn apply(root: &Path, op: &Op, step: usize) -> io::Result<()> {
     }
 }
 
-/// Everything there is to see below a directory.
-fn seen(root: &Path) -> Vec<String> {
+/// Everything there is to see below a directory: a description of each entry, and its content.
+fn seen(root: &Path) -> (Vec<String>, Vec<Vec<u8>>) {
     let mut seen = Vec::new();
     let mut todo = vec![root.to_owned()];
     while let Some(directory) = todo.pop() {
         for entry in fs::read_dir(directory).unwrap() {
             let entry = entry.unwrap();
             let (path, found) = (entry.path(), entry.metadata().unwrap());
+            let mut content = Vec::new();
             let what = if found.is_dir() {
                 todo.push(path.clone());
                 "directory".to_owned()
             } else if found.is_symlink() {
                 format!("-> {}", fs::read_link(&path).unwrap().display())
             } else {
-                let content = fs::read(&path).unwrap();
-                let sum = content.iter().fold(0_u64, |sum, byte| {
-                    sum.wrapping_mul(31).wrapping_add(u64::from(*byte))
-                });
-                format!("{} {} {sum}", found.len(), found.nlink())
+                content = fs::read(&path).unwrap();
+                format!("{} {}", found.len(), found.nlink())
             };
             let name = path.strip_prefix(root).unwrap().display().to_string();
-            seen.push(format!("{name} {:o} {what}", found.mode()));
+            seen.push((format!("{name} {:o} {what}", found.mode()), content));
         }
     }
     seen.sort();
-    seen
+    seen.into_iter().unzip()
+}
+
+#[track_caller]
+fn assert_same(here: &Path, there: &Path, when: &str) {
+    let ((entries, ours), (expected, theirs)) = (seen(here), seen(there));
+    assert_eq!(entries, expected, "{when}");
+    for ((entry, ours), theirs) in entries.iter().zip(ours).zip(theirs) {
+        assert!(ours == theirs, "{when}: the content of {entry}");
+    }
 }
 
 fn compare(seed: u64, options: Options) {
@@ -133,11 +143,11 @@ fn compare(seed: u64, options: Options) {
         let there = code(apply(oracle.path(), &op, step));
         assert_eq!(here, there, "seed {seed}, step {step}: {op:?}");
         if step % 50 == 0 {
-            let (here, there) = (seen(mounted.root()), seen(oracle.path()));
-            assert_eq!(here, there, "seed {seed}, step {step}: {op:?}");
+            let when = format!("seed {seed}, step {step}: {op:?}");
+            assert_same(mounted.root(), oracle.path(), &when);
         }
     }
-    assert_eq!(seen(mounted.root()), seen(oracle.path()), "seed {seed}");
+    assert_same(mounted.root(), oracle.path(), &format!("seed {seed}"));
 }
 
 /// Random operations on a mount give what they give on a disk.

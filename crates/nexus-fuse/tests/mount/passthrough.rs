@@ -67,9 +67,18 @@ struct Scene {
     folder: TempDir,
 }
 
+/// The byte at `at` is `(at / 7 + at / PAGE) as u8 ^ seed`. Pages are copied from one pattern, because
+/// a loop over bytes is slow unoptimised.
 fn content(seed: u8, length: usize) -> Vec<u8> {
-    let bytes = (0..length).map(|at| (at / 7 + at / 4096) as u8 ^ seed);
-    bytes.collect()
+    const PAGE: usize = 4096;
+    const PERIOD: usize = 7 * 256;
+    let pattern: Vec<u8> = (0..PERIOD + PAGE).map(|at| (at / 7) as u8 ^ seed).collect();
+    let mut bytes = vec![0; length];
+    for (number, page) in bytes.chunks_mut(PAGE).enumerate() {
+        let start = number * (PAGE + 7) % PERIOD;
+        page.copy_from_slice(&pattern[start..start + page.len()]);
+    }
+    bytes
 }
 
 impl Scene {

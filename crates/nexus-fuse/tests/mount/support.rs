@@ -121,11 +121,12 @@ pub(crate) async fn open(stores: &Stores) -> Zone {
 
 /// Waits until it is so, and not for ever.
 #[track_caller]
+#[expect(clippy::disallowed_methods, reason = "a pause between two checks")]
 pub(crate) fn eventually(what: &str, is_so: impl Fn() -> bool) {
     let begin = Instant::now();
     while !is_so() {
         assert!(begin.elapsed() < Duration::from_secs(20), "{what}");
-        std::thread::yield_now();
+        std::thread::sleep(Duration::from_millis(1));
     }
 }
 

@@ -85,9 +85,9 @@ fn start_again(home: &Home, address: &str) -> Process {
 
 fn written(rounds: usize) -> (Vec<u8>, String) {
     let pieces = 0..20 * rounds;
-    let bytes = pieces.clone().flat_map(|i| vec![(i % 251) as u8; 100_000]);
+    let bytes = pieces.clone().map(|i| vec![(i % 251) as u8; 100_000]);
     let lines = pieces.map(|i| format!("line {i}\n"));
-    (bytes.collect(), lines.collect())
+    (bytes.collect::<Vec<_>>().concat(), lines.collect())
 }
 
 fn check(http: &nexus_tests::Http, rounds: usize) {
