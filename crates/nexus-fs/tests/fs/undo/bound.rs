@@ -191,6 +191,11 @@ impl Story {
         };
         let page = self.system.list("/", options).await.unwrap();
         for entry in page.entries {
+            // The attributes of whatever is at a path above the prefix are visible, also those of a file.
+            if self.is_inside(&entry.path) || is_above(&entry.path, self.prefix) {
+                let etag = entry.stat.as_ref().and_then(|stat| stat.etag);
+                self.etags.extend(etag.map(|etag| etag.to_string()));
+            }
             if !is_within(&entry.path, self.prefix) || entry.kind != FileKind::File {
                 continue;
             }
@@ -262,7 +267,7 @@ impl Story {
             "seed {}: {what} tells of {paths:?}: {told:#?}",
             self.seed
         );
-        let etags = text.split("blake3:").skip(1);
+        let etags = text.split("b3-").skip(1);
         for etag in etags {
             let hash: String = etag.chars().take_while(char::is_ascii_hexdigit).collect();
             let known = self.etags.iter().any(|known| known.ends_with(&hash));
@@ -276,14 +281,19 @@ impl Story {
 
     /// The log and the feed tell the same, all that happened inside and nothing else; answers the
     /// revisions.
-    async fn check_log(&self) -> BTreeSet<Revision> {
+    async fn check_log(&mut self) -> BTreeSet<Revision> {
         let all = LogQuery {
             limit: 10_000,
             ..LogQuery::default()
         };
         let log = self.bound.log(all.clone()).await.unwrap().records;
-        self.check_told("the log", &log);
         let whole = self.system.log(all).await.unwrap().records;
+        // No listing has shown a content that a later step of the same batch replaced.
+        let changes = whole.iter().flat_map(|record| &record.changes);
+        let inside = changes.filter(|change| is_within(&change.path, self.prefix));
+        let etags = inside.filter_map(|change| Some(change.etag?.to_string()));
+        self.etags.extend(etags);
+        self.check_told("the log", &log);
         let seen = |path: &str| self.is_inside(path);
         let told: BTreeMap<Revision, &Record> =
             log.iter().map(|record| (record.revision, record)).collect();
