@@ -33,7 +33,8 @@ impl Brokers for Listed {
                 "changes are exported to NATS, at an address like nats://host:4222/subject",
             ));
         }
-        let authority = rest.split(['/', '?', '#', '\\']).next().unwrap_or_default();
+        // This must find the host that the driver's parser finds. For these schemes a backslash does not end the authority.
+        let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
         let broker = format!(
             "{scheme}://{}",
             authority.rsplit('@').next().unwrap_or_default()
