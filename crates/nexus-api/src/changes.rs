@@ -470,16 +470,14 @@ pub struct ChangeAttributes {
 }
 
 impl crate::policy::PathField for Vec<BatchStep> {
-    fn add_to<'a>(&'a self, paths: &mut Vec<&'a str>) {
-        for step in self {
-            match step {
-                BatchStep::Write { path, .. }
-                | BatchStep::Remove { path, .. }
-                | BatchStep::Mkdir { path, .. } => paths.push(path),
-                BatchStep::Rename { from, to, .. } | BatchStep::Copy { from, to, .. } => {
-                    paths.extend([from.as_str(), to]);
-                }
+    fn within(&self, directory: &str) -> Option<&str> {
+        self.iter().find_map(|step| match step {
+            BatchStep::Write { path, .. }
+            | BatchStep::Remove { path, .. }
+            | BatchStep::Mkdir { path, .. } => path.within(directory),
+            BatchStep::Rename { from, to, .. } | BatchStep::Copy { from, to, .. } => {
+                from.within(directory).or(to.within(directory))
             }
-        }
+        })
     }
 }

@@ -11,9 +11,9 @@ pub trait Operation: Send + Sized + 'static {
     /// How it is routed, who may answer it, and whether it may be retried.
     const POLICY: Policy = Policy::new(&Self::ROW, Routing::Zone);
 
-    /// The paths that it is routed by.
-    fn paths(&self) -> Vec<&str> {
-        Vec::new()
+    /// Of the paths that it is routed by, the first that is this directory or below it.
+    fn path_within(&self, _directory: &str) -> Option<&str> {
+        None
     }
 
     /// Whether it only reads the files as they are now, and nothing of their history.
@@ -31,9 +31,9 @@ pub trait Streamed: Send + Sized + 'static {
     /// How it is routed, who may answer it, and whether it may be retried.
     const POLICY: Policy = Policy::new(&Self::ROW, Routing::Zone);
 
-    /// The paths that it is routed by.
-    fn paths(&self) -> Vec<&str> {
-        Vec::new()
+    /// Of the paths that it is routed by, the first that is this directory or below it.
+    fn path_within(&self, _directory: &str) -> Option<&str> {
+        None
     }
 
     /// Whether it only reads the files as they are now, and nothing of their history.
@@ -224,10 +224,8 @@ macro_rules! policy {
         const POLICY: $crate::Policy =
             $crate::Policy::new(&<Self as $crate::$trait>::ROW, $crate::Routing::$routing)$(.$flag())*;
 
-        $(fn paths(&self) -> Vec<&str> {
-            let mut paths = Vec::new();
-            $($crate::PathField::add_to(&self.$path, &mut paths);)+
-            paths
+        $(fn path_within(&self, directory: &str) -> Option<&str> {
+            None$(.or($crate::PathField::within(&self.$path, directory)))+
         })?
 
         $(fn reads_present(&self) -> bool {

@@ -77,18 +77,18 @@ impl Policy {
 /// A field of a request that names paths.
 #[doc(hidden)]
 pub trait PathField {
-    /// Adds them to a list.
-    fn add_to<'a>(&'a self, paths: &mut Vec<&'a str>);
+    /// The first of them that is `directory` or below it.
+    fn within(&self, directory: &str) -> Option<&str>;
 }
 
 impl PathField for String {
-    fn add_to<'a>(&'a self, paths: &mut Vec<&'a str>) {
-        paths.push(self);
+    fn within(&self, directory: &str) -> Option<&str> {
+        crate::path::is_within(self, directory).then_some(self.as_str())
     }
 }
 
 impl PathField for Option<String> {
-    fn add_to<'a>(&'a self, paths: &mut Vec<&'a str>) {
-        paths.extend(self.as_deref());
+    fn within(&self, directory: &str) -> Option<&str> {
+        self.as_ref()?.within(directory)
     }
 }

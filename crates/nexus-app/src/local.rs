@@ -1,8 +1,7 @@
 //! The dispatcher that runs operations in this process.
 
-use async_trait::async_trait;
 use nexus_api::Retry;
-use nexus_dispatch::{AnyAnswer, AnyRequest, Caller, Dispatcher};
+use nexus_dispatch::{Answering, AnyRequest, Caller, Dispatcher};
 use nexus_fs::{Session, Zone};
 use nexus_kernel::{Error, Result};
 use nexus_service_api::{Context, KeyService, PrincipalKind};
@@ -20,7 +19,6 @@ pub struct Local {
 /// What the handler of an operation works with.
 #[derive(nexus_macros::SendSync)]
 pub(crate) struct Call {
-    pub(crate) context: Context,
     /// The files as the caller sees them.
     pub(crate) files: Session,
     served: Option<ServedZone>,
@@ -42,12 +40,12 @@ impl Local {
     }
 }
 
-#[async_trait]
 impl Dispatcher for Local {
-    async fn dispatch(&self, caller: &Caller, request: AnyRequest) -> Result<AnyAnswer> {
+    fn dispatch<'a>(&'a self, caller: &'a Caller, request: AnyRequest) -> Answering<'a> {
         let Some(handler) = TABLE.handler(&request) else {
             let error = Error::unsupported("this server does not have that operation");
-            return Err(error.with("operation", request.row.name));
+            let error = error.with("operation", request.row.name);
+            return Box::pin(std::future::ready(Err(error)));
         };
         let mut files = session(&self.files, caller.context.clone());
         if let Some(name) = &caller.idempotency
@@ -55,16 +53,16 @@ impl Dispatcher for Local {
         {
             files = files.once(&name.key, &name.request);
         }
-        let call = Call {
-            context: caller.context.clone(),
-            files,
-            served: self.served.clone(),
-        };
-        handler(call, request).await
+        let served = self.served.clone();
+        handler(Call { files, served }, request)
     }
 }
 
 impl Call {
+    pub(crate) fn context(&self) -> &Context {
+        self.files.context()
+    }
+
     pub(crate) fn services(&self) -> Result<&Services> {
         Ok(&self.zone()?.services)
     }

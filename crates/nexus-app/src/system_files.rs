@@ -5,10 +5,9 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use nexus_api::ROOT_ZONE;
 use nexus_dispatch::{
-    AnyAnswer, AnyRequest, Caller, Dispatcher, Namespace, SYSTEM_DIRECTORY, ZoneClient,
+    Answering, AnyRequest, Caller, Dispatcher, Namespace, SYSTEM_DIRECTORY, ZoneClient,
 };
 use nexus_fs::{Stores, WriteOptions, Zone, ZoneConfig};
 use nexus_kernel::Result;
@@ -62,10 +61,11 @@ impl SystemFiles {
     }
 }
 
-#[async_trait]
 impl Dispatcher for SystemFiles {
-    async fn dispatch(&self, caller: &Caller, request: AnyRequest) -> Result<AnyAnswer> {
-        let zone = self.zone.get_or_try_init(|| self.make()).await?;
-        zone.dispatch(caller, request).await
+    fn dispatch<'a>(&'a self, caller: &'a Caller, request: AnyRequest) -> Answering<'a> {
+        Box::pin(async move {
+            let zone = self.zone.get_or_try_init(|| self.make()).await?;
+            zone.dispatch(caller, request).await
+        })
     }
 }

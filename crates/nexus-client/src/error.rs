@@ -1,5 +1,8 @@
 //! A gRPC status as the error the node had.
 
+use std::collections::BTreeSet;
+use std::sync::Mutex;
+
 use nexus_kernel::{Error, Kind};
 use nexus_proto::v1::ErrorDetail;
 use prost::Message;
@@ -7,6 +10,10 @@ use tonic::{Code, Status};
 
 /// The metadata of a status that carries an [`ErrorDetail`].
 const DETAIL: &str = "nexus-error-bin";
+
+/// These bound the names of facts, which are kept for ever. Nexus has about 200.
+const NAMES_MAX: usize = 1_000;
+const NAME_BYTES_MAX: usize = 64;
 
 /// The error of a read.
 pub(crate) fn from_status(status: Status) -> Error {
@@ -54,7 +61,7 @@ fn from_detail(detail: &ErrorDetail) -> Error {
     // What the node calls internal, or what only a newer one knows: it failed, not the caller.
     let mut error = Error::new(kind.unwrap_or(Kind::Unavailable), detail.message.clone());
     for fact in &detail.context {
-        error = match FACTS.iter().copied().find(|name| *name == fact.name) {
+        error = match intern(&fact.name) {
             Some(name) => error.with(name, &fact.value),
             None => error.with("detail", format_args!("{} {}", fact.name, fact.value)),
         };
@@ -130,129 +137,15 @@ const KINDS: [Kind; 12] = [
     Kind::Corrupt,
 ];
 
-/// An error names its facts statically; these are the names a program may look for.
-const FACTS: &[&str] = &[
-    "action",
-    "address",
-    "also",
-    "asked",
-    "at",
-    "attempts",
-    "before",
-    "burst",
-    "by",
-    "byte",
-    "bytes",
-    "bytes_max",
-    "cause",
-    "code",
-    "contents_max",
-    "current",
-    "current_etag",
-    "cursor",
-    "cursors_max",
-    "deadlock",
-    "delta",
-    "deltas",
-    "depth",
-    "dimension",
-    "edit_index",
-    "edits",
-    "edits_max",
-    "entry",
-    "etag",
-    "expected",
-    "expected_etag",
-    "expired",
-    "expires",
-    "feeds_max",
-    "fences",
-    "field",
-    "file",
-    "folder",
-    "format",
-    "from",
-    "handle",
-    "header",
-    "hint",
-    "holder",
-    "hook",
-    "host",
-    "id",
-    "importance",
-    "include",
-    "ino",
-    "key",
-    "key's zone",
-    "key_id",
-    "levels",
-    "limit",
-    "line",
-    "locked",
-    "locker",
-    "locks_max",
-    "loop",
-    "matches_max",
-    "max_age_ms",
-    "mode",
-    "model",
-    "name",
-    "names_max",
-    "needed",
-    "needs",
-    "newest",
-    "not_searched",
-    "number",
-    "oldest_readable",
-    "operation",
-    "owner",
-    "pages",
-    "parser",
-    "part",
-    "path",
-    "pattern",
-    "permits",
-    "policies_max",
-    "position",
-    "prefix",
-    "problem",
-    "quota_bytes",
-    "quota_files",
-    "range",
-    "reason",
-    "rename",
-    "request_id",
-    "requests_per_second",
-    "resource",
-    "retry_after_ms",
-    "revision",
-    "rights",
-    "rows",
-    "rows_max",
-    "score",
-    "setting",
-    "sheet",
-    "size",
-    "skill",
-    "snapshot",
-    "source",
-    "sources",
-    "status",
-    "steps",
-    "store",
-    "tag",
-    "tags",
-    "tags_max",
-    "this zone",
-    "to",
-    "token",
-    "tokens",
-    "ttl_ms",
-    "version",
-    "wait_ms",
-    "waiters",
-    "zone",
-];
+/// The name of a fact as the static string that an [`Error`] needs. None beyond the bounds.
+fn intern(name: &str) -> Option<&'static str> {
+    static NAMES: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
+    let mut names = NAMES.lock().ok()?;
+    if !names.contains(name) && names.len() < NAMES_MAX && name.len() <= NAME_BYTES_MAX {
+        names.insert(name.to_owned().leak());
+    }
+    names.get(name).copied()
+}
 
 /// The error for an answer that does not hold together.
 pub(crate) fn misunderstood(what: &'static str) -> Error {

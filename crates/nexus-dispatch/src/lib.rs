@@ -18,7 +18,7 @@ mod request;
 pub mod requests;
 mod zone_client;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use nexus_kernel::Result;
 use nexus_service_api::Context;
 
@@ -30,11 +30,14 @@ pub use request::{AnyAnswer, AnyRequest, Items, Request};
 pub use zone_client::ZoneClient;
 
 /// Answers requests for one zone.
-#[async_trait]
 pub trait Dispatcher: Send + Sync + 'static {
-    /// Returns the answer that the request's type declares.
-    async fn dispatch(&self, caller: &Caller, request: AnyRequest) -> Result<AnyAnswer>;
+    /// Returns the answer that the request's type declares. A dispatcher that only passes the request on returns the
+    /// other's future, which saves an allocation.
+    fn dispatch<'a>(&'a self, caller: &'a Caller, request: AnyRequest) -> Answering<'a>;
 }
+
+/// An answer that is still to come.
+pub type Answering<'a> = BoxFuture<'a, Result<AnyAnswer>>;
 
 /// Who sends a request.
 #[derive(Clone)]

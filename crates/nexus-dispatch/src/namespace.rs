@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use nexus_api::{Right, Routing, StatPath, Verb, ask};
 use nexus_kernel::{Error, Kind, Result};
 
 use crate::requests::CheckAdministrator;
-use crate::{AnyAnswer, AnyRequest, Caller, Dispatcher};
+use crate::{Answering, AnyRequest, Caller, Dispatcher};
 
 /// Where a node shows its settings and its state as files.
 pub const SYSTEM_DIRECTORY: &str = "/__sys__";
@@ -43,30 +42,25 @@ impl Namespace {
     }
 }
 
-#[async_trait]
 impl Dispatcher for Namespace {
-    async fn dispatch(&self, caller: &Caller, request: AnyRequest) -> Result<AnyAnswer> {
-        let mut paths = request.paths().into_iter();
-        let Some(path) = paths.find(|path| is_system_path(path)).map(str::to_owned) else {
-            return self.zone.dispatch(caller, request).await;
+    fn dispatch<'a>(&'a self, caller: &'a Caller, request: AnyRequest) -> Answering<'a> {
+        let Some(path) = request.path_within(SYSTEM_DIRECTORY).map(str::to_owned) else {
+            return self.zone.dispatch(caller, request);
         };
-        let reads = request.reads_present();
-        if !(reads || changes_its_paths(&request)) || !self.shows_system_files(caller).await? {
-            return self.zone.dispatch(caller, request).await;
-        }
-        if reads {
-            return self.system.dispatch(caller, request).await;
-        }
-        // The change would store a real directory of that name, which would hide the subtree.
-        let message = "/__sys__ is read-only, and its files can only be read, not copied or linked; \
-                       change a setting in the node's configuration, and restart it";
-        Err(Error::denied(message).with("path", path.escape_debug()))
+        Box::pin(async move {
+            let reads = request.reads_present();
+            if !(reads || changes_its_paths(&request)) || !self.shows_system_files(caller).await? {
+                return self.zone.dispatch(caller, request).await;
+            }
+            if reads {
+                return self.system.dispatch(caller, request).await;
+            }
+            // The change would store a real directory of that name, which would hide the subtree.
+            let message = "/__sys__ is read-only, and its files can only be read, not copied or linked; \
+                           change a setting in the node's configuration, and restart it";
+            Err(Error::denied(message).with("path", path.escape_debug()))
+        })
     }
-}
-
-fn is_system_path(path: &str) -> bool {
-    let rest = path.strip_prefix(SYSTEM_DIRECTORY);
-    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 /// An operation that is routed by what lies below a path, such as an undo, only changes what the zone has there.

@@ -1,19 +1,13 @@
 //! A zone on another node.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use nexus_client::{Client, Fence};
-use nexus_kernel::{Error, Outcome, Result};
+use nexus_kernel::Result;
 use nexus_service_api::{Clock, Context};
-use parking_lot::Mutex;
 
-use crate::{AnyAnswer, AnyRequest, Caller, Dispatcher};
-
-/// Bounds the names of facts that are kept for ever. Nexus has about 200.
-const NAMES_MAX: usize = 1_000;
+use crate::{Answering, AnyRequest, Caller, Dispatcher};
 
 /// Sends each request to the node that has the zone, over gRPC. What the caller says goes with it, or is refused.
 ///
@@ -35,11 +29,9 @@ impl Remote {
         let connect = Box::new(connect);
         Self { clock, connect }
     }
-}
 
-#[async_trait]
-impl Dispatcher for Remote {
-    async fn dispatch(&self, caller: &Caller, request: AnyRequest) -> Result<AnyAnswer> {
+    /// The client that says to the other node what the caller has said here.
+    fn client_for(&self, caller: &Caller) -> Result<Client> {
         let (context, now) = (&caller.context, self.clock.now());
         context.check_deadline(now)?;
         let fences = context.fences.iter().map(|fence| Fence {
@@ -63,34 +55,15 @@ impl Dispatcher for Remote {
         if let Some(deadline) = context.deadline {
             client = client.ending_in(Duration::from_nanos(deadline.0.abs_diff(now.0)));
         }
-        request.send(client).await.map_err(with_all_facts)
+        Ok(client)
     }
 }
 
-/// The client reports a fact whose name it does not know as `detail: NAME VALUE`. Protocols look facts up and filter them
-/// by name, so this restores the names.
-pub(crate) fn with_all_facts(error: Error) -> Error {
-    if error.fact("detail").is_none() {
-        return error;
+impl Dispatcher for Remote {
+    fn dispatch<'a>(&'a self, caller: &'a Caller, request: AnyRequest) -> Answering<'a> {
+        Box::pin(async move {
+            let client = self.client_for(caller)?;
+            request.send(client).await
+        })
     }
-    let mut restored = Error::new(error.kind(), error.message().to_owned());
-    for (name, value) in error.context() {
-        let unknown = value.split_once(' ').filter(|_| *name == "detail");
-        let fact = unknown.and_then(|(name, value)| Some((intern(name)?, value)));
-        let (name, value) = fact.unwrap_or((*name, value.as_str()));
-        restored = restored.with(name, value);
-    }
-    match error.outcome() {
-        Outcome::Unknown => restored.outcome_unknown(),
-        Outcome::NotApplied => restored,
-    }
-}
-
-fn intern(name: &str) -> Option<&'static str> {
-    static NAMES: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
-    let mut names = NAMES.lock();
-    if !names.contains(name) && names.len() < NAMES_MAX {
-        names.insert(name.to_owned().leak());
-    }
-    names.get(name).copied()
 }

@@ -2,15 +2,15 @@
 
 use std::any::{Any, TypeId};
 
+use futures::FutureExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
-use futures::{FutureExt, StreamExt, TryStreamExt};
 use nexus_api::{Operation, Policy, Row, Streamed};
 use nexus_client::Client;
 use nexus_kernel::{Error, Result};
 use nexus_proto::Wire;
 
-use crate::remote::with_all_facts;
+use crate::Answering;
 
 /// An operation that can be dispatched.
 pub trait Request: Operation {
@@ -34,8 +34,8 @@ impl<O: Streamed> Operation for Items<O> {
     const ROW: Row = O::ROW;
     const POLICY: Policy = O::POLICY;
 
-    fn paths(&self) -> Vec<&str> {
-        self.0.paths()
+    fn path_within(&self, directory: &str) -> Option<&str> {
+        self.0.path_within(directory)
     }
 
     fn reads_present(&self) -> bool {
@@ -48,7 +48,7 @@ impl<O: Streamed<Item: Wire> + Wire> Request for Items<O> {
         if O::ROW.method.is_empty() {
             return futures::future::err(local_only(&O::ROW)).boxed();
         }
-        Box::pin(async move { Ok(client.stream(self.0).await?.map_err(with_all_facts).boxed()) })
+        Box::pin(async move { client.stream(self.0).await })
     }
 }
 
@@ -59,22 +59,20 @@ pub struct AnyRequest {
     /// The operation's policy.
     pub policy: Policy,
     body: Box<dyn Body>,
-    send: Option<fn(Self, Client) -> AnyFuture>,
+    send: Option<fn(Self, Client) -> Answering<'static>>,
 }
 
 /// The answer to an [`AnyRequest`].
 pub struct AnyAnswer(Box<dyn Any + Send>);
 
-type AnyFuture = BoxFuture<'static, Result<AnyAnswer>>;
-
 trait Body: Any + Send {
-    fn paths(&self) -> Vec<&str>;
+    fn path_within(&self, directory: &str) -> Option<&str>;
     fn reads_present(&self) -> bool;
 }
 
 impl<O: Operation> Body for O {
-    fn paths(&self) -> Vec<&str> {
-        Operation::paths(self)
+    fn path_within(&self, directory: &str) -> Option<&str> {
+        Operation::path_within(self, directory)
     }
 
     fn reads_present(&self) -> bool {
@@ -116,15 +114,15 @@ impl AnyRequest {
         downcast(self.body)
     }
 
-    pub(crate) fn paths(&self) -> Vec<&str> {
-        self.body.paths()
+    pub(crate) fn path_within(&self, directory: &str) -> Option<&str> {
+        self.body.path_within(directory)
     }
 
     pub(crate) fn reads_present(&self) -> bool {
         self.body.reads_present()
     }
 
-    pub(crate) fn send(self, client: Client) -> AnyFuture {
+    pub(crate) fn send(self, client: Client) -> Answering<'static> {
         match self.send {
             Some(send) => send(self, client),
             None => futures::future::err(local_only(self.row)).boxed(),
@@ -135,7 +133,7 @@ impl AnyRequest {
 impl AnyAnswer {
     /// Erases the type of an answer that is still to come.
     #[must_use]
-    pub fn of<A: Send + 'static>(answer: BoxFuture<'static, Result<A>>) -> AnyFuture {
+    pub fn of<A: Send + 'static>(answer: BoxFuture<'static, Result<A>>) -> Answering<'static> {
         Box::pin(async { Ok(Self(Box::new(answer.await?))) })
     }
 

@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
-use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use nexus_api::Streamed;
 use nexus_kernel::Result;
 use nexus_proto::Wire;
 use nexus_service_api::Context;
 
-use crate::{AnyAnswer, AnyRequest, Caller, Dispatcher, Idempotency, Items, Request};
+use crate::{Answering, AnyRequest, Caller, Dispatcher, Idempotency, Items, Request};
 
 /// A zone as one caller reaches it. This is all that a protocol gets.
 #[derive(Clone, nexus_macros::SendSync)]
@@ -66,7 +65,7 @@ impl ZoneClient {
 
     /// Runs an operation that is known only at run time.
     #[must_use]
-    pub fn dispatch(&self, request: AnyRequest) -> BoxFuture<'_, Result<AnyAnswer>> {
+    pub fn dispatch(&self, request: AnyRequest) -> Answering<'_> {
         self.dispatcher.dispatch(&self.caller, request)
     }
 }

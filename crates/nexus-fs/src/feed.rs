@@ -12,6 +12,7 @@ use futures::{StreamExt, TryFutureExt};
 use nexus_kernel::{Error, Result, Revision};
 use nexus_macros::compile_once;
 use nexus_service_api::Action;
+use nexus_tree::types::feed::Segment;
 use tokio::time::Instant;
 
 use crate::log::{ChangeKind, Record};
@@ -25,7 +26,6 @@ mod filter;
 mod following;
 mod places;
 mod reading;
-mod segment;
 mod sight;
 pub(crate) mod tail;
 
@@ -37,11 +37,11 @@ pub use cursors::{
 pub use filter::FEED_PATTERNS_MAX;
 pub(crate) use following::run;
 pub use nexus_api::FeedPosition;
+pub use nexus_tree::types::feed::FeedBatch;
 pub use places::FEEDS_SHARE;
 
 use filter::Filter;
 use following::Reader;
-use segment::Segment;
 use tail::Found;
 
 /// How often a feed that has nothing to tell looks whether its credential still holds, and
@@ -99,14 +99,6 @@ pub struct Feed {
     durable: bool,
     position: FeedPosition,
     reader: Reader,
-}
-
-/// What [`Feed::next`] tells: the changes of some commits, in order.
-#[derive(Clone, Debug)]
-pub struct FeedBatch {
-    segment: Arc<Segment>,
-    /// What this caller is told, if that is not all of the segment.
-    part: Option<Vec<Record>>,
 }
 
 #[compile_once]
@@ -204,7 +196,7 @@ impl Feed {
         let until = Instant::now() + wait;
         while let Some(segment) = self.read(until).await? {
             let batch = self.told(segment).await?;
-            let (end, is_empty) = (batch.segment.until, batch.records().is_empty());
+            let (end, is_empty) = (batch.position().revision, batch.records().is_empty());
             if self.durable && !is_empty {
                 self.session.zone.make_durable(end).await?;
             }
@@ -273,19 +265,13 @@ impl Feed {
         let first = segment.records.first();
         let is_new = first.is_none_or(|record| self.position.is_before(record.revision, 0));
         if sees_all && is_new && self.filter.is_open() {
-            return Ok(FeedBatch {
-                segment,
-                part: None,
-            });
+            return Ok(FeedBatch::new(segment, None));
         }
         let mut part = Vec::new();
         for record in &segment.records {
             part.extend(self.part_of(record, sees_all).await?);
         }
-        Ok(FeedBatch {
-            segment,
-            part: Some(part),
-        })
+        Ok(FeedBatch::new(segment, Some(part)))
     }
 
     async fn part_of(&self, record: &Record, sees_all: bool) -> Result<Option<Record>> {
@@ -322,33 +308,5 @@ impl Shared {
     async fn check_position(&self, position: FeedPosition) -> Result<()> {
         self.check_reached(position.revision).await?;
         self.check_kept(position.whole_until())
-    }
-}
-
-impl FeedBatch {
-    /// The commits, each with what the caller is told of it.
-    #[must_use]
-    pub fn records(&self) -> &[Record] {
-        self.part.as_deref().unwrap_or(&self.segment.records)
-    }
-
-    /// Where to go on after it.
-    #[must_use]
-    pub fn position(&self) -> FeedPosition {
-        self.segment.until.into()
-    }
-
-    /// The value that `make` makes of the commits. Where callers are told the same, it is made
-    /// once for all of them: so `make` must go by nothing but the commits, and be the only one
-    /// for its type.
-    pub fn derived<T: Send + Sync + 'static>(&self, make: impl FnOnce(&[Record]) -> T) -> Arc<T> {
-        match &self.part {
-            Some(part) => Arc::new(make(part)),
-            None => self.segment.derived(make),
-        }
-    }
-
-    fn into_records(self) -> Vec<Record> {
-        self.part.unwrap_or_else(|| self.segment.records.clone())
     }
 }

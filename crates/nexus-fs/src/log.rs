@@ -12,11 +12,9 @@ use crate::keys;
 use crate::path;
 use crate::session::Session;
 use crate::types::At;
+use crate::types::parts::{self, PAGE_BYTES_MAX};
 
-mod parts;
-
-use parts::PAGE_BYTES_MAX;
-pub use parts::record_in_parts;
+pub use nexus_tree::types::parts::record_in_parts;
 
 /// Rows read at a time.
 const PAGE: usize = 32;

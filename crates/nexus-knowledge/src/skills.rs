@@ -262,6 +262,24 @@ pub async fn get(files: &Session, ask: GetSkill) -> Result<Skill> {
     Ok(package.described(tiers.tier_of(&package.path)))
 }
 
+/// The path of a file, if a valid skill of this name has it. Of the contents, only `SKILL.md` is read.
+#[doc(hidden)]
+#[compile_once]
+pub async fn locate_file(
+    files: &Session,
+    tier: SkillTier,
+    name: &str,
+    file: &str,
+) -> Result<Option<String>> {
+    let tiers = Tiers::of(files, None);
+    let Some(path) = tiers.find_in(name, vec![tiers.directory(tier)]).await? else {
+        return Ok(None);
+    };
+    let package = Package::read_some(files, path, true).await?;
+    let has_it = package.files.contains_key(file) && package.check().is_ok();
+    Ok(has_it.then(|| join(&package.path, file)))
+}
+
 /// See [`InstallSkill`].
 ///
 /// # Errors

@@ -2,6 +2,7 @@
 //!
 //! See <https://github.com/modelcontextprotocol/ext-skills>. Only valid ones are served, as it demands.
 
+use nexus_dispatch::requests::LocateSkillFile;
 use nexus_kernel::{Error, Kind, Result};
 use percent_encoding::{percent_decode_str, utf8_percent_encode};
 use rmcp::model::{CacheScope, GetSkillResult, ListSkillsResult, Skill};
@@ -18,7 +19,7 @@ const MAIN: &str = "SKILL.md";
 const PAGE: usize = 50;
 
 pub(crate) async fn get(call: &Call<'_>, uri: &str) -> Result<GetSkillResult> {
-    let entry = entry(&find(call, uri).await?.0).filter(|entry| entry.uri == uri);
+    let entry = entry(&find(call, uri).await?).filter(|entry| entry.uri == uri);
     // They differ from caller to caller, and change at any time.
     Ok(GetSkillResult::new(entry.ok_or_else(|| unknown(uri))?)
         .with_ttl_ms(0)
@@ -34,7 +35,7 @@ pub(crate) async fn list(call: &Call<'_>, after: &str) -> Result<ListSkillsResul
     for skill in rest.iter().take(PAGE) {
         match find(call, &uri(skill, MAIN)).await {
             Err(error) if error.kind() == Kind::InvalidArgument => {}
-            found => skills.extend(entry(&found?.0)),
+            found => skills.extend(entry(&found?)),
         }
     }
     let mut page = ListSkillsResult::with_all_items(skills);
@@ -45,21 +46,33 @@ pub(crate) async fn list(call: &Call<'_>, after: &str) -> Result<ListSkillsResul
 
 /// Where the file of a skill is.
 pub(crate) async fn path(call: &Call<'_>, uri: &str) -> Result<String> {
-    let (skill, file) = find(call, uri).await?;
-    Ok(format!("{}/{file}", text(&skill, "path")))
+    // Skills are served only along with the operations.
+    let place = parse(uri).filter(|_| call.operations.is_some());
+    let place = place.ok_or_else(|| unknown(uri))?;
+    or_unknown(call.files.call(place).await, uri)
 }
 
-/// The skill, and which of its files.
-async fn find(call: &Call<'_>, uri: &str) -> Result<(Value, String)> {
-    let place =
-        percent_decode_str(uri.strip_prefix(SCHEME).unwrap_or_default()).decode_utf8_lossy();
-    let [tier, name, file] = place.splitn(3, '/').collect::<Vec<_>>()[..] else {
-        return Err(unknown(uri));
-    };
-    match ask(call, "skill", json!({"name": name, "tier": tier})).await {
-        Ok(skill) if is_valid(&skill) && each(&skill, "files").any(|one| one["path"] == file) => {
-            Ok((skill, file.to_owned()))
-        }
+/// The valid skill that `uri` points into, with the hashes of all its files.
+async fn find(call: &Call<'_>, uri: &str) -> Result<Value> {
+    let LocateSkillFile { tier, name, .. } = parse(uri).ok_or_else(|| unknown(uri))?;
+    let skill = ask(call, "skill", json!({"name": name, "tier": tier})).await;
+    or_unknown(skill.map(|skill| Some(skill).filter(is_valid)), uri)
+}
+
+fn parse(uri: &str) -> Option<LocateSkillFile> {
+    let place = percent_decode_str(uri.strip_prefix(SCHEME)?).decode_utf8_lossy();
+    let (tier, rest) = place.split_once('/')?;
+    let (name, file) = rest.split_once('/')?;
+    Some(LocateSkillFile {
+        tier: serde_json::from_value(Value::from(tier)).ok()?,
+        name: name.to_owned(),
+        file: file.to_owned(),
+    })
+}
+
+fn or_unknown<T>(found: Result<Option<T>>, uri: &str) -> Result<T> {
+    match found {
+        Ok(Some(found)) => Ok(found),
         Err(error) if matches!(error.kind(), Kind::Unavailable | Kind::Corrupt) => Err(error),
         _ => Err(unknown(uri)),
     }

@@ -72,7 +72,7 @@ impl Asked {
 }
 
 /// How a request passes a gate.
-pub(crate) fn passage_of<B>(request: &http::Request<B>) -> Result<Passage> {
+pub(crate) fn passage_of<B>(request: &http::Request<B>, known: Option<Asked>) -> Result<Passage> {
     let allowed = named(request.headers(), STALE_HEADER)?
         .map_or(Ok(0), str::parse)
         .map_err(|_| {
@@ -81,7 +81,7 @@ pub(crate) fn passage_of<B>(request: &http::Request<B>) -> Result<Passage> {
             )
             .with("header", STALE_HEADER)
         })?;
-    Ok(match Asked::of(request) {
+    Ok(match known.unwrap_or_else(|| Asked::of(request)) {
         Asked::Read => Passage::behind_by(Duration::from_millis(allowed)),
         Asked::Change => Passage::of_change(),
         Asked::Other => Passage::now(),

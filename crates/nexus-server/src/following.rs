@@ -66,7 +66,7 @@ impl Reader {
             Err(body) => return Err(Box::new(Request::from_parts(head, body))),
         };
         let request = Request::from_parts(head.clone(), body.clone().into());
-        let Ok(answer) = dispatch(self.root, self.router, request).await;
+        let Ok(answer) = dispatch(self.root, self.router, request, Some(Asked::Read)).await;
         // A key that asks too often is not to get another try.
         if answer.headers().contains_key(ERROR_HEADER)
             && !has_failed_as(&answer, Kind::LimitExceeded)

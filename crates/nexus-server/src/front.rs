@@ -17,7 +17,7 @@ use nexus_app::{OpenZone, zone_of_key};
 use nexus_kernel::{Error, Result};
 use tower::ServiceExt;
 
-use crate::asked::passage_of;
+use crate::asked::{Asked, passage_of};
 use crate::auth::ZONE_HEADERS;
 use crate::credential;
 use crate::door::Door;
@@ -25,13 +25,15 @@ use crate::gate::{as_member, leave, turn_away};
 use crate::router::routes;
 use crate::shared::Shared;
 
+/// `asked` is given by a caller that has worked it out already.
 pub(crate) async fn dispatch(
     root: Shared,
     router: Router,
     request: Request,
+    asked: Option<Asked>,
 ) -> Result<Response, Infallible> {
     let door = Door::of(request.uri().path());
-    let answer = enter(&root, router, request, door)
+    let answer = enter(&root, router, request, door, asked)
         .await
         .unwrap_or_else(|error| door.refuse(error));
     Ok(match root.services.gate {
@@ -45,6 +47,7 @@ async fn enter(
     router: Router,
     mut request: Request,
     door: Door,
+    asked: Option<Asked>,
 ) -> Result<Response> {
     let mut other = None;
     if let Some(zones) = &root.services.zones {
@@ -55,7 +58,7 @@ async fn enter(
     }
     let mut passage = None;
     if let Some(gate) = &root.services.gate {
-        let own = *passage.insert(passage_of(&request)?);
+        let own = *passage.insert(passage_of(&request, asked)?);
         if let Err(error) = if other.is_some() { own.through() } else { own }
             .enter(&**gate)
             .await

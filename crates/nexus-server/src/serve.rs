@@ -148,6 +148,7 @@ impl Port {
                 root.clone(),
                 router.clone(),
                 request.map(Body::new),
+                None,
             )),
         });
         let stream = TokioIo::new(Prompt::new(stream, app.limits.silence_max));

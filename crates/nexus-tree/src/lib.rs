@@ -47,6 +47,6 @@ pub mod view;
 pub use nexus_api::time;
 pub use nexus_types::{self as types, etag};
 
-/// What a function answers that much work hangs on. It is compiled in its own crate; the body of an `async fn` is
-/// compiled anew in each that awaits it, with all that it awaits itself.
+/// A boxed future, whose code is compiled only in the crate that makes it. New code uses `#[compile_once]` for that. This
+/// alias is needed where a released signature returns it, and where a function hands on another's boxed future as it is.
 pub type Compiled<'a, T> = futures::future::BoxFuture<'a, nexus_kernel::Result<T>>;

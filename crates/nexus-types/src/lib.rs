@@ -11,9 +11,11 @@ use nexus_kernel::Error;
 
 mod convert;
 pub mod etag;
+pub mod feed;
 mod files;
 mod log;
 mod mounts;
+pub mod parts;
 
 pub use etag::{Etag, HashAlgorithm, Hasher};
 pub use files::*;

@@ -9,35 +9,35 @@ use super::Table;
 
 pub(super) fn serve(table: &mut Table) {
     table.serve(|call, ask| async move {
-        let (backups, zones) = call.zone()?.backups(&call.context).await?;
+        let (backups, zones) = call.zone()?.backups(call.context()).await?;
         call.zone()?
             .until_closing(backups.create(&zones, ask))
             .await
     });
     table.serve(|call, ask| async move {
-        let (backups, _) = call.zone()?.backups(&call.context).await?;
+        let (backups, _) = call.zone()?.backups(call.context()).await?;
         call.zone()?.until_closing(backups.list(ask)).await
     });
     table.serve(|call, ask| async move {
-        let (backups, zones) = call.zone()?.backups(&call.context).await?;
+        let (backups, zones) = call.zone()?.backups(call.context()).await?;
         call.zone()?.until_closing(backups.prune(&zones, ask)).await
     });
     table.serve(|call, ask| async move {
-        let (backups, _) = call.zone()?.backups(&call.context).await?;
+        let (backups, _) = call.zone()?.backups(call.context()).await?;
         call.zone()?.until_closing(backups.check(ask)).await
     });
     table.serve(|call, ask| async move {
-        let (backups, zones) = call.zone()?.backups(&call.context).await?;
-        let restore = backups.restore(&zones, &call.context, ask);
+        let (backups, zones) = call.zone()?.backups(call.context()).await?;
+        let restore = backups.restore(&zones, call.context(), ask);
         call.zone()?.until_closing(restore).await
     });
     table.serve(|call, _: GetBackupStatus| async move {
-        let (backups, _) = call.zone()?.backups(&call.context).await?;
+        let (backups, _) = call.zone()?.backups(call.context()).await?;
         backups.status().await
     });
     table.serve(|call, ask: RecordBackup| async move {
-        let (backups, _) = call.zone()?.backups(&call.context).await?;
-        backups.record(&call.context, ask.backup).await?;
+        let (backups, _) = call.zone()?.backups(call.context()).await?;
+        backups.record(call.context(), ask.backup).await?;
         backups.status().await
     });
     table.handle(|call, ask: ExportArchive| async move {
@@ -49,14 +49,14 @@ pub(super) fn serve(table: &mut Table) {
         }
     });
     table.handle(|call, ImportArchive(ask, archive)| async move {
-        let (backups, zones) = call.zone()?.backups(&call.context).await?;
+        let (backups, zones) = call.zone()?.backups(call.context()).await?;
         let work = async {
             match (ask.check, ask.replace) {
                 (true, true) => Err(Error::invalid(
                     "a check replaces nothing; leave out `replace` or `check`",
                 )),
                 (true, false) => backups.check_archive(&ask.name, archive).await,
-                (false, _) => zones.import(&call.context, ask, archive).await,
+                (false, _) => zones.import(call.context(), ask, archive).await,
             }
         };
         call.zone()?.until_closing(work).await

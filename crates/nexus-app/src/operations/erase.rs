@@ -42,7 +42,7 @@ async fn erase(call: Call, ask: ErasePath) -> Result<EraseReport> {
         let stores = ["contents", "object store", "metastore"].into_iter();
         steps.extend(stores.zip(files.scrub_stores().await?));
         if let Some(records) = &services.records {
-            steps.push(("SQL tables", records.scrub(&call.context).await));
+            steps.push(("SQL tables", records.scrub(call.context()).await));
         }
     }
     let mut report = erasure.report;

@@ -1,6 +1,5 @@
 //! The change feed, and the cursors of its consumers.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -70,10 +69,6 @@ impl Feed for LocalFeed {
     }
 
     async fn next_within(&mut self, wait: Duration) -> Result<Option<FeedBatch>> {
-        Ok(self.0.next_within(wait).await?.map(|batch| FeedBatch {
-            position: batch.position(),
-            cache: batch.derived(|_| Default::default()),
-            records: Arc::new(move || batch.records().iter().cloned().map(Into::into).collect()),
-        }))
+        self.0.next_within(wait).await
     }
 }

@@ -13,7 +13,7 @@ use crate::jobs::{Jobs, Ticket, Wish};
 
 pub(super) fn serve(table: &mut Table) {
     table.serve(|call, ask: StartJob| {
-        to_the_end(async move { jobs(&call).await?.start(&call.context, ask).await })
+        to_the_end(async move { jobs(&call).await?.start(call.context(), ask).await })
     });
     table.serve(|call, _: ListJobs| async move { Ok(jobs(&call).await?.list()) });
     table.serve(|call, ask: GetJob| async move {
@@ -43,7 +43,7 @@ pub(super) async fn attend(call: &Call, work: StartJob) -> Result<Ticket> {
     call.files.check_administers().await?;
     let closing = call.zone()?.app.closing.clone();
     Ok(match &call.services()?.jobs {
-        Some(jobs) => jobs.attend(&call.context, work, closing),
+        Some(jobs) => jobs.attend(call.context(), work, closing),
         None => Ticket::default(),
     })
 }

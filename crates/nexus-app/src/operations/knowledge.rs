@@ -8,7 +8,9 @@ use nexus_api::{
     Recall, Reflect, RegisterMemories, Remember, SearchPassages, StartTrajectory,
     UnregisterMemories, UpdateMemory, UpdatePlaybook,
 };
-use nexus_dispatch::requests::{CheckLanguageModel, CreateSkill, GetMemory, LocateMemory};
+use nexus_dispatch::requests::{
+    CheckLanguageModel, CreateSkill, GetMemory, LocateMemory, LocateSkillFile,
+};
 use nexus_kernel::Result;
 use nexus_knowledge::{Asker, Knowledge, playbooks, skills};
 
@@ -71,6 +73,7 @@ pub(super) fn serve(table: &mut Table) {
     serve! { table.handle, |knowledge, asker, ask|
         GetMemory => knowledge?.memory(&asker.files, &ask.path);
         CreateSkill => skills::create(&asker.files, ask.front_matter, ask.body, ask.tier);
+        LocateSkillFile => skills::locate_file(&asker.files, ask.tier, &ask.name, &ask.file);
     }
     table.handle(|call, CheckLanguageModel| async move {
         let knowledge = call.services()?.knowledge()?;

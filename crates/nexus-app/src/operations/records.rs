@@ -13,16 +13,17 @@ use crate::jobs::tables;
 
 pub(super) fn serve(table: &mut Table) {
     table.serve(|call, ask: AskSql| async move {
-        let answer = records(&call)?.ask(&call.context, ask);
+        let answer = records(&call)?.ask(call.context(), ask);
         call.zone()?.until_closing(answer).await
     });
-    table.serve(|call, _: GetSqlSchema| async move { records(&call)?.schema(&call.context).await });
+    table
+        .serve(|call, _: GetSqlSchema| async move { records(&call)?.schema(call.context()).await });
     table.serve(
-        |call, _: GetRecordsStatus| async move { records(&call)?.status(&call.context).await },
+        |call, _: GetRecordsStatus| async move { records(&call)?.status(call.context()).await },
     );
     table.serve(|call, ask: WaitForRecords| async move {
         note_wait(true);
-        let reached = records(&call)?.wait(&call.context, ask);
+        let reached = records(&call)?.wait(call.context(), ask);
         call.zone()?.until_closing(reached).await
     });
     table.serve(|call, _: RebuildRecords| async move {
@@ -34,7 +35,7 @@ pub(super) fn serve(table: &mut Table) {
             }),
         )
         .await?;
-        let status = records.rebuild(&call.context).await?;
+        let status = records.rebuild(call.context()).await?;
         if let Some(jobs) = &call.services()?.jobs {
             jobs.attend_rebuild(ticket, records);
         }

@@ -13,16 +13,16 @@ use crate::{Sandboxes, is_visitor};
 
 pub(super) fn serve(table: &mut Table) {
     table.handle(|call, ListSandboxes| async move {
-        let own = offered(&call)?.of(&call.context.principal);
+        let own = offered(&call)?.of(&call.context().principal);
         Ok(own.iter().map(|sandbox| sandbox.info()).collect())
     });
     table.handle(|call, CreateSandbox(new, bearer)| async move {
         let sandboxes = offered(&call)?;
-        let created = sandboxes.create(call.zone()?, &call.context, bearer, new);
+        let created = sandboxes.create(call.zone()?, call.context(), bearer, new);
         Ok(created.await?.info())
     });
     table.handle(|call, ControlSandbox(id, action)| async move {
-        let sandbox = offered(&call)?.find(&call.context.principal, &id)?;
+        let sandbox = offered(&call)?.find(&call.context().principal, &id)?;
         let now = call.zone()?.app.clock.now();
         match action {
             SandboxAction::Inspect => {}
@@ -38,14 +38,14 @@ pub(super) fn serve(table: &mut Table) {
     });
     table.handle(|call, RunInSandbox(id, bearer, code)| async move {
         let sandboxes = offered(&call)?;
-        let sandbox = sandboxes.find(&call.context.principal, &id)?;
+        let sandbox = sandboxes.find(&call.context().principal, &id)?;
         sandboxes.run(call.zone()?, sandbox, bearer, code).await
     });
 }
 
 /// The node's sandboxes, if this caller may have some.
 fn offered(call: &Call) -> Result<Arc<Sandboxes>> {
-    let (zone, who) = (call.zone()?, &call.context.principal);
+    let (zone, who) = (call.zone()?, &call.context().principal);
     let root = zone.root().unwrap_or_else(|| zone.clone());
     let sandboxes = crate::app::offered(
         root.services.sandboxes.clone(),

@@ -20,33 +20,33 @@ use crate::paging::page_limit;
 
 pub(super) fn serve(table: &mut Table) {
     table.serve(|call, ask| async move {
-        let sharing = shares(&call)?.share(&call.context, ask).await?;
+        let sharing = shares(&call)?.share(call.context(), ask).await?;
         Ok(with_links(&call, sharing))
     });
     table.serve(|call, ask| async move {
-        let sharing = shares(&call)?.unshare(&call.context, ask).await?;
+        let sharing = shares(&call)?.unshare(call.context(), ask).await?;
         Ok(with_links(&call, sharing))
     });
     table.serve(|call, ask| async move {
-        let sharing = shares(&call)?.restrict(&call.context, ask).await?;
+        let sharing = shares(&call)?.restrict(call.context(), ask).await?;
         Ok(with_links(&call, sharing))
     });
-    table.serve(|call, ask| async move { shares(&call)?.who(&call.context, ask).await });
-    table.serve(|call, ask| async move { shares(&call)?.why(&call.context, ask).await });
-    table.serve(|call, ask| async move { shares(&call)?.change_group(&call.context, ask).await });
-    table.serve(|call, _: ListGroups| async move { shares(&call)?.groups(&call.context).await });
+    table.serve(|call, ask| async move { shares(&call)?.who(call.context(), ask).await });
+    table.serve(|call, ask| async move { shares(&call)?.why(call.context(), ask).await });
+    table.serve(|call, ask| async move { shares(&call)?.change_group(call.context(), ask).await });
+    table.serve(|call, _: ListGroups| async move { shares(&call)?.groups(call.context()).await });
     table.serve(|call, ask| async move {
-        let mut link = links(&call)?.create(&call.context, ask).await?;
+        let mut link = links(&call)?.create(call.context(), ask).await?;
         if let (Some(address), Some(url)) = (&mut link.address, &call.services()?.public_url) {
             address.insert_str(0, url);
         }
         Ok(link)
     });
     table.serve(|call, _: ListPublicLinks| async move {
-        Ok(links(&call)?.list(&call.context.principal))
+        Ok(links(&call)?.list(&call.context().principal))
     });
     table.serve(|call, ask: RevokePublicLink| async move {
-        links(&call)?.revoke(&call.context, &ask.id).await
+        links(&call)?.revoke(call.context(), &ask.id).await
     });
     relations(table);
     entities(table);
@@ -61,59 +61,59 @@ fn with_links(call: &Call, mut sharing: Sharing) -> Sharing {
 
 fn relations(table: &mut Table) {
     table.serve(
-        |call, _: GetRelationSchema| async move { shares(&call)?.schema(&call.context).await },
+        |call, _: GetRelationSchema| async move { shares(&call)?.schema(call.context()).await },
     );
     table.serve(|call, ask| async move {
         shares(&call)?
-            .set_schema(&call.context, ask)
+            .set_schema(call.context(), ask)
             .await
             .map(CurrentRevision::from)
     });
     table.serve(|call, ask| async move {
         shares(&call)?
-            .write(&call.context, ask)
+            .write(call.context(), ask)
             .await
             .map(CurrentRevision::from)
     });
-    table.serve(|call, ask| async move { shares(&call)?.check(&call.context, ask).await });
+    table.serve(|call, ask| async move { shares(&call)?.check(call.context(), ask).await });
     table.serve(|call, mut ask: ReadRelations| async move {
         ask.limit = Some(page_limit(ask.limit)?);
-        shares(&call)?.read(&call.context, ask).await
+        shares(&call)?.read(call.context(), ask).await
     });
     table.serve(|call, mut ask: LookUpRelations| async move {
         ask.limit = Some(page_limit(ask.limit)?);
-        shares(&call)?.look_up(&call.context, ask).await
+        shares(&call)?.look_up(call.context(), ask).await
     });
-    table.serve(|call, ask| async move { shares(&call)?.expand(&call.context, ask).await });
+    table.serve(|call, ask| async move { shares(&call)?.expand(call.context(), ask).await });
     table.serve(watch);
 }
 
 fn entities(table: &mut Table) {
     table.handle(|call, Relate(triple, expires)| async move {
-        let related = shares(&call)?.relate(&call.context, parts(&triple), expires);
+        let related = shares(&call)?.relate(call.context(), parts(&triple), expires);
         related.await
     });
     table.handle(
-        |call, Unrelate(id)| async move { shares(&call)?.unrelate(&call.context, &id).await },
+        |call, Unrelate(id)| async move { shares(&call)?.unrelate(call.context(), &id).await },
     );
     table.handle(|call, ask: ListRelationships| async move {
         let (subject, object) = (ask.subject.as_ref(), ask.object.as_ref());
-        let found = shares(&call)?.relationships(&call.context, subject, object);
+        let found = shares(&call)?.relationships(call.context(), subject, object);
         found.await
     });
     table.handle(|call, Decide(question, facts)| async move {
-        let verdict = shares(&call)?.decide(&call.context, parts(&question), facts);
+        let verdict = shares(&call)?.decide(call.context(), parts(&question), facts);
         verdict.await
     });
     table.handle(|call, SearchEntities(question, page)| async move {
-        let found = shares(&call)?.search(&call.context, parts(&question), page);
+        let found = shares(&call)?.search(call.context(), parts(&question), page);
         found.await
     });
     table.handle(
-        |call, ListNamespaces| async move { shares(&call)?.namespaces(&call.context).await },
+        |call, ListNamespaces| async move { shares(&call)?.namespaces(call.context()).await },
     );
     table.handle(|call, SetNamespace(kind, config)| async move {
-        let set = shares(&call)?.set_namespace(&call.context, &kind, config);
+        let set = shares(&call)?.set_namespace(call.context(), &kind, config);
         set.await
     });
 }
@@ -125,7 +125,7 @@ fn parts((subject, relation, object): &Triple) -> (&Entity, &str, &Entity) {
 async fn watch(call: Call, ask: WatchRelations) -> Result<RelationChanges> {
     const WAIT: Duration = Duration::from_secs(30);
     let shares = shares(&call)?;
-    shares.administer(&call.context).await?;
+    shares.administer(call.context()).await?;
     let Some(after) = ask.after else {
         return changes(&call, call.files.revision().await?).await;
     };

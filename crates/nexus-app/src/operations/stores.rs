@@ -35,16 +35,16 @@ pub(super) fn serve(table: &mut Table) {
     table.serve(|call, ask| {
         to_the_end(async move {
             let vault = call.services()?.vault()?;
-            reopened(&call, vault.set(&call.context, ask).await).await
+            reopened(&call, vault.set(call.context(), ask).await).await
         })
     });
     table.serve(|call, _: ListCredentials| async move {
-        call.services()?.vault()?.list(&call.context).await
+        call.services()?.vault()?.list(call.context()).await
     });
     table.serve(|call, ask: RemoveCredential| {
         to_the_end(async move {
             let vault = call.services()?.vault()?;
-            reopened(&call, vault.remove(&call.context, &ask.name).await).await
+            reopened(&call, vault.remove(call.context(), &ask.name).await).await
         })
     });
 }

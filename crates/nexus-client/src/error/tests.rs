@@ -33,7 +33,15 @@ fn an_error_arrives_as_the_node_had_it() {
     assert_eq!(error.outcome(), Outcome::NotApplied);
     assert_eq!(error.message(), "the file has changed; read it again");
     assert_eq!(error.fact("path"), Some("/a"));
-    assert_eq!(error.fact("detail"), Some("moon full"));
+    assert_eq!(error.fact("moon"), Some("full"));
+}
+
+#[test]
+fn a_fact_whose_name_is_too_long_to_keep_arrives_as_a_detail() {
+    let (mut detail, name) = (stale(), "n".repeat(NAME_BYTES_MAX + 1));
+    detail.context[1].name.clone_from(&name);
+    let error = from_status(status(&detail));
+    assert_eq!(error.fact("detail"), Some(format!("{name} full").as_str()));
 }
 
 #[test]

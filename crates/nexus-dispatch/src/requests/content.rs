@@ -1,16 +1,14 @@
 //! Reading and writing the content of a file.
 
 use bytes::Bytes;
-use futures::TryStreamExt;
 use futures::future::BoxFuture;
-use nexus_api::{Changed, Operation, Policy, Routing, Row, Verb, WriteOptions};
+use nexus_api::{Changed, Operation, PathField, Policy, Routing, Row, Verb, WriteOptions};
 use nexus_client::Client;
 pub use nexus_client::{Content, FileBytes, ReadOptions};
 use nexus_kernel::{ByteStream, Result};
 
 use super::requests;
 use crate::Request;
-use crate::remote::with_all_facts;
 
 /// Opens a file, or a range or a version of it.
 pub struct OpenFile {
@@ -50,8 +48,8 @@ impl Operation for OpenFile {
     const ROW: Row = Row::new("read", Verb::Get, "", "", "internal");
     const POLICY: Policy = Policy::new(&Self::ROW, Routing::Path).replica();
 
-    fn paths(&self) -> Vec<&str> {
-        vec![&self.path]
+    fn path_within(&self, directory: &str) -> Option<&str> {
+        self.path.within(directory)
     }
 
     fn reads_present(&self) -> bool {
@@ -64,8 +62,8 @@ impl Operation for ReadFile {
     const ROW: Row = OpenFile::ROW;
     const POLICY: Policy = OpenFile::POLICY;
 
-    fn paths(&self) -> Vec<&str> {
-        self.0.paths()
+    fn path_within(&self, directory: &str) -> Option<&str> {
+        self.0.path_within(directory)
     }
 
     fn reads_present(&self) -> bool {
@@ -75,11 +73,7 @@ impl Operation for ReadFile {
 
 impl Request for OpenFile {
     fn send(self, client: Client) -> BoxFuture<'static, Result<Content>> {
-        Box::pin(async move {
-            let mut content = client.open(&self.path, self.options).await?;
-            content.body = Box::pin(content.body.map_err(with_all_facts));
-            Ok(content)
-        })
+        Box::pin(async move { client.open(&self.path, self.options).await })
     }
 }
 

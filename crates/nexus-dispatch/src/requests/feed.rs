@@ -1,6 +1,5 @@
 //! The change feed.
 
-use std::any::Any;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,11 +10,11 @@ use nexus_api::{FeedPosition, GetRevision, Record};
 use nexus_client::Client;
 pub use nexus_client::{WatchQuery, WatchStart};
 use nexus_kernel::{Error, Result};
-use parking_lot::Mutex;
+pub use nexus_types::feed::FeedBatch;
+use nexus_types::feed::Segment;
 
 use super::requests;
 use crate::Request;
-use crate::remote::with_all_facts;
 
 requests! { forwarded:
     Watch => Box<dyn Feed>: "watch", Read [Zone];
@@ -46,31 +45,6 @@ pub trait Feed: Send {
                 return Ok(batch);
             }
         }
-    }
-}
-
-/// Some commits, in order.
-#[derive(Clone)]
-pub struct FeedBatch {
-    /// Where to resume after them.
-    pub position: FeedPosition,
-    /// Copies the commits. With many subscribers, use [`derived`](Self::derived).
-    pub records: Arc<dyn Fn() -> Vec<Record> + Send + Sync>,
-    /// What `derived` has made, one value of each type. Subscribers that see the same commits share it.
-    pub cache: Arc<Mutex<Vec<Arc<dyn Any + Send + Sync>>>>,
-}
-
-impl FeedBatch {
-    /// Computes a value once for all subscribers. `make` must depend only on the commits, and be the only one for its type.
-    pub fn derived<T: Send + Sync + 'static>(&self, make: impl FnOnce(Vec<Record>) -> T) -> Arc<T> {
-        // The lock is held while the value is made, because those who wait want the same value.
-        let mut cache = self.cache.lock();
-        let found = cache.iter().find_map(|it| Arc::clone(it).downcast().ok());
-        found.unwrap_or_else(|| {
-            let value = Arc::new(make((self.records)()));
-            cache.push(Arc::clone(&value) as _);
-            value
-        })
     }
 }
 
@@ -110,12 +84,10 @@ impl Feed for RemoteFeed {
             return Ok(None);
         };
         let ended = || Error::unavailable("the node that has the zone ended the feed; watch again");
-        let record = next.map_err(with_all_facts)?.ok_or_else(ended)?;
-        self.position = record.revision.into();
-        Ok(Some(FeedBatch {
-            position: self.position,
-            records: Arc::new(move || vec![record.clone()]),
-            cache: Arc::default(),
-        }))
+        let record = next?.ok_or_else(ended)?;
+        let (after, until) = (self.position.whole_until(), record.revision);
+        let segment = Segment::new(after, until, vec![record.try_into()?]);
+        self.position = until.into();
+        Ok(Some(FeedBatch::new(Arc::new(segment), None)))
     }
 }

@@ -1,5 +1,6 @@
 //! The gRPC service `Inodes`, which mounts use. Its requests are its messages, documented in `inodes.proto`.
 
+use nexus_api::path::is_within;
 use nexus_api::{Changed, Operation, Right, Row, Stat, Verb};
 use nexus_kernel::Result;
 use nexus_proto::Wire;
@@ -33,9 +34,9 @@ macro_rules! methods {
             };
 
             // Only this path matters for routing, and it is known without a lookup: inode 1 is the root.
-            $(fn paths(&self) -> Vec<&str> {
+            $(fn path_within(&self, directory: &str) -> Option<&str> {
                 let is_system = self.0.$parent == 1 && self.0.$name == SYSTEM_DIRECTORY[1..];
-                is_system.then_some(SYSTEM_DIRECTORY).into_iter().collect()
+                (is_system && is_within(SYSTEM_DIRECTORY, directory)).then_some(SYSTEM_DIRECTORY)
             })?
         }
     )*};

@@ -1,15 +1,24 @@
 //! Memories and skills.
 
-use nexus_api::{Memory, MemoryScope, SkillList, SkillTier};
+use futures::future::BoxFuture;
+use nexus_api::path::join;
+use nexus_api::{GetSkill, Memory, MemoryScope, SkillList, SkillTier, ask};
+use nexus_client::Client;
+use nexus_kernel::Result;
 use serde_json::{Map, Value};
 
 use super::requests;
+use crate::Request;
 
 requests! {
     GetMemory => Memory: "get_memory", Read [Path(path)];
     LocateMemory => Vec<String>: "locate_memory", Read [Zone];
     CheckLanguageModel => (): "check_language_model", Read [Zone];
     CreateSkill => SkillList: "create_skill", Change [Zone];
+}
+
+requests! { forwarded:
+    LocateSkillFile => Option<String>: "locate_skill_file", Read [Zone];
 }
 
 /// Reads a memory.
@@ -32,4 +41,25 @@ pub struct CreateSkill {
     pub body: String,
     /// Where it is installed.
     pub tier: SkillTier,
+}
+
+/// Returns the path of a file, if a valid skill has it. Unlike [`GetSkill`], it does not read and hash all files.
+pub struct LocateSkillFile {
+    /// Where the skill is.
+    pub tier: SkillTier,
+    /// The skill.
+    pub name: String,
+    /// The path within the skill.
+    pub file: String,
+}
+
+impl Request for LocateSkillFile {
+    fn send(self, client: Client) -> BoxFuture<'static, Result<Option<String>>> {
+        let (tier, name, file) = (Some(self.tier), self.name, self.file);
+        Box::pin(async move {
+            let skill = client.call(ask!(GetSkill { name, tier })).await?;
+            let has_it = skill.files.iter().any(|one| one.path == file);
+            Ok((has_it && skill.problems.is_empty()).then(|| join(&skill.path, &file)))
+        })
+    }
 }

@@ -1,5 +1,7 @@
 //! Uploads that can be resumed.
 
+use std::any::Any;
+
 use nexus_api::{Changed, WriteOptions};
 use nexus_kernel::{ByteStream, Timestamp};
 
@@ -12,7 +14,7 @@ requests! {
     DeleteUpload => (): "delete_upload", Change [Zone];
 }
 
-/// The state of an upload.
+/// An open upload. Until it is dropped, other requests for that upload wait.
 pub struct Upload {
     /// Its number, which is valid only with the key that began it.
     pub id: u64,
@@ -24,6 +26,8 @@ pub struct Upload {
     pub about: String,
     /// When it is removed if nothing more arrives.
     pub expires: Timestamp,
+    /// What the filesystem has opened, so that [`ContinueUpload`] need not open it again.
+    pub opened: Box<dyn Any + Send>,
 }
 
 /// Begins an upload, unless writing the file would be refused now.
@@ -43,8 +47,8 @@ pub struct GetUpload(pub u64);
 
 /// Adds to an upload. The last byte writes the file.
 pub struct ContinueUpload {
-    /// The upload.
-    pub id: u64,
+    /// The upload, as the same caller has begun or found it.
+    pub upload: Upload,
     /// How many bytes must have arrived before. Otherwise the error has the fact `upload_offset`.
     pub offset: u64,
     /// The next bytes.

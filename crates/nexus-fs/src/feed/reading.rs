@@ -2,7 +2,7 @@
 
 use nexus_kernel::{Error, Result, Revision, Scan};
 
-use super::segment::Segment;
+use super::Segment;
 use crate::keys;
 use crate::log::decode;
 use crate::shared::Shared;

@@ -19,8 +19,8 @@ use nexus_kernel::Revision;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
+use super::Segment;
 use super::places::Places;
-use super::segment::Segment;
 
 #[cfg(test)]
 mod tests;

@@ -56,6 +56,11 @@ impl Package {
 
     /// As of one revision. Links in it are left out, since they lead to what is not the skill's.
     pub(super) async fn read(files: &Session, path: String) -> Result<Self> {
+        Self::read_some(files, path, false).await
+    }
+
+    /// With `only_main`, all files but `SKILL.md` are named but left empty.
+    pub(super) async fn read_some(files: &Session, path: String, only_main: bool) -> Result<Self> {
         let at = At::Revision(files.revision().await?);
         let (real, _) = files.locate(&path, at.clone()).await?;
         let options = ListOptions {
@@ -86,13 +91,11 @@ impl Package {
         };
         for (entry, stat) in found {
             let name = below(&entry.path, &real).unwrap_or_default().to_owned();
-            package.files.insert(
-                name,
-                (
-                    files.read(&entry.path, at.clone()).await?.bytes,
-                    stat.mode & 0o100 != 0,
-                ),
-            );
+            let bytes = match only_main && name != MAIN {
+                true => Bytes::new(),
+                false => files.read(&entry.path, at.clone()).await?.bytes,
+            };
+            package.files.insert(name, (bytes, stat.mode & 0o100 != 0));
         }
         Ok(package)
     }

@@ -7,13 +7,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
-use nexus_api::{FeedPosition, Record};
+use nexus_api::FeedPosition;
 use nexus_app::encoded::unknown;
 use nexus_dispatch::requests::{FeedBatch, Raw, Watch, WatchQuery, WatchStart};
 use nexus_kernel::{Error, Result, Revision};
 use nexus_proto::Wire;
 use nexus_proto::v1::{self, WatchRequest};
-use nexus_types::ChangeKind;
+use nexus_types::parts::record_in_parts;
+use nexus_types::{ChangeKind, Record};
 use tonic::Request;
 
 use super::{Answers, status};
@@ -32,8 +33,8 @@ pub(super) async fn watch(shared: Shared, request: Request<Bytes>) -> Result<Ans
         let batch = feed.next().await.map_err(status)?;
         let mut messages = encoded(&batch);
         if in_parts && messages.0.iter().any(|one| one.len() > MESSAGE_BYTES_MAX) {
-            let parts = (batch.records)().into_iter().flat_map(parts);
-            messages = Arc::new(Messages(parts.collect()));
+            let parts = batch.records().iter().cloned().flat_map(record_in_parts);
+            messages = Arc::new(Messages(parts.map(message).collect()));
         }
         let each = (0..messages.0.len()).map(move |number| Ok(messages.0[number].clone()));
         Ok::<_, tonic::Status>(Some((stream::iter(each), feed)))
@@ -47,18 +48,11 @@ pub struct Messages(pub Vec<Bytes>);
 
 /// Subscribers that get the same batch share one encoding of it.
 pub fn encoded(batch: &FeedBatch) -> Arc<Messages> {
-    batch.derived(|records| Messages(records.into_iter().map(Wire::encode).collect()))
+    batch.derived(|records| Messages(records.iter().cloned().map(message).collect()))
 }
 
-/// A commit as messages that each fit the limit, and differ only in their changes.
-fn parts(mut record: Record) -> Vec<Bytes> {
-    let whole = record.clone().encode();
-    if whole.len() <= MESSAGE_BYTES_MAX || record.changes.len() < 2 {
-        return vec![whole];
-    }
-    let changes = record.changes.split_off(record.changes.len() / 2);
-    let first = parts(record.clone());
-    [first, parts(Record { changes, ..record })].concat()
+fn message(record: Record) -> Bytes {
+    nexus_api::Record::from(record).encode()
 }
 
 fn parse(ask: WatchRequest) -> Result<Watch> {

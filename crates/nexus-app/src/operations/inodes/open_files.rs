@@ -106,7 +106,7 @@ fn locks(table: &mut Table) {
 }
 
 pub(super) async fn open(call: &Call, ino: Ino, mode: OpenMode) -> Result<Opened> {
-    let mut context = call.context.clone();
+    let mut context = call.context().clone();
     // A handle outlives the call that opened it.
     context.deadline = None;
     let session = call.zone()?.files(context);

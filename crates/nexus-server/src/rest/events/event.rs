@@ -1,8 +1,9 @@
 //! Events as they are written out.
 
 use bytes::Bytes;
-use nexus_api::{Change, FeedPosition, Record};
+use nexus_api::FeedPosition;
 use nexus_dispatch::requests::FeedBatch;
+use nexus_types::{Change, Record};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -27,7 +28,7 @@ pub(in crate::rest) struct Event<'a> {
     sequence: u32,
     /// The content after it.
     #[serde(skip_serializing_if = "Option::is_none")]
-    etag: Option<&'a str>,
+    etag: Option<String>,
     size: u64,
     version: u64,
     /// What it is about besides the path: the name of the snapshot or workspace, the pattern of the
@@ -52,7 +53,7 @@ impl<'a> Event<'a> {
             zone,
             revision: record.revision.0,
             sequence: change.sequence,
-            etag: change.etag.as_deref(),
+            etag: change.etag.map(|etag| etag.to_string()),
             size: change.size,
             version: change.version,
             subject: change.subject.as_deref(),
@@ -91,9 +92,9 @@ fn buffer(records: &[Record]) -> Vec<u8> {
 /// The events of a batch as one piece of a stream of server-sent events.
 pub(super) fn server_sent(batch: &FeedBatch, zone: &str) -> Bytes {
     struct ServerSent(Bytes);
-    let make = |records: Vec<Record>| {
-        let mut out = buffer(&records);
-        for event in events(&records, zone) {
+    let make = |records: &[Record]| {
+        let mut out = buffer(records);
+        for event in events(records, zone) {
             out.extend_from_slice(format!("id: {}\ndata: ", event.id()).as_bytes());
             event.write_to(&mut out);
             out.extend_from_slice(b"\n\n");
@@ -106,9 +107,9 @@ pub(super) fn server_sent(batch: &FeedBatch, zone: &str) -> Bytes {
 /// The events of a batch, one a line.
 pub(super) fn lines(batch: &FeedBatch, zone: &str) -> Bytes {
     struct Lines(Bytes);
-    let make = |records: Vec<Record>| {
-        let mut out = buffer(&records);
-        for event in events(&records, zone) {
+    let make = |records: &[Record]| {
+        let mut out = buffer(records);
+        for event in events(records, zone) {
             event.write_to(&mut out);
             out.push(b'\n');
         }
@@ -129,12 +130,10 @@ pub(in crate::rest) struct PageBody<'a> {
 
 /// A page with the first events of a batch.
 pub(super) fn page(batch: &FeedBatch, limit: usize, zone: &str) -> Bytes {
-    struct Count(usize);
-    if batch.derived(|records| Count(count(&records))).0 <= limit {
+    if count(batch.records()) <= limit {
         return whole_page(batch, zone);
     }
-    let records = (batch.records)();
-    let events: Vec<_> = events(&records, zone).take(limit).collect();
+    let events: Vec<_> = events(batch.records(), zone).take(limit).collect();
     let next = events.last().expect("a limit is not 0").id();
     written(events, next)
 }
@@ -142,8 +141,8 @@ pub(super) fn page(batch: &FeedBatch, limit: usize, zone: &str) -> Bytes {
 /// A page with all events of a batch.
 pub(super) fn whole_page(batch: &FeedBatch, zone: &str) -> Bytes {
     struct Page(Bytes);
-    let next = batch.position;
-    let make = |records: Vec<Record>| Page(written(events(&records, zone).collect(), next));
+    let next = batch.position();
+    let make = |records: &[Record]| Page(written(events(records, zone).collect(), next));
     batch.derived(make).0.clone()
 }
 

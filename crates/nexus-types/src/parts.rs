@@ -3,7 +3,7 @@
 use super::{Change, Record};
 
 /// Most bytes of a page of the log, and of a part of a record. A client of gRPC takes 4 MiB unless it is told otherwise.
-pub(super) const PAGE_BYTES_MAX: usize = 3 << 20;
+pub const PAGE_BYTES_MAX: usize = 3 << 20;
 
 /// No less than the numbers, the etag and the framing of a change take, or those of a record.
 const FIXED_BYTES: usize = 192;
@@ -31,12 +31,12 @@ fn head_bytes(record: &Record) -> usize {
 }
 
 /// No less than a record takes in a message of Protocol Buffers.
-pub(super) fn bytes(record: &Record) -> usize {
+pub fn bytes(record: &Record) -> usize {
     head_bytes(record) + record.changes.iter().map(change_bytes).sum::<usize>()
 }
 
 /// Takes the changes out of a record that do not fit a page. One always stays.
-pub(super) fn split_off(record: &mut Record) -> Vec<Change> {
+pub fn split_off(record: &mut Record) -> Vec<Change> {
     let mut bytes = head_bytes(record);
     let fitting = record.changes.iter().take_while(|change| {
         bytes += change_bytes(change);
