@@ -361,6 +361,10 @@ async fn changes_reach_nats_once_and_in_order_whoever_goes_away() {
     );
     let settings = [("NEXUS_OUTBOUND_BROKERS", &*broker)];
     let node = home.start_with(&settings);
+    // The listed broker is only the login here. The host is this server by a name that is not listed.
+    let (_, port) = broker.rsplit_once(':').unwrap();
+    let unlisted = format!("exporters add e {broker}\\@localhost:{port}/a");
+    refused(&node.cli(), &unlisted, "outbound.brokers");
     ok(&node.cli(), "write /0 x");
     let added = ok(&node.cli(), &format!("exporters add bus {url} --after 0"));
     assert!(!added.contains(nexus_driver_nats::testing::PASSWORD));
