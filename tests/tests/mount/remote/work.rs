@@ -20,15 +20,14 @@ fn git_keeps_a_repository_elsewhere() {
     );
     let mounted = Remote::mount(node.cli());
     let origin = disk.path().join("origin");
+    let origin = origin.display();
     let script = format!(
-        "git clone -q --no-hardlinks {} repo; cd repo
+        "git clone -q --no-hardlinks {origin} repo; cd repo
          git config user.email a@example.org; git config user.name a
          git fsck --strict; git status --short
          git checkout -q -b branch; seq 3 > d1/more; git commit -qam three
          git checkout -q main; git merge -q branch; git gc -q; git fsck --strict
-         diff -r --exclude .git . {}/repeated || test $? = 2",
-        origin.display(),
-        disk.path().display()
+         seq 3 > {origin}/d1/more; diff -r --exclude .git . {origin}"
     );
     sh(mounted.root(), &script);
     mounted.unmount();
