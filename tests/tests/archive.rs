@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
 use bytes::Bytes;
-use nexus_tests::{Cli, Home, Http, Node, Process, Random, WAIT_MAX, binary, sh};
+use nexus_tests::{Cli, Home, Http, Node, Polling, Process, Random, WAIT_MAX, binary, sh};
 use serde_json::Value;
 
 /// Bytes that do not compress and differ by seed.
@@ -462,7 +462,12 @@ fn a_sealed_webhook_secret_opens_with_its_master_key_only() {
     for (master_key, opens) in [("08", false), ("07", true)] {
         let master_key = master_key.repeat(32);
         let node = home.start_with(&[("NEXUS_MASTER_KEY", "env:M"), ("M", &master_key)]);
-        let listed = node.cli().ok(["webhooks", "list"]);
+        let list = || node.cli().ok(["webhooks", "list"]);
+        // The task that delivers reports the missing key, and it starts in the background.
+        let (polling, mut listed) = (Polling::by_process(), list());
+        while !opens && !listed.contains("lacks the key") && polling.pause() {
+            listed = list();
+        }
         assert!(listed.contains("sealed"), "{listed}");
         assert_eq!(!listed.contains("lacks the key"), opens, "{listed}");
         assert!(node.stop().success());
