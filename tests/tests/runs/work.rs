@@ -10,7 +10,7 @@ fn does_the_same(project: &str, work: &str, check: &str, unlike: &str) {
     desk.sh(&format!(
         r#"export GIT_AUTHOR_NAME=a GIT_AUTHOR_EMAIL=a@b GIT_COMMITTER_NAME=a GIT_COMMITTER_EMAIL=a@b CARGO_HOME=~/.cargo
         export GIT_AUTHOR_DATE='1700000000 +0000' GIT_COMMITTER_DATE='1700000000 +0000'
-        unset CARGO_TARGET_DIR
+        unset CARGO_TARGET_DIR RUSTC_WRAPPER
         cp -a . $DESK/before
         nexus run --name r -- sh -eu ~/work
         diff -r --no-dereference . $DESK/before
