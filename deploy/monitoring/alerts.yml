@@ -1,4 +1,4 @@
-# Alerts for Prometheus: see docs/OBSERVING.md. The thresholds are a beginning; fit them to your load.
+# Alerts for Prometheus: see docs/operations/monitoring.md. The thresholds are a beginning; fit them to your load.
 groups:
   - name: nexus
     rules:

@@ -1,4 +1,4 @@
-# What Prometheus needs to watch a node: see docs/OBSERVING.md.
+# What Prometheus needs to watch a node: see docs/operations/monitoring.md.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

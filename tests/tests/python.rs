@@ -87,7 +87,7 @@ fn search_memories_trajectories_playbooks_and_skills_work() {
 fn the_examples_of_the_documents_work() {
     let home = Home::new();
     let node = home.start();
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/PROGRAMS.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/guides/programs.md");
     let page = std::fs::read_to_string(page).expect("it can be read");
     let examples = page.split("```python\n").skip(1);
     let examples = examples.filter_map(|rest| Some(rest.split_once("```")?.0));

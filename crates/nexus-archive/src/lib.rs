@@ -1,5 +1,5 @@
 //! The archive of a whole zone: every row of its metastore with the revision that wrote it, then
-//! every blob that those rows name. `docs/ARCHIVE.md` draws the bytes.
+//! every blob that those rows name. `docs/operations/archive.md` draws the bytes.
 //! This crate is meant for users who read or write archives.
 //!
 //! An archive is a chain of blocks. Each ends with a hash over itself and the one before, so that

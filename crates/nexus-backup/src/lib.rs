@@ -1,4 +1,4 @@
-//! Incremental backups of all zones, in a folder or a bucket. `docs/BACKUP.md` describes the layout.
+//! Incremental backups of all zones, in a folder or a bucket. `docs/operations/backup.md` describes the layout.
 //! This crate is internal to Nexus.
 //!
 //! A backup takes the [archive](nexus_archive) of each zone apart, and stores its rows in chunks and its blobs one by

@@ -1,5 +1,5 @@
 //! A whole zone as one stream of bytes, and back: rows with their revisions, then blobs.
-//! `docs/ARCHIVE.md` says what is in it.
+//! `docs/operations/archive.md` says what is in it.
 //!
 //! An export reads one [snapshot](nexus_kernel::MetastoreSnapshot) of the metastore while others go
 //! on, and holds all [pins](crate::content) so that no blob of it is collected. An import restores

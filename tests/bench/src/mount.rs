@@ -99,7 +99,7 @@ fn tell_of_halts() {
     let polled = std::fs::read_to_string("/sys/module/haltpoll/parameters/guest_halt_poll_ns");
     if polled.is_ok_and(|nanoseconds| nanoseconds.trim() == "0") {
         eprintln!(
-            "(idle processors of this virtual machine halt at once: see Speed in docs/MOUNT.md)"
+            "(idle processors of this virtual machine halt at once: see Speed in docs/guides/mount.md)"
         );
     }
 }

@@ -1,5 +1,5 @@
 //! What the filesystem promises, over real drivers. Each test's doc comment is a sentence
-//! of `docs/SEMANTICS.md`.
+//! of `docs/concepts/semantics.md`.
 #![expect(clippy::unwrap_used, reason = "a test may fail by panicking")]
 
 mod archive;

@@ -1,5 +1,5 @@
 //! Undo and restore, over real drivers. Each test's doc comment is a sentence of
-//! `docs/SEMANTICS.md`.
+//! `docs/concepts/semantics.md`.
 
 mod agents;
 mod bound;

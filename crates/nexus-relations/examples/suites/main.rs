@@ -17,7 +17,7 @@ const NOW: Timestamp = Timestamp(1_767_225_600_000_000_000);
 /// What became of one assertion.
 enum Outcome {
     Same,
-    /// Another answer, for a reason that docs/RELATIONS.md lists.
+    /// Another answer, for a reason that docs/concepts/relations.md lists.
     Dialect(&'static str),
     Wrong(String),
 }

@@ -5,7 +5,7 @@ use std::process::Command;
 use nexus_tests::{binary, run};
 use tempfile::TempDir;
 
-/// The commands are those of `docs/NETWORK.md`.
+/// The commands are those of `docs/operations/network.md`.
 const LAPTOP: &str = r#"
 mkfifo said ready; mkdir work
 unshare --net sh -euc '
