@@ -5,7 +5,7 @@ use nexus_tests::Home;
 /// A write that names what it is based on keeps what others have written since, over HTTP and from the
 /// command line, and is refused where both changed the same lines.
 #[test]
-fn a_stale_copy_is_merged_through_every_door() {
+fn a_stale_copy_is_merged_through_every_protocol() {
     let home = Home::new();
     let node = home.start();
     let (http, cli) = (node.http(), node.cli());

@@ -46,7 +46,7 @@ fn json_lines(text: &str) -> Vec<Value> {
 
 /// Every door tells the same of how trees differ, and of where a file comes from.
 #[test]
-fn every_door_tells_how_trees_differ() {
+fn every_protocol_tells_how_trees_differ() {
     let home = Home::new();
     let node = home.start();
     let before = work(&home, &node);
@@ -188,7 +188,7 @@ fn files_compare_in_short_and_across_paths() {
 }
 
 #[test]
-fn every_door_tells_where_a_file_comes_from() {
+fn every_protocol_tells_where_a_file_comes_from() {
     let home = Home::new();
     let node = home.start();
     work(&home, &node);

@@ -46,7 +46,7 @@ fn matches(node: &Node<'_>, old: &str, new: &str) -> [Value; 4] {
 
 /// Every door tells what an edit forgave, and of one that was refused, what is there instead.
 #[test]
-fn every_door_tells_what_differs() {
+fn every_protocol_tells_what_differs() {
     let home = Home::new();
     let node = home.start();
     node.http()

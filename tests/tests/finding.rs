@@ -16,7 +16,7 @@ const TORN: &[u8] = b"ERROR first\nINFO\ntorn\0line\nERROR last\n";
 
 /// Of a file with a zero byte every door tells the matches before it, and that there are more.
 #[test]
-fn every_door_tells_of_matches_in_binary_files() {
+fn every_protocol_tells_of_matches_in_binary_files() {
     let home = Home::new();
     let node = home.start();
     let (cli, http) = (node.cli(), node.http());

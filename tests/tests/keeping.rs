@@ -6,7 +6,7 @@ use serde_json::json;
 
 /// What one door makes every door finds, reads, and keeps in mind over a kill.
 #[test]
-fn a_snapshot_is_the_same_at_every_door() {
+fn a_snapshot_is_the_same_at_every_protocol() {
     let home = Home::new();
     let node = home.start();
     let cli = node.cli();
@@ -73,7 +73,7 @@ async fn over_grpc(node: &Node<'_>) {
 /// A policy that one door sets every door shows, and what it lets go every door refuses, saying
 /// from when on there is something.
 #[test]
-fn what_retention_lets_go_is_refused_at_every_door() {
+fn what_retention_lets_go_is_refused_at_every_protocol() {
     let home = Home::new();
     let node = home.start();
     let cli = node.cli();

@@ -95,7 +95,7 @@ fn a_lease_outlives_a_node_that_is_killed_between_grant_and_write() {
 
 /// The same lock, whichever door it was taken through.
 #[test]
-fn a_lock_is_one_through_every_door() {
+fn a_lock_is_one_through_every_protocol() {
     let runtime = tokio::runtime::Runtime::new().expect("threads can be started");
     let home = Home::new();
     let node = home.start();

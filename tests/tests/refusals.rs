@@ -6,7 +6,7 @@ use std::fmt::Write;
 use nexus_tests::http::Answer;
 use nexus_tests::{Home, Node};
 
-use crate::every_door::{ALL, Ask, Door, Doors, Refusal};
+use crate::every_protocol::{ALL, Ask, Door, Doors, Refusal};
 
 mod calls;
 mod input;

@@ -14,7 +14,8 @@ const OVER: &str = "the tour is over";
 #[test]
 fn the_tour_works() {
     let checkout = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let tour = std::fs::read_to_string(checkout.join("docs/getting-started/tour.md")).expect("it can be read");
+    let tour = std::fs::read_to_string(checkout.join("docs/getting-started/tour.md"))
+        .expect("it can be read");
     let folder = TempDir::with_prefix("nexus-tour-").expect("the temporary folder is writable");
     let mut bash = Command::new("bash");
     bash.args(["-euo", "pipefail", "-x", "-c"])
@@ -49,7 +50,9 @@ fn the_readme_works() {
     assert!(mount.starts_with("nexus mount --daemon work"), "{mount}");
     let mut bash = Command::new("bash");
     bash.args(["-euo", "pipefail", "-c"])
-        .arg(format!("{commands}\nnexus cat /project/getting-started/tour.md"))
+        .arg(format!(
+            "{commands}\nnexus cat /project/getting-started/tour.md"
+        ))
         .current_dir(checkout)
         .env("PATH", path_with_binaries())
         .env("NEXUS_URL", node.url())

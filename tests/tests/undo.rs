@@ -30,7 +30,7 @@ fn pair(kind: &str, path: &str) -> (String, String) {
 }
 
 #[test]
-fn what_a_run_did_is_undone_and_done_again_through_every_door() {
+fn what_a_run_did_is_undone_and_done_again_through_every_protocol() {
     let home = Home::new();
     let node = home.start();
     let (http, cli) = (node.http(), node.cli());
@@ -117,7 +117,7 @@ fn a_conflict_is_told_and_skipped_or_forced() {
 /// Two agents work in one file and one folder: an undo of the one leaves the lines and files of the
 /// other, and says how these would go too.
 #[test]
-fn the_work_of_another_agent_stays_through_every_door() {
+fn the_work_of_another_agent_stays_through_every_protocol() {
     let home = Home::new();
     let node = home.start();
     let (http, cli) = (node.http(), node.cli());

@@ -13,7 +13,7 @@ fn shown(cli: &Cli, arguments: &[&str]) -> Value {
 /// A directory is registered, forked, changed on both sides and merged, each through another
 /// door; the node is killed in between.
 #[test]
-fn a_fork_is_made_changed_and_merged_through_every_door() {
+fn a_fork_is_made_changed_and_merged_through_every_protocol() {
     let home = Home::new();
     let node = home.start();
     let (cli, http) = (node.cli(), node.http());

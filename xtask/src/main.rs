@@ -46,7 +46,7 @@ enum Command {
     Ci,
     /// Install what the tests need, then build and run every test, or only those that a filter selects.
     Test {
-        /// A crate (`nexus-fs`), a test target (`doors`), a part of a test's name (`backup::`), or
+        /// A crate (`nexus-fs`), a test target (`protocols`), a part of a test's name (`backup::`), or
         /// such a part within a crate or target (`nexus-fs/snapshots::`). A test runs if any filter selects it.
         filters: Vec<String>,
         /// Options for nextest, such as `--no-capture`.

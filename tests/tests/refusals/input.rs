@@ -13,7 +13,7 @@ fn names(count: usize, length: usize) -> String {
 
 /// Paths that are none are refused, and the longest that is one works.
 #[test]
-fn paths_that_are_none_are_refused_at_every_door() {
+fn paths_that_are_none_are_refused_at_every_protocol() {
     let home = Home::new();
     let guarded = Guarded::new(&home);
     let doors = Doors::new(&guarded.node, guarded.node.key());
@@ -68,7 +68,7 @@ fn paths_that_are_none_are_refused_at_every_door() {
 }
 
 #[test]
-fn the_longest_of_everything_works_at_every_door() {
+fn the_longest_of_everything_works_at_every_protocol() {
     let home = Home::new();
     let node = home.start();
     let doors = Doors::new(&node, node.key());
@@ -96,7 +96,7 @@ fn the_longest_of_everything_works_at_every_door() {
 /// Globs and regular expressions that are none are refused; one that explodes elsewhere is
 /// answered.
 #[test]
-fn patterns_that_are_none_are_refused_at_every_door() {
+fn patterns_that_are_none_are_refused_at_every_protocol() {
     let home = Home::new();
     let guarded = Guarded::new(&home);
     let doors = Doors::new(&guarded.node, guarded.node.key());
@@ -157,7 +157,7 @@ fn an_expression_that_explodes_elsewhere_is_just_answered() {
 
 /// Conditions and ranges that do not hold, cursors and points that are none are refused.
 #[test]
-fn conditions_and_ranges_that_do_not_hold_are_refused_at_every_door() {
+fn conditions_and_ranges_that_do_not_hold_are_refused_at_every_protocol() {
     let home = Home::new();
     let guarded = Guarded::new(&home);
     let doors = Doors::new(&guarded.node, guarded.node.key());

@@ -56,7 +56,7 @@ async fn newest(server: &Server) -> Value {
 /// An administrator's key may say for whom it acts (`x-nexus-on-behalf-of`), on record and without
 /// other rights; of another key, and of what names nobody, that is refused and never passed over.
 #[tokio::test]
-async fn an_administrators_key_acts_for_others_on_record_through_every_door() {
+async fn an_administrators_key_acts_for_others_on_record_through_every_protocol() {
     let server = Server::start().await;
     let for_whom = |name: &'static str, record: &Value| {
         assert_eq!(record["actor"], "user:admin");

@@ -18,7 +18,7 @@ const RATE: Rate = Rate {
 
 /// A key that asks too often is told through every door how long to wait; other keys are served.
 #[tokio::test]
-async fn a_key_that_asks_too_often_is_told_to_wait_by_every_door() {
+async fn a_key_that_asks_too_often_is_told_to_wait_by_every_protocol() {
     let server = Server::with_rate(RATE).await;
     for (method, path) in [
         ("GET", "/api/v2/stat?path=/"),

@@ -5,7 +5,7 @@ use nexus_client::At;
 use nexus_tests::{Home, Node, Random};
 use serde_json::{Value, json};
 
-use crate::every_door::{ALL, Ask, Door, Doors};
+use crate::every_protocol::{ALL, Ask, Door, Doors};
 
 /// What every door says of a file.
 #[derive(Debug, PartialEq)]
@@ -85,7 +85,7 @@ async fn attributes(node: &Node<'_>, door: Door, path: &str) -> Attributes {
 
 /// What one door writes every door reads the same.
 #[test]
-fn what_one_door_writes_every_door_reads_the_same() {
+fn what_one_door_writes_every_protocol_reads_the_same() {
     let home = Home::new();
     let node = home.start();
     let doors = Doors::new(&node, node.key());
@@ -128,7 +128,7 @@ fn what_one_door_writes_every_door_reads_the_same() {
 
 /// What one door makes, moves and removes every door sees.
 #[test]
-fn what_one_door_makes_moves_and_removes_every_door_sees() {
+fn what_one_door_makes_moves_and_removes_every_protocol_sees() {
     let home = Home::new();
     let node = home.start();
     let doors = Doors::new(&node, node.key());
@@ -167,7 +167,7 @@ fn what_one_door_makes_moves_and_removes_every_door_sees() {
 
 /// The same mistake is the same kind of error at every door.
 #[test]
-fn the_same_mistake_has_the_same_name_at_every_door() {
+fn the_same_mistake_has_the_same_name_at_every_protocol() {
     let home = Home::new();
     let node = home.start();
     node.http().write("/file", "text").ok();

@@ -10,7 +10,7 @@ use crate::support::{Bearer, Server};
 
 /// An actor without a kind is refused with what to write, not answered as if it had done nothing.
 #[tokio::test]
-async fn an_actor_without_a_kind_is_refused_by_every_door() {
+async fn an_actor_without_a_kind_is_refused_by_every_protocol() {
     let server = Server::start().await;
     server.put("/a", "x").await;
     let asked = [

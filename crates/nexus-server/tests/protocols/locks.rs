@@ -233,7 +233,7 @@ async fn a_key_with_a_prefix_is_told_nothing_of_locks_out_of_its_sight() {
 }
 
 #[tokio::test]
-async fn a_fence_comes_with_a_request_through_every_door() {
+async fn a_fence_comes_with_a_request_through_every_protocol() {
     let server = Server::start().await;
     let lease = acquire(&server, "name:50% \u{e9}").await;
     let held = format!("{} name:50%25%20%C3%A9", lease["token"]);
