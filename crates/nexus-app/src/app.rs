@@ -1,4 +1,5 @@
-//! What the node supplies for a zone: its files, its services and its limits.
+//! The parts that a node supplies to serve a zone: the filesystem ([`App`]), the optional services
+//! ([`Services`]) and the request limits ([`Limits`]).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,68 +19,72 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{Gauges, Jobs, Sandboxes, SystemFiles, Tls, Watching, Zones};
 
-/// What the doors open onto, supplied by the node.
+/// The filesystem and the dependencies that every protocol needs to serve a zone. The node supplies
+/// them.
 #[derive(Clone, nexus_macros::SendSync)]
 pub struct App {
-    /// The files.
+    /// The zone's filesystem.
     pub zone: Zone,
-    /// The zone's name; a key of another zone is refused.
+    /// The zone's name. A key that belongs to another zone is rejected.
     pub zone_id: String,
-    /// Who may come in.
+    /// Authenticates and manages API keys.
     pub keys: Arc<dyn KeyService>,
-    /// Tells the time that deadlines are counted from.
+    /// The clock from which request deadlines are computed.
     pub clock: Arc<dyn Clock>,
-    /// Makes request ids.
+    /// The source of randomness for request ids.
     pub entropy: Arc<dyn Entropy>,
-    /// Figures of the stores, for `/metrics`.
+    /// The metrics of the storage layer, for `/metrics`.
     pub gauges: Arc<dyn Gauges>,
-    /// What a request may ask for.
+    /// The limits on requests and connections.
     pub limits: Limits,
-    /// Cancelled when the node stops: streams without an end of their own end then.
+    /// Cancelled when the node shuts down, which ends open-ended streams.
     pub closing: CancellationToken,
 }
 
-/// Services beside the [`App`]. The operations of one that is not there answer `Unsupported`.
+/// The optional services of a zone. The operations of an absent service return `Unsupported`.
 #[derive(Clone, Default, nexus_macros::SendSync)]
 #[non_exhaustive]
 pub struct Services {
-    /// Questions in SQL.
+    /// The record store, which serves SQL queries.
     pub records: Option<Arc<Records>>,
-    /// The long work of the node itself.
+    /// Long-running maintenance jobs, such as garbage collection.
     pub jobs: Option<Arc<Jobs>>,
     /// Search, memories and contexts.
     pub knowledge: Option<Arc<Knowledge>>,
-    /// Workflows, webhooks, exporters and hooks. It is started with the doors, and closed by whoever opened it.
+    /// Workflows, webhooks, exporters and hooks. The server starts this service when it begins
+    /// serving; the code that opened the service must close it.
     pub automation: Option<Arc<Automation>>,
     /// Roles, groups and relations.
     pub shares: Option<Arc<Shares>>,
-    /// Users, agents and sessions.
+    /// Users, agents and logins.
     pub people: Option<People>,
-    /// Reading without a key.
+    /// Public links, which allow reading without a key.
     pub links: Option<Arc<Links>>,
-    /// Credentials of outside stores.
+    /// The credentials of attached stores.
     pub vault: Option<Arc<Vault>>,
-    /// The trail of refusals. Without it they are in the log only.
+    /// The audit trail of denied requests. Without it, denials appear only in the node's log.
     pub audit: Option<Arc<Audit>>,
-    /// What is told of requests beside their counts.
+    /// Request tracing and slow-request logging.
     pub watching: Watching,
-    /// Of a root zone, what its administrators see under `/__sys__`.
+    /// Root zone only: the files that its administrators see under `/__sys__`.
     pub system_files: Option<Arc<SystemFiles>>,
-    /// Of a root zone, the other zones on the same port.
+    /// Root zone only: the other zones served on the same port.
     pub zones: Option<Arc<Zones>>,
-    /// Of a root zone, the backups of all zones.
+    /// Root zone only: the backup service for all zones.
     pub backups: Option<Arc<dyn crate::Backups>>,
-    /// The origins of pages that may call the node, like `https://app.example`.
+    /// The origins of web pages that may call the node, such as `https://app.example`.
     pub origins: Vec<String>,
-    /// The URL by which browsers reach the node, without a slash at its end.
+    /// The URL at which browsers reach the node, without a trailing slash.
     pub public_url: Option<String>,
-    /// Of a root zone, the certificate of the port. With it nothing is served in the clear.
+    /// Root zone only: the TLS certificate of the port. If it is set, nothing is served in plain
+    /// text.
     pub tls: Option<Tls>,
-    /// Of a root zone, the sandboxes of all zones.
+    /// Root zone only: the sandboxes of all zones.
     pub sandboxes: Option<Arc<Sandboxes>>,
-    /// Of a root zone, what each request has to pass first.
+    /// Root zone only: the read barrier that every request must pass first.
     pub gate: Option<Arc<dyn crate::Gate>>,
-    /// Answers all operations in place of this zone, which is then on another node.
+    /// If set, the zone is on another node, and all operations are forwarded through this
+    /// dispatcher.
     #[doc(hidden)]
     pub remote: Option<Arc<nexus_dispatch::Remote>>,
 }
@@ -88,21 +93,23 @@ impl Services {
     pub(crate) fn shares(&self) -> Result<&Shares> {
         offered(
             self.shares.as_deref(),
-            "this server goes by keys alone; nothing can be shared",
+            "sharing is not available: this server controls access with keys only",
         )
     }
 
     pub(crate) fn knowledge(&self) -> Result<&Knowledge> {
         offered(
             self.knowledge.as_deref(),
-            "this server has no index for search and memories; give it room by its setting `search.memory`",
+            "search and memories are not available: this server has no search index; give \
+             the index memory with the setting `search.memory`",
         )
     }
 
     pub(crate) fn automation(&self) -> Result<&Automation> {
         offered(
             self.automation.as_deref(),
-            "this server has no workflows, webhooks and hooks; run a node for them",
+            "workflows, webhooks and hooks are not available on this server; run a node \
+             to use them",
         )
     }
 
@@ -115,20 +122,24 @@ impl Services {
     }
 
     pub(crate) fn links(&self) -> Result<&Links> {
-        offered(self.links.as_deref(), "this server has no links; use keys")
+        offered(
+            self.links.as_deref(),
+            "public links are not available on this server; use keys",
+        )
     }
 
     pub(crate) fn vault(&self) -> Result<&Vault> {
         offered(
             self.vault.as_deref(),
-            "this server keeps no credentials; give them by its environment",
+            "this server does not store credentials; pass them in its environment variables",
         )
     }
 
     pub(crate) fn audit(&self) -> Result<&Audit> {
         offered(
             self.audit.as_deref(),
-            "this server has no data folder; its refusals are in its log only",
+            "this server has no data folder, so it keeps no audit trail; denied requests \
+             appear only in its log",
         )
     }
 }
@@ -137,22 +148,24 @@ pub(crate) fn offered<T>(service: Option<T>, otherwise: &'static str) -> Result<
     service.ok_or_else(|| Error::unsupported(otherwise))
 }
 
-/// What a request may ask for. File content is streamed and has only the filesystem's limit.
+/// Limits on requests and connections. File content is streamed, so only the filesystem's own size
+/// limit applies to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Largest JSON body, and largest gRPC message.
+    /// The maximum size of a JSON body or a gRPC message.
     pub message_bytes_max: usize,
-    /// Most bytes of bodies held whole, of all requests together; streamed content has no part
-    /// in it.
+    /// The maximum total size of the bodies buffered in memory, across all requests. Streamed
+    /// content does not count.
     pub buffered_bytes_max: usize,
-    /// Most entries in an answer that cannot be paged: a JSON-RPC listing, glob or grep.
+    /// The maximum number of entries in a response that cannot be paged: a JSON-RPC listing, glob
+    /// or grep.
     pub unpaged_entries_max: usize,
-    /// Most bytes of content in one JSON-RPC answer.
+    /// The maximum number of content bytes in one JSON-RPC response.
     pub unpaged_bytes_max: usize,
-    /// Most connections at a time; more wait to be accepted.
+    /// The maximum number of concurrent connections. Further connections wait to be accepted.
     pub connections_max: usize,
-    /// How long a client may be silent while its protocol, the head of its request, or the
-    /// next piece of a body is waited for.
+    /// How long the server waits for a client to send the first bytes of a connection, the headers
+    /// of a request, or the next chunk of a body.
     pub silence_max: Duration,
 }
 

@@ -1,6 +1,9 @@
-//! Notes who asks, whether they wait on purpose, and refusals as they leave a door.
+//! Per-request audit data: the caller, whether the request waits deliberately, and the reasons for
+//! any denial of access.
 //!
-//! Those not where they are decided: the authorizer also says no to each entry that a search or the log leaves out.
+//! A denial is recorded when a protocol returns it to the client, not when the authorizer decides
+//! it, because the authorizer also denies each entry that a search or a read of the operation log
+//! filters out.
 
 use std::cell::RefCell;
 use std::error::Error as _;
@@ -11,24 +14,24 @@ use nexus_service_api::Principal;
 use nexus_services::identity::BEARER;
 
 const REASON_LETTERS_MAX: usize = 1_000;
-/// Of one request that asks for many things.
+/// The maximum number of reasons recorded for one request, which may be a batch.
 const REASONS_MAX: usize = 100;
 
-/// What has come up while a request was answered.
+/// The audit data collected while a request was handled.
 #[derive(Default)]
 pub struct Noted {
     /// The caller, once the credential has been checked.
     pub who: Option<Arc<Principal>>,
-    /// The refusals.
+    /// The reasons for which access was denied.
     pub reasons: Vec<Reason>,
     waits: bool,
 }
 
-/// Why a request was refused.
+/// The reason why a request was denied.
 pub struct Reason {
-    /// The error, shortened.
+    /// The error message, truncated.
     pub text: String,
-    /// Of a key that is no longer in force.
+    /// The holder of the key, if the request used a key that is no longer valid.
     pub bearer: Option<String>,
 }
 
@@ -36,7 +39,7 @@ tokio::task_local! {
     static NOTED: RefCell<Noted>;
 }
 
-/// Awaits an answer, and collects what is noted meanwhile.
+/// Awaits `answer` and returns its output with the audit data recorded in the meantime.
 pub async fn noting<T>(answer: impl Future<Output = T>) -> (T, Noted) {
     NOTED
         .scope(RefCell::default(), async {
@@ -45,31 +48,33 @@ pub async fn noting<T>(answer: impl Future<Output = T>) -> (T, Noted) {
         .await
 }
 
-/// Notes who asks.
+/// Records the caller of the current request.
 pub fn note_caller(who: &Arc<Principal>) {
     _ = NOTED.try_with(|noted| noted.borrow_mut().who = Some(Arc::clone(who)));
 }
 
-/// A request that has asked to wait for something is not slow, however long it takes.
+/// Marks the current request as waiting deliberately, if `on_purpose` is true. Such a request is
+/// never logged as slow.
 pub fn note_wait(on_purpose: bool) {
     _ = NOTED.try_with(|noted| noted.borrow_mut().waits |= on_purpose);
 }
 
-/// Whether the request has asked to wait.
+/// Returns whether the current request is waiting deliberately.
 pub fn waits_on_purpose() -> bool {
     NOTED
         .try_with(|noted| noted.borrow().waits)
         .unwrap_or(false)
 }
 
-/// Who asks, once that is known.
+/// Returns the caller of the current request, once it is authenticated.
 pub fn actor() -> Option<String> {
     NOTED
         .try_with(|noted| noted.borrow().who.as_deref().map(Principal::actor))
         .ok()?
 }
 
-/// Nothing is noted of a stream that has begun.
+/// Records `error` if it denies access. Errors in a response stream that has already begun are not
+/// recorded.
 pub fn note(error: &Error) {
     _ = NOTED.try_with(|noted| {
         let reasons = &mut noted.borrow_mut().reasons;
@@ -79,7 +84,8 @@ pub fn note(error: &Error) {
     });
 }
 
-/// Why somebody was refused, also if they were told that nothing is there; none for other errors.
+/// Returns the reason why `error` denies access, even if the denial was reported to the caller as
+/// "not found". Returns `None` for other errors.
 pub fn reason(error: &Error) -> Option<Reason> {
     let causes = std::iter::successors(Some(error), |error| (*error).source()?.downcast_ref());
     let refusals = causes

@@ -1,4 +1,5 @@
-//! What the backup operations need of the node, and what the node needs of the zones that are served.
+//! The interface between the backup operations and the node: the node implements [`Backups`], and
+//! reaches the zones that it serves through [`ServedZones`].
 
 use std::sync::Arc;
 
@@ -18,13 +19,14 @@ use crate::ServedZone;
 use crate::audit::note_wait;
 use crate::zones::{OpenZone, Zones};
 
-/// Makes and reads backups. The caller of each method has checked that an administrator of the root zone asks.
+/// Creates and reads backups. The caller of each method must have checked that the request comes
+/// from an administrator of the root zone.
 #[async_trait]
 pub trait Backups: Send + Sync + 'static {
     /// Backs up all zones.
     async fn create(&self, zones: &ServedZones, ask: CreateBackup) -> Result<BackupInfo>;
 
-    /// Lists the backups of a destination.
+    /// Lists the backups at a destination.
     async fn list(&self, ask: ListBackups) -> Result<Vec<BackupInfo>>;
 
     /// Removes old backups.
@@ -33,7 +35,7 @@ pub trait Backups: Send + Sync + 'static {
     /// Restores a backup into a scratch folder, and verifies it.
     async fn check(&self, ask: CheckBackup) -> Result<Vec<RestoreReport>>;
 
-    /// Does the same with the archive of one zone.
+    /// Restores the archive of one zone into a scratch folder, and verifies it.
     async fn check_archive(&self, zone: &str, archive: ByteStream) -> Result<RestoreReport>;
 
     /// Restores one zone through [`ServedZones::import`].
@@ -44,20 +46,21 @@ pub trait Backups: Send + Sync + 'static {
         ask: RestoreZone,
     ) -> Result<RestoreReport>;
 
-    /// When the last backup was made.
+    /// Returns the backup status, including when the last backup was made.
     async fn status(&self) -> Result<BackupStatus>;
 
-    /// Remembers a backup for the status.
+    /// Records a backup so that the status reports it.
     async fn record(&self, who: &Context, backup: BackupInfo) -> Result<()>;
 
-    /// Fails once this node has found that another took its bucket prefix over. Anybody may ask this.
+    /// Fails once this node has detected that another node took over its bucket prefix. This method
+    /// needs no rights.
     async fn check_not_superseded(&self) -> Result<()>;
 
-    /// Makes the scheduled backups. It is dropped when serving ends.
+    /// Creates the scheduled backups. The future is dropped when the node stops serving.
     async fn run_schedule(&self, zones: &ServedZones);
 }
 
-/// All zones of a running node, with the rights of the node itself.
+/// Access to all zones of a running node, with the rights of the node itself.
 #[derive(Clone)]
 pub struct ServedZones {
     root: ServedZone,
@@ -65,11 +68,12 @@ pub struct ServedZones {
 }
 
 impl ServedZones {
-    /// The entries of all zones beside the root zone, including those that are being made or erased.
+    /// Returns the entries of all zones except the root zone, including zones that are being
+    /// created or erased.
     ///
     /// # Errors
     ///
-    /// `Unavailable` if this node no longer serves them.
+    /// Returns `Unavailable` if this node no longer serves the zones.
     pub async fn listed(&self) -> Result<Vec<Arc<ListedZone>>> {
         if let Some(gate) = &self.root.services.gate {
             gate.pass().await?;
@@ -78,22 +82,22 @@ impl ServedZones {
         self.root.until_closing(listed).await
     }
 
-    /// The archive of a zone, with its secrets.
+    /// Exports a zone as an archive, including its secrets.
     ///
     /// # Errors
     ///
-    /// As [`Session::export_zone`].
+    /// Returns the errors of [`Session::export_zone`].
     pub async fn export(&self, zone: &str) -> Result<ByteStream> {
         let (files, open_zone) = self.enter(zone).await?;
         let archive = files.export_zone(ExportOptions { secrets: true }).await?;
         Ok(holding(archive, open_zone))
     }
 
-    /// The rest of an archive, with these blobs.
+    /// Exports the remainder of an archive from `progress` onwards, with the given blobs.
     ///
     /// # Errors
     ///
-    /// As [`Session::export_rest`].
+    /// Returns the errors of [`Session::export_rest`].
     pub async fn export_rest(
         &self,
         zone: &str,
@@ -105,21 +109,22 @@ impl ServedZones {
         Ok(holding(rest.await?, open_zone))
     }
 
-    /// Collects the garbage of a zone.
+    /// Runs garbage collection in a zone.
     ///
     /// # Errors
     ///
-    /// As [`Session::gc`].
+    /// Returns the errors of [`Session::gc`].
     pub async fn gc(&self, zone: &str) -> Result<()> {
         let (files, _open_zone) = self.enter(zone).await?;
         files.gc(false).await.map(drop)
     }
 
-    /// Makes a zone from an archive, or replaces one. A failure leaves the zone as it was.
+    /// Creates or replaces a zone from an archive. A failure leaves the zone unchanged.
     ///
     /// # Errors
     ///
-    /// `AlreadyExists` for a zone that is not to be replaced, `Corrupt` for a damaged archive.
+    /// Returns `AlreadyExists` if the zone exists and the request does not replace it, and
+    /// `Corrupt` if the archive is damaged.
     pub async fn import(
         &self,
         who: &Context,
@@ -132,12 +137,13 @@ impl ServedZones {
         let report = zones
             .restore(self.root.clone(), who.clone(), ask, archive)
             .await?;
-        // Its workflows and other background work resume without a first request.
+        // Open the zone now, so that its workflows and other background work resume without waiting
+        // for a request.
         self.enter(&report.zone).await?;
         Ok(report)
     }
 
-    /// An idle zone stays open while its `OpenZone` is held.
+    /// Opens a zone. The zone stays open, even when idle, while the `OpenZone` is held.
     async fn enter(&self, zone: &str) -> Result<(Session, Option<OpenZone>)> {
         if zone == ROOT_ZONE {
             return Ok((self.root.files(Context::system()), None));
@@ -154,20 +160,23 @@ fn holding(archive: ByteStream, open_zone: Option<OpenZone>) -> ByteStream {
 }
 
 impl ServedZone {
-    /// Refuses everybody but the administrators of the root zone.
+    /// Returns the backup service and the zones. Only administrators of the root zone are allowed.
     pub(crate) async fn backups(&self, who: &Context) -> Result<(Arc<dyn Backups>, ServedZones)> {
         let (root, zones) = self.zones()?;
         zones.entries().permit(who).await.map_err(|_| {
-            Error::denied("backups hold all zones, so only administrators of the root zone manage them; use such a key, without --zone")
+            Error::denied(
+                "only administrators of the root zone may manage backups, because a backup \
+                 contains all zones; use such a key, without --zone",
+            )
         })?;
         let backups = root.services.backups.clone().ok_or_else(|| {
-            Error::unsupported("this server makes no backups; use `nexus zone export`")
+            Error::unsupported("backups are not available on this server; use `nexus zones export`")
         })?;
         note_wait(true);
         Ok((backups, ServedZones { root, zones }))
     }
 
-    /// Of a root zone. The schedule ends when serving does.
+    /// Starts the backup schedule of a root zone. The schedule ends when the node stops serving.
     pub(crate) fn start_backups(&self) {
         let (Some(backups), Ok((root, zones))) = (self.services.backups.clone(), self.zones())
         else {

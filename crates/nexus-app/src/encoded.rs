@@ -1,4 +1,5 @@
-//! The operations as protocols see them that know a request only by its name and its bytes.
+//! The catalogue of API operations with their JSON and gRPC codecs, for protocols that receive a
+//! request as an operation name and encoded bytes.
 
 use bytes::Bytes;
 use futures::StreamExt;
@@ -18,28 +19,29 @@ use crate::operations::TABLE;
 
 pub mod schemas;
 
-/// The message of the error for a request that is not the expected JSON.
-pub const WRONG_JSON: &str = "the request is not the JSON that this takes";
+/// The error message for a request whose JSON does not match the operation's schema.
+pub const WRONG_JSON: &str = "the request is not valid JSON for this operation";
 
-/// All operations that are offered by name.
+/// Returns all operations that can be called by name.
 #[must_use]
 pub fn catalog() -> &'static [Served] {
     &TABLE.catalog.0
 }
 
-/// An operation with its encodings. Each is absent if the operation is not offered in that way.
+/// An operation with its codecs. A codec is `None` if the operation is not offered in that
+/// encoding.
 pub struct Served {
-    /// Its names, and the right that it needs.
+    /// The operation's descriptor: its names, and the right that it requires.
     pub row: Row,
-    /// Its policy.
+    /// The operation's policy, such as how it may be retried.
     pub policy: Policy,
-    /// JSON, answered at once.
+    /// The codec for a JSON request with a single response.
     pub json: Option<Codec<Answer>>,
-    /// JSON, answered with a stream.
+    /// The codec for a JSON request with a streamed response.
     pub json_items: Option<Codec<EncodedItems>>,
-    /// A gRPC message, answered at once.
+    /// The codec for a gRPC request with a single response.
     pub message: Option<Codec<Reply>>,
-    /// A gRPC message, answered with a stream.
+    /// The codec for a gRPC request with a streamed response.
     pub message_items: Option<Codec<EncodedItems>>,
     schemas: Option<Schemas>,
 }
@@ -49,32 +51,32 @@ struct Schemas {
     answer: fn(&mut SchemaGenerator) -> Schema,
 }
 
-/// Decodes a request, and encodes its answer as an `A`.
+/// Decodes a request, and encodes its response as an `A`.
 pub struct Codec<A> {
     decode: fn(Bytes) -> Result<AnyRequest>,
     encode: Box<dyn Fn(AnyAnswer) -> A + Send + Sync>,
 }
 
-/// An answer in JSON.
+/// A response encoded as JSON.
 pub struct Answer {
-    /// The JSON.
+    /// The JSON text.
     pub bytes: Bytes,
-    /// The commit, if the answer is that of a change.
+    /// The revision that was committed, if the operation changed the zone.
     pub revision: Option<Revision>,
 }
 
 /// Encodes a gRPC message straight into the transport's buffer, so that file data in it is copied only once.
 pub type Reply = Box<dyn FnOnce(&mut EncodeBuf<'_>) + Send>;
 
-/// The items of a streamed answer.
+/// The encoded items of a streamed response.
 pub type EncodedItems = BoxStream<'static, Result<Bytes>>;
 
 impl<A> Codec<A> {
-    /// Runs the operation.
+    /// Decodes the request, runs the operation and encodes the response.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` if the request cannot be decoded, and those of the operation.
+    /// Returns `InvalidArgument` if the request cannot be decoded, or the error of the operation.
     pub async fn call(&self, zone: &ZoneClient, request: Bytes) -> Result<A> {
         let request = (self.decode)(request)?;
         zone.dispatch(request).await.map(&self.encode)
@@ -142,16 +144,16 @@ impl Catalog {
     }
 }
 
-/// The error for a request that is not the expected JSON.
+/// Returns the error for a request whose JSON does not match the operation's schema.
 #[must_use]
 pub fn wrong(problem: String) -> Error {
     Error::invalid(WRONG_JSON).with("problem", problem)
 }
 
-/// The error for a value of an enumeration that this build does not know; `name` is its field.
+/// Returns the error for an enum value that this build does not know. `name` is the field's name.
 #[must_use]
 pub fn unknown(name: &'static str, value: i32) -> Error {
-    Error::invalid("the value is not one this server knows; see proto/nexus/v1")
+    Error::invalid("unknown enum value; see proto/nexus/v1 for the valid values")
         .with("field", name)
         .with("value", value)
 }
@@ -162,10 +164,11 @@ pub(crate) fn from_json<O: DeserializeOwned>(request: &[u8]) -> Result<O> {
 
 fn to_json(answer: &impl Serialize) -> Bytes {
     let json = serde_json::to_vec(answer);
-    json.expect("an answer is plain data").into()
+    json.expect("a response always serialises to JSON").into()
 }
 
-// The encoders are generic over the answer alone, so that operations with the same answer share their code.
+// The encoders are generic over the response type only, so that operations with the same response
+// type share their code.
 fn json_encoder<A: Serialize + 'static>(
     revision: fn(&A) -> Option<Revision>,
 ) -> Box<dyn Fn(AnyAnswer) -> Answer + Send + Sync> {
@@ -180,7 +183,7 @@ fn json_encoder<A: Serialize + 'static>(
 
 fn encode_message<A: Wire + 'static>(answer: AnyAnswer) -> Reply {
     let message = answer.into_inner::<A>().into_message();
-    Box::new(move |out| message.encode(out).expect("the buffer grows"))
+    Box::new(move |out| message.encode(out).expect("the buffer grows as needed"))
 }
 
 fn encode_items<I: 'static>(items: AnyAnswer, encode: fn(I) -> Bytes) -> EncodedItems {

@@ -1,4 +1,5 @@
-//! What a request has to pass on a member of a cluster, whose memory of a zone may be behind.
+//! The read barrier that a request must pass on a cluster member, whose in-memory state of a zone
+//! may be out of date, and the consistency level that the request needs.
 
 use std::time::Duration;
 
@@ -7,34 +8,38 @@ use nexus_api::STALE_MAX;
 use nexus_kernel::Result;
 use tokio::time::Instant;
 
-/// Asked about each request, by a node whose memory of the zone holds only as long as the other nodes agree.
+/// A check that runs for each request on a node whose in-memory state of the zone is valid only as
+/// long as the other members confirm it.
 #[async_trait]
 pub trait Gate: Send + Sync + 'static {
-    /// Whether a request that has arrived by now may be answered.
+    /// Waits until a request that has arrived by now may be served.
     async fn pass(&self) -> Result<()>;
 
-    /// The same of one that had arrived by then.
+    /// Waits until a request that had arrived by the given time may be served.
     async fn pass_since(&self, _then: Instant) -> Result<()> {
         self.pass().await
     }
 
-    /// Whether a change may be tried whose answer will have to [pass](Self::pass_since).
+    /// Waits until a change may be attempted. Its response must still [pass](Self::pass_since) the
+    /// barrier before it is sent.
     async fn pass_for_now(&self) -> Result<()> {
         self.pass().await
     }
 }
 
-/// How one request passes.
+/// The consistency level of one request, which decides how it passes the read barrier.
 #[derive(Clone, Copy)]
 pub struct Passage {
-    /// Its answer has to know of all that was acknowledged before this.
+    /// The response must reflect everything that was acknowledged before this time.
     since: Instant,
-    /// A change is asked about when it is done, which after a commit takes no message.
+    /// A change passes the barrier after it has finished. After a commit, that needs no further
+    /// message between members.
     is_change: bool,
 }
 
 impl Passage {
-    /// The answer must know of everything that was acknowledged before now.
+    /// Returns the level at which the response reflects everything that was acknowledged before
+    /// now.
     pub fn now() -> Self {
         Self {
             since: Instant::now(),
@@ -42,7 +47,7 @@ impl Passage {
         }
     }
 
-    /// For a request that does nothing but commit.
+    /// Returns the level for a request that only commits a change.
     pub fn of_change() -> Self {
         Self {
             is_change: true,
@@ -50,7 +55,7 @@ impl Passage {
         }
     }
 
-    /// For a read that may be out of date by this much.
+    /// Returns the level for a read that may be stale by up to `age`.
     pub fn behind_by(age: Duration) -> Self {
         let now = Instant::now();
         Self {
@@ -59,7 +64,7 @@ impl Passage {
         }
     }
 
-    /// For the gate of a zone in which the request commits nothing.
+    /// Returns the level to use at the barrier of a zone in which the request commits nothing.
     pub fn through(self) -> Self {
         Self {
             is_change: false,
@@ -67,7 +72,7 @@ impl Passage {
         }
     }
 
-    /// Waits until the request may be started.
+    /// Waits until the request may start.
     pub async fn enter(self, gate: &dyn Gate) -> Result<()> {
         match self.is_change {
             true => gate.pass_for_now().await,
@@ -75,7 +80,7 @@ impl Passage {
         }
     }
 
-    /// Whether the answer that has been made may be sent. A change is checked only now.
+    /// Returns whether the finished response may be sent. A change is checked only at this point.
     pub async fn may_leave(self, gate: &dyn Gate) -> bool {
         !self.is_change || gate.pass_since(self.since).await.is_ok()
     }

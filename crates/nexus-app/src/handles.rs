@@ -1,4 +1,5 @@
-//! Open files of clients.
+//! The table of file handles that remote mounts hold open on this node. Each handle has a lease,
+//! and is flushed and closed when the lease expires.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -22,19 +23,18 @@ mod written;
 #[cfg(test)]
 mod tests;
 
-/// A handle that is not heard of for so long is closed, whatever the time of day is set to
-/// meanwhile.
+/// A handle that is unused for this long is closed. Changes to the wall clock have no effect.
 const LEASE: Duration = Duration::from_secs(60);
-/// How often those are looked for.
+/// The interval at which expired handles are closed.
 pub(crate) const SWEEP_EVERY: Duration = Duration::from_secs(10);
-/// Handles of one key.
+/// The maximum number of handles per key.
 const HANDLES_OF_ONE_MAX: usize = 65_536;
-/// Handles of all.
+/// The maximum number of handles in the table.
 const HANDLES_MAX: usize = 1 << 18;
-/// Handles that are flushed at a time when many are closed.
+/// The maximum number of handles that are flushed concurrently when many are closed.
 const CLOSING_MAX: usize = 64;
 
-/// Open files of clients, by the numbers that they were given.
+/// The files that clients have open, by handle number.
 pub(crate) struct Handles {
     table: Mutex<Table>,
     pub(crate) lockers: Lockers,
@@ -44,17 +44,17 @@ pub(crate) struct Handles {
 #[derive(Default)]
 struct Table {
     open: HashMap<u64, Entry>,
-    /// How many each principal has.
+    /// The number of handles of each owner.
     counts: HashMap<Owner, usize>,
 }
 
-/// Who a handle belongs to: a key, by its public id.
+/// The owner of a handle: the public id of a key.
 type Owner = Option<String>;
 
 struct Entry {
     open: Arc<Open>,
-    /// As the credential was when the file was opened. One that was changed or revoked since is
-    /// another, and what it opened is opened again, or not.
+    /// The principal as it was when the file was opened. A key that has since been changed or
+    /// revoked no longer matches, so the client must reopen the file and is authorised again.
     owner: Arc<Principal>,
     used: Instant,
 }
@@ -74,19 +74,18 @@ impl Handles {
         }
     }
 
-    /// How many there are.
+    /// Returns the number of open handles.
     pub(crate) fn count(&self) -> usize {
         self.table.lock().open.len()
     }
 
-    /// Whether nothing is open or locked.
+    /// Returns whether no file is open and no locker exists.
     pub(crate) fn is_unused(&self) -> bool {
         self.count() == 0 && self.lockers.is_empty()
     }
 
-    /// Keeps a handle for the caller; answers its number, which was never given before and will
-    /// not be again, on this node or after it: whoever comes with an old one must not meet
-    /// another file.
+    /// Stores a handle for the caller and returns its number. The number is random so that it is
+    /// not reused, on this node or its successor: a stale number must never refer to another file.
     pub(crate) fn insert(&self, caller: &Session, handle: Arc<Handle>) -> Result<u64> {
         let owner = Arc::clone(&caller.context().principal);
         let used = Instant::now();
@@ -108,7 +107,7 @@ impl Handles {
         Ok(number)
     }
 
-    /// A handle of the caller's.
+    /// Returns one of the caller's handles and renews its lease.
     pub(crate) fn get(&self, caller: &Session, number: u64) -> Result<Arc<Open>> {
         let mut table = self.table.lock();
         let entry = table.open.get_mut(&number);
@@ -118,7 +117,8 @@ impl Handles {
         Ok(Arc::clone(&entry.open))
     }
 
-    /// Closes a handle of the caller's, who has flushed it; none that is gone already.
+    /// Closes one of the caller's handles, which the caller has already flushed. Does nothing if
+    /// the handle no longer exists.
     pub(crate) async fn close(&self, caller: &Session, number: u64) -> Result<()> {
         let removed = {
             let mut table = self.table.lock();
@@ -130,18 +130,18 @@ impl Handles {
         };
         match removed.and_then(only) {
             Some(handle) => handle.release().await,
-            // With a call still under way, it closes itself afterwards.
+            // If a call is still using the handle, the handle closes itself after that call.
             None => Ok(()),
         }
     }
 
-    /// Flushes and closes what nobody has used for so long, and ends lockers.
+    /// Flushes and closes the handles whose lease has expired, and removes expired lockers.
     pub(crate) async fn sweep(&self) {
         self.lockers.sweep();
         self.close_where(|entry| entry.used.elapsed() > LEASE).await;
     }
 
-    /// Flushes and closes everything.
+    /// Flushes and closes all handles.
     pub(crate) async fn close_all(&self) {
         self.close_where(|_| true).await;
     }
@@ -163,7 +163,7 @@ impl Handles {
 async fn close(handle: Handle) {
     let ino = handle.ino();
     if let Err(error) = handle.close().await {
-        tracing::error!(%ino, ?error, "what a client wrote to a file and did not flush could not be kept");
+        tracing::error!(%ino, ?error, "failed to save a client's unflushed writes while closing its file");
     }
 }
 
@@ -197,7 +197,7 @@ impl Table {
     }
 }
 
-/// The handle, if no call uses it.
+/// Returns the handle if no call is using it.
 fn only(open: Arc<Open>) -> Option<Handle> {
     Arc::into_inner(Arc::into_inner(open)?.handle)
 }

@@ -1,4 +1,5 @@
-//! The long work of the node itself: what is under way in a zone, and what has ended.
+//! Jobs: long-running maintenance work in a zone, such as garbage collection and verification. This
+//! module starts, lists, pauses and cancels them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,28 +24,29 @@ pub(crate) use book::Wish;
 pub(crate) use ticket::Ticket;
 pub(crate) use work::{tables, verify};
 
-/// Longest that a request waits for a job.
+/// The longest time that a request may wait for a job.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
-/// The jobs of a zone that is open for changes. Dropped, they stop as in a crash.
+/// The jobs of a writable zone. Dropping this value stops the jobs as a crash would.
 ///
-/// Who calls it has checked that the caller administers the zone.
+/// The caller of each method must have checked that the request comes from an administrator of the
+/// zone.
 #[derive(nexus_macros::SendSync)]
 pub struct Jobs {
     book: Arc<Book>,
     zone: Zone,
     records: Option<Arc<Records>>,
     entropy: Arc<dyn Entropy>,
-    /// None once it is closed.
+    /// The background tasks, or `None` after [`close`](Self::close).
     tasks: Mutex<Option<JoinSet<()>>>,
 }
 
 impl Jobs {
-    /// Reads those on record, and takes up those that have not ended.
+    /// Loads the stored jobs and resumes the unfinished ones.
     ///
     /// # Errors
     ///
-    /// Whatever the zone's settings answer.
+    /// Returns an error if the zone's settings cannot be read.
     pub async fn open(
         zone: Zone,
         records: Option<Arc<Records>>,
@@ -64,7 +66,7 @@ impl Jobs {
         Ok(jobs)
     }
 
-    /// Stops all where they are. Those on record go on when the zone is opened again.
+    /// Stops all jobs immediately. Stored jobs resume when the zone is next opened.
     pub async fn close(&self) {
         let tasks = self.tasks.lock().take();
         if let Some(mut tasks) = tasks {
@@ -84,7 +86,7 @@ impl Jobs {
         Ok(job)
     }
 
-    /// Lists what a request does itself, until the ticket is dropped.
+    /// Lists work that runs inside a request as a job, until the returned handle is dropped.
     pub(crate) fn attend(
         &self,
         who: &Context,
@@ -95,11 +97,14 @@ impl Jobs {
         Ticket::new(Arc::clone(&self.book), entry, closing)
     }
 
-    /// Lists a rebuild that was asked for, until the tables can be used.
+    /// Lists a requested rebuild as a job, until the SQL tables are usable.
     pub(crate) fn attend_rebuild(&self, ticket: Ticket, records: Arc<Records>) {
         self.spawn(async move {
             if let Err(error) = ticket.run(work::rebuilt(&records, &ticket)).await {
-                tracing::warn!(?error, "a rebuild goes on without showing as a job");
+                tracing::warn!(
+                    ?error,
+                    "the rebuild of the SQL tables continues, but is no longer listed as a job"
+                );
             }
         });
     }
@@ -108,13 +113,14 @@ impl Jobs {
         self.book.list()
     }
 
-    /// Waits so long at most until it has ended or is paused.
+    /// Returns a job after waiting up to `wait` for it to finish or pause.
     pub(crate) async fn get(&self, id: &str, wait: Duration) -> Result<Job> {
         if wait > WAIT_MAX {
-            return Err(
-                Error::limit("a job is waited for a minute at most; ask again after that")
-                    .with("wait_ms", wait.as_millis()),
-            );
+            return Err(Error::limit(
+                "a request may wait at most one minute for a job; repeat the request to \
+                     wait longer",
+            )
+            .with("wait_ms", wait.as_millis()));
         }
         let mut job = self.book.find(id)?.subscribe();
         let rests = job.wait_for(|job| job.state == JobState::Paused || job.state.has_ended());
@@ -126,7 +132,7 @@ impl Jobs {
         self.book.steer(id, wish).await
     }
 
-    /// Whether one works, so that the zone has to stay open.
+    /// Returns whether a job is running, in which case the zone must stay open.
     pub(crate) fn is_busy(&self) -> bool {
         let unended = self.book.unended();
         unended
@@ -151,7 +157,8 @@ impl Jobs {
         }
     }
 
-    /// As the system: the key that started it may be gone after a restart.
+    /// Runs the job as the system principal, because the key that started it may no longer exist
+    /// after a restart.
     fn run_in_background(&self, entry: book::Entry) {
         let job = entry.borrow().clone();
         let span = tracing::info_span!(parent: None, "job", id = job.id, kind = job.kind.as_str());
@@ -176,14 +183,14 @@ impl Jobs {
 
 fn check(ask: &StartJob) -> Result<()> {
     let wrong = match (ask.kind, &ask.path) {
-        (JobKind::SyncStore, None) => "name the directory of a mounted store as the path",
+        (JobKind::SyncStore, None) => "this job needs a path: the directory of an attached store",
         (JobKind::SyncStore, Some(path)) if path.len() > PATH_BYTES_MAX => {
-            "a path has at most 4096 bytes"
+            "the path is longer than 4096 bytes"
         }
         (kind, Some(_)) if kind != JobKind::SyncStore => {
-            "this kind of job works on the whole zone; leave the path out"
+            "this kind of job applies to the whole zone; omit the path"
         }
-        (kind, _) if ask.dry_run && kind != JobKind::Gc => "only gc has a dry run; leave it out",
+        (kind, _) if ask.dry_run && kind != JobKind::Gc => "only gc jobs support a dry run",
         _ => return Ok(()),
     };
     Err(Error::invalid(wrong).with("kind", ask.kind.as_str()))

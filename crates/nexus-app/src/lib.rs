@@ -1,9 +1,11 @@
-//! The application behind all protocols: the operation table, jobs, sandboxes, and the life cycle of zones.
+//! The application layer shared by all protocols: the operation table, jobs, sandboxes, and the
+//! life cycle of zones.
 //!
 //! This crate is internal to Nexus. Programs that embed a server use the types here through `nexus-server`.
 //!
-//! A [`ServedZone`] is a zone with its services. Its [dispatcher](ServedZone::dispatcher) runs each request by the handler that
-//! the table in `operations` has for it. [`encoded`] lists the operations for the protocols that route by name.
+//! A [`ServedZone`] is a zone with its services. Its [dispatcher](ServedZone::dispatcher) runs each
+//! request with the handler registered in the `operations` module. [`encoded`] lists the operations
+//! for protocols that route requests by name.
 #![deny(missing_docs)]
 
 mod app;

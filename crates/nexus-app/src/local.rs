@@ -1,4 +1,4 @@
-//! The dispatcher that runs operations in this process.
+//! The dispatcher that runs API operations in this process.
 
 use nexus_api::Retry;
 use nexus_dispatch::{Answering, AnyRequest, Caller, Dispatcher};
@@ -10,22 +10,23 @@ use crate::app::offered;
 use crate::operations::TABLE;
 use crate::{ServedZone, Services};
 
-/// Runs requests by the operation table.
+/// A dispatcher that runs each request with its handler from the operation table.
 pub struct Local {
     files: Zone,
     served: Option<ServedZone>,
 }
 
-/// What the handler of an operation works with.
+/// The context that the handler of an operation receives.
 #[derive(nexus_macros::SendSync)]
 pub(crate) struct Call {
-    /// The files as the caller sees them.
+    /// The zone's files, accessed with the caller's rights.
     pub(crate) files: Session,
     served: Option<ServedZone>,
 }
 
 impl Local {
-    /// For a zone without keys or services. Operations that need those answer `Unsupported`.
+    /// Returns a dispatcher for a zone without keys or services. Operations that need them return
+    /// `Unsupported`.
     #[must_use]
     pub const fn of_files(files: Zone) -> Self {
         let served = None;
@@ -43,7 +44,7 @@ impl Local {
 impl Dispatcher for Local {
     fn dispatch<'a>(&'a self, caller: &'a Caller, request: AnyRequest) -> Answering<'a> {
         let Some(handler) = TABLE.handler(&request) else {
-            let error = Error::unsupported("this server does not have that operation");
+            let error = Error::unsupported("this server does not support the operation");
             let error = error.with("operation", request.row.name);
             return Box::pin(std::future::ready(Err(error)));
         };
@@ -74,15 +75,17 @@ impl Call {
     pub(crate) fn zone(&self) -> Result<&ServedZone> {
         offered(
             self.served.as_ref(),
-            "only operations on files are offered here; run a node for the others",
+            "only file operations are available here; run a node to use the other \
+             operations",
         )
     }
 }
 
-/// The files as `context`'s principal sees them.
+/// Returns a `Session` on `zone` for the principal of `context`.
 pub(crate) fn session(zone: &Zone, context: Context) -> Session {
     let who = &context.principal;
-    // The command of a workflow's `run` step. Its key is delegated to the agent `workflow`, and the key's id follows.
+    // The command of a workflow's `run` step uses a key delegated to the agent `workflow`. Its
+    // principal id is `workflow~` followed by the key's id.
     let is_command = who.kind == PrincipalKind::Agent && who.id.starts_with("workflow~");
     let files = zone.session(context);
     if is_command {

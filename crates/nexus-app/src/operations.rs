@@ -1,7 +1,7 @@
-//! The operation table: the handler of each operation.
+//! The operation table, which maps each API operation to its handler.
 //!
-//! `nexus-api` and `nexus-dispatch` declare the operations. Adding a handler here also offers the operation over REST, gRPC and
-//! MCP, as far as its declaration names a route and a method.
+//! `nexus-api` and `nexus-dispatch` declare the operations. Adding a handler here also offers the
+//! operation over REST, gRPC and MCP, provided that its declaration names a route and a method.
 
 use std::any::TypeId;
 use std::collections::HashMap;
@@ -91,7 +91,7 @@ impl Table {
         self.handlers.get(&request.operation()).map(Box::as_ref)
     }
 
-    /// Adds an operation that protocols call by its type only.
+    /// Adds an operation that has no codec. Protocols can call it only by its Rust type.
     fn handle<O: Operation, F>(&mut self, run: fn(Call, O) -> F)
     where
         F: Future<Output = Result<O::Answer>> + Send + 'static,
@@ -112,7 +112,8 @@ impl Table {
         self.catalog.add_json::<O>(decode_json::<O>, |_| None);
     }
 
-    /// The same for a change, whose revision REST also sends as a header.
+    /// Like `serve`, for an operation that changes the zone. REST also sends the new revision as a
+    /// header.
     fn change<O, F>(&mut self, run: fn(Call, O) -> F)
     where
         O: Operation<Answer = Changed> + Wire + FromJson,
@@ -144,7 +145,8 @@ impl Table {
         self.catalog.add_json::<O>(decode, |_| None);
     }
 
-    /// Adds an operation that answers with a stream. It may have the same name as one that answers at once.
+    /// Adds an operation with a streamed response. It may share its name with an operation that has
+    /// a single response.
     fn stream<O, F>(&mut self, run: fn(Call, Items<O>) -> F)
     where
         O: Streamed<Item: Wire + ToJson> + Wire + FromJson,

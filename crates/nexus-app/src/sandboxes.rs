@@ -1,5 +1,5 @@
-//! Sandboxes: who has which, and for how long. Each is a run of `nexus run` in a fork of a
-//! directory; [`runner`] starts its programs.
+//! The ownership and lifetime of sandboxes. A sandbox is a run of `nexus run` in a fork of a
+//! directory, and [`runner`] starts the programs in it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,10 +24,10 @@ pub(crate) use workflows::ForWorkflows;
 const OF_NODE_MAX: usize = 64;
 const OF_CALLER_MAX: usize = 8;
 
-/// The sandboxes of a node, of all its zones. They end with it.
+/// The sandboxes of all zones of a node. They end when the node stops.
 pub struct Sandboxes {
     runner: Runner,
-    /// Who has less has none.
+    /// The minimum rights that a caller needs to use sandboxes.
     pub(crate) least: Rights,
     all: Mutex<BTreeMap<String, Arc<Sandbox>>>,
 }
@@ -38,16 +38,16 @@ pub(crate) struct Sandbox {
     owner: Arc<Principal>,
     created: Timestamp,
     state: Mutex<State>,
-    /// Held while a program works in it.
+    /// Held while a program runs in the sandbox.
     busy: Arc<tokio::sync::Mutex<()>>,
-    /// Cancelled when it is to end, and when nothing of it is left.
+    /// `ending` is cancelled to stop the sandbox, and `ended` when it has been removed.
     ending: CancellationToken,
     ended: CancellationToken,
 }
 
 #[derive(Clone)]
 struct State {
-    /// None until it is made.
+    /// The path of the fork, or `None` until the fork has been created.
     fork: Option<String>,
     paused: Option<Timestamp>,
     last_active: Timestamp,
@@ -55,7 +55,7 @@ struct State {
 }
 
 impl Sandboxes {
-    /// For callers who have at least these rights.
+    /// Creates an empty set of sandboxes for callers with at least the rights `least`.
     #[must_use]
     pub fn new(runner: Runner, least: Rights) -> Self {
         Self {
@@ -82,7 +82,8 @@ impl Sandboxes {
         let found = self.of(who).into_iter().find(|sandbox| sandbox.id == id);
         found.ok_or_else(|| {
             Error::not_found(
-                "this key has no such sandbox; it was stopped or idle for too long, so create another",
+                "this key has no such sandbox; it may have been stopped or idle for too \
+                 long, so create a new one",
             )
         })
     }
@@ -95,9 +96,11 @@ impl Sandboxes {
         asked: NewSandbox,
     ) -> Result<Arc<Sandbox>> {
         let files = shared.files(context.clone());
-        // Says what is wrong with it by its kind, which a program that fails cannot.
+        // Check the directory here to get a specific error kind, which a failing child process
+        // cannot provide.
         if !files.stat(&asked.directory, At::Latest).await?.is_dir() {
-            let message = "a sandbox works in a fork of a directory; name one by template_id";
+            let message =
+                "a sandbox works in a fork of a directory, so template_id must name a directory";
             return Err(Error::wrong_type(message).with("path", asked.directory));
         }
         let sandbox = Arc::new(Sandbox::new(shared, context, asked));
@@ -124,13 +127,14 @@ impl Sandboxes {
         let own = || all.values().filter(|sandbox| sandbox.is_of(&new.owner));
         if own().any(|sandbox| sandbox.asked.name == new.asked.name) {
             return Err(Error::already_exists(
-                "this key has a sandbox of this name; use that, or stop it",
+                "this key already has a sandbox with this name; use it, or stop it first",
             )
             .with("name", new.asked.name.escape_debug()));
         }
         if own().count() >= OF_CALLER_MAX || all.len() >= OF_NODE_MAX {
             return Err(Error::limit(format!(
-                "a key has up to {OF_CALLER_MAX} sandboxes, and a node {OF_NODE_MAX}; stop one"
+                "too many sandboxes: the limit is {OF_CALLER_MAX} per key and \
+                 {OF_NODE_MAX} per node; stop one"
             )));
         }
         all.insert(new.id.clone(), Arc::clone(new));
@@ -148,7 +152,9 @@ impl Sandboxes {
             return Err(Error::invalid("the sandbox is paused; resume it first"));
         }
         let busy = Arc::clone(&sandbox.busy).try_lock_owned().map_err(|_| {
-            Error::limit("a sandbox runs one program at a time; wait for that one's end")
+            Error::limit(
+                "a sandbox runs one program at a time; wait for the current program to finish",
+            )
         })?;
         let clock = Arc::clone(&shared.app.clock);
         to_its_end(async move {
@@ -160,7 +166,8 @@ impl Sandboxes {
         .await
     }
 
-    /// Waits for the end of a sandbox, and takes away all of it.
+    /// Waits until the sandbox is stopped or has been idle for too long, then removes its folder
+    /// and its fork.
     async fn outlive(self: Arc<Self>, shared: ServedZone, sandbox: Arc<Sandbox>) {
         let _ended = sandbox.ended.clone().drop_guard();
         let _busy = loop {
@@ -174,7 +181,7 @@ impl Sandboxes {
         sandbox.ending.cancel();
         let forgotten = self.runner.forget(&sandbox.id).await;
         if let Err(error) = forgotten.and(sandbox.remove_fork(&shared).await) {
-            tracing::warn!(%error, sandbox = sandbox.id, "a part of a sandbox is left");
+            tracing::warn!(%error, sandbox = sandbox.id, "failed to remove a sandbox completely");
         }
         self.all.lock().remove(&sandbox.id);
     }
@@ -205,7 +212,8 @@ impl Sandbox {
         }
     }
 
-    /// Another key of the same bearer may reach less than what has been read in here.
+    /// Returns whether `who` owns the sandbox. The key must match too, because another key of the
+    /// same holder may not be allowed to see the data already read into the sandbox.
     fn is_of(&self, who: &Principal) -> bool {
         let owner = &self.owner;
         (&owner.zone, owner.kind, &owner.id, &owner.key_id)
@@ -229,7 +237,7 @@ impl Sandbox {
         }
     }
 
-    /// Its time to live begins anew.
+    /// Records activity, which restarts the sandbox's time to live.
     pub(crate) fn touch(&self, now: Timestamp) {
         let mut state = self.state.lock();
         (state.last_active, state.idle_until) = (now, Instant::now() + self.asked.ttl);
@@ -239,7 +247,7 @@ impl Sandbox {
         self.state.lock().paused = since;
     }
 
-    /// Ends what runs in it, and returns when nothing of it is left.
+    /// Stops any running program, and returns when the sandbox has been removed.
     pub(crate) async fn stop(&self) {
         self.ending.cancel();
         self.ended.cancelled().await;
@@ -249,7 +257,8 @@ impl Sandbox {
         run_forks::paths(&self.asked.directory, &self.id)
     }
 
-    /// The node does it, as the owner's key is not kept and may have ended.
+    /// Removes the fork as the system principal, because the owner's key is not stored and may have
+    /// expired.
     async fn remove_fork(&self, shared: &ServedZone) -> Result<()> {
         let mut context = Context::new(Arc::new(Principal {
             zone: self.owner.zone.clone(),
@@ -272,10 +281,13 @@ impl Sandbox {
     }
 }
 
-/// Goes on when the caller hangs up, so that no program is left unwatched.
+/// Runs `work` to completion even if the caller disconnects, so that no program is left
+/// unsupervised.
 async fn to_its_end<T: Send + 'static>(
     work: impl Future<Output = Result<T>> + Send + 'static,
 ) -> Result<T> {
     let done = tokio::spawn(work).await;
-    done.map_err(|error| Error::unavailable("the node failed; its log says why").because(error))?
+    done.map_err(|error| {
+        Error::unavailable("internal error in the node; see the node's log").because(error)
+    })?
 }

@@ -1,4 +1,4 @@
-//! A zone with its services, while a node serves it.
+//! [`ServedZone`]: a zone that a node is serving, with its services and background tasks.
 
 use std::fmt;
 use std::ops::Deref;
@@ -25,7 +25,7 @@ use crate::{App, Gauges, Services, Zones};
 #[derive(Clone)]
 pub struct ServedZone(Arc<ZoneState>);
 
-/// What the clones of a [`ServedZone`] share.
+/// The state that the clones of a [`ServedZone`] share.
 #[derive(nexus_macros::SendSync)]
 pub struct ZoneState {
     /// The files, the keys and the limits.
@@ -34,19 +34,20 @@ pub struct ZoneState {
     pub services: Services,
     /// The files that clients have open.
     pub(crate) handles: Arc<Handles>,
-    /// The root zone, unless this is it. The root zone owns the others.
+    /// The root zone, or `None` in the root zone itself. The reference is weak because the root
+    /// zone owns the other zones.
     root: Option<Weak<Self>>,
 }
 
 #[compile_once]
 impl ServedZone {
-    /// The root zone of a node.
+    /// Creates the root zone of a node.
     #[must_use]
     pub fn new(app: App, services: Services) -> Self {
         Self::below(None, app, services)
     }
 
-    /// Another zone, which closes with this one.
+    /// Creates another zone, which closes when this root zone closes.
     pub(crate) fn beside(&self, app: App, services: Services) -> Self {
         let closing = self.app.closing.child_token();
         Self::below(Some(self), App { closing, ..app }, services)
@@ -61,7 +62,7 @@ impl ServedZone {
         }))
     }
 
-    /// The dispatcher through which every protocol reaches this zone.
+    /// Returns the dispatcher through which every protocol reaches this zone.
     #[must_use]
     pub fn dispatcher(&self) -> Arc<dyn Dispatcher> {
         let local = Arc::new(Local::of_served(self.clone()));
@@ -72,8 +73,8 @@ impl ServedZone {
         }
     }
 
-    /// Authenticates the token of a public link. Returns the path that it shows, and a client that must be used only to read.
-    /// The client reaches only stored files, so a link never shows `/__sys__`.
+    /// Authenticates the token of a public link. Returns the linked path, and a client that must be
+    /// used only to read. The client reaches only stored files, so a link never shows `/__sys__`.
     pub async fn follow_link(
         &self,
         token: &str,
@@ -86,14 +87,16 @@ impl ServedZone {
         Ok((path, ZoneClient::new(stored, reader)))
     }
 
-    /// The figures of this zone and of the node, for `/metrics`.
+    /// Returns the metrics of this zone and of the node, for `/metrics`.
     #[must_use]
     pub fn gauges(&self) -> Arc<dyn Gauges> {
         Arc::new(ZoneGauges(self.app.clone(), Arc::clone(&self.handles)))
     }
 
-    /// Starts the background work of a root zone, and opens the other zones. Abandoned handles are closed until `stopped`,
-    /// which comes after the last request; the rest ends when the app closes.
+    /// Starts the background work of a root zone, and opens the other zones.
+    ///
+    /// Expired handles are swept until `stopped` is cancelled, which should happen after the last
+    /// request. All other background work ends when [`App::closing`] is cancelled.
     pub fn start(&self, stopped: CancellationToken) {
         self.start_automation();
         if let Some(zones) = &self.services.zones {
@@ -104,14 +107,16 @@ impl ServedZone {
         tokio::spawn(self.clone().sweep_handles(stopped));
     }
 
-    /// The only background work of a root zone that just answers reads.
+    /// Starts closing idle zones. This is the only background work of a root zone that serves only
+    /// reads.
     pub fn start_closing_idle_zones(&self) {
         if let Some(zones) = &self.services.zones {
             tokio::spawn(Arc::clone(zones).close_idle(self.app.closing.clone()));
         }
     }
 
-    /// After the last request to a root zone: stops the sandboxes, and closes the handles of all zones.
+    /// Stops the sandboxes and closes the handles of all zones. Call this on the root zone after
+    /// the last request.
     pub async fn stop(&self) {
         if let Some(sandboxes) = &self.services.sandboxes {
             sandboxes.close().await;
@@ -146,28 +151,28 @@ impl ServedZone {
         }
     }
 
-    /// That of the root zone, if this is another.
+    /// Returns the root zone, or `None` if this zone is the root zone.
     pub fn root(&self) -> Option<Self> {
         self.root.as_ref()?.upgrade().map(Self)
     }
 
-    /// That of the root zone, and the other zones.
+    /// Returns the root zone and the registry of the other zones.
     pub fn zones(&self) -> Result<(Self, Arc<Zones>)> {
         let root = self.root().unwrap_or_else(|| self.clone());
         let zones = offered(
             root.services.zones.clone(),
-            "this server has one zone; run a node for more",
+            "this server has only one zone; run a node to use several",
         )?;
         Ok((root, zones))
     }
 
-    /// Counts a request against the rate of the zone.
+    /// Counts a request against the zone's rate limit.
     pub fn admit(&self) -> Result<()> {
         let zones = self.root().and_then(|root| root.services.zones.clone());
         zones.map_or(Ok(()), |zones| zones.admit(&self.app.zone_id))
     }
 
-    /// Writes to the log, and to the trail.
+    /// Writes a denied request to the node's log and to the audit trail.
     pub fn record_refusal(
         &self,
         who: Option<&Principal>,
@@ -203,12 +208,12 @@ impl ServedZone {
         }
     }
 
-    /// The files as `context`'s principal sees them.
+    /// Returns a `Session` on this zone for the principal of `context`.
     pub(crate) fn files(&self, context: Context) -> Session {
         session(&self.app.zone, context)
     }
 
-    /// The files, with the user who is behind the caller.
+    /// Returns the caller's `Session` together with the user for whom the caller acts.
     pub(crate) fn asker(&self, files: &Session) -> Asker {
         let people = self.services.people.as_ref();
         Asker {
@@ -217,9 +222,9 @@ impl ServedZone {
         }
     }
 
-    /// Waits for something that may take long, until the node stops.
+    /// Runs `work`, or fails with `Unavailable` if the node starts to shut down first.
     pub async fn until_closing<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
-        let stopped = || Error::unavailable("the node is stopping; ask again when it is back");
+        let stopped = || Error::unavailable("the node is stopping; retry when it has restarted");
         let done = self.app.closing.run_until_cancelled(work).await;
         done.unwrap_or_else(|| Err(stopped()))
     }

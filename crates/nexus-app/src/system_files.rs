@@ -1,7 +1,8 @@
-//! `/__sys__`: what the node tells of itself, as files.
+//! The read-only files under `/__sys__`, which describe the node.
 //!
-//! They are a small zone in memory, to which the [`Namespace`] routes reads. So pages, ranges and
-//! conditions work as everywhere, and nothing of it is in the real zone.
+//! The files form a small in-memory zone, to which the [`Namespace`] routes reads. Paging, ranges
+//! and conditional requests therefore work as for any other file, and nothing is stored in the real
+//! zone.
 
 use std::sync::Arc;
 
@@ -17,16 +18,18 @@ use tokio::sync::OnceCell;
 
 use crate::Local;
 
-/// Files that the administrators of the root zone read under `/__sys__`, unless the zone has something of that name.
+/// The files that administrators of the root zone can read under `/__sys__`, unless the zone has a
+/// stored entry with that name.
 pub struct SystemFiles {
     stores: Stores,
     lines: Vec<(String, String)>,
-    /// Made when it is first asked for.
+    /// The in-memory zone, created on first use.
     zone: OnceCell<Local>,
 }
 
 impl SystemFiles {
-    /// Each has a path below `/__sys__`, like `settings/listen`, and one line. The stores are empty, and in memory.
+    /// Creates the system files. Each entry of `lines` is a path below `/__sys__`, such as
+    /// `settings/listen`, and the file's single line. `stores` must be empty in-memory stores.
     #[must_use]
     pub fn new(stores: Stores, lines: Vec<(String, String)>) -> Self {
         Self {
@@ -36,7 +39,8 @@ impl SystemFiles {
         }
     }
 
-    /// The files of `zone` with these beside them, as `context` sees them. A mount reads them through this.
+    /// Returns a client that sees the files of `zone` and the system files, with the rights of
+    /// `context`. A mount reads the system files through this client.
     #[doc(hidden)]
     #[must_use]
     pub fn beside(self: Arc<Self>, zone: Zone, context: Context) -> ZoneClient {

@@ -1,4 +1,4 @@
-//! The certificate of a node's port.
+//! The TLS certificate and private key of a node's port.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use sha2::{Digest, Sha256};
 
-/// A certificate with its key.
+/// A TLS certificate with its private key.
 #[derive(Clone)]
 pub struct Tls {
     config: Arc<ServerConfig>,
@@ -16,33 +16,39 @@ pub struct Tls {
 }
 
 impl Tls {
-    /// From a chain, the node's own certificate first, and its key; both in PEM.
+    /// Parses a certificate chain and its private key, both in PEM. The node's own certificate must
+    /// come first in the chain.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for what is no certificate, no key, or the key of another one.
+    /// Returns `InvalidArgument` if the chain or the key cannot be parsed, or if they do not match.
     pub fn from_pem(chain: &[u8], key: &[u8]) -> Result<Self> {
         let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(chain).collect();
         let chain = chain.unwrap_or_default();
         let own = chain.first().ok_or_else(|| {
-            Error::invalid("the file holds no certificate; it is PEM, with BEGIN CERTIFICATE")
+            Error::invalid(
+                "the file contains no certificate; expected PEM with a BEGIN CERTIFICATE line",
+            )
         })?;
         let fingerprint = format!("sha256:{}", hex::encode(Sha256::digest(own)));
-        // Why it cannot be read is left out: that may quote it.
+        // The parser's error is omitted because it might quote the key.
         let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| {
-            Error::invalid("the file holds no private key; it is PEM, without a passphrase")
+            Error::invalid("the file contains no private key; expected PEM without a passphrase")
         })?;
         #[expect(
             deprecated,
-            reason = "ring is the one provider here, and has no post-quantum algorithms"
+            reason = "ring is the only provider used here, and has no post-quantum algorithms"
         )]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let mut config = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .and_then(|config| config.with_no_client_auth().with_single_cert(chain, key))
             .map_err(|error| {
-                Error::invalid("certificate and key cannot be used; check that they belong together, and that the node's own certificate comes first")
-                    .with("cause", error)
+                Error::invalid(
+                    "the certificate and key cannot be used; check that they match, and that \
+                     the node's own certificate comes first",
+                )
+                .with("cause", error)
             })?;
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         Ok(Self {
@@ -57,7 +63,8 @@ impl Tls {
         Arc::clone(&self.config)
     }
 
-    /// What clients know the certificate by: `sha256:` and its hash.
+    /// Returns the fingerprint by which clients identify the certificate: `sha256:` followed by its
+    /// hash in hexadecimal.
     #[must_use]
     pub fn fingerprint(&self) -> &str {
         &self.fingerprint

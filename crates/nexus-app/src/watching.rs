@@ -1,4 +1,5 @@
-//! What the node supplies for observing it: the limit for slow requests, a tracer, and gauges.
+//! The observability settings that a node supplies: the threshold for slow requests, a tracer, and
+//! metrics.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,55 +9,58 @@ use tracing::Span;
 use crate::App;
 use crate::handles::Handles;
 
-/// What is told of requests beside their counts; by default nothing.
+/// Request tracing and slow-request logging. Both are off by default.
 #[derive(Clone, Default)]
 #[non_exhaustive]
 pub struct Watching {
-    /// A request that takes so long is logged as a warning.
+    /// A request that takes at least this long is logged as a warning.
     pub slow: Option<Duration>,
-    /// Who makes traces of their spans.
+    /// The tracer that exports request spans as traces.
     pub tracer: Option<Arc<dyn Tracer>>,
 }
 
-/// Makes the span of a request a part of a trace. The span has the empty fields `otel.name` and `otel.kind`.
+/// Attaches the span of a request to a trace. The span has the empty fields `otel.name` and
+/// `otel.kind`.
 pub trait Tracer: Send + Sync + 'static {
-    /// Before the span is entered; with the request's header `traceparent`, as it came.
+    /// Called before the span is entered. `traceparent` is the request's header, unvalidated.
     fn begin(&self, span: &Span, operation: &str, traceparent: Option<&str>);
 
-    /// When the answer begins. The outcome is `ok`, or the kind of an error.
+    /// Called when the response begins. `outcome` is `ok` or the kind of the error.
     fn end(&self, span: &Span, actor: Option<&str>, outcome: &str);
 }
 
-/// Figures that only the node knows, such as the sizes of its stores. Asked for at each scrape.
+/// A source of metrics that only the node knows, such as the sizes of its stores. It is sampled at
+/// each scrape.
 pub trait Gauges: Send + Sync + 'static {
-    /// The figures now: cheap, and without waiting for anything.
+    /// Returns the current values. This method must be cheap and must not block.
     fn sample(&self) -> Vec<Sample>;
 }
 
-/// One figure.
+/// The current value of one metric.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Sample {
-    /// Its name, without the `nexus_` that `/metrics` puts before it.
+    /// The metric's name, without the `nexus_` prefix that `/metrics` adds.
     pub name: &'static str,
-    /// What it is, in a sentence without a full stop.
+    /// The metric's help text, without a full stop.
     pub help: &'static str,
-    /// Its value.
+    /// The metric's type and value.
     pub figure: Figure,
 }
 
-/// The value of a figure.
+/// The type and value of a metric.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Figure {
-    /// Only grows. `/metrics` adds `_total` to its name.
+    /// A value that only increases. `/metrics` appends `_total` to its name.
     Counter(u64),
-    /// Goes up and down.
+    /// A value that can increase and decrease.
     Gauge(f64),
 }
 
-/// The figures of a zone, followed by those of the node.
+/// The metrics of a zone, followed by those of the node.
 pub(crate) struct ZoneGauges(pub(crate) App, pub(crate) Arc<Handles>);
 
-/// A row has the name, the kind of [`Figure`] with its value, and the help text.
+/// Builds samples from lines that each give a name, a [`Figure`] variant with its value, and a help
+/// text.
 macro_rules! samples {
     ($($name:literal: $kind:ident($value:expr), $help:literal;)*) => {
         vec![$(Sample { name: $name, help: $help, figure: Figure::$kind($value) }),*]
@@ -68,16 +72,17 @@ impl Gauges for ZoneGauges {
         let Self(app, handles) = self;
         let stats = app.zone.stats();
         let mut all = samples! {
-            "cache_hits": Counter(stats.cache_hits), "Names and inodes answered from memory";
-            "cache_misses": Counter(stats.cache_misses), "Names and inodes read from the metastore";
-            "commits": Counter(stats.commits), "Transactions that applied";
-            "commit_retries": Counter(stats.retries), "Transactions that lost a race and ran again";
-            "cache_entries": Gauge(stats.cache_entries as f64), "Names and inodes in memory";
-            "feeds": Gauge(stats.feeds as f64), "Change feeds that are open";
+            "cache_hits": Counter(stats.cache_hits), "Lookups of names and inodes served from the in-memory cache";
+            "cache_misses": Counter(stats.cache_misses), "Lookups of names and inodes that had to read the metastore";
+            "commits": Counter(stats.commits), "Transactions committed";
+            "commit_retries": Counter(stats.retries), "Transactions retried after a conflict with a concurrent transaction";
+            "cache_entries": Gauge(stats.cache_entries as f64), "Names and inodes currently in the in-memory cache";
+            "feeds": Gauge(stats.feeds as f64), "Change feeds currently open";
             "oldest_readable_revision": Gauge(stats.oldest_readable.0 as f64),
-                "Where history begins, but for what is pinned";
-            "collected_rows": Counter(stats.collected), "Rows of history and of the log that retention let go";
-            "open_handles": Gauge(handles.count() as f64), "Files that clients have open";
+                "Oldest revision that can still be read, not counting older pinned \
+                 revisions";
+            "collected_rows": Counter(stats.collected), "Rows of history and of the operation log deleted by retention";
+            "open_handles": Gauge(handles.count() as f64), "File handles currently held open by clients";
         };
         all.extend(app.gauges.sample());
         all

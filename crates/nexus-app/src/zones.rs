@@ -1,5 +1,6 @@
-//! The zones beside the root zone. Each has a dispatcher and stores of its own, so no request can name
-//! anything of another.
+//! The life cycle of all zones other than the root zone: creating, opening, closing and destroying
+//! them. Each zone has its own dispatcher and stores, so a request cannot refer to anything in
+//! another zone.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -28,42 +29,47 @@ mod restoring;
 
 pub use open_zone::OpenZone;
 
-/// The suffix of the id that an administrator of the root zone has in another zone. No key there can have such an id.
+/// The suffix added to the id of a root administrator who acts in another zone. No key of that zone
+/// can have such an id.
 pub const VISITOR: &str = "@root";
 
-/// Whether the caller is an administrator of the root zone in another zone.
+/// Returns whether the caller is an administrator of the root zone who is acting in another zone.
 #[must_use]
 pub fn is_visitor(who: &Principal) -> bool {
     who.id.ends_with(VISITOR)
 }
 
-/// Keeps the stores of zones, and closes those that are open once serving has ended.
+/// Provides the stores of zones. The host must close the zones that are still open when serving
+/// ends.
 #[async_trait]
 pub trait ZoneHost: Send + Sync + 'static {
-    /// The bucket that the contents of a new zone go to, if they go to one.
+    /// Returns the bucket that stores the file contents of new zones, if there is one.
     fn bucket(&self) -> Option<String>;
 
-    /// Makes a place for a new zone.
+    /// Creates the storage for a new zone.
     async fn lay_out(&self, zone: &ListedZone) -> Result<()>;
 
-    /// Whether the stores are a cluster's. Then a zone stays closed, without its work in the background, until it is asked for.
+    /// Returns whether the stores are replicated in a cluster. If so, a zone stays closed, and its
+    /// background work does not run, until a request needs the zone.
     fn is_replicated(&self) -> bool {
         false
     }
 
-    /// Opens a zone with its quota; again, when its [gate](Services::gate) has shut.
+    /// Opens a zone with its quota. It is called again after the zone's [read
+    /// barrier](Services::gate) has failed.
     async fn open(&self, zone: &ListedZone) -> Result<(App, Services)>;
 
-    /// After how long a zone that nobody uses is [closed](Self::close_unused); never, unless it is said.
+    /// Returns how long a zone may be idle before it is [closed](Self::close_unused). By default,
+    /// idle zones stay open.
     fn idle_max(&self) -> Option<Duration> {
         None
     }
 
-    /// It is opened again at its next request.
+    /// Closes an idle zone. The zone is reopened at its next request.
     async fn close_unused(&self, _zone: &ListedZone) {}
 
-    /// Makes the stores of a staged zone, and fills them from the archive of the zone `name`. Keys and links that are
-    /// not in force in the zone that it replaces are revoked in it.
+    /// Creates the stores of a staged zone, and fills them from the archive of the zone `name`.
+    /// Keys and links that are not valid in the replaced zone are revoked in the staged zone.
     async fn import(
         &self,
         _staged: &ListedZone,
@@ -72,37 +78,40 @@ pub trait ZoneHost: Send + Sync + 'static {
         _replaced: Option<&nexus_fs::Zone>,
     ) -> Result<RestoreReport> {
         Err(Error::unsupported(
-            "this server restores no zones while it runs; use `nexus-node import-zone`",
+            "this server cannot restore zones while it is running; use `nexus-node \
+             import-zone`",
         ))
     }
 
-    /// Where zones are [replicated](Self::is_replicated): waits until a quorum has what was imported.
+    /// Waits until a quorum has the imported data. It is called only if zones are
+    /// [replicated](Self::is_replicated).
     async fn replicate(&self, _staged: &ListedZone) -> Result<()> {
         Ok(())
     }
 
-    /// Closes a zone if it is open, and removes what is left of it.
+    /// Closes a zone if it is open, and deletes its remaining data.
     async fn erase(&self, zone: &ListedZone) -> Result<()>;
 }
 
-/// The zones beside the root zone.
+/// The registry of all zones other than the root zone.
 #[derive(nexus_macros::SendSync)]
 pub struct Zones {
     list: ZoneList,
     host: Arc<dyn ZoneHost>,
     rates: Arc<Rates>,
-    /// By name.
+    /// The open zones, by name.
     open: RwLock<HashMap<String, OpenZone>>,
-    /// By name, of those that are being opened, changed or erased.
+    /// One lock for each zone that is being opened, changed or erased, by name.
     turns: parking_lot::Mutex<HashMap<String, Arc<Mutex<Failed>>>>,
 }
 
-/// When a zone last did not open, and why. Those who waited for that are told the same, or each would take as long again.
+/// The time and error of the last failure to open a zone. Requests that waited for that attempt get
+/// the same error; otherwise each would repeat the slow attempt.
 type Failed = Option<(Instant, Kind, String)>;
 
 #[compile_once]
 impl Zones {
-    /// None of them is open yet.
+    /// Creates the registry with all zones closed.
     #[must_use]
     pub fn new(list: ZoneList, host: Arc<dyn ZoneHost>, rates: Arc<Rates>) -> Self {
         Self {
@@ -114,7 +123,8 @@ impl Zones {
         }
     }
 
-    /// Opens them one by one, for their work in the background, and erases what a crash has left.
+    /// Opens the zones one at a time so that their background work runs, and erases zones that a
+    /// crash left half created or half destroyed.
     pub(crate) async fn open_all(self: Arc<Self>, root: ServedZone) {
         let mut all = self.list.all();
         all.retain(|zone| zone.destroyed || zone.unfinished || !self.host.is_replicated());
@@ -138,13 +148,14 @@ impl Zones {
                 tracing::error!(
                     ?error,
                     zone = zone.name,
-                    "the stores of a zone fail; the others are served"
+                    "failed to open or erase the stores of a zone; the other zones are \
+                     still served"
                 );
             }
         }
     }
 
-    /// Closes the zones that nobody uses, where the host wants that.
+    /// Periodically closes idle zones, if the host sets an idle limit.
     pub(crate) async fn close_idle(self: Arc<Self>, closing: CancellationToken) {
         let Some(idle_max) = self.host.idle_max() else {
             return;
@@ -155,7 +166,11 @@ impl Zones {
                 let names: Vec<_> = self.open.read().keys().cloned().collect();
                 for name in names {
                     if let Err(error) = Box::pin(self.close_if_idle(&name, idle_max)).await {
-                        tracing::warn!(?error, zone = name, "a zone that nobody uses stays open");
+                        tracing::warn!(
+                            ?error,
+                            zone = name,
+                            "failed to close an idle zone; it stays open"
+                        );
                     }
                 }
             }
@@ -196,14 +211,14 @@ impl Zones {
                 open_zone.zone.app.closing.cancel();
                 drop((open_zone, idle));
                 zones.host.close_unused(&zone).await;
-                tracing::debug!(zone = name, "a zone that nobody uses is closed");
+                tracing::debug!(zone = name, "closed an idle zone");
             }
             Ok(())
         })
         .await
     }
 
-    /// Opens a zone if it is closed; none if there is no such zone.
+    /// Returns a zone, opening it if it is closed. Returns `None` if there is no such zone.
     #[doc(hidden)]
     pub async fn enter(
         self: &Arc<Self>,
@@ -243,7 +258,7 @@ impl Zones {
         .await
     }
 
-    /// Counts a request against the rate of its zone.
+    /// Counts a request against the rate limit of its zone.
     pub(crate) fn admit(&self, name: &str) -> Result<()> {
         let zone = self.list.find(name)?;
         let Some(per_second) = zone.quota.requests_per_second else {
@@ -254,13 +269,19 @@ impl Zones {
             burst: per_second,
         };
         self.rates.admit(&zone.id, Some(rate)).map_err(|refusal| {
-            Error::limit("the zone is asked more often than its quota allows; wait as long as retry_after_ms says, or ask the node's administrator for more")
-                .with(RETRY_AFTER_MS, refusal.fact(RETRY_AFTER_MS).unwrap_or_default())
-                .with("requests_per_second", per_second)
+            Error::limit(
+                "the zone's request rate exceeds its quota; wait for retry_after_ms, or ask \
+                 the node's administrator to raise the quota",
+            )
+            .with(
+                RETRY_AFTER_MS,
+                refusal.fact(RETRY_AFTER_MS).unwrap_or_default(),
+            )
+            .with("requests_per_second", per_second)
         })
     }
 
-    /// Those that are open.
+    /// Returns the zones that are open.
     pub(crate) fn served(&self) -> Vec<ServedZone> {
         self.open
             .read()
@@ -269,7 +290,7 @@ impl Zones {
             .collect()
     }
 
-    /// Once the root zone is closing: lets go of all.
+    /// Releases all open zones. Call this after the root zone has begun to close.
     pub(crate) async fn close(&self) {
         let open = std::mem::take(&mut *self.open.write());
         for open_zone in open.into_values() {
@@ -294,7 +315,10 @@ impl Zones {
                 self.opened(&root, &zone.name).await
             };
             let open_zone = opened.await.map_err(|error| {
-                error.with("listed", "the name is taken until the zone is destroyed")
+                error.with(
+                    "listed",
+                    "the name stays reserved until the zone is destroyed",
+                )
             })?;
             let first = NewKey {
                 name: "first admin key".into(),
@@ -367,7 +391,7 @@ impl Zones {
         .await
     }
 
-    /// Requests to an open zone do not wait for it.
+    /// Takes the zone's life-cycle lock. Requests to an open zone do not wait for this lock.
     async fn turn(&self, name: &str) -> OwnedMutexGuard<Failed> {
         let turn = {
             let mut turns = self.turns.lock();
@@ -377,7 +401,7 @@ impl Zones {
         turn.lock_owned().await
     }
 
-    /// For who has the turn.
+    /// Opens the zone if it is closed. The caller must hold the zone's lock.
     async fn opened(&self, root: &ServedZone, name: &str) -> Result<OpenZone> {
         if let Some(open_zone) = self.open.read().get(name) {
             return Ok(open_zone.clone());
@@ -390,7 +414,7 @@ impl Zones {
         Ok(open_zone)
     }
 
-    /// For who has the turn.
+    /// Closes the zone if it is open. The caller must hold the zone's lock.
     async fn shut(&self, name: &str) {
         let open = self.open.write().remove(name);
         if let Some(open_zone) = open {
@@ -399,7 +423,7 @@ impl Zones {
         }
     }
 
-    /// For who has the turn.
+    /// Closes the zone and deletes its data. The caller must hold the zone's lock.
     async fn erase(&self, zone: &ListedZone) -> Result<()> {
         self.shut(&zone.name).await;
         self.host.erase(zone).await?;

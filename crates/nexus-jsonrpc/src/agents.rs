@@ -1,4 +1,4 @@
-//! Agents.
+//! The JSON-RPC methods that register, list and delete agents.
 
 use nexus_api::{Agent, Delegate, ListAgents, RegisterAgent, RemoveAgent, Rights, ask};
 use nexus_kernel::Result;
@@ -9,7 +9,8 @@ use crate::call::{Call, NoParameters, Outcome, Reply, if_found};
 use crate::keys::in_days;
 use crate::value::iso8601;
 
-/// How long the key lasts that an agent is registered with; no longer than its user's.
+/// The lifetime of the key generated for a newly registered agent. The key never outlives the
+/// user's key.
 const KEY_DAYS: f64 = 90.0;
 
 #[derive(Deserialize)]
@@ -55,7 +56,7 @@ pub(crate) async fn get(call: &Call, ask: Named) -> Outcome {
     Reply::of(&find(call, &ask.agent_id).await?.as_ref().map(described))
 }
 
-/// The agent of this name, if the caller may see it.
+/// Returns the agent with this name, if it is visible to the caller.
 pub(crate) async fn find(call: &Call, name: &str) -> Result<Option<Agent>> {
     let agents = call.run(ListAgents::default()).await?;
     Ok(agents.into_iter().find(|agent| agent.name == name))

@@ -1,4 +1,4 @@
-//! Many files in one call.
+//! The JSON-RPC methods that read, write, delete or rename many files in one call.
 
 use std::collections::BTreeMap;
 
@@ -21,8 +21,8 @@ pub(crate) struct ReadBulk {
     at: Point,
 }
 
-/// The contents by path; null where there is none that the caller may read, unless errors are
-/// asked for.
+/// Returns the contents by path. A path that is missing or unreadable maps to `null`, unless
+/// `skip_errors` is false.
 pub(crate) async fn read(call: &Call, ask: ReadBulk) -> Outcome {
     call.check_entries(ask.paths.len())?;
     let mut files = BTreeMap::new();
@@ -40,8 +40,8 @@ pub(crate) async fn read(call: &Call, ask: ReadBulk) -> Outcome {
     Reply::of(&files)
 }
 
-/// Whether the error says only that this path has no content for this caller. A point that is
-/// none is not found either, and is about no path.
+/// Returns whether the error means only that the caller cannot read content at this path. An
+/// unknown point in history is also `NotFound`, but that error has no path.
 fn is_about_the_path(error: &Error) -> bool {
     match error.kind() {
         Kind::NotFound => error.fact("path").is_some(),
@@ -54,7 +54,7 @@ pub(crate) struct WriteBatch {
     files: Vec<(String, Content)>,
 }
 
-/// All files or none, in one commit.
+/// Writes all files atomically, in one commit.
 pub(crate) async fn write(call: &Call, ask: WriteBatch) -> Outcome {
     if ask.files.is_empty() {
         return Reply::of(&json!([]));
@@ -78,7 +78,7 @@ pub(crate) struct DeleteBulk {
     recursive: Option<bool>,
 }
 
-/// Each for itself: one that fails does not hold up the rest.
+/// Deletes each path independently, so that one failure does not stop the others.
 pub(crate) async fn delete(call: &Call, ask: DeleteBulk) -> Outcome {
     call.check_entries(ask.paths.len())?;
     let recursive = ask.recursive.unwrap_or(false);
@@ -99,7 +99,7 @@ pub(crate) struct RenameBulk {
     renames: Vec<(String, String)>,
 }
 
-/// Each for itself, by the old path.
+/// Renames each path independently. The results are keyed by the old path.
 pub(crate) async fn rename(call: &Call, ask: RenameBulk) -> Outcome {
     call.check_entries(ask.renames.len())?;
     let mut results = BTreeMap::new();

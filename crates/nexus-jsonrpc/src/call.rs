@@ -1,4 +1,4 @@
-//! One call, and its reply.
+//! The context of one JSON-RPC call ([`Call`]) and its result ([`Reply`]).
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::RpcError;
 
-/// What a method answers.
+/// The return type of a method.
 pub(crate) type Outcome = Result<Reply, RpcError>;
 
 /// The parameters of a method that has none.
@@ -23,24 +23,24 @@ pub(crate) struct OnlyPath {
     pub(crate) path: String,
 }
 
-/// Says whether the caller already has the content with this etag.
+/// A function that returns whether the client already has the content with the given etag.
 pub type IsCached = Box<dyn Fn(Option<&str>) -> Result<bool> + Send + Sync>;
 
-/// What a method works with.
+/// The context that a method receives.
 pub struct Call {
-    /// The zone, as the caller reaches it.
+    /// The client through which the method reaches the zone, with the caller's rights.
     pub zone: ZoneClient,
     /// The node's clock.
     pub clock: Arc<dyn Clock>,
-    /// Makes names for memories.
+    /// The source of randomness for the names of memories.
     pub entropy: Arc<dyn Entropy>,
-    /// Most entries in one answer.
+    /// The maximum number of entries in one response.
     pub entries_max: usize,
-    /// Most bytes of content in one answer.
+    /// The maximum number of content bytes in one response.
     pub bytes_max: usize,
-    /// The caller's key, which sandboxes need. None if the credential is a cookie.
+    /// The caller's API key, which sandboxes need. It is `None` if the credential is a cookie.
     pub bearer: Option<String>,
-    /// The condition of a read that has `If-None-Match`.
+    /// The check for the `If-None-Match` header, if the request has one.
     pub is_cached: Option<IsCached>,
 }
 
@@ -76,12 +76,13 @@ impl Call {
         &self.zone.context().principal
     }
 
-    /// Whether `name` is the caller, as `ada` or as `user:ada`.
+    /// Returns whether `name` identifies the caller, in the form `ada` or `user:ada`.
     pub(crate) fn is_caller(&self, name: &str) -> bool {
         name == self.caller().id || name == self.caller().actor()
     }
 
-    /// What the parameters of a write ask of the file. `force` overrides the rest.
+    /// Returns the precondition that the parameters of a write specify. `force` overrides the other
+    /// parameters.
     pub(crate) async fn precondition(
         &self,
         path: &str,
@@ -104,9 +105,10 @@ impl Call {
         })
     }
 
-    /// The etag that a call asks the file to have.
+    /// Validates the etag that a call expects the file to have.
     ///
-    /// One that no content can have is refused with the current one, which these clients show.
+    /// A malformed etag is rejected as a conflict that includes the current etag, because Python
+    /// clients display it.
     pub(crate) async fn if_match(
         &self,
         path: &str,
@@ -117,37 +119,39 @@ impl Call {
             possible => return Ok(possible),
         };
         let stat = self.stat(path, At::latest()).await?;
-        let error = Error::conflict("the file has another etag; read it again and redo the change")
-            .with("path", path)
-            .with("expected_etag", expected);
+        let error = Error::conflict(
+            "the file's etag does not match; read the file again and redo the change",
+        )
+        .with("path", path)
+        .with("expected_etag", expected);
         Err(match stat.etag {
             Some(current) => error.with("current_etag", current),
             None => error,
         })
     }
 
-    /// Refuses an answer with more entries than can go into one.
+    /// Fails if a response would have too many entries.
     pub(crate) fn check_entries(&self, count: usize) -> Result<()> {
         if count <= self.entries_max {
             return Ok(());
         }
-        let message = "the answer has too many entries; ask for less at a time";
+        let message = "the response has too many entries; request fewer at a time";
         Err(Error::limit(message).with("entries_max", self.entries_max))
     }
 
-    /// Refuses an answer with more content than can go into one.
+    /// Fails if a response would have too many bytes of content.
     pub(crate) fn check_bytes(&self, bytes: usize) -> Result<()> {
         let most = self.bytes_max;
         if bytes <= most {
             return Ok(());
         }
-        Err(Error::limit("the answer is too large; read less at a time").with("bytes_max", most))
+        Err(Error::limit("the response is too large; read less at a time").with("bytes_max", most))
     }
 }
 
 /// The result of a call.
 pub struct Reply {
-    /// None if the caller already has the content that it asked for.
+    /// The result as JSON, or `None` if the client already has the requested content.
     pub json: Option<Vec<u8>>,
     /// The etag of the file that was read.
     pub etag: Option<String>,
@@ -161,11 +165,12 @@ impl Reply {
 }
 
 fn unwritable(error: serde_json::Error) -> Error {
-    let failed = Error::unavailable("the answer could not be written as JSON");
+    let failed = Error::unavailable("cannot encode the response as JSON");
     failed.because(error).outcome_unknown()
 }
 
-/// These clients are told `null` or `false` of what is not there.
+/// Converts `NotFound` to `None`, because Python clients expect `null` or `false` for a missing
+/// item.
 pub(crate) fn if_found<T>(found: Result<T>) -> Result<Option<T>> {
     match found {
         Err(error) if error.kind() == Kind::NotFound => Ok(None),

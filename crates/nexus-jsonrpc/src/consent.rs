@@ -1,6 +1,8 @@
-//! Who agrees to be found by whom. It filters `rebac_expand_with_privacy`, and gives no access to anything.
+//! The JSON-RPC methods for consent, which records whom a subject allows to discover it. Consent
+//! only filters the results of `rebac_expand_with_privacy`, and grants no access.
 //!
-//! A consent is a relationship of the namespace `consent`, which the first one makes.
+//! A consent is a relationship in the namespace `consent`. The first consent creates that
+//! namespace.
 
 use nexus_dispatch::requests::{
     Decide, ListNamespaces, ListRelationships, Relate, SetNamespace, Unrelate,
@@ -106,7 +108,7 @@ pub(crate) async fn expand(call: &Call, ask: Expand) -> Outcome {
     Reply::of(&told)
 }
 
-/// Refuses who is no administrator.
+/// Returns whether the namespace `consent` exists. Fails unless the caller is an administrator.
 async fn is_defined(call: &Call) -> Result<bool> {
     let all = call.run(ListNamespaces).await?;
     Ok(all.iter().any(|one| one.object_type == CONSENT))
@@ -120,7 +122,8 @@ async fn given(call: &Call, to: &Entity, object: &Entity) -> Result<Vec<Relation
 fn consent_of(giver: &Entity) -> Result<Entity> {
     if giver.kind == "file" {
         return Err(Error::invalid(
-            "consent lets somebody be found, and opens no file; share the file with [\"*\", \"*\"], or make a link",
+            "consent makes a subject discoverable and does not apply to files; share the \
+             file with [\"*\", \"*\"], or create a public link",
         ));
     }
     Ok(Entity::new(

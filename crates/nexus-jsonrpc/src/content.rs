@@ -1,4 +1,4 @@
-//! Reading, writing and editing one file.
+//! The JSON-RPC methods that read, write and edit one file.
 
 use std::collections::BTreeMap;
 
@@ -47,7 +47,7 @@ pub(crate) fn part(at: Point, offset: u64, length: Option<u64>) -> ReadOptions {
     })
 }
 
-/// Reads what has to fit into one answer.
+/// Reads a file, and fails if the content does not fit in one response.
 pub(crate) async fn read_file(
     call: &Call,
     path: String,
@@ -58,7 +58,7 @@ pub(crate) async fn read_file(
     Ok(file)
 }
 
-/// A file that was read.
+/// The result of a read, with or without the file's metadata.
 #[derive(Serialize)]
 #[serde(untagged)]
 pub(crate) enum Contents {
@@ -84,7 +84,7 @@ impl Contents {
 pub(crate) struct ReadRange {
     path: String,
     start: u64,
-    /// Exclusive.
+    /// The end of the range, exclusive.
     end: u64,
     #[serde(default)]
     at: Point,
@@ -98,7 +98,7 @@ pub(crate) async fn read_range(call: &Call, ask: ReadRange) -> Outcome {
     Reply::of(&TypedBytes(read_file(call, ask.path, options).await?.bytes))
 }
 
-/// What is said of a file that was written.
+/// The attributes reported for a file that was written.
 #[derive(Serialize)]
 pub(crate) struct Written {
     etag: Option<String>,
@@ -118,7 +118,8 @@ impl From<Stat> for Written {
     }
 }
 
-/// The same, and again under the name that old clients look at.
+/// The attributes of a written file, repeated under `bytes_written`, where old clients look for
+/// them.
 #[derive(Serialize)]
 struct WrittenTwice<'a> {
     #[serde(flatten)]
@@ -127,7 +128,10 @@ struct WrittenTwice<'a> {
 }
 
 fn written(changed: Changed) -> Written {
-    changed.stat.expect("a write leaves a file").into()
+    changed
+        .stat
+        .expect("a successful write returns the file's attributes")
+        .into()
 }
 
 async fn write_file(call: &Call, path: String, content: Bytes, options: WriteOptions) -> Outcome {
@@ -166,7 +170,7 @@ pub(crate) async fn write(call: &Call, ask: Write) -> Outcome {
     write_file(call, ask.path, content, options).await
 }
 
-/// A write creates missing parents.
+/// Returns write options that create missing parent directories.
 pub(crate) fn with_parents(precondition: Precondition) -> WriteOptions {
     ask!(WriteOptions {
         precondition,
@@ -210,7 +214,7 @@ pub(crate) struct Edits {
     preview: Option<bool>,
 }
 
-/// One edit: an object, or a list of its fields.
+/// One edit, given as an object or as an array of its fields.
 #[derive(Deserialize)]
 #[serde(expecting = "an edit as [old, new], or as an object with old_str and new_str")]
 struct AskedEdit {

@@ -1,4 +1,4 @@
-//! What is around every call and answer.
+//! The JSON-RPC 2.0 envelope: parsing requests and building responses.
 
 use std::borrow::Cow;
 
@@ -7,12 +7,12 @@ use serde_json::value::RawValue;
 
 use crate::error::RpcError;
 
-/// A well-formed call.
+/// A well-formed request.
 pub struct Request<'a> {
-    /// As it came, to be echoed.
+    /// The request's id as raw JSON, to be echoed in the response.
     pub id: &'a str,
     pub(crate) method: Cow<'a, str>,
-    /// A JSON object.
+    /// The parameters, as the text of a JSON object.
     pub params: &'a str,
 }
 
@@ -29,9 +29,9 @@ struct Raw<'a> {
     params: Option<&'a RawValue>,
 }
 
-const NOT_ONE_CALL: &str = "a call is one JSON object with jsonrpc, id, method and params";
+const NOT_ONE_CALL: &str = "a request must be one JSON object with jsonrpc, id, method and params";
 
-/// Reads a call that was sent to `method`'s address; an error comes with the id to echo.
+/// Parses a request that was sent to the URL of `method`. An error is returned with the id to echo.
 pub fn open<'a>(body: &'a [u8], method: &str) -> Result<Request<'a>, (&'a str, RpcError)> {
     let text = std::str::from_utf8(body).map_err(|error| {
         (
@@ -40,7 +40,7 @@ pub fn open<'a>(body: &'a [u8], method: &str) -> Result<Request<'a>, (&'a str, R
         )
     })?;
     let raw: Raw<'a> = serde_json::from_str(text).map_err(|error| ("null", unreadable(&error)))?;
-    // The parser would take the values of an array for those of the names, in order.
+    // Serde would accept an array, and assign its elements to the fields in order.
     if !text.trim_start().starts_with('{') {
         return Err(("null", RpcError::invalid_request(NOT_ONE_CALL)));
     }
@@ -49,7 +49,7 @@ pub fn open<'a>(body: &'a [u8], method: &str) -> Result<Request<'a>, (&'a str, R
     if !id.starts_with(['"', '-', 'n']) && !id.starts_with(|first: char| first.is_ascii_digit()) {
         return Err((
             "null",
-            RpcError::invalid_request("an id is a string, a number or null"),
+            RpcError::invalid_request("id must be a string, a number or null"),
         ));
     }
     if raw.jsonrpc.map(RawValue::get) != Some("\"2.0\"") {
@@ -65,7 +65,7 @@ pub fn open<'a>(body: &'a [u8], method: &str) -> Result<Request<'a>, (&'a str, R
             })
         }
         Some(_) => Err(invalid(
-            "the method in the body and the one in the address must agree",
+            "the method in the body must match the method in the URL",
         )),
         None => Err(invalid("method is missing")),
     }
@@ -86,12 +86,12 @@ fn params(raw: Option<&RawValue>) -> Result<&str, RpcError> {
         None | Some("null") => Ok("{}"),
         Some(object) if object.starts_with('{') => Ok(object),
         Some(_) => Err(RpcError::bad_params(
-            "params are an object of names and values",
+            "params must be an object of names and values",
         )),
     }
 }
 
-/// The body of an answer with a result.
+/// Builds the body of a successful response.
 #[must_use]
 pub fn result(id: &str, json: &[u8]) -> Vec<u8> {
     let mut body = Vec::with_capacity(json.len() + id.len() + 40);
@@ -103,10 +103,10 @@ pub fn result(id: &str, json: &[u8]) -> Vec<u8> {
     body
 }
 
-/// The body of an answer with an error.
+/// Builds the body of an error response.
 #[must_use]
 pub fn error(id: &str, error: &RpcError) -> Vec<u8> {
-    let json = serde_json::to_string(error).expect("an error is plain data");
+    let json = serde_json::to_string(error).expect("an error always serialises to JSON");
     format!("{{\"jsonrpc\":\"2.0\",\"id\":{id},\"error\":{json}}}").into_bytes()
 }
 

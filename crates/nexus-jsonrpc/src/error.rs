@@ -1,4 +1,4 @@
-//! Errors as JSON-RPC answers.
+//! JSON-RPC error objects, and the mapping from Nexus error kinds to JSON-RPC codes.
 
 use std::collections::BTreeMap;
 
@@ -10,12 +10,12 @@ const PARSE_ERROR: i32 = -32700;
 const INVALID_REQUEST: i32 = -32600;
 const NO_METHOD: i32 = -32601;
 const BAD_PARAMS: i32 = -32602;
-/// JSON-RPC: the path itself is at fault.
+/// The JSON-RPC code for an invalid path.
 pub const JSON_RPC_INVALID_PATH: i32 = -32002;
-/// JSON-RPC: something in the server is at fault.
+/// The JSON-RPC code for an internal server error.
 pub const JSON_RPC_INTERNAL: i32 = -32603;
 
-/// The code of a kind of error.
+/// Returns the JSON-RPC code for an error kind.
 #[must_use]
 pub const fn code_of(kind: Kind) -> i32 {
     match kind {
@@ -29,7 +29,8 @@ pub const fn code_of(kind: Kind) -> i32 {
     }
 }
 
-/// What `error` is called in JSON-RPC, which tells a bad path from other bad arguments.
+/// Returns the JSON-RPC code for `error`. An invalid path has a different code from other invalid
+/// arguments.
 #[must_use]
 pub fn json_rpc_code(error: &Error) -> i32 {
     match error.kind() {
@@ -38,24 +39,24 @@ pub fn json_rpc_code(error: &Error) -> i32 {
     }
 }
 
-/// Whether the path, or a name in it, is all that the error is about; a step of a batch only
-/// says where it is.
+/// Returns whether the error concerns only the path or a name in it. The fact `step` is ignored,
+/// because it only locates the error in a batch.
 fn blames_path(error: &Error) -> bool {
     let mut facts = error.context().iter().map(|(name, _)| *name);
     error.fact("path").is_some() && facts.all(|fact| matches!(fact, "path" | "name" | "step"))
 }
 
-/// What went wrong with a call.
+/// The error object of a failed call.
 #[derive(Debug, Serialize)]
 pub struct RpcError {
     code: i32,
     message: String,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     data: BTreeMap<&'static str, Value>,
-    /// The name of its kind, for the metrics.
+    /// The name of the error's kind, for the metrics.
     #[serde(skip)]
     pub kind: &'static str,
-    /// The error that it was made from, for the log and the audit trail.
+    /// The original error, for the log and the audit trail.
     #[serde(skip)]
     pub cause: Option<Error>,
 }
@@ -71,7 +72,7 @@ impl RpcError {
 
     pub(crate) fn no_method(name: &str) -> Self {
         let name: String = name.chars().take(80).collect();
-        let message = format!("there is no method {name:?}; GET /api/nfs/status lists them");
+        let message = format!("there is no method {name:?}; GET /api/nfs/status lists the methods");
         Self {
             kind: Kind::Unsupported.as_str(),
             ..Self::of_call(NO_METHOD, message)
@@ -82,7 +83,7 @@ impl RpcError {
         Self::of_call(BAD_PARAMS, message)
     }
 
-    /// The server failed, and the outcome is unknown.
+    /// Returns an internal server error whose outcome is unknown.
     #[must_use]
     pub fn internal(kind: &'static str, message: &str) -> Self {
         Self {
@@ -92,7 +93,7 @@ impl RpcError {
         }
     }
 
-    /// A call that was not made well.
+    /// Returns the error for a malformed call.
     fn of_call(code: i32, message: impl Into<String>) -> Self {
         let kind = Kind::InvalidArgument.as_str();
         Self {
@@ -104,7 +105,7 @@ impl RpcError {
         }
     }
 
-    /// Names the path that the call was about, where the error does not.
+    /// Adds the path from the call's parameters, if the error does not already name a path.
     pub(crate) fn about(mut self, params: &str) -> Self {
         #[derive(Deserialize)]
         struct Paths {
@@ -130,7 +131,7 @@ impl From<Error> for RpcError {
             .map(|(name, value)| (*name, value.as_str().into()))
             .collect();
         if error.kind() == Kind::Conflict {
-            // Clients cut these to length without looking whether they are there.
+            // Python clients truncate these two fields without checking that they are present.
             data.entry("expected_etag").or_insert_with(|| json!(""));
             data.entry("current_etag").or_insert_with(|| json!(""));
         }

@@ -1,4 +1,4 @@
-//! Versions of a file.
+//! The JSON-RPC methods that list, read, compare and roll back the versions of a file.
 
 use nexus_api::{
     DiffFiles, FileKind, LineageEntry, LineageSource, ListVersions, Rollback, Version, VersionAt,
@@ -15,7 +15,7 @@ use crate::error::RpcError;
 use crate::tree::mime_type;
 use crate::value::{TypedBytes, TypedTime};
 
-/// Versions read at a time.
+/// The number of versions read per request.
 const PAGE: usize = 10_000;
 
 pub(crate) async fn list_versions(call: &Call, ask: OnlyPath) -> Outcome {
@@ -39,8 +39,8 @@ pub(crate) async fn list_versions(call: &Call, ask: OnlyPath) -> Outcome {
     Reply::of(&described.collect::<Vec<_>>())
 }
 
-/// A version; its parent is the version of the same file that it was made of, or the one
-/// before.
+/// Describes a version. Its parent is the version of the same file from which it was derived, or
+/// else the previous version.
 fn listed(
     path: &str,
     version: &Version,
@@ -104,7 +104,7 @@ pub(crate) async fn diff(call: &Call, ask: Diff) -> Outcome {
             Reply::of(&call.run(diff).await?.text)
         }
         Some(_) => Err(RpcError::bad_params(
-            "a mode is \"metadata\" or \"content\"",
+            "mode must be \"metadata\" or \"content\"",
         )),
     }
 }

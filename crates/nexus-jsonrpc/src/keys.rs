@@ -1,4 +1,4 @@
-//! Keys.
+//! The JSON-RPC methods that create, list, update and revoke API keys.
 
 use nexus_api::{CreateKey, GetKey, Key, KeyPage, ListKeys, PrincipalKind, RevokeKey, Rights, ask};
 use nexus_dispatch::requests::ChangeKey;
@@ -34,7 +34,7 @@ pub(crate) async fn create(call: &Call, ask: Create) -> Outcome {
     let days = ask.expires_days;
     let new = ask!(CreateKey {
         kind,
-        id: id.ok_or_else(|| Error::invalid("say whose key it is, as user_id or subject_id"))?,
+        id: id.ok_or_else(|| Error::invalid("specify the key's holder as user_id or subject_id"))?,
         rights: named_rights(ask.rights.as_deref(), ask.is_admin)?.unwrap_or(Rights::ReadWrite),
         expires: days.map(|days| in_days(call, days)).transpose()?,
         ..ask.{name, prefix}
@@ -47,8 +47,8 @@ pub(crate) async fn create(call: &Call, ask: Create) -> Outcome {
     Reply::of(&reply)
 }
 
-/// Clients always send `user_id`. Beside `subject_id` it has to be the same user, or the owner of
-/// that agent if the agent is registered.
+/// Checks `user_id`, which clients always send, against `subject_id`. It must name the same user,
+/// or the agent's owner if the subject is a registered agent.
 async fn check_user(call: &Call, user: &str, kind: PrincipalKind, subject: &str) -> Result<()> {
     let owner = match kind {
         PrincipalKind::Agent => match agents::find(call, subject).await {
@@ -65,7 +65,7 @@ async fn check_user(call: &Call, user: &str, kind: PrincipalKind, subject: &str)
     }
 }
 
-/// The rights that a call asks for. Existing clients send no name, only `is_admin`.
+/// Returns the rights that a call requests. Existing clients send only `is_admin`, not `rights`.
 fn named_rights(name: Option<&str>, is_admin: Option<bool>) -> Result<Option<Rights>, Error> {
     let Some(name) = name else {
         return Ok((is_admin == Some(true)).then_some(Rights::Admin));
@@ -73,7 +73,7 @@ fn named_rights(name: Option<&str>, is_admin: Option<bool>) -> Result<Option<Rig
     let rights: Rights = name.parse()?;
     match is_admin {
         Some(is_admin) if is_admin != (rights == Rights::Admin) => Err(Error::invalid(
-            "rights and is_admin contradict each other; leave is_admin out",
+            "rights and is_admin contradict each other; omit is_admin",
         )),
         _ => Ok(Some(rights)),
     }
@@ -82,10 +82,10 @@ fn named_rights(name: Option<&str>, is_admin: Option<bool>) -> Result<Option<Rig
 pub(crate) fn in_days(call: &Call, days: f64) -> Result<Timestamp, Error> {
     let nanos = days * NANOS_OF_DAY;
     if nanos.is_finite() && nanos > 0.0 {
-        // A float that is too large becomes the largest time.
+        // The cast saturates, so a value that is too large becomes the latest possible time.
         return Ok(call.clock.now().plus_nanos(nanos as i64));
     }
-    Err(Error::invalid("a key expires in a positive number of days").with("expires_days", days))
+    Err(Error::invalid("expires_days must be a positive number").with("expires_days", days))
 }
 
 fn described(key: &Key) -> Value {
@@ -131,7 +131,7 @@ impl List {
 }
 
 pub(crate) async fn list(call: &Call, ask: List) -> Outcome {
-    // As a filter, a zone that the caller cannot enter matches no key.
+    // A filter that names a zone which the caller cannot access matches no key.
     let mut is_elsewhere = false;
     for (parameter, named) in zone::PARAMETERS
         .into_iter()
@@ -160,7 +160,7 @@ pub(crate) struct OfKey {
 pub(crate) async fn get(call: &Call, ask: OfKey) -> Outcome {
     let key = call.run(ask!(GetKey { key_id: ask.key_id })).await?;
     let mut reply = described(&key);
-    // Where the client of today looks for it; others read it flat.
+    // The current Python client reads the nested `key`; other clients read the top-level fields.
     reply["key"] = described(&key);
     Reply::of(&reply)
 }
@@ -179,7 +179,7 @@ fn changed(key: &Key) -> Outcome {
 pub(crate) struct Update {
     key_id: String,
     name: Option<String>,
-    /// `false` takes admin rights away and leaves lower ones as they are.
+    /// `false` removes admin rights, and leaves lower rights unchanged.
     is_admin: Option<bool>,
     rights: Option<String>,
     expires_days: Option<f64>,
@@ -196,13 +196,12 @@ pub(crate) async fn update(call: &Call, ask: Update) -> Outcome {
     changed(&call.run(ChangeKey(ask.key_id, update)).await?)
 }
 
-/// A sort of caller that a key can be made for.
+/// Parses the kind of principal that a key can belong to.
 fn principal_kind(text: &str) -> Result<PrincipalKind> {
     match text {
         "user" => Ok(PrincipalKind::User),
         "agent" => Ok(PrincipalKind::Agent),
-        _ => {
-            Err(Error::invalid("a key is for a user or an agent").with("kind", text.escape_debug()))
-        }
+        _ => Err(Error::invalid("a key must belong to a user or an agent")
+            .with("kind", text.escape_debug())),
     }
 }

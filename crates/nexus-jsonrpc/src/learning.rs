@@ -1,4 +1,5 @@
-//! Trajectories and playbooks, under both names that these clients have for them. The id of a playbook is its name.
+//! The JSON-RPC methods for trajectories and playbooks. Python clients call many of them by two
+//! names, with and without the prefix `ace_`. The id of a playbook is its name.
 
 use nexus_api::time::parse_time_or_date;
 use nexus_api::{
@@ -15,7 +16,7 @@ use crate::call::{Call, Outcome, Reply, if_found};
 use crate::value::iso8601;
 
 const DEFAULT: &str = "default";
-/// Most trajectories that one call asks a model about.
+/// The maximum number of trajectories that one call sends to a language model.
 const REFLECTED_MAX: usize = 20;
 
 #[derive(Deserialize)]
@@ -157,7 +158,8 @@ pub(crate) struct Score {
     strategy: Option<String>,
 }
 
-/// `weighted` counts the n-th feedback n times.
+/// Returns a trajectory's effective score. The strategy `weighted` gives the n-th feedback a weight
+/// of n.
 pub(crate) async fn score(call: &Call, ask: Score) -> Outcome {
     let (events, latest) = feedback_on(call, &ask.trajectory_id).await?;
     let mean = |weight: fn(u32) -> f64| {
@@ -173,7 +175,9 @@ pub(crate) async fn score(call: &Call, ask: Score) -> Outcome {
         None | Some("latest") => None,
         Some("average") => mean(|_| 1.0),
         Some("weighted") => mean(f64::from),
-        Some(_) => return Err(Error::invalid("a strategy is latest, average or weighted").into()),
+        Some(_) => {
+            return Err(Error::invalid("strategy must be latest, average or weighted").into());
+        }
     };
     Reply::of(&json!({"effective_score": score.or(latest)}))
 }
@@ -235,13 +239,14 @@ pub(crate) struct BatchReflect {
     min_trajectories: Option<usize>,
 }
 
-/// A time, perhaps without an offset, or a date.
+/// Parses a date, or a time with an optional offset.
 fn parse_since(text: &str) -> Result<Timestamp, Error> {
     parse_time_or_date(text)
-        .ok_or_else(|| Error::invalid("`since` is a time like 2026-01-31T12:00:00Z"))
+        .ok_or_else(|| Error::invalid("`since` must be a time such as 2026-01-31T12:00:00Z"))
 }
 
-/// On those that have ended and were not reflected on, if they are enough.
+/// Reflects on finished trajectories that have no reflection yet, provided that there are at least
+/// `min_trajectories` of them.
 pub(crate) async fn reflect(call: &Call, ask: BatchReflect) -> Outcome {
     call.run(CheckLanguageModel).await?;
     let since = ask.since.as_deref().map(parse_since).transpose()?;
@@ -328,7 +333,7 @@ pub(crate) async fn create_playbook(call: &Call, ask: NewBook) -> Outcome {
     Reply::of(&described(&call.run(new).await?))
 }
 
-/// Each memory becomes an entry, unless one says the same.
+/// Adds each memory to the playbook as an entry, unless an entry with the same words exists.
 pub(crate) async fn curate(call: &Call, ask: Curate) -> Outcome {
     let (name, mut deltas) = (ask.name.unwrap_or_else(|| DEFAULT.into()), Vec::new());
     for path in ask.reflection_memory_ids.unwrap_or_default() {

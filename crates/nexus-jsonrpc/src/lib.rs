@@ -1,7 +1,8 @@
-//! JSON-RPC, as clients of the Python Nexus speak it. This crate is internal to Nexus.
+//! The JSON-RPC methods that clients of the Python Nexus call. This crate is internal to Nexus.
 //!
-//! Each method parses its parameters, sends typed requests through a [`ZoneClient`](nexus_dispatch::ZoneClient), and encodes
-//! the answer. `nexus-server` handles HTTP: it opens the [`envelope`], and calls [`run()`].
+//! Each method parses its parameters, sends typed requests through a
+//! [`ZoneClient`](nexus_dispatch::ZoneClient), and encodes the response. `nexus-server` handles
+//! HTTP: it parses the [`envelope`], and calls [`run()`].
 #![deny(missing_docs)]
 
 mod agents;

@@ -1,7 +1,8 @@
-//! Parameters of the Python Nexus for which this node has no choice to offer.
+//! Parameters of the Python Nexus that this node supports only at certain values, usually the
+//! default.
 //!
-//! Clients send their defaults with every call. A value that asks for what the node does anyway is
-//! accepted; every other one is refused, with what to do instead.
+//! Clients send their defaults with every call. A value that matches the node's behaviour is
+//! accepted. Any other value is rejected with an error that suggests an alternative.
 
 use nexus_kernel::{Error, Result};
 use serde_json::Value;
@@ -13,14 +14,14 @@ pub(crate) struct Limited {
     pub(crate) methods: &'static [&'static str],
     pub(crate) name: &'static str,
     accepts: Accepts,
-    /// Why other values are refused.
+    /// The reason why other values are rejected.
     reason: &'static str,
 }
 
 enum Accepts {
-    /// These JSON values.
+    /// Accepts these JSON values.
     Values(&'static [&'static str]),
-    /// The caller's own name.
+    /// Accepts the caller's own name.
     Caller,
 }
 
@@ -44,7 +45,7 @@ limited! {
     read: parsed = Values(&["false"]),
         "this method returns the stored bytes; `nexus cat --as text` converts a document";
     list: show_parsed = EITHER,
-        "it is true or false, and there are no parsed copies of files to show";
+        "this node keeps no parsed copies of files, so the value has no effect";
     grep: search_mode = Values(&[r#""auto""#, r#""raw""#]),
         "grep searches the stored bytes; semantic_search finds text in documents";
     initialize_semantic_search, query_memories: embedding_provider = NOTHING,
@@ -52,56 +53,60 @@ limited! {
     initialize_semantic_search: embedding_model = NOTHING,
         "the node's setting `search.embedder` chooses the model";
     initialize_semantic_search: api_key = NOTHING,
-        "the node's setting `search.key` has the model's key";
+        "the node's setting `search.key` holds the model's API key";
     initialize_semantic_search: chunk_size = Values(&["1024"]),
         "the node chooses the size of passages";
     initialize_semantic_search: chunk_strategy = Values(&[r#""semantic""#]),
         "the node splits files by their structure";
     semantic_search: filters = EMPTY,
-        "search takes no filters; name a narrower path";
+        "search does not support filters; use a narrower path";
     semantic_search_index: recursive = Values(&["true"]),
         "everything below the path is indexed";
     workspace_snapshot, workspace_restore, workspace_log, workspace_diff: agent_id = NOTHING,
-        "name the directory as workspace_path";
+        "specify the directory as workspace_path";
     register_workspace, register_memory: created_by = Caller,
-        "the key says who creates it";
+        "the creator is taken from the API key";
     register_memory: tags = EMPTY,
-        "a directory of memories has no tags; give them to each memory";
+        "a directory of memories has no tags; set tags on each memory";
     register_memory: metadata = EMPTY,
         "a directory of memories has only a name and a description";
     register_memory: session_id = NOTHING,
         "a directory of memories belongs to no session";
     register_memory: ttl = NOTHING,
-        "a directory of memories has no time to live; give one to each memory";
+        "a directory of memories has no time to live; set one on each memory";
     ace_create_playbook, ace_query_playbooks, query_playbooks: scope = Values(&[r#""agent""#]),
-        "playbooks are in the key's own directory; share that to let others use them";
+        "playbooks are stored in the key's own directory; share that directory to let \
+         others use them";
     query_playbooks: agent_id = Caller,
-        "playbooks are in the key's own directory; ask with that agent's key";
+        "playbooks are stored in the key's own directory; call with that agent's key";
     curate_playbook: merge_threshold = Values(&["0.7"]),
         "entries are merged when they have the same words";
     rebac_create, share_with_user: conditions = EMPTY,
-        "a grant would hold without them; use expires_at, or a caveat in the zone's schema";
+        "the grant would apply without its conditions; use expires_at, or a caveat in the \
+         zone's schema";
     rebac_create: column_config = NOTHING,
-        "a file is shared whole; put the columns into a file of their own";
+        "a file can only be shared as a whole; put the columns in a separate file";
     rebac_check, rebac_check_batch, rebac_explain, rebac_expand, rebac_list_objects: consistency_mode =
         Values(&[r#""minimize_latency""#, r#""at_least_as_fresh""#, r#""fully_consistent""#]),
-        "every answer goes by the newest relationships";
+        "every check uses the latest relationships";
     sandbox_list, sandbox_get_or_create: verify_status = EITHER,
-        "it is true or false, and the status is always current";
+        "the status is always current, so the value has no effect";
     sandbox_run: nexus_url = NOTHING,
-        "the code has its files in its working directory, and is told no address";
+        "the code is given no address of the node; its files are in its working directory";
     sandbox_run: nexus_api_key = NOTHING,
-        "no key is handed to the code; leave nexus_api_key out, the files are in its working directory";
+        "the code is not given a key; omit nexus_api_key, because the files are in its \
+         working directory";
     skills_create: template = Values(&[r#""basic""#]),
-        "there are no other templates; give the text to skills_create_from_content";
+        "there are no other templates; pass the text to skills_create_from_content";
     skills_list: include_metadata = Values(&["true"]),
         "skills are always listed with their metadata";
     skills_fork: author = NOTHING,
         "a fork keeps the author of its source; edit its SKILL.md afterwards";
     skills_submit_approval: reviewers = EMPTY,
-        "a proposal is not assigned; the permissions say who may decide on it";
+        "proposals are not assigned to reviewers; permissions determine who may approve \
+         or reject them";
     skills_export: format = Values(&[r#""generic""#]),
-        "there is one format, a zip file of the skill's directory";
+        "the only format is a zip file of the skill's directory";
 }
 
 pub(crate) fn find(method: &str, name: &str) -> Option<&'static Limited> {
@@ -110,7 +115,7 @@ pub(crate) fn find(method: &str, name: &str) -> Option<&'static Limited> {
 }
 
 impl Limited {
-    /// The error does not repeat the value, which may be a secret.
+    /// Rejects an unsupported value. The error omits the value, which may be a secret.
     pub(crate) fn check(&self, call: &Call, value: &RawValue) -> Result<()> {
         let value = serde_json::from_str::<Value>(value.get()).ok();
         let (is_accepted, accepted) = match self.accepts {

@@ -1,4 +1,5 @@
-//! Memories. The id of one is its path; its namespace and key are its name.
+//! The JSON-RPC methods for memories. The id of a memory is its path, and its `namespace` and
+//! `path_key` together form its name.
 
 use nexus_api::{
     Forget, ListMemoryDirectories, Memory, MemoryDirectory, MemoryScope, MemoryState, Recall,
@@ -14,7 +15,7 @@ use crate::search::{Mode, mode};
 use crate::value::iso8601;
 
 const LIMIT: usize = 50;
-/// These clients know no budget.
+/// Python clients send no token budget, so the maximum is used.
 const TOKENS: usize = Recall::TOKENS_MAX;
 const SCOPES: [MemoryScope; 4] = [
     MemoryScope::Agent,
@@ -28,7 +29,7 @@ fn scope(given: Option<&str>) -> Result<MemoryScope, Error> {
         None => Ok(MemoryScope::Mine),
         Some("tenant") => Ok(MemoryScope::Zone),
         Some(other) => serde_json::from_value(other.into()).map_err(|_| {
-            Error::invalid("a scope is agent, user, tenant, zone or global")
+            Error::invalid("scope must be agent, user, tenant, zone or global")
                 .with("scope", other.escape_debug())
         }),
     }
@@ -42,7 +43,7 @@ enum State {
     All,
 }
 
-/// The namespace and the key.
+/// Returns the `namespace` and `path_key` of a memory.
 fn name_of(memory: &Memory) -> (Option<&str>, &str) {
     let (mark, owners) = match memory.scope {
         MemoryScope::Agent => ("/agents/", 1),
@@ -50,7 +51,8 @@ fn name_of(memory: &Memory) -> (Option<&str>, &str) {
         MemoryScope::Global => ("/global/", 0),
         _ => ("/zone/", 0),
     };
-    // The directory of a key may have such a name too.
+    // Search only after `/memories/`, because the path of a key's own directory may contain the
+    // same names.
     let root = memory.path.find("/memories/").unwrap_or_default();
     let name = memory.path[root..]
         .split_once(mark)
@@ -98,7 +100,9 @@ pub(crate) async fn store(call: &Call, ask: Store) -> Outcome {
         (None, key) => key,
     };
     if ask.state == Some(State::All) {
-        return Err(Error::invalid("the `state` of a new memory is active or inactive").into());
+        return Err(
+            Error::invalid("the `state` of a new memory must be active or inactive").into(),
+        );
     }
     let new = ask!(Remember {
         text,
@@ -124,7 +128,8 @@ pub(crate) struct Query {
     search_mode: Option<Mode>,
 }
 
-/// Without any parameter it is the older method of this name.
+/// Queries memories. A call without parameters lists the registered directories instead, as the
+/// older method of this name did.
 pub(crate) async fn list(call: &Call, ask: Query) -> Outcome {
     match ask == Query::default() {
         true => registered(call, NoParameters {}).await,
@@ -134,7 +139,7 @@ pub(crate) async fn list(call: &Call, ask: Query) -> Outcome {
 
 pub(crate) async fn query(call: &Call, ask: Query) -> Outcome {
     if ask.namespace.is_some() && ask.namespace_prefix.is_some() {
-        let message = "`namespace` and `namespace_prefix` exclude each other; send one";
+        let message = "`namespace` and `namespace_prefix` cannot be combined; send one";
         return Err(Error::invalid(message).into());
     }
     let scope = scope(ask.scope.as_deref())?;
@@ -186,7 +191,7 @@ pub(crate) struct Retrieve {
 
 pub(crate) async fn retrieve(call: &Call, ask: Retrieve) -> Outcome {
     if ask.path.is_some() && (ask.namespace.is_some() || ask.path_key.is_some()) {
-        let message = "`path` is the whole name; leave `namespace` and `path_key` out";
+        let message = "`path` is the full name; omit `namespace` and `path_key`";
         return Err(Error::invalid(message).into());
     }
     let parts = [ask.path, ask.namespace, ask.path_key];
@@ -212,7 +217,8 @@ pub(crate) struct Several {
     memory_ids: Vec<String>,
 }
 
-/// Without a state it is forgotten. False if it is no memory, or not the caller's to change.
+/// Sets the state of a memory, or forgets the memory if `state` is `None`. Returns false if the
+/// path is not a memory or the caller may not change it.
 async fn change(call: &Call, path: &str, state: Option<MemoryState>) -> Result<bool, Error> {
     let path = path.to_owned();
     let done = if state.is_some() {

@@ -1,4 +1,5 @@
-//! Namespaces: the zone's own types of things.
+//! The JSON-RPC methods for namespaces, which define a zone's custom object types for
+//! relationships.
 
 use nexus_dispatch::requests::{ListNamespaces, SetNamespace};
 use nexus_kernel::{Error, Kind};
@@ -41,7 +42,8 @@ pub(crate) async fn list(call: &Call, _: NoParameters) -> Outcome {
     Reply::of(&call.run(ListNamespaces).await?)
 }
 
-/// Of a conflict these clients show two etags, and not the message.
+/// Converts a conflict to `InvalidArgument`, because for a conflict Python clients display two
+/// etags instead of the message.
 fn as_invalid(error: Error) -> Error {
     if error.kind() != Kind::Conflict {
         return error;

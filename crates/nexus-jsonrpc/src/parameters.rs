@@ -1,7 +1,9 @@
-//! Every parameter of a call is honoured or refused by name, before the method runs.
+//! Validation of JSON-RPC parameters. Before a method runs, each parameter is either accepted or
+//! rejected by name; none is silently ignored.
 //!
-//! The parameters of a method are the fields of its own struct, and the compiler warns of a field
-//! that nothing reads. So methods share a struct only if each of them uses all of its fields.
+//! The parameters of a method are the fields of its own struct, and the compiler warns about a
+//! field that is never read. Methods therefore share a struct only if each of them uses all of its
+//! fields.
 
 use std::collections::BTreeMap;
 
@@ -14,10 +16,10 @@ use crate::call::Call;
 use crate::error::RpcError;
 use crate::{limited, zone};
 
-/// Most characters of an unknown name that an error repeats.
+/// The maximum number of characters of an unknown name that an error quotes.
 const SHOWN_CHARS_MAX: usize = 80;
 
-/// Refuses the parameters that the method would not read. `null` counts as absent.
+/// Rejects the parameters that the method would not read. `null` counts as absent.
 pub(crate) fn check(
     call: &Call,
     method: &str,
@@ -30,8 +32,9 @@ pub(crate) fn check(
             continue;
         }
         if zone::PARAMETERS.contains(&name.as_str()) {
-            let named: String = serde_json::from_str(value.get())
-                .map_err(|_| RpcError::bad_params(format!("`{name}` is the name of a zone")))?;
+            let named: String = serde_json::from_str(value.get()).map_err(|_| {
+                RpcError::bad_params(format!("`{name}` must be the name of a zone"))
+            })?;
             zone::check(call, &name, &named)?;
         } else if let Some(parameter) = limited::find(method, &name) {
             parameter.check(call, value)?;
@@ -42,7 +45,7 @@ pub(crate) fn check(
     Ok(())
 }
 
-/// Reads parameters that have passed [`check`], and refuses unknown names inside their values.
+/// Parses parameters that have passed [`check`], and rejects unknown names nested in their values.
 pub(crate) fn parse<P: DeserializeOwned>(params: &str) -> Result<P, RpcError> {
     let mut unread = None;
     let mut json = serde_json::Deserializer::from_str(params);
@@ -62,7 +65,7 @@ fn note_nested(path: &Path<'_>, first: &mut Option<String>) {
         _ => path,
     };
     if !matches!(parent, Path::Root) {
-        // A question mark stands for an optional value.
+        // `serde_ignored` writes `?` in the path for an optional value.
         first.get_or_insert_with(|| path.to_string().replace(".?", ""));
     }
 }
@@ -86,7 +89,7 @@ fn shown(name: &str) -> String {
     name.escape_debug().take(SHOWN_CHARS_MAX).collect()
 }
 
-/// The names of the fields that a handler's parameters have; none if they are not a struct.
+/// Returns the field names of a handler's parameter type, or `None` if that type is not a struct.
 pub(crate) fn fields_of<P: DeserializeOwned, F>(
     _handler: fn(&'static Call, P) -> F,
 ) -> Option<&'static [&'static str]> {
@@ -95,7 +98,7 @@ pub(crate) fn fields_of<P: DeserializeOwned, F>(
     fields
 }
 
-/// A deserializer that only records which fields a struct asks for.
+/// A deserializer that only records the field names of a struct.
 struct FieldNames<'a>(&'a mut Option<&'static [&'static str]>);
 
 impl<'de> Deserializer<'de> for FieldNames<'_> {

@@ -1,4 +1,5 @@
-//! Relationships. Every answer goes by the newest of them, whatever consistency is asked for.
+//! The JSON-RPC methods for relationship-based access control (`rebac_*`). Every check uses the
+//! latest relationships, whatever consistency the client requests.
 
 use nexus_api::time::parse_rfc3339;
 use nexus_api::{At, LookUpRelations, Verdict, ask};
@@ -39,7 +40,7 @@ pub(crate) struct Delete {
     tuple_id: Id,
 }
 
-/// Some clients hand back all that `rebac_create` answered.
+/// A tuple id. Some clients pass the whole result of `rebac_create` instead of the id alone.
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum Id {
@@ -60,7 +61,7 @@ pub(crate) struct Check {
     min_revision: Option<u64>,
 }
 
-/// Refuses to answer from a state older than the revision that the caller names.
+/// Fails unless the zone has reached the revision that the caller names.
 async fn reach(call: &Call, min_revision: Option<u64>) -> Result<()> {
     let Some(least) = min_revision else {
         return Ok(());
@@ -80,7 +81,8 @@ async fn verdict(
     let relation = subject.relation.as_deref();
     if object.kind == "file" && relation.is_some_and(|relation| relation != "member") {
         return Err(Error::invalid(
-            "files are shared with users, agents and the members of groups; leave the relation out of `subject`",
+            "files can be shared only with users, agents and the members of groups; omit \
+             the relation from `subject`",
         ));
     }
     let question = triple(subject, permission, object);
@@ -99,7 +101,7 @@ pub(crate) struct Checks {
     min_revision: Option<u64>,
 }
 
-/// An object, or a list of its first fields.
+/// One check, given as an object or as an array of its leading fields.
 #[derive(Deserialize)]
 struct BatchedCheck {
     subject: Entity,
@@ -111,9 +113,11 @@ struct BatchedCheck {
 
 pub(crate) async fn check_batch(call: &Call, ask: Checks) -> Outcome {
     if ask.checks.len() > CHECKS_MAX {
-        return Err(Error::limit("too many checks at once; ask in parts")
-            .with("most", CHECKS_MAX)
-            .into());
+        return Err(
+            Error::limit("too many checks in one call; split them into several calls")
+                .with("most", CHECKS_MAX)
+                .into(),
+        );
     }
     reach(call, ask.min_revision).await?;
     let mut answers = Vec::new();
@@ -152,7 +156,7 @@ pub(crate) async fn expand(call: &Call, ask: Expand) -> Outcome {
     Reply::of(&holders(call, &ask.permission, &ask.object.0).await?)
 }
 
-/// The agents and users who have a permission.
+/// Returns the agents and users that have a permission on an object.
 pub(crate) async fn holders(
     call: &Call,
     permission: &str,
@@ -227,7 +231,7 @@ pub(crate) fn triple(subject: Entity, relation: &str, object: Entity) -> Triple 
     (subject, ours(&object, relation).to_owned(), object)
 }
 
-/// What these clients call the relations of files and groups.
+/// Translates the Python names of file and group relations to the names that Nexus uses.
 fn ours<'a>(object: &Entity, relation: &'a str) -> &'a str {
     match (object.kind.as_str(), relation) {
         ("file", _) => relation
@@ -238,11 +242,13 @@ fn ours<'a>(object: &Entity, relation: &'a str) -> &'a str {
     }
 }
 
-/// Python writes a time without an offset where it has none; that is taken as UTC.
+/// Parses `expires_at`. Python omits the offset of a naive datetime, which is read as UTC.
 pub(crate) fn end(text: Option<String>) -> Result<Option<Timestamp>> {
     let read = |text: String| {
         let time = parse_rfc3339(&text).or_else(|| parse_rfc3339(&format!("{text}Z")));
-        time.ok_or_else(|| Error::invalid("write expires_at like 2030-01-31T12:00:00+00:00"))
+        time.ok_or_else(|| {
+            Error::invalid("expires_at must be a time such as 2030-01-31T12:00:00+00:00")
+        })
     };
     text.map(read).transpose()
 }
@@ -254,7 +260,7 @@ impl<'de> Deserialize<'de> for Object {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         let entity = Entity::deserialize(from)?;
         if entity.relation.is_some() {
-            let message = "an object is a type and an id; only a subject has a `relation`";
+            let message = "an object consists of a type and an id; only a subject has a `relation`";
             return Err(D::Error::custom(message));
         }
         Ok(Self(entity))

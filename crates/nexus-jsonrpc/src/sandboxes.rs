@@ -1,4 +1,4 @@
-//! Sandboxes, of the provider `local`.
+//! The JSON-RPC methods for sandboxes. The only supported provider is `local`.
 
 use std::time::Duration;
 
@@ -34,21 +34,24 @@ impl Create {
     fn checked(self, call: &Call) -> Result<NewSandbox> {
         if self.provider.is_some_and(|provider| provider != PROVIDER) {
             return Err(Error::unsupported(
-                "this node has no sandboxes of other providers; say provider=\"local\"",
+                "this node supports only local sandboxes; use provider=\"local\"",
             ));
         }
         if self.name.is_empty() || self.name.len() > NAME_BYTES_MAX {
-            return Err(Error::invalid("the name of a sandbox has 1 to 128 bytes"));
+            return Err(Error::invalid(
+                "the name of a sandbox must be 1 to 128 bytes long",
+            ));
         }
         let ttl = time(self.ttl_minutes.unwrap_or(10.0) * 60.0, TTL_MAX)
-            .ok_or_else(|| Error::invalid("ttl_minutes is above 0, and 1440 at most"))?;
+            .ok_or_else(|| Error::invalid("ttl_minutes must be greater than 0 and at most 1440"))?;
         let reach = call.caller().prefixes().next().map(str::to_owned);
         let typed = self.template_id.or(reach).unwrap_or_else(|| "/".into());
         let names: Vec<_> = typed.split('/').filter(|name| !name.is_empty()).collect();
         let is_plain = |name: &&str| ![".", ".."].contains(name);
         if !typed.starts_with('/') || typed.starts_with("/zone:") || !names.iter().all(is_plain) {
             return Err(Error::invalid(
-                "template_id is the directory of this zone that the sandbox gets a fork of, like /project",
+                "template_id must be the absolute path of the directory in this zone that \
+                 the sandbox forks, such as /project",
             ));
         }
         Ok(NewSandbox {
@@ -60,7 +63,7 @@ impl Create {
 }
 
 pub(crate) async fn create(call: &Call, ask: Create) -> Outcome {
-    // A caller who may have no sandboxes is told that before any fault in the parameters.
+    // Report that the caller may not use sandboxes before reporting any invalid parameter.
     call.run(ListSandboxes).await?;
     made(call, ask.checked(call)?).await
 }
@@ -70,7 +73,8 @@ pub(crate) async fn get_or_create(call: &Call, ask: Create) -> Outcome {
     let (own, new) = (call.run(ListSandboxes).await?, ask.checked(call)?);
     match own.iter().find(|sandbox| sandbox.settings.name == new.name) {
         Some(sandbox) if names_directory && sandbox.settings.directory != new.directory => {
-            let message = "the sandbox of this name has another `template_id`; stop it, or choose another name";
+            let message = "a sandbox with this name exists with a different `template_id`; stop it, or \
+                 choose another name";
             Err(Error::invalid(message)
                 .with("sandbox_id", &sandbox.id)
                 .into())
@@ -103,18 +107,22 @@ impl Run {
         let interpreter: &[&str] = match &*self.language {
             "python" => &["python3", "-u", "-"],
             "javascript" | "js" => &["node", "-"],
-            // Read whole, or its commands would take the rest of it for their input.
+            // Read the whole script first. Otherwise its commands would consume the rest of it as
+            // their input.
             "bash" | "sh" => &["bash", "-c", r#"eval "$(cat)""#],
             _ => {
-                let message = "the language is python, javascript or bash";
+                let message = "language must be python, javascript or bash";
                 return Err(Error::unsupported(message));
             }
         };
         if self.code.len() > CODE_BYTES_MAX {
-            return Err(Error::limit("code has up to 1 MiB; put more into files"));
+            return Err(Error::limit(
+                "the code is larger than 1 MiB; put larger programs in files",
+            ));
         }
-        let timeout = time(self.timeout.unwrap_or(300.0), TIMEOUT_MAX)
-            .ok_or_else(|| Error::invalid("timeout is above 0, and 3600 seconds at most"))?;
+        let timeout = time(self.timeout.unwrap_or(300.0), TIMEOUT_MAX).ok_or_else(|| {
+            Error::invalid("timeout must be greater than 0 and at most 3600 seconds")
+        })?;
         Ok(Code {
             interpreter,
             text: self.code,
@@ -125,7 +133,7 @@ impl Run {
 
 pub(crate) async fn run(call: &Call, ask: Run) -> Outcome {
     let id = ask.sandbox_id.clone();
-    // A missing sandbox is reported before any fault in the parameters.
+    // Report a missing sandbox before reporting any invalid parameter.
     control(call, id.clone(), SandboxAction::Inspect).await?;
     let run = RunInSandbox(id, bearer(call)?, ask.checked()?);
     let ran = call.run(run).await?;
@@ -160,7 +168,7 @@ pub(crate) async fn stop(call: &Call, ask: Named) -> Outcome {
     control(call, ask.sandbox_id, SandboxAction::Stop).await
 }
 
-/// Each narrows what the caller has.
+/// Filters on the caller's own sandboxes.
 #[derive(Deserialize)]
 pub(crate) struct List {
     user_id: Option<String>,
@@ -183,13 +191,14 @@ pub(crate) async fn list(call: &Call, ask: List) -> Outcome {
 }
 
 pub(crate) async fn connect(_: &Call, _: IgnoredAny) -> Outcome {
-    let message = "sandboxes of other providers cannot be connected, and a local one has its files from the start; elsewhere use `nexus mount`";
+    let message = "sandboxes of other providers cannot be connected, and a local sandbox already has \
+         its files; on other machines use `nexus mount`";
     Err(Error::unsupported(message).into())
 }
 
 fn bearer(call: &Call) -> Result<Bearer> {
     call.bearer.clone().map(Bearer).ok_or_else(|| {
-        Error::denied("a sandbox takes a key, not a cookie; send `Authorization: Bearer sk-...`")
+        Error::denied("sandboxes require a key, not a cookie; send `Authorization: Bearer sk-...`")
     })
 }
 

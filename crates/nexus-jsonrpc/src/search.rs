@@ -1,4 +1,4 @@
-//! Search.
+//! The JSON-RPC methods for semantic search and the status of its index.
 
 use nexus_api::{GetSearchStatus, SearchMode, SearchPassages, SearchStatus, ask};
 use nexus_kernel::Error;
@@ -7,10 +7,11 @@ use serde_json::json;
 
 use crate::call::{Call, NoParameters, Outcome, Reply};
 
-/// Shorter than these clients wait for an answer.
+/// How long `index` waits. This is shorter than the request timeout of Python clients.
 const INDEXED_WITHIN_MS: u64 = 25_000;
 
-/// `semantic` is what these clients ask for unless told, so it is whatever the node does best.
+/// The search mode. Python clients send `semantic` by default, so it selects the node's best mode,
+/// as `hybrid` does.
 #[derive(Clone, Copy, PartialEq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Mode {
@@ -55,7 +56,7 @@ pub(crate) struct Index {
     path: Option<String>,
 }
 
-/// All is indexed anyway: this waits for it.
+/// Waits for indexing to catch up. The node indexes all files automatically.
 pub(crate) async fn index(call: &Call, ask: Index) -> Outcome {
     let path = ask.path.unwrap_or_else(|| "/".to_owned());
     let status = status(call, Some(path.clone()), INDEXED_WITHIN_MS).await?;

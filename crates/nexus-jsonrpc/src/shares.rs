@@ -1,4 +1,4 @@
-//! Sharing with users.
+//! The JSON-RPC methods that share resources with users, and list and revoke those shares.
 
 use nexus_dispatch::requests::{ListRelationships, Relate, Unrelate};
 use nexus_service_api::entities::{Entity, Relationship};
@@ -26,7 +26,8 @@ pub(crate) async fn share(call: &Call, ask: Share) -> Outcome {
     if let Some(named) = &ask.user_tenant_id
         && !zone::is_current(call, named)
     {
-        let message = "`user_tenant_id` names another zone; share with other zones by a link";
+        let message =
+            "`user_tenant_id` names another zone; use a public link to share with other zones";
         return Err(nexus_kernel::Error::unsupported(message).into());
     }
     let relation = ask.relation.as_deref().unwrap_or("viewer");
@@ -76,7 +77,8 @@ pub(crate) async fn list(call: &Call, ask: List) -> Outcome {
     Reply::of(&told.collect::<Vec<_>>())
 }
 
-/// A denial is no share, and revoking one does not lift it.
+/// Returns the matching shares. Denials are excluded, so that revoking a share does not lift a
+/// denial.
 async fn shares(
     call: &Call,
     user: Option<String>,

@@ -1,4 +1,5 @@
-//! Skills. The key says who submits and who reviews; another name in a parameter is noted in the comment.
+//! The JSON-RPC methods for skills. The API key identifies the submitter or reviewer; a different
+//! name in a parameter is only noted in the comment.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -89,7 +90,11 @@ pub(crate) async fn create(call: &Call, ask: Create) -> Outcome {
 }
 
 pub(crate) async fn create_from_file(_: &Call, _: serde::de::IgnoredAny) -> Outcome {
-    Err(Error::unsupported("the node fetches no addresses; write the document, read it with `cat --as text`, and give that to skills_create_from_content").into())
+    Err(Error::unsupported(
+        "the node fetches no addresses (URLs); write the document to a file, read it with \
+         `cat --as text`, and pass the text to skills_create_from_content",
+    )
+    .into())
 }
 
 #[derive(Deserialize)]
@@ -151,7 +156,8 @@ pub(crate) struct Publish {
     tier: Option<Tier>,
 }
 
-/// At once, as only an administrator may; others submit it.
+/// Publishes a skill immediately, which only an administrator may do. Other callers submit it for
+/// approval.
 pub(crate) async fn publish(call: &Call, ask: Publish) -> Outcome {
     let source = ask!(GetSkill {
         name: ask.skill_name,
@@ -190,8 +196,8 @@ fn approval(proposal: &SkillProposal) -> Value {
     with_warnings(answer, proposal.warnings.clone())
 }
 
-/// The comment, followed by the name that the caller gave if it is not the caller's own. Clients
-/// require such a name, and a program with one key passes that of its user.
+/// Returns the comment, followed by the name that the caller gave if it is not the caller's own.
+/// Clients require such a name, and a program with a single key passes the name of its user.
 fn with_name(call: &Call, comment: Option<String>, name: Option<String>) -> Option<String> {
     let Some(name) = name.filter(|name| !call.is_caller(name)) else {
         return comment;

@@ -1,4 +1,4 @@
-//! The methods: one table dispatches and lists them.
+//! The table of JSON-RPC methods, which is used both to dispatch calls and to list the methods.
 
 use std::collections::BTreeMap;
 
@@ -14,12 +14,12 @@ use crate::{
     sandboxes, search, shares, skills, tree, workspaces,
 };
 
-/// A method.
+/// One entry of the method table.
 pub(crate) struct Method {
     pub(crate) name: &'static str,
-    /// The names of the parameters that it reads; none if it refuses every call.
+    /// Returns the names of the method's parameters, or `None` if the method rejects every call.
     pub(crate) parameters: fn() -> Option<&'static [&'static str]>,
-    /// Runs it with its parameters, a JSON object.
+    /// Runs the method with its parameters, given as a JSON object.
     pub(crate) run: for<'a> fn(&'a Call, &'a str) -> BoxFuture<'a, Outcome>,
 }
 
@@ -52,13 +52,13 @@ pub async fn run(call: &Call, request: &Request<'_>) -> Result<Reply, RpcError> 
     result.map_err(|error| error.about(request.params))
 }
 
-/// Whether a method takes an idempotency key.
+/// Returns whether a method accepts an idempotency key.
 #[must_use]
 pub fn is_single_commit(method: &str) -> bool {
     SINGLE_COMMITS.contains(&method)
 }
 
-/// The name, if there is such a method.
+/// Returns the method's name as a static string, if the method exists.
 #[must_use]
 pub fn known_method(name: &str) -> Option<&'static str> {
     find(name).map(|method| method.name)
@@ -79,7 +79,7 @@ pub fn status() -> Value {
 
 macro_rules! methods {
     ($($name:ident: $handler:path,)*) => {
-        /// All methods, by name.
+        /// All methods, sorted by name.
         const METHODS: &[Method] = &[$(
             Method {
                 name: stringify!($name),

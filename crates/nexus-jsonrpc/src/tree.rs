@@ -1,4 +1,4 @@
-//! Names, attributes, listings and searches.
+//! The JSON-RPC methods that delete, rename, copy, stat, list and search files and directories.
 
 use std::collections::BTreeMap;
 
@@ -55,7 +55,8 @@ pub(crate) fn with_warnings(mut answer: Value, warnings: Vec<String>) -> Value {
     answer
 }
 
-/// Renames as these clients expect it: nothing is replaced, missing parents are made. Returns the warnings.
+/// Renames as Python clients expect: the destination is never replaced, and missing parents are
+/// created. Returns the warnings.
 pub(crate) async fn move_to(call: &Call, from: String, to: String) -> Result<Vec<String>> {
     let rename = ask!(Rename {
         from,
@@ -117,7 +118,7 @@ pub(crate) async fn is_directory(call: &Call, ask: OfPath) -> Outcome {
     Reply::of(&json!({ "is_directory": stat.is_some_and(|stat| stat.is_dir()) }))
 }
 
-/// The attributes of a path, none where there is nothing.
+/// Returns the attributes of a path, or `None` if it does not exist.
 pub(crate) async fn existing(call: &Call, path: &str, at: At) -> Result<Option<Stat>> {
     match call.stat(path, at).await {
         Ok(stat) => Ok(Some(stat)),
@@ -126,7 +127,7 @@ pub(crate) async fn existing(call: &Call, path: &str, at: At) -> Result<Option<S
     }
 }
 
-/// Whether a path leads nowhere; not whether there is such a point.
+/// Returns whether the error means that a path does not exist, as opposed to a point in history.
 fn is_missing(error: &Error) -> bool {
     matches!(error.kind(), Kind::NotFound | Kind::WrongType) && error.fact("path").is_some()
 }
@@ -170,7 +171,7 @@ pub(crate) async fn get_metadata(call: &Call, ask: OfPath) -> Outcome {
     }}))
 }
 
-/// A value of custom metadata: text where it is some.
+/// Encodes a value of custom metadata as text if it is valid UTF-8, and otherwise as typed bytes.
 fn shown(value: Bytes) -> Value {
     match std::str::from_utf8(&value) {
         Ok(text) => text.into(),
@@ -200,8 +201,9 @@ pub(crate) struct List {
     at: Point,
 }
 
-/// A listing with a limit is one page; without, it is everything or an error. Only where
-/// entries say what they are does a recursive one show directories too.
+/// Lists a directory. With a limit, the result is one page; without one, it is the whole listing or
+/// an error. A recursive listing includes directories only with `details`, where each entry states
+/// its type.
 pub(crate) async fn list(call: &Call, ask: List) -> Outcome {
     let (path, at) = (ask.path.unwrap_or_else(|| "/".into()), ask.at.0);
     let (recursive, details) = (ask.recursive.unwrap_or(true), ask.details.unwrap_or(false));
@@ -228,7 +230,8 @@ pub(crate) async fn list(call: &Call, ask: List) -> Outcome {
     }))
 }
 
-/// One page if the request has a limit, else all entries. A missing directory is empty.
+/// Returns one page if the request has a limit, and otherwise all entries. A missing directory is
+/// listed as empty.
 async fn listed(call: &Call, first: ListDirectory) -> Result<EntryPage> {
     let whole = |entries| EntryPage {
         entries,
@@ -236,9 +239,9 @@ async fn listed(call: &Call, first: ListDirectory) -> Result<EntryPage> {
     };
     let page = match first.limit {
         Some(1..=ListOptions::LIMIT_MAX) => call.run(first).await,
-        Some(limit) => {
-            Err(Error::limit("a page of a listing has 1 to 10000 entries").with("limit", limit))
-        }
+        Some(limit) => Err(
+            Error::limit("the limit of a listing must be between 1 and 10000").with("limit", limit),
+        ),
         None => {
             let request = |cursor: Option<String>| {
                 let mut next = first.clone();
@@ -269,7 +272,7 @@ fn detailed(entry: &DirEntry) -> Value {
     })
 }
 
-/// The numbers by which these clients know the sorts of entries.
+/// Returns the number that Python clients use for a type of entry.
 const fn entry_type(kind: FileKind) -> u8 {
     match kind {
         FileKind::File => 0,
@@ -282,13 +285,14 @@ const fn entry_type(kind: FileKind) -> u8 {
 pub(crate) struct FindPaths {
     pattern: String,
     path: Option<String>,
-    /// Hidden names, and what `.gitignore` files say, are left out.
+    /// Whether to skip hidden names and the paths that `.gitignore` files exclude.
     ignore: Option<bool>,
     #[serde(default)]
     at: Point,
 }
 
-/// Files and links that match, newest first. Where none can, it is said why.
+/// Returns the matching files and links, newest first. If the pattern's base directory does not
+/// exist, the response has a note that reports this.
 pub(crate) async fn glob(call: &Call, ask: FindPaths) -> Outcome {
     let (pattern, path, at) = (ask.pattern, start_of_search(ask.path)?, ask.at.0);
     let glob = ask!(Glob {
@@ -319,10 +323,13 @@ pub(crate) async fn glob(call: &Call, ask: FindPaths) -> Outcome {
     Reply::of(&answer)
 }
 
-/// The root unless a path is given. An empty one is refused, which the operations would take for the root.
+/// Returns the path at which a search starts, by default the root. An empty path is rejected,
+/// because the operations would treat it as the root.
 fn start_of_search(path: Option<String>) -> Result<String> {
     match path.unwrap_or_else(|| "/".into()) {
-        path if path.is_empty() => Err(Error::invalid("a path begins with /").with("path", path)),
+        path if path.is_empty() => {
+            Err(Error::invalid("a path must begin with /").with("path", path))
+        }
         path => Ok(path),
     }
 }
@@ -334,15 +341,16 @@ pub(crate) struct FindLines {
     file_pattern: Option<String>,
     ignore_case: Option<bool>,
     max_results: Option<usize>,
-    /// Zero bytes are characters as any other.
+    /// Whether to treat NUL bytes as ordinary characters.
     text: Option<bool>,
-    /// Hidden names, and what `.gitignore` files say, are left out.
+    /// Whether to skip hidden names and the paths that `.gitignore` files exclude.
     ignore: Option<bool>,
     #[serde(default)]
     at: Point,
 }
 
-/// Lines that match. Where files could not be searched, the answer says so besides.
+/// Returns the matching lines. If some files could not be searched, the response reports that in
+/// `not_searched`.
 pub(crate) async fn grep(call: &Call, ask: FindLines) -> Outcome {
     let grep = ask!(Grep {
         path: start_of_search(ask.path)?,
@@ -386,7 +394,7 @@ fn line(found: GrepMatch) -> Value {
     line
 }
 
-/// The directories at the top.
+/// Lists the top-level directories.
 pub(crate) async fn namespaces(call: &Call, _: NoParameters) -> Outcome {
     let top = listed(call, ask!(ListDirectory { path: "/".into() })).await?;
     let directories = top

@@ -1,4 +1,4 @@
-//! Typed values: bytes and times in JSON.
+//! The JSON encoding of bytes and times that Python clients use: objects tagged with `__type__`.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use crate::error::RpcError;
 
-/// Bytes in an answer.
+/// Bytes in a response.
 pub(crate) struct TypedBytes(pub(crate) Bytes);
 
 impl Serialize for TypedBytes {
@@ -35,7 +35,7 @@ impl Serialize for TypedBytes {
     }
 }
 
-/// A time in an answer.
+/// A time in a response.
 #[derive(Clone, Copy)]
 pub(crate) struct TypedTime(pub(crate) Timestamp);
 
@@ -48,7 +48,8 @@ impl Serialize for TypedTime {
     }
 }
 
-/// A time as every version of Python reads it: microseconds, and an offset in digits.
+/// Formats a time so that every version of Python can parse it: with microseconds and a numeric
+/// offset.
 pub(crate) fn iso8601(time: Timestamp) -> String {
     let text = format_rfc3339(time);
     let text = text.trim_end_matches('Z');
@@ -56,7 +57,7 @@ pub(crate) fn iso8601(time: Timestamp) -> String {
     format!("{seconds}.{fraction:0<6.6}+00:00")
 }
 
-/// A value of metadata as text: a string as it is, anything else as JSON.
+/// Converts a metadata value to text. A string is unchanged, and any other value becomes JSON.
 pub(crate) fn as_text(value: Value) -> String {
     match value {
         Value::String(text) => text,
@@ -64,7 +65,7 @@ pub(crate) fn as_text(value: Value) -> String {
     }
 }
 
-/// Which state a call reads: a point as text; the latest where it is left out.
+/// The point in history that a call reads, given as text. The default is the latest state.
 #[derive(Clone, Default)]
 pub(crate) struct Point(pub(crate) At);
 
@@ -73,27 +74,27 @@ impl<'de> Deserialize<'de> for Point {
         let Some(text) = Option::<String>::deserialize(deserializer)? else {
             return Ok(Self::default());
         };
-        // Parsed here too, so that a malformed one is reported as a bad parameter.
+        // Parse the point here too, so that a malformed value is reported as a bad parameter.
         text.parse::<nexus_types::At>().map_err(D::Error::custom)?;
         Ok(Self(text.into()))
     }
 }
 
-/// Bytes in a call: a typed value, or text.
+/// File content in a call: typed bytes, or text.
 pub(crate) enum Content {
     Text(String),
     Bytes(Bytes),
 }
 
 impl Content {
-    /// The bytes; a text is UTF-8 unless the call says that it is base64.
+    /// Returns the bytes. Text is encoded as UTF-8 unless the call's `encoding` is base64.
     pub(crate) fn decode(self, encoding: Option<&str>) -> Result<Bytes, RpcError> {
         match (self, encoding) {
             (Self::Bytes(bytes), None | Some("utf-8" | "utf8" | "base64")) => Ok(bytes),
             (Self::Text(text), None | Some("utf-8" | "utf8")) => Ok(text.into()),
             (Self::Text(text), Some("base64")) => from_base64(&text).map_err(RpcError::bad_params),
             (_, Some(_)) => Err(RpcError::bad_params(
-                "an encoding is \"base64\" or \"utf-8\"",
+                "encoding must be \"base64\" or \"utf-8\"",
             )),
         }
     }
@@ -101,7 +102,7 @@ impl Content {
 
 fn from_base64(text: &str) -> Result<Bytes, String> {
     let bytes = STANDARD.decode(text).map(Bytes::from);
-    bytes.map_err(|error| format!("this is not base64: {error}"))
+    bytes.map_err(|error| format!("the content is not base64: {error}"))
 }
 
 impl<'de> Deserialize<'de> for Content {
@@ -141,13 +142,13 @@ impl<'de> Visitor<'de> for ContentVisitor {
                 .map(Content::Bytes)
                 .map_err(A::Error::custom),
             _ => Err(A::Error::custom(
-                "bytes are {\"__type__\": \"bytes\", \"data\": base64}",
+                "bytes must be given as {\"__type__\": \"bytes\", \"data\": base64}",
             )),
         }
     }
 }
 
-/// Content in pieces: one value, or a list of them.
+/// File content given as one value or as an array of chunks.
 #[derive(Deserialize)]
 #[serde(
     untagged,

@@ -1,4 +1,4 @@
-//! Workspaces and their snapshots.
+//! The JSON-RPC methods for workspaces and their snapshots.
 
 use std::time::Duration;
 
@@ -16,9 +16,10 @@ use crate::call::{Call, NoParameters, OnlyPath, Outcome, Reply, if_found};
 use crate::error::RpcError;
 use crate::value::{TypedTime, as_text};
 
-/// Longest a registration holds, beyond which the filesystem refuses it anyway.
+/// An upper bound on a registration's time to live. The filesystem would reject a longer one
+/// anyway.
 const TTL_SECONDS_MAX: f64 = 1e9;
-/// The largest page of a comparison. Each page compares the trees again.
+/// The largest page size for a diff, which is used because each page compares the trees again.
 const CHANGES_PAGE: usize = 10_000;
 
 #[derive(Deserialize)]
@@ -32,7 +33,7 @@ pub(crate) struct Register {
     ttl: Option<TimeDelta>,
 }
 
-/// `{"__type__": "timedelta", "seconds": 1.5}`.
+/// A Python duration, such as `{"__type__": "timedelta", "seconds": 1.5}`.
 #[derive(Deserialize)]
 struct TimeDelta {
     #[serde(rename = "__type__")]
@@ -47,7 +48,9 @@ impl TimeDelta {
             let nanos = Duration::from_secs_f64(self.seconds).as_nanos();
             return Ok(nanos.div_ceil(1_000_000) as u64);
         }
-        Err(RpcError::bad_params("a ttl is a length of time"))
+        Err(RpcError::bad_params(
+            "ttl must be a timedelta of at least 0 and less than 1e9 seconds",
+        ))
     }
 }
 
@@ -61,7 +64,7 @@ pub(crate) async fn register(call: &Call, ask: Register) -> Outcome {
         ..ask.{path, name, description}
     });
     let made = match call.run(new.clone()).await {
-        // These clients name a workspace before there is anything in it.
+        // Python clients register a workspace before its directory exists.
         Err(error) if error.kind() == Kind::NotFound => {
             let mkdir = ask!(MakeDirectory {
                 path: new.path.clone(),
@@ -123,7 +126,7 @@ pub(crate) async fn snapshot(call: &Call, ask: MakeSnapshot) -> Outcome {
 }
 
 fn named(path: Option<String>) -> Result<String, RpcError> {
-    path.ok_or_else(|| RpcError::bad_params("name the directory as workspace_path"))
+    path.ok_or_else(|| RpcError::bad_params("specify the directory as workspace_path"))
 }
 
 async fn numbered(call: &Call, path: &str, number: u64) -> Result<Snapshot> {
@@ -145,7 +148,7 @@ async fn described(call: &Call, snapshot: &Snapshot) -> Result<Value> {
     Ok(json!({
         "snapshot_id": snapshot.name,
         "snapshot_number": snapshot.number,
-        // There is no manifest: the revision is all that a snapshot is.
+        // A snapshot is only a revision, and has no manifest.
         "manifest_hash": format!("r{}", snapshot.revision),
         "file_count": usage.files,
         "total_size_bytes": usage.bytes,

@@ -1,4 +1,6 @@
-//! What a request is to a cluster, by its head alone.
+//! Classifies a request as a read, a change or neither, from its method and path alone. In a
+//! cluster, the class decides which member may serve the request and how it passes the read
+//! barrier.
 
 use std::collections::HashMap;
 use std::sync::LazyLock;
@@ -17,9 +19,10 @@ const FILES: &str = "/api/v2/files/";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Asked {
-    /// Any replica can answer it.
+    /// Any replica can serve the request.
     Read,
-    /// It does nothing but commit, so the commit shows that the leader still led.
+    /// The request only commits a change, so its commit proves that the leader was still the
+    /// leader.
     Change,
     Other,
 }
@@ -27,7 +30,7 @@ pub(crate) enum Asked {
 const READ: Asked = Asked::by(OpenFile::POLICY);
 const WRITE: Asked = Asked::by(WriteFile::POLICY);
 
-/// By path: what `GET` is there, and what `POST` is.
+/// The classes of `GET` and of `POST`, by URL path.
 static OPERATIONS: LazyLock<HashMap<String, [Asked; 2]>> = LazyLock::new(|| {
     let mut all = HashMap::new();
     let mut note = |path: String, is_post: bool, asked| {
@@ -71,13 +74,14 @@ impl Asked {
     }
 }
 
-/// How a request passes a gate.
+/// Returns the consistency level at which a request passes the read barrier.
 pub(crate) fn passage_of<B>(request: &http::Request<B>, known: Option<Asked>) -> Result<Passage> {
     let allowed = named(request.headers(), STALE_HEADER)?
         .map_or(Ok(0), str::parse)
         .map_err(|_| {
             Error::invalid(
-                "how far a read may be behind is a whole number of milliseconds, like 2000",
+                "the allowed staleness of a read must be a whole number of milliseconds, \
+                 such as 2000",
             )
             .with("header", STALE_HEADER)
         })?;

@@ -1,4 +1,5 @@
-//! Who asks: from the credential to the request's context.
+//! Authentication: turns the credential and headers of a request into its [`Context`], and applies
+//! rate limits.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,22 +26,24 @@ use crate::observe::RequestId;
 use crate::shared::Shared;
 use crate::{audit, tickets};
 
-/// Most bytes in the name of a session or a request.
+/// The maximum length of a session name or a request id, in bytes.
 pub(crate) const NAME_BYTES_MAX: usize = 128;
-/// Most bytes in the body of a request without a credential.
+/// The maximum body size of a request without a credential.
 const STRANGER_BYTES_MAX: usize = 16 << 10;
-/// Names the principal that an administrator's key acts for.
+/// The header that names the principal for whom an administrator's key acts.
 const ON_BEHALF_OF: &str = "x-nexus-on-behalf-of";
-/// As in the IETF's draft of that name, but quotes are optional and part of the key.
+/// The header from the IETF draft of the same name, except that quotes are optional and are part of
+/// the key.
 pub(crate) const IDEMPOTENCY_KEY: &str = "idempotency-key";
-/// Asks to wait for a rate limit.
+/// The header by which a client chooses to wait for a rate limit instead of failing.
 const PATIENT: &str = "x-nexus-patient";
-/// Carries a lease that the request stands on.
+/// The header that carries a lease by which the request is fenced.
 const FENCE: &str = "x-nexus-fence";
-/// Name the zone that a request is for.
+/// The headers that name the zone of a request.
 pub(crate) const ZONE_HEADERS: [&str; 2] = ["x-nexus-zone-id", "x-tenant-id"];
 
-/// Lets a request with a valid key pass, with its [`Context`] among the request's extensions.
+/// Middleware that admits a request with a valid key, and adds its [`Context`] to the request's
+/// extensions.
 pub(crate) async fn require_key(
     State(shared): State<Shared>,
     request: Request,
@@ -71,7 +74,8 @@ async fn context(shared: &Shared, parts: &Parts) -> Result<Context> {
     audit::note_caller(&principal);
     in_turn(headers, || shared.app.keys.admit(&principal)).await?;
     check_zone(shared, &principal, headers)?;
-    // Who is to stop a key that runs wild must get in.
+    // A root administrator is exempt from the zone's rate limit, so that they can revoke a runaway
+    // key.
     if !is_visitor(&principal) {
         in_turn(headers, || shared.admit()).await?;
     }
@@ -102,7 +106,8 @@ fn named_change(shared: &Shared, parts: &Parts) -> Result<Option<Idempotency>> {
     }))
 }
 
-/// Counts a request against a rate. One that says it is patient waits, which spares it sending its body again.
+/// Counts a request against a rate limit. A request with the header `x-nexus-patient` waits instead
+/// of failing, so that it need not send its body again.
 async fn in_turn(headers: &HeaderMap, admit: impl Fn() -> Result<()>) -> Result<()> {
     let mut patience_ms: u64 = 600_000;
     while let Err(refusal) = admit() {
@@ -117,11 +122,12 @@ async fn in_turn(headers: &HeaderMap, admit: impl Fn() -> Result<()>) -> Result<
     Ok(())
 }
 
-/// Who comes where no key is needed. They are of no zone, and so may do nothing.
+/// Returns the context of an anonymous caller on a route that needs no key. The caller belongs to
+/// no zone, and therefore has no access.
 fn stranger(shared: &Shared, headers: &HeaderMap) -> Result<Context> {
     if let Some(zone) = other_zone(shared, headers)? {
         return Err(
-            Error::not_found("there is no such zone; check the address").with("zone", shown(zone))
+            Error::not_found("there is no such zone; check the URL").with("zone", shown(zone))
         );
     }
     Ok(Context::new(Arc::new(Principal {
@@ -139,7 +145,8 @@ async fn principal(shared: &Shared, parts: &Parts) -> Result<Principal> {
         Some(secret) => secret,
         None => checked_session(parts)?.ok_or_else(|| {
             Error::unauthenticated(
-                "send a key as `Authorization: Bearer sk-...`; an admin makes one",
+                "no API key was sent; send one as `Authorization: Bearer sk-...`; an \
+                 administrator can create a key",
             )
         })?,
     };
@@ -154,7 +161,8 @@ async fn principal(shared: &Shared, parts: &Parts) -> Result<Principal> {
     }
 }
 
-/// The administrators of the root zone are those of every zone, under a name that tells it.
+/// Makes an administrator of the root zone an administrator of this zone, under an id with the
+/// suffix `@root`.
 fn visiting(mut who: Principal, shared: &Shared) -> Principal {
     if who.rights == Rights::Admin && who.zone == ROOT_ZONE {
         who.id += VISITOR;
@@ -163,11 +171,16 @@ fn visiting(mut who: Principal, shared: &Shared) -> Principal {
     who
 }
 
-/// These doors open for credentials of their own zone, and a header can only say the same.
+/// Checks that the credential belongs to the zone that is being served, and that no header names a
+/// different zone.
 fn check_zone(shared: &Shared, principal: &Principal, headers: &HeaderMap) -> Result<()> {
     let own = &*shared.app.zone_id;
     match other_zone(shared, headers)?.or((principal.zone != own).then_some(own)) {
-        Some(asked) => Err(Error::denied("the key belongs to another zone, or there is no such zone; use a key of the zone you ask for").with("zone", shown(asked))),
+        Some(asked) => Err(Error::denied(
+            "the key belongs to another zone, or there is no such zone; use a key of the \
+             requested zone",
+        )
+        .with("zone", shown(asked))),
         None => Ok(()),
     }
 }
@@ -180,8 +193,8 @@ fn other_zone<'a>(shared: &Shared, headers: &'a HeaderMap) -> Result<Option<&'a 
         .find(|asked| *asked != shared.app.zone_id))
 }
 
-/// An agent's key may name the agent it belongs to. A user's may name one of their registered agents, which is
-/// answered, and goes on record as the program.
+/// Validates `X-Agent-ID`. An agent's key may name its own agent. A user's key may name one of the
+/// user's registered agents, which is returned so that it is recorded as the program.
 fn their_agent<'a>(
     shared: &Shared,
     who: &Principal,
@@ -207,21 +220,23 @@ fn their_agent<'a>(
         .and_then(|people| people.agent(who, name))
     {
         Some(agent) if agent.state != AgentState::Suspended => Ok(Some(name)),
-        _ => Err(
-            Error::denied("the key is not this agent's; leave X-Agent-ID out or use its key")
-                .with("agent", shown(name)),
-        ),
+        _ => Err(Error::denied(
+            "the key does not belong to this agent; omit X-Agent-ID, or use the agent's key",
+        )
+        .with("agent", shown(name))),
     }
 }
 
-/// Whom an administrator's key acts for. That is put on record, and grants nothing. It is heeded
-/// or refused, never passed over, so that nobody's changes go on record as somebody else's.
+/// Returns the principal for whom the key acts. The name is recorded in the operation log, and
+/// grants no rights. The header is either honoured or rejected, never ignored, so that changes are
+/// not attributed to the wrong principal.
 fn on_behalf_of(
     principal: &Principal,
     delegator: Option<Arc<str>>,
     headers: &HeaderMap,
 ) -> Result<Option<Arc<str>>> {
-    // A delegated key acts for its delegator, and a node that forwards its request says so too.
+    // A delegated key acts for its delegator, and a node that forwards its request names the
+    // delegator in this header.
     let values = headers.get_all(ON_BEHALF_OF).iter();
     let mut values =
         values.filter(|value| Some(value.as_bytes()) != delegator.as_deref().map(str::as_bytes));
@@ -230,38 +245,40 @@ fn on_behalf_of(
     };
     if principal.rights != Rights::Admin {
         return Err(Error::denied(
-            "only an administrator's key acts for others; name nobody to act for, or use a key of \
-             the principal's own",
+            "only an administrator's key may act on behalf of others; omit the \
+             on-behalf-of name, or use that principal's own key",
         ));
     }
     match (value.to_str(), values.next()) {
         (Ok(text), None) => parse_actor(text).map(Some),
-        _ => Err(
-            Error::invalid("whom to act for is one name, in ASCII: user:ID or agent:ID")
-                .with("header", ON_BEHALF_OF),
-        ),
+        _ => Err(Error::invalid(
+            "the principal to act for must be a single ASCII name: user:ID or agent:ID",
+        )
+        .with("header", ON_BEHALF_OF)),
     }
 }
 
-/// The leases that the request stands on, one a header: `TOKEN RESOURCE`, percent-encoded.
+/// Parses the leases by which the request is fenced. Each header holds one `TOKEN RESOURCE`,
+/// percent-encoded.
 fn fences(headers: &HeaderMap) -> Result<Vec<Fence>> {
     let values = headers.get_all(FENCE).iter();
     let fences = values.map(|value| {
         let text = percent_decode(value.as_bytes()).decode_utf8();
         let text = text.map_err(|_| {
-            Error::invalid("a fence is UTF-8; percent-encode the bytes of that")
-                .with("header", FENCE)
+            Error::invalid("a fence must be percent-encoded UTF-8").with("header", FENCE)
         })?;
         text.trim().parse()
     });
     let fences: Vec<Fence> = fences.collect::<Result<_>>()?;
     if fences.len() > FENCES_MAX {
-        return Err(Error::limit("a request carries up to 8 fences").with("fences", fences.len()));
+        return Err(
+            Error::limit("a request may carry at most 8 fences").with("fences", fences.len())
+        );
     }
     Ok(fences)
 }
 
-/// The value of a header that names something; an empty one counts as absent.
+/// Returns the value of a header that holds a name or an id. An empty value counts as absent.
 pub fn named<'a>(headers: &'a HeaderMap, name: &'static str) -> Result<Option<&'a str>> {
     let Some(value) = headers.get(name) else {
         return Ok(None);
@@ -270,19 +287,19 @@ pub fn named<'a>(headers: &'a HeaderMap, name: &'static str) -> Result<Option<&'
         Ok("") => Ok(None),
         Ok(text) if text.len() <= NAME_BYTES_MAX => Ok(Some(text)),
         _ => Err(
-            Error::invalid("a header that names something holds up to 128 ASCII characters")
+            Error::invalid("the header's value must be at most 128 ASCII characters")
                 .with("header", name),
         ),
     }
 }
 
-/// The time by which gRPC's `grpc-timeout` wants an answer.
+/// Returns the deadline that the `grpc-timeout` header sets.
 pub fn deadline(headers: &HeaderMap, now: Timestamp) -> Result<Option<Timestamp>> {
     let Some(value) = named(headers, "grpc-timeout")? else {
         return Ok(None);
     };
     let timeout = parse_timeout(value).ok_or_else(|| {
-        Error::invalid("grpc-timeout is up to 8 digits and one of H, M, S, m, u, n")
+        Error::invalid("grpc-timeout must be up to 8 digits followed by one of H, M, S, m, u, n")
             .with("grpc-timeout", shown(value))
     })?;
     let nanos = i64::try_from(timeout.as_nanos()).unwrap_or(i64::MAX);

@@ -1,6 +1,8 @@
-//! OpenID's AuthZEN Authorization API 1.0: the node as the policy decision point of gateways and programs.
+//! The OpenID AuthZEN Authorization API 1.0, through which gateways and programs use the node as
+//! their policy decision point.
 //!
-//! A request's `context` has the facts for caveats. Fields that are not known are passed over, as it asks.
+//! The `context` of a request supplies the facts for caveats. Unknown fields are ignored, as the
+//! specification requires.
 
 use axum::Router;
 use axum::extract::State;
@@ -50,7 +52,7 @@ struct Ask {
     action: Option<Action>,
     resource: Option<Entity>,
     context: Option<Box<RawValue>>,
-    /// What one of them lacks is taken from the fields above.
+    /// A batch of evaluations. The fields above are the defaults for each of them.
     evaluations: Vec<Self>,
     options: Options,
     page: Page,
@@ -92,7 +94,7 @@ impl Ask {
                 Ok((subject.clone(), action.name.clone(), resource.clone()))
             }
             _ => Err(Error::invalid(
-                "a question has a subject, an action and a resource",
+                "an evaluation needs a subject, an action and a resource",
             )),
         }
     }
@@ -101,7 +103,7 @@ impl Ask {
         let context = self.context.as_deref().or(or.context.as_deref());
         match context.map(RawValue::get) {
             Some(text) if text.len() > CONTEXT_BYTES_MAX => Err(Error::limit(
-                "the context is too large; send only what caveats go by",
+                "the context is too large; send only the facts that caveats use",
             )
             .with("bytes_max", CONTEXT_BYTES_MAX)),
             text => Ok(text.map(str::to_owned)),
@@ -119,7 +121,7 @@ impl Ask {
 async fn configuration(State(shared): State<Shared>) -> Answer<Json<Value>> {
     let url = shared.services.public_url.clone();
     let mut url = url.ok_or_else(|| {
-        Error::not_found("the node does not know its own address; set `public_url`")
+        Error::not_found("the node does not know its public URL; set `public_url`")
     })?;
     if shared.app.zone_id != ROOT_ZONE {
         url = format!("{url}/zone:{}", shared.app.zone_id);
@@ -142,9 +144,11 @@ async fn evaluations(Zone(zone): Zone, Json(ask): Json<Ask>) -> Answer<Json<Valu
         0 => return Ok(Json(ask.decide(&ask, &zone).await?)),
         1..=EVALUATIONS_MAX => {}
         _ => {
-            return Err(Error::limit("too many evaluations at once; ask in parts")
-                .with("most", EVALUATIONS_MAX)
-                .into());
+            return Err(Error::limit(
+                "too many evaluations in one request; split them into several requests",
+            )
+            .with("most", EVALUATIONS_MAX)
+            .into());
         }
     }
     let mut answers = Vec::new();

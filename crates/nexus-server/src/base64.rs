@@ -1,13 +1,13 @@
-//! Bytes as text: the standard alphabet, padded.
+//! Base64 decoding with the standard alphabet and padding.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 
-/// The bytes, or why they cannot be read.
+/// Decodes Base64 text, or returns a description of the problem.
 pub(crate) fn decode(text: &str) -> Result<Bytes, String> {
     STANDARD
         .decode(text)
         .map(Bytes::from)
-        .map_err(|error| format!("this is not base64: {error}"))
+        .map_err(|error| format!("the value is not base64: {error}"))
 }

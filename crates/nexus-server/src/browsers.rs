@@ -1,4 +1,5 @@
-//! Sessions of browsers: the secret is in a cookie that no script reads.
+//! The routes under `/auth` that log browsers in and out. The secret of a login is kept in an
+//! `HttpOnly` cookie, which scripts cannot read.
 
 use axum::Router;
 use axum::extract::{FromRequest, Request, State};
@@ -27,7 +28,8 @@ pub(crate) fn router() -> Router<Shared> {
 }
 
 async fn login(State(shared): State<Shared>, request: Request) -> Answer<Response> {
-    // No form of another site can send that, and so sign the browser in as somebody else.
+    // A form on another site cannot send this content type, so it cannot log the browser in as
+    // another user.
     let kind = request.headers().get(CONTENT_TYPE);
     if !kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/json")) {
         return Err(Error::invalid(
@@ -47,7 +49,7 @@ async fn to_provider(State(shared): State<Shared>) -> Answer<Response> {
     Ok(([attempt], Redirect::to(&address)).into_response())
 }
 
-/// RFC 6749, 4.1.2.
+/// The parameters of the authorisation response (RFC 6749, section 4.1.2).
 #[derive(Deserialize)]
 struct Returned {
     code: Option<String>,
@@ -61,11 +63,16 @@ async fn from_provider(
     headers: HeaderMap,
 ) -> Answer<Response> {
     let (code, state) = back.code.zip(back.state).ok_or_else(|| {
-        Error::unauthenticated("the provider has not signed you in; begin again at /auth/oidc")
-            .with("error", back.error.unwrap_or_default().escape_debug())
+        Error::unauthenticated(
+            "the identity provider did not sign you in; start again at /auth/oidc",
+        )
+        .with("error", back.error.unwrap_or_default().escape_debug())
     })?;
     let kept = cookie(&headers, ATTEMPT).ok_or_else(|| {
-        Error::unauthenticated("this browser has begun no sign-in here; begin at /auth/oidc of the node's `public_url`, with cookies allowed")
+        Error::unauthenticated(
+            "this browser has not started a sign-in on this node; start at /auth/oidc under \
+             the node's `public_url`, with cookies enabled",
+        )
     })?;
     let people = shared.services.people()?;
     let key = people.back_from_provider(kept, &state, &code).await?;
@@ -97,7 +104,8 @@ fn signed_in(headers: &HeaderMap) -> Result<&str> {
     let secret = session(headers).filter(|_| bearer(headers).is_none());
     secret.ok_or_else(|| {
         Error::invalid(
-            "this is about the cookie of a session; for a key, see /api/v2/whoami and /api/v2/keys",
+            "this route applies only to a login cookie; for a key, see /api/v2/whoami and \
+             /api/v2/keys",
         )
     })
 }
@@ -107,7 +115,8 @@ fn told(user: &str, zone: &str, secret: &str) -> Response {
     ([(CACHE_CONTROL, "no-store")], Json(body)).into_response()
 }
 
-/// An empty value removes it. `Lax` lets it come along on the way back from a provider.
+/// Builds a `Set-Cookie` header. An empty value deletes the cookie. `SameSite=Lax` lets the browser
+/// send the cookie when an identity provider redirects back.
 fn set_cookie(shared: &Shared, name: &str, value: &str) -> (HeaderName, String) {
     let mut line = format!("{name}={value}; Path=/; HttpOnly; SameSite=Lax");
     if value.is_empty() {

@@ -1,5 +1,5 @@
-//! The checksums that a request gives for its body: `Upload-Checksum` of tus, `Content-Digest` and
-//! `Repr-Digest` (RFC 9530), and the older `Digest` and `Content-MD5`.
+//! Verification of the checksums that a request declares for its body: `Upload-Checksum` (tus),
+//! `Content-Digest` and `Repr-Digest` (RFC 9530), and the older `Digest` and `Content-MD5`.
 
 use std::sync::{Arc, OnceLock};
 
@@ -21,9 +21,9 @@ const HEADERS: [&str; 5] = [
     "repr-digest",
     "digest",
 ];
-/// As tus names them.
+/// The supported algorithms, by their tus names.
 pub(crate) const ALGORITHMS: &str = "sha1,sha256,sha512,md5";
-/// Each is one more pass over the body.
+/// The maximum number of checksums per request. Each costs one more pass over the body.
 const CHECKSUMS_MAX: usize = 8;
 
 pub(crate) struct Checksum {
@@ -32,8 +32,8 @@ pub(crate) struct Checksum {
     expected: Bytes,
 }
 
-/// Among the extensions of a request whose body is verified. It has the header whose checksum did
-/// not match, once the body has ended.
+/// A request extension that marks the body as being verified. After the body has ended, it holds
+/// the name of the header whose checksum did not match, if any.
 #[derive(Clone, Default)]
 pub(crate) struct Verification(Arc<OnceLock<&'static str>>);
 
@@ -42,7 +42,7 @@ impl Verification {
         self.0.get().copied()
     }
 
-    /// The same body, which ends with an error unless all checksums match.
+    /// Wraps a body so that it ends with an error unless all checksums match.
     pub(crate) fn verify(self, body: Body, mut checksums: Vec<Checksum>) -> Body {
         Body::from_stream(async_stream::stream! {
             let mut pieces = body.into_data_stream();
@@ -65,7 +65,7 @@ impl Verification {
 }
 
 impl Checksum {
-    /// All that the headers give.
+    /// Parses all checksums in the headers.
     pub(crate) fn all(headers: &HeaderMap) -> Result<Vec<Self>> {
         let mut all = Vec::new();
         for header in HEADERS {
@@ -75,12 +75,13 @@ impl Checksum {
             }
         }
         if all.len() > CHECKSUMS_MAX {
-            return Err(Error::invalid("a request carries up to 8 checksums"));
+            return Err(Error::invalid("a request may carry at most 8 checksums"));
         }
         Ok(all)
     }
 
-    /// Of several algorithms in one header, RFC 9530 lets a recipient choose those that it knows.
+    /// Parses one header. Unknown algorithms are skipped, as RFC 9530 allows, provided that one
+    /// algorithm is known.
     fn parse(header: &'static str, value: &str) -> Result<Vec<Self>> {
         let pairs: Vec<_> = match header {
             UPLOAD_CHECKSUM => value.split_once(' ').into_iter().collect(),
@@ -98,7 +99,7 @@ impl Checksum {
             let expected = base64::decode(encoded.trim().trim_matches(':')).ok();
             let expected = expected.filter(|bytes| bytes.len() == hasher.output_size());
             let expected = expected.ok_or_else(|| {
-                Error::invalid("the checksum is not a hash of that algorithm in Base64")
+                Error::invalid("the checksum is not a Base64-encoded hash of the named algorithm")
             })?;
             known.push(Self {
                 header,

@@ -1,7 +1,8 @@
-//! Where a request has its credential, and at which addresses it needs none.
+//! Extracts the credential from a request, and lists the routes that need none.
 //!
-//! A browser sends its cookie also with what another page makes it ask. So whatever is more than a plain read
-//! by one of the node's own pages, or by a person, carries a token that only the node's own pages can get.
+//! A browser also sends its cookie with requests that another site triggers. A request that uses
+//! the cookie must therefore carry a CSRF token, which only the node's own pages can obtain. The
+//! exception is a plain read made by one of those pages or by a person's navigation.
 
 use http::header::{AUTHORIZATION, COOKIE, UPGRADE};
 use http::request::Parts;
@@ -20,11 +21,12 @@ pub(crate) const LINKS: &str = "/links/";
 const TRIGGERS: &str = "/triggers/";
 
 pub(crate) const SESSION: &str = "nexus_session";
-/// Kept while the browser is at the provider.
+/// The cookie that holds the state of a sign-in while the browser is at the identity provider.
 pub(crate) const ATTEMPT: &str = "nexus_sign_in";
 const CSRF: &str = "x-csrf-token";
 
-/// Whether an address is one at which a credential is got, or that is one.
+/// Returns whether a route needs no key, because it issues credentials, is public, or has a
+/// credential in its URL.
 pub(crate) fn needs_no_key(path: &str) -> bool {
     let open = [
         LOGIN,
@@ -39,12 +41,12 @@ pub(crate) fn needs_no_key(path: &str) -> bool {
         || path.starts_with(TRIGGERS)
 }
 
-/// The secret in the header `Authorization: Bearer`.
+/// Returns the secret from the `Authorization: Bearer` header.
 pub fn bearer(headers: &HeaderMap) -> Option<&str> {
     authorization(headers, "bearer")
 }
 
-/// What follows the name of a scheme.
+/// Returns the credentials in the `Authorization` header, if the header uses `scheme`.
 pub(crate) fn authorization<'a>(headers: &'a HeaderMap, scheme: &str) -> Option<&'a str> {
     let (named, rest) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
     named.eq_ignore_ascii_case(scheme).then(|| rest.trim())
@@ -58,7 +60,7 @@ pub(crate) fn zone_of_attempt(headers: &HeaderMap) -> Option<&str> {
     Some(cookie(headers, ATTEMPT)?.split_once('.')?.1)
 }
 
-/// The secret in the cookie, if this request may use it.
+/// Returns the secret from the login cookie, if the request passes the CSRF checks.
 pub(crate) fn checked_session(parts: &Parts) -> Result<Option<&str>> {
     let Some(secret) = session(&parts.headers) else {
         return Ok(None);
@@ -67,7 +69,8 @@ pub(crate) fn checked_session(parts: &Parts) -> Result<Option<&str>> {
     let only_reads = matches!(parts.method, Method::GET | Method::HEAD)
         && matches!(Door::of(parts.uri.path()), Door::Rest | Door::Plain)
         && !parts.headers.contains_key(UPGRADE);
-    // Another page could take a file in as a script or a picture (Fetch Metadata Request Headers).
+    // Another site could embed a file as a script or an image. Fetch Metadata request headers
+    // reveal such a request.
     let is_embedded = matches!(header("sec-fetch-site"), Some("same-site" | "cross-site"))
         && header("sec-fetch-dest") != Some("document");
     let has_token =
@@ -76,11 +79,12 @@ pub(crate) fn checked_session(parts: &Parts) -> Result<Option<&str>> {
         return Ok(Some(secret));
     }
     Err(Error::denied(
-        "beside the cookie this takes the header X-CSRF-Token; GET /auth/session tells its value",
+        "a request that uses the login cookie must also send the header X-CSRF-Token; GET \
+         /auth/session returns its value",
     ))
 }
 
-/// HTTP/2 may have a header for each.
+/// Returns the value of a cookie. HTTP/2 may send each cookie in its own header.
 pub(crate) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     let mut all = headers
         .get_all(COOKIE)

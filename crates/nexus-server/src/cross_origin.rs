@@ -1,7 +1,8 @@
-//! Pages of other origins that may read the node's answers (CORS, in the Fetch standard).
+//! CORS, as defined in the Fetch standard: lets web pages from the allowed origins read the node's
+//! responses.
 //!
-//! Credentials are not allowed, so such a page brings a key or a ticket of its own, and never acts
-//! by the cookie of whoever looks at it.
+//! Credentialed requests are not allowed. Such a page must supply its own key or ticket, and can
+//! never act with the cookie of the person who views it.
 
 use std::sync::Arc;
 
@@ -15,7 +16,8 @@ use http::header::{
 };
 use http::{HeaderValue, Method, StatusCode};
 
-/// Not every `OPTIONS` is a browser's question: tus has one of its own.
+/// Middleware that responds to preflight requests and adds the CORS headers. Not every `OPTIONS`
+/// request is a preflight, because tus also uses that method.
 pub(crate) async fn allow(
     State(origins): State<Arc<[String]>>,
     request: Request,

@@ -1,28 +1,29 @@
-//! Which door a request came through, and what all doors say alike.
+//! Identifies the protocol of a request from its path, and defines the error header, message and
+//! logging that all protocols share.
 
 use nexus_kernel::{Error, Kind};
 
-/// Carries the kind of an error in the answer of every door, for clients that do not look
-/// further and for the metrics.
+/// The response header that carries the kind of an error in every protocol. It serves the metrics,
+/// and clients that do not parse the body.
 pub(crate) const ERROR_HEADER: &str = "x-nexus-error";
 
-/// Where agents' programs come in.
+/// The path of the MCP endpoint.
 pub(crate) const MCP: &str = "/mcp";
 
-/// The kind of what is nobody's error but the server's own.
+/// The error kind reported for an internal failure of the server.
 pub(crate) const INTERNAL: &str = "internal";
-/// What is said of it.
-pub(crate) const INTERNAL_MESSAGE: &str =
-    "the server failed; report it with the request id in this answer's x-request-id header";
+/// The message reported for an internal failure of the server.
+pub(crate) const INTERNAL_MESSAGE: &str = "internal server error; report it with the request id in this response's x-request-id \
+     header";
 
-/// A protocol.
+/// The protocol that a request uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Door {
     Grpc,
     Rest,
     JsonRpc,
     Mcp,
-    /// Health, readiness, metrics.
+    /// All other HTTP routes, such as health, readiness and metrics.
     Plain,
 }
 
@@ -37,7 +38,7 @@ impl Door {
         }
     }
 
-    /// The door a path leads to.
+    /// Returns the protocol that serves a path.
     pub(crate) fn of(path: &str) -> Self {
         if path.starts_with("/nexus.v1.") {
             Self::Grpc
@@ -53,7 +54,8 @@ impl Door {
     }
 }
 
-/// Logs an error on its way out. Its source stays in the log: it is inside detail.
+/// Logs an error that is about to be returned to a client. The error's source is internal detail,
+/// and appears only in the log.
 pub(crate) fn log(error: &Error) {
     crate::audit::note(error);
     match error.kind() {

@@ -1,4 +1,4 @@
-//! What an error is called in each protocol: the one table.
+//! The table that maps each error kind to its gRPC code, HTTP status, JSON-RPC code and errno.
 
 use http::StatusCode;
 use nexus_jsonrpc::error::code_of;
@@ -6,20 +6,20 @@ pub use nexus_jsonrpc::error::{JSON_RPC_INTERNAL, JSON_RPC_INVALID_PATH, json_rp
 use nexus_kernel::Kind;
 use tonic::Code;
 
-/// What one kind of error is called.
+/// The codes of one error kind in each protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Codes {
-    /// In gRPC.
+    /// The gRPC status code.
     pub grpc: Code,
-    /// In HTTP.
+    /// The HTTP status.
     pub http: StatusCode,
-    /// In JSON-RPC.
+    /// The JSON-RPC error code.
     pub json_rpc: i32,
-    /// On Linux.
+    /// The Linux errno value.
     pub errno: i32,
 }
 
-/// What `kind` is called.
+/// Returns the codes of `kind` in each protocol.
 #[must_use]
 pub const fn codes(kind: Kind) -> Codes {
     use StatusCode as Http;

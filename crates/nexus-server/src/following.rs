@@ -1,7 +1,9 @@
-//! A client's connection to a follower, which answers reads itself and sends all else on to the leader.
+//! Serves a client's connection on a follower. The follower serves reads itself, and forwards all
+//! other requests to the leader.
 //!
-//! Only what succeeds is answered here. So refusals are in the leader's trail, and whatever keeps a follower from reading, such as
-//! a revision that it lacks, costs the client only time.
+//! A read that fails on the follower is also forwarded, unless it exceeded a limit. Denials
+//! therefore appear in the leader's audit trail, and a follower that cannot serve a read, for
+//! example because it lacks the revision, only delays the client.
 
 use std::convert::Infallible;
 use std::pin::pin;
@@ -35,11 +37,12 @@ mod upstream;
 
 pub(crate) use upstream::Upstream;
 
-/// A read whose request is larger or slower is not kept to be sent twice.
+/// A read is buffered so that it can be resent to the leader, unless its body is larger or slower
+/// than these limits.
 const KEPT_BYTES_MAX: usize = 16 << 10;
 const KEPT_WITHIN: Duration = Duration::from_secs(1);
 
-/// The doors of a zone that is open only to read. Cheap to clone.
+/// Serves read requests from a zone that is open read-only. Cloning is cheap.
 #[derive(Clone)]
 pub struct Reader {
     root: Shared,
@@ -47,7 +50,7 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// It serves until the app is closing.
+    /// Creates a reader, which serves until [`App::closing`] is cancelled.
     #[must_use]
     pub fn new(app: App, services: Services) -> Self {
         let root = Shared::new(app, services);
@@ -58,7 +61,7 @@ impl Reader {
         }
     }
 
-    /// Or gives the request back.
+    /// Serves a read, or returns the request so that it can be forwarded to the leader.
     async fn answer(self, request: Request) -> Result<Response, Box<Request>> {
         let (head, body) = request.into_parts();
         let body = match kept(body).await {
@@ -67,7 +70,7 @@ impl Reader {
         };
         let request = Request::from_parts(head.clone(), body.clone().into());
         let Ok(answer) = dispatch(self.root, self.router, request, Some(Asked::Read)).await;
-        // A key that asks too often is not to get another try.
+        // A rate-limited key must not get a second attempt at the leader.
         if answer.headers().contains_key(ERROR_HEADER)
             && !has_failed_as(&answer, Kind::LimitExceeded)
         {
@@ -77,7 +80,8 @@ impl Reader {
     }
 }
 
-/// All of a body, or a body that is like it.
+/// Buffers a whole body. If the body is too large, too slow or broken, returns an equivalent body
+/// instead.
 async fn kept(body: Body) -> Result<Bytes, Body> {
     let (mut pieces, mut begun) = (body.into_data_stream(), BytesMut::new());
     while begun.len() <= KEPT_BYTES_MAX {
@@ -93,7 +97,8 @@ async fn kept(body: Body) -> Result<Bytes, Body> {
     ))
 }
 
-/// Once `until` is ready, the client is asked to connect anew.
+/// Serves a connection. When `until` completes, the connection is shut down gracefully so that the
+/// client reconnects.
 pub(crate) async fn serve(
     client: Box<dyn Stream>,
     reader: impl Fn() -> Option<Reader> + Clone + Send + 'static,

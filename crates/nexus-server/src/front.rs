@@ -1,8 +1,9 @@
-//! Hands a request to the doors of its zone.
+//! Routes each request to the router of its zone.
 //!
-//! That is the zone of its key. With a key of the root zone, a token or none, it is the one that the address
-//! (`/zone:NAME/api/...`) or a header names. This only says where to knock: those doors check the credential.
-//! What names no zone that there is goes to the root zone, which refuses it.
+//! The zone is normally the zone of the request's key. For a key of the root zone, a token or no
+//! credential, it is the zone named by the URL (`/zone:NAME/api/...`) or by a header. This module
+//! only selects the zone; the zone's router checks the credential. A request for an unknown zone
+//! goes to the root zone, which rejects it.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -25,7 +26,8 @@ use crate::gate::{as_member, leave, turn_away};
 use crate::router::routes;
 use crate::shared::Shared;
 
-/// `asked` is given by a caller that has worked it out already.
+/// Routes a request to its zone. `class` is the request's class, if the caller has already computed
+/// it.
 pub(crate) async fn dispatch(
     root: Shared,
     router: Router,
@@ -70,7 +72,7 @@ async fn enter(
         Some((zones, name)) => zones.enter(root, &name, passage).await?,
         None => None,
     };
-    // For a request that is given up before it has an answer.
+    // Keep the zone in use even if the request is cancelled before it has a response.
     let _in_use = open.as_ref().map(|open| open.in_use(Duration::ZERO));
     let (zone, router) = match &open {
         Some(open) => {
@@ -91,7 +93,8 @@ async fn enter(
     })
 }
 
-/// Until the answer has been sent. A session of MCP lives on between its requests.
+/// Keeps the zone open until the response has been sent, and longer for MCP, whose connections
+/// outlive their requests.
 fn keep_open_for(zone: &OpenZone, door: Door, answer: Response) -> Response {
     let in_use = zone.in_use(match door == Door::Mcp && answer.status().is_success() {
         true => nexus_mcp::SESSION_IDLE_MAX,
@@ -105,13 +108,14 @@ fn keep_open_for(zone: &OpenZone, door: Door, answer: Response) -> Response {
     })
 }
 
-/// Makes a header of it.
+/// Moves the zone name from the URL prefix `/zone:NAME` into a header.
 fn take_zone_from_address(request: &mut Request) -> Result<()> {
     let address = request.uri().path_and_query();
     let Some((zone, rest)) = address.and_then(|address| split_zone(address.as_str())) else {
         return Ok(());
     };
-    let wrong = || Error::invalid("an address in a zone is like /zone:NAME/api/v2/whoami");
+    let wrong =
+        || Error::invalid("invalid zone URL; expected, for example, /zone:NAME/api/v2/whoami");
     let zone = zone
         .parse()
         .ok()

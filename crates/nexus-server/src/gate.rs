@@ -1,4 +1,4 @@
-//! The answers of a cluster's member whose [`Gate`] does not let a request pass.
+//! The error responses of a cluster member when a request does not pass its [`ReadBarrier`].
 
 use axum::response::{IntoResponse, Response};
 use nexus_api::MEMBER_HEADER;
@@ -14,7 +14,7 @@ pub(crate) async fn leave(
     door: Door,
     answer: Response,
 ) -> Response {
-    // That says nothing of the files, and knows its outcome.
+    // An `Unavailable` error exposes no data and already states its outcome.
     if has_failed_as(&answer, Kind::Unavailable) || passage.may_leave(gate).await {
         return answer;
     }
@@ -29,14 +29,16 @@ pub(crate) fn has_failed_as(answer: &Response, kind: Kind) -> bool {
 }
 
 pub(crate) fn unanswered() -> Error {
-    Error::unavailable("the cluster has lost its leader while it was at this request; ask again")
+    Error::unavailable(
+        "the cluster has lost its leader while handling this request; retry the request",
+    )
 }
 
 pub(crate) fn as_member(response: Response) -> Response {
     ([(MEMBER_HEADER, "member")], response).into_response()
 }
 
-/// For a request that has come to no door, and so may be sent again whatever it is.
+/// Rejects a request that has not reached a handler, and is therefore always safe to retry.
 pub(crate) fn turn_away(door: Door, why: &Error) -> Response {
     let error = Error::new(why.kind(), why.message().to_owned());
     door.refuse(match why.kind() {

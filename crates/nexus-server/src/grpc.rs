@@ -1,4 +1,5 @@
-//! gRPC: the services of `proto/nexus/v1`.
+//! The gRPC front end, which serves the services defined in `proto/nexus/v1` and converts errors to
+//! gRPC statuses.
 
 use axum::body::Body;
 use axum::extract::State;
@@ -28,24 +29,25 @@ mod content;
 mod operations;
 pub(crate) mod watch;
 
-/// Carries an encoded [`ErrorDetail`].
+/// The metadata key that carries an encoded [`ErrorDetail`].
 const ERROR_DETAIL: &str = "nexus-error-bin";
 
-/// A status travels in headers, where a byte may take three, and of which some clients take
-/// 8 KiB in all: what an error says is cut to fit.
+/// The parts of an error are truncated to these limits. A status is sent in headers, where encoding
+/// can triple its size, and some clients accept only 8 KiB of headers.
 const STATUS_BYTES_MAX: usize = 768;
 const MESSAGE_BYTES_MAX: usize = 512;
 const FACT_BYTES_MAX: usize = 512;
 const FACTS_MAX: usize = 6;
 
-/// Largest message that names a few things: the longest are the facts of a workspace and a thousand
-/// blobs.
+/// The size limit for messages that carry only a few names. The largest such messages hold the
+/// metadata of a workspace or the names of a thousand blobs.
 const FEW_NAMES_BYTES_MAX: usize = 1 << 20;
 
-/// What a streaming call answers.
+/// The response stream of a streaming call.
 type Answers<T> = BoxStream<'static, Result<T, Status>>;
 
-/// Adds the methods that are not in the table. A row has the kind of call, the codec, the largest message and the handler.
+/// Adds the methods that are not in the operation table. Each line gives the kind of call, the
+/// codec, the maximum message size and the handler.
 macro_rules! methods {
     ($router:expr; $($name:literal: $kind:ident, $codec:expr, $bytes_max:expr, $handler:path;)*) => {
         $router$(.route(concat!("/nexus.v1.", $name), any(
@@ -72,12 +74,13 @@ pub(crate) fn router(table: &'static [Served]) -> Router<Shared> {
         .layer(middleware::map_request(failing_when_cancelled))
 }
 
-/// tonic takes a request that was cancelled for one that has ended (`codec/decode.rs`), and half a content would be committed.
+/// Turns a cancelled request stream into an error. tonic treats cancellation as a normal end of the
+/// stream (`codec/decode.rs`), so partial content would otherwise be committed.
 async fn failing_when_cancelled(request: http::Request<Body>) -> http::Request<Body> {
     request.map(|body| Body::new(body.map_err(|why| Status::aborted(why.to_string()))))
 }
 
-/// What the library refuses for its size, before any door has seen it, as the doors say it.
+/// Converts tonic's rejection of an oversized message, which no handler sees, into a Nexus error.
 async fn too_large_by_kind(response: AnyResponse) -> AnyResponse {
     let headers = response.headers();
     if headers.contains_key(ERROR_HEADER) {
@@ -91,19 +94,23 @@ async fn too_large_by_kind(response: AnyResponse) -> AnyResponse {
     }
 }
 
-/// The error of a message that is larger than its call takes.
+/// Returns the error for a message that exceeds the size limit of its call.
 fn too_large(refused: &Status) -> Error {
-    Error::limit("the message is larger than this call takes; ask for less at a time, or stream it")
-        .with("reason", refused.message())
+    Error::limit(
+        "the message is larger than this call accepts; send less at a time, or use a \
+         streaming call",
+    )
+    .with("reason", refused.message())
 }
 
-/// The method that a route serves, as `Service/Method`; none for the route of unknown methods.
+/// Returns the method that a route serves, as `Service/Method`, or `None` for the fallback route of
+/// unknown methods.
 pub(crate) fn operation(route: &str) -> Option<&str> {
     let name = route.strip_prefix("/nexus.v1.");
     name.filter(|name| !name.ends_with('}'))
 }
 
-/// An error as gRPC says it.
+/// Logs an error and converts it to a gRPC status.
 pub(crate) fn status(error: Error) -> Status {
     door::log(&error);
     let context = error.context().iter().map(|(name, value)| Fact {
@@ -120,7 +127,7 @@ pub(crate) fn status(error: Error) -> Status {
     with_detail(codes(error.kind()).grpc, message, &detail)
 }
 
-/// The status of a server that failed.
+/// Returns the status for an internal server error.
 pub(crate) fn internal() -> Status {
     let detail = ErrorDetail {
         kind: door::INTERNAL.into(),
@@ -135,12 +142,15 @@ fn with_detail(code: Code, message: String, detail: &ErrorDetail) -> Status {
     let mut metadata = MetadataMap::new();
     let encoded = MetadataValue::from_bytes(&detail.encode_to_vec());
     metadata.insert_bin(ERROR_DETAIL, encoded);
-    let kind = detail.kind.parse().expect("a kind is a header's value");
+    let kind = detail
+        .kind
+        .parse()
+        .expect("an error kind is a valid header value");
     metadata.insert(ERROR_HEADER, kind);
     Status::with_metadata(code, message, metadata)
 }
 
-/// The beginning of a text that is too long, and a sign that it goes on.
+/// Truncates a text that is too long, and appends an ellipsis.
 fn cut(text: &str, bytes_max: usize) -> String {
     if text.len() <= bytes_max {
         return text.to_owned();
@@ -149,7 +159,8 @@ fn cut(text: &str, bytes_max: usize) -> String {
     format!("{}…", &text[..end])
 }
 
-/// Serves one call. A message of more than `bytes_max`, or of more than the node's limit, is refused before it is read.
+/// Creates the server for one call. A message larger than `bytes_max` or the node's limit is
+/// rejected before it is read.
 fn server<C: Codec>(shared: &Shared, codec: C, bytes_max: usize) -> Grpc<C> {
     Grpc::new(codec).max_decoding_message_size(bytes_max.min(shared.app.limits.message_bytes_max))
 }

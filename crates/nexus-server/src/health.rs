@@ -1,4 +1,4 @@
-//! Whether the node lives, can serve, and how it fares. Needs no key, and tells no secrets.
+//! The routes `/health`, `/ready` and `/metrics`. They need no key and reveal no secrets.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use serde_json::json;
 
 use crate::shared::Shared;
 
-/// How long the stores may take to answer before the node counts as not ready.
+/// How long the stores may take to respond before the node is reported as not ready.
 const READY_WITHIN: Duration = Duration::from_secs(2);
 
 pub(crate) fn router() -> Router<Shared> {
@@ -25,7 +25,7 @@ pub(crate) fn router() -> Router<Shared> {
         .route("/metrics", get(metrics))
 }
 
-/// The process answers.
+/// Reports that the process is alive.
 async fn health() -> Json<serde_json::Value> {
     Json(json!({
         "status": "healthy",
@@ -36,13 +36,13 @@ async fn health() -> Json<serde_json::Value> {
     }))
 }
 
-/// The stores answer.
+/// Reports whether the stores respond.
 async fn ready(State(shared): State<Shared>) -> Response {
     let zone = shared.client(Context::system());
     let answer = tokio::time::timeout(READY_WITHIN, zone.call(CheckReady)).await;
     let late = |_| {
         Err(Error::unavailable(
-            "the stores did not answer in time; look at the node's log",
+            "the stores did not respond in time; see the node's log",
         ))
     };
     match answer.unwrap_or_else(late) {

@@ -1,10 +1,11 @@
-//! The front doors of a node, on one port: gRPC, REST under `/api/v2` (described at
-//! `/api/v2/openapi.json`), JSON-RPC under `/api/nfs`, health and metrics.
+//! The network server of a node. One port serves gRPC, REST under `/api/v2` (described at
+//! `/api/v2/openapi.json`), JSON-RPC under `/api/nfs`, MCP under `/mcp`, health checks and metrics.
 //! This crate is meant for users who embed Nexus.
 //!
-//! Every door does the same: it takes who asks from the credential ([`auth`]), hands a typed
-//! request to the zone's [dispatcher](nexus_dispatch::Dispatcher), and says what came of it in its own protocol.
-//! None has logic of its own, and one table ([`error_table`]) says what an error is called where.
+//! Every protocol follows the same steps: it authenticates the caller ([`auth`]), passes a typed
+//! request to the zone's [dispatcher](nexus_dispatch::Dispatcher), and encodes the result. The
+//! protocols only translate; the operations are implemented in `nexus-app`. One table,
+//! [`error_table`], gives the code of each error kind in each protocol.
 #![deny(missing_docs)]
 
 mod asked;
@@ -51,7 +52,8 @@ pub use router::router;
 pub use serve::{serve, serve_relayed, serve_with};
 pub use tls::Stream;
 
-/// Not part of the API. The integration tests reach these here, so that the crate is not compiled again for unit tests.
+/// Not part of the API. These items are exported for the integration tests, so that the crate need
+/// not be compiled again for unit tests.
 #[doc(hidden)]
 pub mod for_tests {
     pub use crate::auth::{deadline, named};

@@ -1,5 +1,5 @@
-//! The way to the agents' door: messages within the node's limits, and refusals that are messages of the
-//! protocol too, each with the id of what it answers.
+//! The HTTP routes of the MCP server. They enforce the node's message size limit, and convert
+//! HTTP-level rejections into JSON-RPC errors that carry the request's id.
 
 use std::sync::Arc;
 
@@ -26,9 +26,9 @@ mod catalog;
 pub(crate) mod halves;
 
 const INVALID_REQUEST: i32 = -32600;
-/// Most bytes of a refused message that are let pass by.
+/// The maximum number of bytes that are read and discarded from a rejected message.
 const HEARD_BYTES_MAX: usize = 1 << 30;
-/// Longest text of a refusal.
+/// The maximum length of the text of a rejection.
 const REASON_BYTES_MAX: usize = 4_096;
 
 pub(crate) fn router(shared: &Shared) -> Router<Shared> {
@@ -70,7 +70,8 @@ async fn answer(service: Endpoint, shared: Shared, request: Request) -> Response
     refusal(status, id_of(&asked), &String::from_utf8_lossy(&reason))
 }
 
-/// Lets a body pass by: programs send theirs to the end before they read why it is refused.
+/// Reads and discards the rest of a body, because clients finish sending before they read the
+/// error.
 async fn heard_out(mut pieces: BodyDataStream) {
     let mut left = HEARD_BYTES_MAX;
     while let Some(Ok(piece)) = pieces.next().await {
@@ -86,8 +87,8 @@ fn is_json(answer: &Response) -> bool {
     kind.is_some_and(|kind| kind == "application/json")
 }
 
-/// A refusal that names its request, unless that could not be read: an id is a string or a number in this
-/// protocol, never null.
+/// Builds a JSON-RPC error response. The id is omitted if it could not be read, because MCP allows
+/// only a string or a number as an id, never null.
 fn refusal(status: StatusCode, id: Option<Value>, reason: &str) -> Response {
     let code = match status.is_server_error() {
         true => JSON_RPC_INTERNAL,

@@ -1,4 +1,5 @@
-//! Figures for Prometheus.
+//! The Prometheus metrics of the server: request counts and latencies, plus the metrics that the
+//! zone and the node supply.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -29,7 +30,7 @@ struct Operation {
     operation: Cow<'static, str>,
 }
 
-/// What the doors count.
+/// The registry of the server's metrics.
 pub(crate) struct Metrics {
     registry: Registry,
     requests: Family<Request, Counter>,
@@ -41,10 +42,14 @@ impl Metrics {
         let mut registry = Registry::with_prefix("nexus");
         let requests = Family::default();
         let latencies = Family::new_with_constructor(latency_histogram as fn() -> Histogram);
-        registry.register("requests", "Requests answered", requests.clone());
+        registry.register(
+            "requests",
+            "Requests handled, by protocol (the label door), operation and outcome",
+            requests.clone(),
+        );
         registry.register_with_unit(
             "request_latency",
-            "Time from a request's headers to its answer's",
+            "Time from receiving a request's headers to sending the response's headers",
             Unit::Seconds,
             latencies.clone(),
         );
@@ -80,7 +85,7 @@ impl Metrics {
         self.requests.get_or_create(&request).inc();
     }
 
-    /// Everything, as Prometheus reads it.
+    /// Encodes all metrics in the OpenMetrics text format.
     pub(crate) fn text(&self) -> Result<String, fmt::Error> {
         let mut text = String::new();
         prometheus_client::encoding::text::encode(&mut text, &self.registry)?;
@@ -88,12 +93,12 @@ impl Metrics {
     }
 }
 
-/// 50 us to 26 s.
+/// Returns a histogram whose buckets range from 50 microseconds to 26 seconds.
 fn latency_histogram() -> Histogram {
     Histogram::new(exponential_buckets(0.000_05, 2.0, 20))
 }
 
-/// The zone's figures and the node's.
+/// A collector for the metrics of the zone and the node.
 struct Stores(Arc<dyn Gauges>);
 
 impl fmt::Debug for Stores {

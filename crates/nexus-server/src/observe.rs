@@ -1,4 +1,5 @@
-//! Around every request: an id, a span for the log and for traces, a count, a stopwatch, and a net under panics.
+//! Middleware that wraps every request: it assigns a request id, opens a tracing span, records
+//! metrics and slow requests, and catches panics.
 
 use std::borrow::Cow;
 use std::panic::AssertUnwindSafe;
@@ -23,7 +24,7 @@ use crate::{audit, grpc, rpc};
 const REQUEST_ID: &str = "x-request-id";
 const TRACEPARENT: &str = "traceparent";
 
-/// The request's name in logs, operation records and the answer.
+/// The id of a request, which appears in logs, in operation records and in the response.
 #[derive(Clone, Debug)]
 pub(crate) struct RequestId(pub(crate) Arc<str>);
 
@@ -97,7 +98,8 @@ fn fresh_id(shared: &Shared) -> Arc<str> {
     format!("{:032x}", shared.app.entropy.id()).into()
 }
 
-/// A handler that panics answers that it failed and takes nobody else down.
+/// Converts a handler's panic into an internal error response, so that other requests are
+/// unaffected.
 async fn caught(door: Door, answer: impl Future<Output = Response>) -> Response {
     match AssertUnwindSafe(answer).catch_unwind().await {
         Ok(response) => response,
@@ -112,7 +114,8 @@ async fn caught(door: Door, answer: impl Future<Output = Response>) -> Response 
     }
 }
 
-/// What the request asks for, out of a bounded set of names.
+/// Returns the name of the requested operation. The set of names is bounded, so they are safe as
+/// metric labels.
 fn operation(door: Door, request: &Request) -> Cow<'static, str> {
     let path = request.uri().path();
     let route = request.extensions().get::<MatchedPath>();
@@ -141,7 +144,8 @@ fn known(method: &Method) -> &str {
     }
 }
 
-/// `ok`, or the kind of the error that the door answered.
+/// Returns `ok`, the kind of the error in the response, or `refused` for a client error without a
+/// kind.
 fn outcome(response: &Response) -> Cow<'static, str> {
     let kind = response
         .headers()

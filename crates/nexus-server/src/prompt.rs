@@ -1,4 +1,5 @@
-//! A limit on how long a client may take to show which protocol it speaks.
+//! A handshake timeout, which limits how long a client may take to show whether it uses HTTP/1 or
+//! HTTP/2.
 
 use std::io;
 use std::pin::Pin;
@@ -8,11 +9,12 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Sleep;
 
-/// What an HTTP/2 client begins with (RFC 9113, section 3.4).
+/// The connection preface that an HTTP/2 client sends first (RFC 9113, section 3.4).
 pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// A stream that fails unless it shows in time that it is HTTP/2, by its whole preface, or that
-/// it is not, by any other byte. The limits of the protocol itself begin only then.
+/// A stream that fails with `TimedOut` unless the client reveals its HTTP version in time, by
+/// sending either the whole HTTP/2 preface or a byte that differs from it. The timeouts of HTTP
+/// itself apply only after that.
 pub struct Prompt<S> {
     stream: S,
     opening: Option<Opening>,
@@ -20,12 +22,12 @@ pub struct Prompt<S> {
 
 struct Opening {
     until: Pin<Box<Sleep>>,
-    /// How much of the preface has come.
+    /// The number of preface bytes received so far.
     matched: usize,
 }
 
 impl<S> Prompt<S> {
-    /// The time begins to run now.
+    /// Wraps a stream. The timeout starts now.
     pub fn new(stream: S, within: Duration) -> Self {
         let opening = Opening {
             until: Box::pin(tokio::time::sleep(within)),
@@ -39,7 +41,7 @@ impl<S> Prompt<S> {
 }
 
 impl Opening {
-    /// Whether the protocol is still open after these bytes.
+    /// Returns whether the HTTP version is still undetermined after these bytes.
     fn is_open_after(&mut self, bytes: &[u8]) -> bool {
         let expected = &PREFACE[self.matched..];
         let compared = bytes.len().min(expected.len());

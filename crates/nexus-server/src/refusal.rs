@@ -1,4 +1,5 @@
-//! How a refusal looks at each door.
+//! Error responses, in the format of each protocol, for requests that are rejected before their
+//! handler or whose handler panics.
 
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
@@ -10,7 +11,7 @@ use crate::door::Door;
 use crate::{grpc, rest, rpc};
 
 impl Door {
-    /// Answers a request that is refused before it reaches its handler.
+    /// Returns the response to a request that is rejected before it reaches its handler.
     pub(crate) fn refuse(self, error: Error) -> Response {
         let wait = error.fact(RETRY_AFTER_MS).and_then(|ms| ms.parse().ok());
         let mut response = match (self, wait) {
@@ -27,7 +28,8 @@ impl Door {
         response
     }
 
-    /// Answers a request whose handler failed: what became of it is unknown.
+    /// Returns the response to a request whose handler failed unexpectedly. The outcome is reported
+    /// as unknown.
     pub(crate) fn failed(self) -> Response {
         match self {
             Self::Grpc => grpc::internal().into_http(),

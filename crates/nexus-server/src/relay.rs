@@ -1,4 +1,5 @@
-//! A port whose connections are served elsewhere, as on a node that does not lead its cluster.
+//! A listener that forwards its connections to be served elsewhere, as on a cluster member that is
+//! not the leader.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -22,27 +23,30 @@ use crate::gate::{as_member, turn_away};
 use crate::serve::{accept, builder};
 use crate::tls::{self, Stream, Tls};
 
-/// How long a connection is told why it is not served. Its client then makes another, which may be.
+/// How long a connection that cannot be served is kept open to return the error. The client then
+/// reconnects, and may succeed.
 const REFUSED_FOR: Duration = Duration::from_millis(500);
 
-/// Takes connections to where they are served.
+/// Forwards connections to the server that handles them.
 #[async_trait]
 pub trait Relay: Send + Sync + 'static {
-    /// Hands a connection on, decrypted, or gives it back with the reason.
+    /// Forwards a decrypted connection, or returns it with the reason for the failure.
     async fn pass_on(&self, connection: Box<dyn Stream>) -> Result<(), (Box<dyn Stream>, Error)>;
 
-    /// If this node is to answer the reads of a new connection itself: what is ready when it no longer is.
+    /// Returns a future if this node should serve the reads of a new connection itself. The future
+    /// completes when the node should stop serving them.
     async fn follows(&self) -> Option<BoxFuture<'static, ()>> {
         None
     }
 
-    /// What answers them, if anything is open for that.
+    /// Returns the reader that serves those reads, if one is open.
     fn reader(&self) -> Option<Reader> {
         None
     }
 }
 
-/// Accepts connections and hands them on, until it is dropped. Those that it has accepted go on.
+/// Accepts connections and forwards them until the future is dropped. Connections that were already
+/// accepted continue.
 pub async fn relay(
     listener: TcpListener,
     tls: Option<Tls>,
@@ -85,7 +89,8 @@ async fn take(
     }
 }
 
-/// A client that is refused is asked to connect anew, which brings it to another node if it knows any.
+/// Serves a connection as a follower. If forwarding to the leader fails, the client is made to
+/// reconnect, which takes it to another node if it knows one.
 async fn follow(
     client: Box<dyn Stream>,
     to: Arc<dyn Relay>,
@@ -101,7 +106,7 @@ async fn follow(
         tokio::spawn(async move {
             if let Err((stream, why)) = relay.pass_on(stream).await {
                 refused.cancel();
-                // The client is told whatever becomes of this connection.
+                // The client gets an error even if this internal connection fails.
                 drop(refuse(stream, why, silence_max).await);
             }
         });

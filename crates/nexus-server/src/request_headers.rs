@@ -1,4 +1,5 @@
-//! Headers that change what a request means, on any route: each is honoured or refused here.
+//! Middleware for the headers that change the meaning of a request on any route, such as checksums
+//! and `Content-Encoding`. Each is either honoured or rejected here.
 
 use axum::extract::Request;
 use axum::middleware::Next;
@@ -37,7 +38,8 @@ pub(crate) async fn check(request: Request, next: Next) -> Response {
     response
 }
 
-/// A handler sees a mismatch as a body that breaks off at its end, and so changes nothing.
+/// Runs a request while verifying its body. To the handler, a mismatch looks like a body that fails
+/// at its very end, so the handler changes nothing.
 async fn run_verified(mut request: Request, next: Next, checksums: Vec<Checksum>) -> Response {
     let verification = Verification::default();
     request.extensions_mut().insert(verification.clone());
@@ -46,17 +48,19 @@ async fn run_verified(mut request: Request, next: Next, checksums: Vec<Checksum>
     let Some(header) = verification.mismatch() else {
         return response;
     };
-    let error = Error::invalid(
-        "the body does not match its checksum, and nothing of it was kept; send it again",
-    );
+    let error =
+        Error::invalid("the body does not match its checksum and was discarded; send it again");
     let status = match header {
-        UPLOAD_CHECKSUM => StatusCode::from_u16(CHECKSUM_MISMATCH).expect("it has three digits"),
+        UPLOAD_CHECKSUM => {
+            StatusCode::from_u16(CHECKSUM_MISMATCH).expect("460 is a valid status code")
+        }
         _ => StatusCode::BAD_REQUEST,
     };
     Problem(error.with("header", header)).with_status(status)
 }
 
-/// With `X-Nexus-Zone` ignored, the request would run in another zone than its sender meant.
+/// Rejects a misspelt zone header. If `X-Nexus-Zone` were ignored, the request would run in a zone
+/// that its sender did not intend.
 fn refuse_misspelt_zone(headers: &HeaderMap) -> Result<()> {
     let is_misspelt = |name: &&str| {
         (name.starts_with("x-nexus-zone") || name.starts_with("x-nexus-tenant"))
@@ -79,21 +83,23 @@ fn refuse_unsupported(request: &Request) -> Result<()> {
     if encodings.any(|encoding| !encoding.as_bytes().eq_ignore_ascii_case(b"identity")) {
         return refused(
             CONTENT_ENCODING,
-            "a body is not decoded; send it uncompressed",
+            "compressed request bodies are not supported; send the body uncompressed",
         );
     }
-    // RFC 9110, section 14.5: the part would be stored as the whole file.
+    // If the header were ignored, the part would be stored as the whole file (RFC 9110, section
+    // 14.5).
     if headers.contains_key(CONTENT_RANGE) {
         return refused(
             CONTENT_RANGE,
-            "a part of a file cannot be written this way; send all of it, or resume with /api/v2/uploads",
+            "partial writes with Content-Range are not supported; send the whole file, or \
+             use resumable uploads at /api/v2/uploads",
         );
     }
     let is_upload = method == Method::POST && request.uri().path().starts_with("/api/v2/uploads/");
     match headers.get(METHOD_OVERRIDE) {
         Some(meant) if !is_upload && !meant.is_empty() && meant != method.as_str() => refused(
             METHOD_OVERRIDE,
-            "only a POST to an upload can stand for another method; send the method itself",
+            "the method can be overridden only in a POST to an upload; use the real method",
         ),
         _ => Ok(()),
     }

@@ -1,4 +1,5 @@
-//! REST: files under their paths, everything else under its name, described by OpenAPI.
+//! The REST front end and its OpenAPI document. Files are served under their paths, and every other
+//! operation has a named route.
 
 use std::sync::LazyLock;
 
@@ -42,20 +43,22 @@ pub(crate) use uploads::{METHOD_OVERRIDE, TUS_RESUMABLE, VERSION as TUS_SPOKEN};
 #[openapi(
     info(
         title = "Nexus",
-        description = "Files of one zone. Every request but this one and signing in needs a key, as \
-            `Authorization: Bearer sk-...`. Every change answers its revision; every read takes \
-            `at`: a revision, `>=revision`, a time, or how long ago, like `2h`."
+        description = "The REST API for the files of one zone. Every request needs a key, sent as \
+             `Authorization: Bearer sk-...`, except signing in and fetching this document. \
+             Every change returns its revision. Every read accepts `at`: a revision, \
+             `>=revision`, a time, or an age such as `2h`."
     ),
     security(("key" = []))
 )]
 struct Description;
 
-/// The routes that need a key.
+/// Returns the routes that need a key.
 pub(crate) fn router() -> Router<Shared> {
     operations::add(routes().split_for_parts().0, catalog())
 }
 
-/// The route of the OpenAPI document, which needs no key. The first request builds the document.
+/// Returns the route of the OpenAPI document, which needs no key. The first request builds the
+/// document.
 pub(crate) fn described() -> Router<Shared> {
     static JSON: LazyLock<Bytes> = LazyLock::new(document);
     let describe = || async { ([(CONTENT_TYPE, "application/json")], JSON.clone()) };
@@ -71,7 +74,8 @@ fn document() -> Bytes {
         .get_or_insert_default()
         .add_security_scheme("key", key);
     api.paths = plain_paths(api.paths);
-    let mut api = serde_json::to_value(api).expect("the description is plain data");
+    let mut api =
+        serde_json::to_value(api).expect("the OpenAPI document always serialises to JSON");
     description::describe(&mut api, catalog());
     headers::describe(&mut api);
     generators::describe(&mut api);
@@ -107,7 +111,7 @@ fn uploads() -> OpenApiRouter<Shared> {
         .layer(middleware::from_fn(uploads::speaks_tus))
 }
 
-/// The router's `{*path}` is an ordinary `{path}` to OpenAPI.
+/// Rewrites the router's wildcard `{*path}` as the ordinary OpenAPI parameter `{path}`.
 fn plain_paths(mut paths: Paths) -> Paths {
     paths.paths = paths
         .paths

@@ -1,4 +1,4 @@
-//! All doors on one port.
+//! Combines the routes and middleware of all protocols into one router.
 
 use std::sync::{Arc, LazyLock};
 
@@ -19,16 +19,16 @@ use crate::{App, Services};
 use crate::{authzen, browsers, cross_origin, grpc, health, mcp, request_headers, rest, rpc};
 use nexus_app::encoded::catalog;
 
-/// Everything the node serves.
+/// Returns a router that serves all protocols for `app`.
 ///
-/// It is a service of HTTP/1.1 and HTTP/2 requests; [`serve`](crate::serve) runs it on a
-/// listener with limits on connections.
+/// The router handles HTTP/1.1 and HTTP/2 requests. [`serve`](crate::serve) runs it on a listener,
+/// with limits on connections.
 pub fn router(app: App) -> Router {
     routes(Shared::new(app, Services::default()))
 }
 
 pub(crate) fn routes(shared: Shared) -> Router {
-    // Made once: a node may have a thousand zones.
+    // Built once, because a node may have a thousand zones.
     static REST: LazyLock<Router<Shared>> = LazyLock::new(rest::router);
     // `merge` inserts each route of its argument again, so the large router comes first.
     let keyed = REST
@@ -61,18 +61,19 @@ pub(crate) fn routes(shared: Shared) -> Router {
 
 async fn unknown(uri: http::Uri) -> Problem {
     Problem(
-        Error::not_found("there is nothing at this address; see /api/v2/openapi.json")
+        Error::not_found("there is no such route; see /api/v2/openapi.json")
             .with("address", uri.path()),
     )
 }
 
 async fn wrong_method(method: Method) -> Response {
-    let error = Error::unsupported("this address takes other methods; see /api/v2/openapi.json");
+    let error =
+        Error::unsupported("this route does not support the method; see /api/v2/openapi.json");
     Problem(error.with("method", method)).with_status(StatusCode::METHOD_NOT_ALLOWED)
 }
 
-/// JSON answers are compressed for those who ask; file contents, which offer ranges, and
-/// streams go as they are.
+/// Compresses JSON responses for clients that accept gzip. Streams are not compressed, and neither
+/// are file contents, which support ranges.
 fn json_compression() -> CompressionLayer<impl Predicate> {
     let is_json = |_: StatusCode, _: http::Version, headers: &HeaderMap, _: &Extensions| {
         let content_type = headers.get(CONTENT_TYPE);

@@ -1,4 +1,4 @@
-//! JSON-RPC over HTTP: routes, headers and the body. The methods are in `nexus-jsonrpc`.
+//! The HTTP transport of JSON-RPC: routes, headers and bodies. The methods are in `nexus-jsonrpc`.
 
 use std::sync::Arc;
 
@@ -20,20 +20,20 @@ use crate::door::{self, ERROR_HEADER, INTERNAL, INTERNAL_MESSAGE};
 use crate::rest::{Name, Zone, not_modified, refuse_conditions, refuse_query, whole_body};
 use crate::shared::Shared;
 
-/// The calls, which need a key.
+/// Returns the routes that need a key.
 pub(crate) fn router() -> Router<Shared> {
     Router::new()
         .route("/api/nfs/{method}", post(handle))
         .route("/api/auth/whoami", get(whoami))
 }
 
-/// What may be called, which needs none.
+/// Returns the route that lists the methods, which needs no key.
 pub(crate) fn described() -> Router<Shared> {
     let status = || async { Json(nexus_jsonrpc::status()) };
     Router::new().route("/api/nfs/status", get(status))
 }
 
-/// The method a path names; `unknown` if there is none.
+/// Returns the method that a path names, or `unknown` if there is no such method.
 pub(crate) fn operation(path: &str) -> &'static str {
     let name = path.strip_prefix("/api/nfs/").unwrap_or_default();
     nexus_jsonrpc::known_method(name).unwrap_or("unknown")
@@ -53,7 +53,8 @@ async fn whoami(Zone(zone): Zone) -> Json<serde_json::Value> {
     }))
 }
 
-/// One call: every answer but 304 is HTTP 200 with an envelope, errors too.
+/// Handles one call. Every response except 304 is HTTP 200 with a JSON-RPC envelope, even for
+/// errors.
 async fn handle(
     Name(method): Name,
     State(shared): State<Shared>,
@@ -102,7 +103,8 @@ fn condition(headers: &HeaderMap) -> Option<IsCached> {
     Some(Box::new(move |etag| not_modified(&headers, etag)))
 }
 
-/// Refuses parameters in the URL and conditions in headers. Only `read` heeds one, `If-None-Match`.
+/// Rejects query parameters and conditional headers. The only exception is `If-None-Match` on
+/// `read`.
 fn check_head(parts: &Parts, method: &str) -> nexus_kernel::Result<()> {
     refuse_query(&parts.uri)?;
     if method != "read" || !parts.headers.contains_key(IF_NONE_MATCH) {
@@ -129,7 +131,7 @@ fn enveloped(body: Vec<u8>) -> Response {
     ([(CONTENT_TYPE, "application/json")], body).into_response()
 }
 
-/// The answer of a server that failed.
+/// Returns the response for an internal server error.
 pub(crate) fn internal() -> Response {
     refusal("null", &RpcError::internal(INTERNAL, INTERNAL_MESSAGE))
 }

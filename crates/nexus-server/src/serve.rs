@@ -1,4 +1,5 @@
-//! Runs the doors on a listener.
+//! The accept loop: serves all protocols on a listener, with connection limits and graceful
+//! shutdown.
 
 use std::io;
 use std::sync::Arc;
@@ -26,27 +27,27 @@ use crate::shared::Shared;
 use crate::tls;
 use crate::{App, Services};
 
-/// A connection on which nothing passes is asked this often whether its peer still lives.
+/// How long a connection may be idle before TCP keepalive probes start.
 const PROBE_EVERY: Duration = Duration::from_secs(30);
-/// A silent HTTP/2 connection is asked this often whether it still lives.
+/// The interval between pings on an idle HTTP/2 connection.
 const PING_EVERY: Duration = Duration::from_secs(30);
-/// Calls in flight on one HTTP/2 connection.
+/// The maximum number of concurrent requests on one HTTP/2 connection.
 pub(crate) const STREAMS_MAX: u32 = 1_000;
-/// What an HTTP/2 client may send ahead: enough to keep a fast link busy.
+/// The HTTP/2 flow-control window, which is large enough to keep a fast link busy.
 const WINDOW_BYTES: u32 = 4 << 20;
-/// When no connection can be accepted (too many open files), the pause before the next try.
+/// The pause after `accept` fails, for example because too many files are open.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Serves `app` on `listener` until `shutdown` is ready; then accepts nothing more, ends
-/// endless streams, and returns when the requests in flight have their answers. Drop the
-/// future to cut those off too.
+/// Serves `app` on `listener` until `shutdown` completes. It then stops accepting connections, ends
+/// open-ended streams, and returns when the requests in flight have finished. Drop the future to
+/// abort those requests too.
 ///
-/// A connection that fails ends alone, and is logged.
+/// A failed connection is logged, and does not affect other connections.
 pub async fn serve(listener: TcpListener, app: App, shutdown: impl Future<Output = ()>) {
     serve_with(listener, app, Services::default(), shutdown).await;
 }
 
-/// As [`serve`], with further services.
+/// Like [`serve`], with additional services.
 pub async fn serve_with(
     listener: TcpListener,
     app: App,
@@ -59,7 +60,7 @@ pub async fn serve_with(
     serve_all(accepted.boxed(), app, services, shutdown).await;
 }
 
-/// As [`serve_with`], of connections that a [`relay`](crate::relay) has accepted.
+/// Like [`serve_with`], for connections that a [`relay`](crate::relay) has accepted.
 pub async fn serve_relayed(
     connections: BoxStream<'static, Box<dyn tls::Stream>>,
     app: App,
@@ -123,7 +124,7 @@ async fn serve_all(
     shared.stop().await;
 }
 
-/// What all connections are served with.
+/// The state shared by all connections.
 struct Port {
     root: Shared,
     router: Router,
@@ -179,7 +180,7 @@ pub(crate) async fn accept(listener: &TcpListener) -> TcpStream {
         match listener.accept().await {
             Ok((stream, _)) => {
                 if let Err(error) = tune(&stream) {
-                    tracing::debug!(%error, "could not tune a connection");
+                    tracing::debug!(%error, "could not set the socket options of a connection");
                 }
                 return stream;
             }
@@ -191,7 +192,7 @@ pub(crate) async fn accept(listener: &TcpListener) -> TcpStream {
     }
 }
 
-/// Turns Nagle's algorithm off, and probes for peers that vanished without a word on.
+/// Disables Nagle's algorithm, and enables TCP keepalive to detect peers that have vanished.
 fn tune(stream: &TcpStream) -> io::Result<()> {
     let probes = TcpKeepalive::new()
         .with_time(PROBE_EVERY)

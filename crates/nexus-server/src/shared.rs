@@ -1,4 +1,4 @@
-//! The state of the handlers of one zone.
+//! The state that the HTTP handlers of one zone share.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 
 use crate::metrics::Metrics;
 
-/// A zone, and what the server keeps for all zones together.
+/// A zone, together with the server state that all zones share.
 #[derive(Clone)]
 pub(crate) struct Shared(Arc<Inner>);
 
@@ -21,12 +21,12 @@ pub(crate) struct Inner {
     pub(crate) zone: ServedZone,
     pub(crate) dispatcher: Arc<dyn Dispatcher>,
     pub(crate) metrics: Arc<Metrics>,
-    /// One permit for each byte of a body that may be held.
+    /// The memory budget for buffered request bodies, with one permit per byte.
     pub(crate) buffers: Arc<Semaphore>,
 }
 
 impl Shared {
-    /// For the root zone.
+    /// Creates the state of the root zone.
     pub(crate) fn new(app: App, services: Services) -> Self {
         let zone = ServedZone::new(app, services);
         Self(Arc::new(Inner {
@@ -37,7 +37,8 @@ impl Shared {
         }))
     }
 
-    /// For another zone, which shares the metrics and the room for bodies.
+    /// Creates the state of another zone, which shares the metrics and the memory budget for
+    /// bodies.
     pub(crate) fn beside(&self, zone: ServedZone) -> Self {
         Self(Arc::new(Inner {
             dispatcher: zone.dispatcher(),
@@ -47,20 +48,21 @@ impl Shared {
         }))
     }
 
-    /// The zone as this caller reaches it.
+    /// Returns a client for the zone, with the rights of `context`.
     pub(crate) fn client(&self, context: Context) -> ZoneClient {
         ZoneClient::new(Arc::clone(&self.dispatcher), context)
     }
 
-    /// The same for the sender of a request, with its idempotency key. The key stands for the method and the URL, and for
-    /// `body` if that is given.
+    /// Returns a client for the sender of a request, with the request's idempotency key. That key
+    /// is bound to the method and the URL, and to `body` if it is given.
     pub(crate) fn client_of(
         &self,
         request: &Extensions,
         body: Option<&[u8]>,
     ) -> Result<ZoneClient> {
         let context = request.get::<Context>().cloned();
-        let context = context.ok_or_else(|| Error::unauthenticated("send a key"))?;
+        let context =
+            context.ok_or_else(|| Error::unauthenticated("no API key was sent; send a key"))?;
         let mut idempotency = request.get::<Idempotency>().cloned();
         if let (Some(name), Some(body)) = (&mut idempotency, body) {
             name.request.extend(blake3::hash(body).as_bytes());

@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 
 use nexus_app::audit;
 
-/// Logs a slow request when it is dropped, so also one that its client has given up.
+/// Logs a slow request when it is dropped, so that requests abandoned by their clients are logged
+/// too.
 pub(crate) struct Stopwatch<'a> {
     pub slow: Option<Duration>,
     pub started: Instant,
@@ -13,12 +14,12 @@ pub(crate) struct Stopwatch<'a> {
     pub door: &'a str,
     pub operation: &'a str,
     pub request_id: &'a str,
-    /// None until it has an answer.
+    /// The outcome, or `None` until the request has a response.
     pub outcome: Option<Cow<'static, str>>,
 }
 
 impl Stopwatch<'_> {
-    /// The request has its answer.
+    /// Records the outcome and stops timing.
     pub(crate) fn stop(mut self, outcome: Cow<'static, str>) {
         self.outcome = Some(outcome);
     }

@@ -1,8 +1,9 @@
-//! A browser's `EventSource` and `WebSocket` can send no header, and a key must not stand in an
-//! address, which proxies log. A ticket does: it opens the change feed and nothing else, for a minute.
+//! Short-lived tickets for the change feed. A browser's `EventSource` and `WebSocket` cannot send
+//! headers, and an API key must not appear in a URL, which proxies log. A ticket can: it opens only
+//! the change feed, and only for one minute.
 //!
-//! It is the credential itself, sealed with its end by a key that only this process has. So nothing
-//! is stored, and a key that is revoked takes its tickets along.
+//! A ticket is the credential and its expiry time, encrypted with a key that only this process has.
+//! Nothing is stored, and revoking an API key also invalidates its tickets.
 
 use std::sync::OnceLock;
 
@@ -29,7 +30,7 @@ fn cipher(shared: &Shared) -> &'static XChaCha20Poly1305 {
     })
 }
 
-/// For this zone.
+/// Issues a ticket that is valid only for this zone.
 pub(crate) fn issue(shared: &Shared, secret: &str) -> String {
     let now = shared.app.clock.now();
     let end = now.plus_nanos(i64::from(LIFE_SECONDS) * 1_000_000_000);
@@ -45,7 +46,8 @@ pub(crate) fn issue(shared: &Shared, secret: &str) -> String {
     URL_SAFE_NO_PAD.encode([&nonce[..], &sealed].concat())
 }
 
-/// The credential in the ticket of a request, if it has one where a ticket counts.
+/// Returns the credential in a request's ticket, if the request has one and its route accepts
+/// tickets.
 pub(crate) fn redeem(shared: &Shared, parts: &Parts) -> Result<Option<String>> {
     let counts = parts.method == Method::GET && OPENS.contains(&parts.uri.path());
     let query = parts.uri.query().filter(|_| counts).unwrap_or_default();
@@ -55,7 +57,8 @@ pub(crate) fn redeem(shared: &Shared, parts: &Parts) -> Result<Option<String>> {
     };
     open(shared, ticket).map(Some).ok_or_else(|| {
         Error::unauthenticated(
-            "the ticket has run out, or is not of this zone and this start of the node; POST /api/v2/events/ticket gives another",
+            "the ticket has expired, belongs to another zone, or was issued before the \
+             node restarted; get a new one with POST /api/v2/events/ticket",
         )
     })
 }

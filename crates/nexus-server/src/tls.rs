@@ -8,16 +8,17 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 
-/// The first byte of a client that speaks TLS (RFC 8446, section 5.1).
+/// The first byte that a TLS client sends (RFC 8446, section 5.1).
 const HANDSHAKE: u8 = 22;
 
-/// A connection, encrypted or not.
+/// A connection, which may or may not be encrypted.
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
-/// Does the handshake, if the port has a certificate. The flag says that the connection is in the clear where it must not
-/// be: its requests are told so, and nothing else.
+/// Performs the TLS handshake if the port has a certificate. The returned flag is true if the
+/// client connected in plain text although TLS is required; every request on such a connection must
+/// be rejected with [`required`].
 pub(crate) async fn open(
     tls: Option<&Tls>,
     stream: TcpStream,
@@ -33,9 +34,10 @@ pub(crate) async fn open(
     Ok((Box::new(stream) as Box<dyn Stream>, tls.is_some()))
 }
 
-/// What a request in the clear is told.
+/// Returns the error for a plain-text request to a TLS port.
 pub(crate) fn required() -> Error {
     Error::invalid(
-        "this node speaks TLS only; write https:// in its URL, and replace a key that has just crossed a network in the clear",
+        "this node accepts TLS only; use https:// in its URL, and replace any key that \
+         was just sent over a network unencrypted",
     )
 }

@@ -1,4 +1,4 @@
-//! What the locks of mounts elsewhere are held by.
+//! The table of lockers. A locker holds the file locks of one remote mount, under a lease.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,15 +10,15 @@ use nexus_service_api::{Entropy, Principal};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// A locker that is not heard of for so long ends, and with it its locks: others may have waited
-/// for them all the while.
+/// A locker that is unused for this long expires and releases its locks. Other clients may be
+/// waiting for those locks for the whole period.
 pub(super) const LEASE: Duration = Duration::from_secs(30);
-/// Lockers of one key: it takes one for each mount.
+/// The maximum number of lockers per key. Each mount uses one.
 const LOCKERS_OF_ONE_MAX: usize = 1_024;
-/// Lockers of all.
+/// The maximum number of lockers in the table.
 const LOCKERS_MAX: usize = 16_384;
 
-/// Lockers of clients, by the numbers that they were given.
+/// The lockers of clients, by locker number.
 pub(crate) struct Lockers {
     open: Mutex<HashMap<u64, Entry>>,
     entropy: Arc<dyn Entropy>,
@@ -38,7 +38,8 @@ impl Lockers {
         }
     }
 
-    /// A new locker of the caller's, by a number that was never given before.
+    /// Creates a locker for the caller and returns its number, which is random so that it is not
+    /// reused.
     pub(crate) fn open(&self, caller: &Session) -> Result<u64> {
         let owner = Arc::clone(&caller.context().principal);
         let mut open = self.open.lock();
@@ -47,7 +48,7 @@ impl Lockers {
             .filter(|entry| entry.owner.key_id == owner.key_id);
         if open.len() >= LOCKERS_MAX || of_one.count() >= LOCKERS_OF_ONE_MAX {
             return Err(Error::limit(
-                "too many mounts take locks; unmount some, or mount with --locks mount",
+                "too many mounts use file locks; unmount some, or mount with --locks mount",
             ));
         }
         let number = self.entropy.id() as u64;
@@ -60,7 +61,7 @@ impl Lockers {
         Ok(number)
     }
 
-    /// A locker of the caller's, which is in use.
+    /// Returns one of the caller's lockers and renews its lease.
     pub(crate) fn get(&self, caller: &Session, number: u64) -> Result<Arc<Locker>> {
         let mut open = self.open.lock();
         let entry = open.get_mut(&number);
@@ -74,7 +75,7 @@ impl Lockers {
         self.open.lock().is_empty()
     }
 
-    /// Ends those that nobody has used for so long.
+    /// Removes the lockers whose lease has expired.
     pub(crate) fn sweep(&self) {
         let is_in_use = |_: &u64, entry: &mut Entry| entry.used.elapsed() <= LEASE;
         self.open.lock().retain(is_in_use);
@@ -82,6 +83,6 @@ impl Lockers {
 }
 
 fn ended(number: u64) -> Error {
-    Error::not_found("there is no such locker: its locks have ended; open another")
+    Error::not_found("there is no such locker, and its locks have been released; open a new locker")
         .with("locker", number)
 }

@@ -1,4 +1,5 @@
-//! Writing through a handle, each piece once.
+//! Idempotent writes through a file handle: each piece of a write call is applied exactly once,
+//! even if the client retries the call.
 
 use nexus_fs::Handle;
 use nexus_kernel::{Error, Result};
@@ -7,21 +8,21 @@ use nexus_proto::v1::{WriteHandleResponse, WritePiece};
 
 use super::Open;
 
-/// Pieces of one call. Its bytes, the transport limits.
+/// The maximum number of pieces in one call. The transport limits their total size.
 const PIECES_MAX: usize = 1_024;
 
-/// What of the last call of a handle was done.
+/// The progress of the latest write call on a handle.
 #[derive(Default)]
 pub(crate) struct Progress {
     sequence: u64,
-    /// The file's before the first piece.
+    /// The file's version before the first piece was applied.
     version: u64,
-    /// What the call consists of.
+    /// The pieces of the call, used to recognise a retry.
     shapes: Vec<Shape>,
     ends: Vec<u64>,
 }
 
-/// A piece without its bytes: what tells it from others at no cost.
+/// A piece without its data, which is cheap to compare with another piece.
 #[derive(PartialEq, Eq)]
 enum Shape {
     Put(u64, usize),
@@ -29,20 +30,21 @@ enum Shape {
     Truncate(u64),
 }
 
-/// Does the pieces in order, without those that an earlier try of the same call did.
+/// Applies the pieces in order, skipping those that an earlier attempt of the same call applied.
 pub(crate) async fn written(
     open: &Open,
     sequence: u64,
     pieces: Vec<WritePiece>,
 ) -> Result<WriteHandleResponse> {
     if sequence == 0 {
-        return Err(Error::invalid("number the writes through a handle, from 1"));
+        return Err(Error::invalid("write sequence numbers start at 1"));
     }
     let shapes = shapes(&pieces)?;
     let mut progress = open.progress.lock().await;
     if sequence < progress.sequence {
         return Err(Error::conflict(
-            "a later write through this handle was done already; number them in order",
+            "a write with a higher sequence number was already applied through this \
+             handle; send writes in order",
         ));
     }
     if sequence > progress.sequence {
@@ -55,7 +57,8 @@ pub(crate) async fn written(
         };
     } else if shapes != progress.shapes {
         return Err(Error::invalid(
-            "another write through this handle had the same number; give each its own",
+            "a different write through this handle used the same sequence number; give \
+             each write its own",
         ));
     }
     let done = progress.ends.len();

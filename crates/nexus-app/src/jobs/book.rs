@@ -1,4 +1,5 @@
-//! Which jobs there are: in memory, and those of the background in the zone's settings too.
+//! The registry of a zone's jobs. All jobs are kept in memory, and background jobs are also stored
+//! in the zone's settings.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -10,19 +11,20 @@ use nexus_service_api::{Clock, Expect, Settings};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-/// Before the id, in the name of a setting whose value is the job as JSON.
+/// A stored job is a setting whose name is this prefix and the job id, and whose value is JSON.
 const PREFIX: &str = "jobs/";
 const PAGE: usize = 200;
-/// Of the background: most that have not ended, and most that have.
+/// The maximum numbers of unfinished and of finished background jobs.
 const UNENDED_MAX: usize = 32;
 const ENDED_MAX: usize = 100;
-/// So that a list of all fits into one message.
+/// Texts are truncated to this length so that a list of all jobs fits in one message.
 const TEXT_BYTES_MAX: usize = 500;
 
-/// A job as it is now. Its state also tells its work what to do.
+/// The current value of a job. The job's task watches the state to learn of a pause or
+/// cancellation.
 pub(super) type Entry = watch::Sender<Job>;
 
-/// What an administrator wants of a job.
+/// An action that an administrator requests on a job.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Wish {
     Pause,
@@ -33,9 +35,9 @@ pub(crate) enum Wish {
 pub(super) struct Book {
     settings: Arc<dyn Settings>,
     clock: Arc<dyn Clock>,
-    /// By id.
+    /// The jobs by id.
     entries: Mutex<HashMap<String, Entry>>,
-    /// Held from a write of the settings until memory says the same.
+    /// Held from a write to the settings until the in-memory entry matches it.
     turn: tokio::sync::Mutex<()>,
 }
 
@@ -59,7 +61,7 @@ impl Book {
                     }
                     Err(error) => {
                         let name = &row.name;
-                        tracing::warn!(%error, name, "this version cannot read a job, and leaves it alone");
+                        tracing::warn!(%error, name, "ignoring a stored job that this version cannot read");
                     }
                 }
             }
@@ -72,14 +74,14 @@ impl Book {
         self.clock.now()
     }
 
-    /// In memory only.
+    /// Adds a job in memory only.
     pub(super) fn enter(&self, job: Job) -> Entry {
         let (id, entry) = (job.id.clone(), Entry::new(job));
         self.entries.lock().insert(id, entry.clone());
         entry
     }
 
-    /// Takes out what is in memory only, and tells those who wait for it that it is over.
+    /// Removes a job that exists only in memory, and notifies its waiters that it has ended.
     pub(super) fn leave(&self, entry: &Entry) {
         let id = entry.borrow().id.clone();
         self.entries.lock().remove(&id);
@@ -90,7 +92,7 @@ impl Book {
         });
     }
 
-    /// Durably, unless the same work is on record and has not ended.
+    /// Stores a job durably, unless an unfinished background job does the same work.
     pub(super) async fn record(&self, job: Job) -> Result<Entry> {
         let _turn = self.turn.lock().await;
         let mut unended = self.list();
@@ -100,14 +102,14 @@ impl Book {
             .iter()
             .find(|other| (other.kind, &other.path, other.dry_run) == work);
         if let Some(same) = same {
-            let message =
-                "a job for this work is there already; wait for it, or resume or cancel it";
+            let message = "an unfinished job for the same work already exists; wait for it, resume \
+                 it or cancel it";
             return Err(Error::already_exists(message)
                 .with("job", &same.id)
                 .with("state", same.state.as_str()));
         }
         if unended.len() >= UNENDED_MAX {
-            let message = "too many jobs have not ended; wait for some, or cancel them";
+            let message = "too many jobs are unfinished; wait for some to finish, or cancel them";
             return Err(Error::limit(message).with("jobs_max", UNENDED_MAX));
         }
         self.store(&job).await?;
@@ -116,12 +118,12 @@ impl Book {
 
     pub(super) fn find(&self, id: &str) -> Result<Entry> {
         self.entries.lock().get(id).cloned().ok_or_else(|| {
-            Error::not_found("there is no such job; `nexus jobs list` tells which there are")
+            Error::not_found("there is no such job; `nexus jobs list` shows the existing jobs")
                 .with("job", cut(id).escape_debug())
         })
     }
 
-    /// The newest first.
+    /// Returns all jobs, newest first.
     pub(super) fn list(&self) -> Vec<Job> {
         let mut jobs: Vec<Job> = {
             let entries = self.entries.lock();
@@ -156,7 +158,7 @@ impl Book {
             self.store(&job).await?;
         }
         entry.send_modify(|job| {
-            // A request may have finished its own work meanwhile.
+            // A job that runs inside a request may have finished in the meantime.
             if !job.state.has_ended() {
                 (job.state, job.ended) = (state, ended);
             }
@@ -167,7 +169,7 @@ impl Book {
         Ok(job)
     }
 
-    /// Puts on record what came of a job in the background.
+    /// Stores the outcome of a background job.
     pub(super) async fn end(&self, entry: &Entry, outcome: Result<()>) {
         let _turn = self.turn.lock().await;
         let mut job = entry.borrow().clone();
@@ -176,34 +178,40 @@ impl Book {
         }
         finish(&mut job, outcome.as_ref().err(), self.now());
         match &outcome {
-            Ok(()) => tracing::info!("a job has succeeded"),
-            Err(error) => tracing::warn!(?error, "a job has failed"),
+            Ok(()) => tracing::info!("job succeeded"),
+            Err(error) => tracing::warn!(?error, "job failed"),
         }
         if let Err(error) = self.store(&job).await {
             tracing::warn!(
                 ?error,
-                "the end of a job is not on record; it runs again when the zone is opened next"
+                "failed to store the outcome of a job; the job will run again when the \
+                 zone is next opened"
             );
         }
         self.forget_beyond(ENDED_MAX - 1).await;
         entry.send_replace(job);
     }
 
-    /// Keeps so many of those that ended last. What cannot be removed is tried again at the next end.
+    /// Removes all finished background jobs but the `kept` most recent. A failed removal is retried
+    /// when the next job ends.
     async fn forget_beyond(&self, kept: usize) {
         let mut ended = self.list();
         ended.retain(|job| job.background && job.state.has_ended());
         ended.sort_by_key(|job| Reverse(job.ended));
         for job in ended.iter().skip(kept) {
             if let Err(error) = self.settings.put(&name(job), None, Expect::Any).await {
-                return tracing::warn!(?error, job = job.id, "an old job stays on record for now");
+                return tracing::warn!(
+                    ?error,
+                    job = job.id,
+                    "failed to remove an old job; will retry later"
+                );
             }
             self.entries.lock().remove(&job.id);
         }
     }
 
     async fn store(&self, job: &Job) -> Result<()> {
-        let value = serde_json::to_vec(job).expect("a job is plain data");
+        let value = serde_json::to_vec(job).expect("a job always serialises to JSON");
         let name = name(job);
         self.settings
             .put(&name, Some(value.into()), Expect::Any)
@@ -216,7 +224,7 @@ fn name(job: &Job) -> String {
     format!("{PREFIX}{}", job.id)
 }
 
-/// Ends a job that nobody has cancelled.
+/// Marks a job that was not cancelled as succeeded or failed.
 pub(super) fn finish(job: &mut Job, failure: Option<&Error>, now: Timestamp) {
     job.state = match failure {
         Some(_) => JobState::Failed,
@@ -226,21 +234,24 @@ pub(super) fn finish(job: &mut Job, failure: Option<&Error>, now: Timestamp) {
     job.ended = Some(now);
 }
 
-/// As much of a text as a job keeps.
+/// Truncates a text to the length that a job stores.
 pub(super) fn cut(text: &str) -> &str {
     &text[..text.floor_char_boundary(TEXT_BYTES_MAX)]
 }
 
-/// A wish that holds already changes nothing.
+/// Returns the state that follows an action. An action that is already in effect changes nothing.
 fn next_state(job: &Job, wish: Wish) -> Result<JobState> {
     match (wish, job.state) {
         (Wish::Cancel, JobState::Cancelled) => Ok(JobState::Cancelled),
-        (_, state) if state.has_ended() => Err(Error::conflict("the job has ended; start another")
-            .with("job", &job.id)
-            .with("state", state.as_str())),
+        (_, state) if state.has_ended() => Err(Error::conflict(
+            "the job has already ended; start a new one",
+        )
+        .with("job", &job.id)
+        .with("state", state.as_str())),
         (Wish::Resume, _) => Ok(JobState::Running),
         _ if job.kind == JobKind::RebuildRecords => Err(Error::unsupported(
-            "a rebuild can be neither paused nor cancelled, as questions in SQL wait for it; let it end",
+            "a rebuild cannot be paused or cancelled, because SQL queries wait for it; \
+             let it finish",
         )
         .with("job", &job.id)),
         (Wish::Pause, JobState::Paused) => Ok(JobState::Paused),

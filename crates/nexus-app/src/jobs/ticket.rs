@@ -1,4 +1,5 @@
-//! A job as its work sees it.
+//! The handle through which a running job reports its progress and learns that it was paused or
+//! cancelled.
 
 use std::sync::Arc;
 
@@ -10,14 +11,15 @@ use super::book::{Book, Entry, cut, finish};
 
 const PROBLEMS_MAX: usize = 20;
 
-/// By which work tells how far it is, and is paused and cancelled. The default is of a server without jobs.
+/// Lets running work report progress, and be paused or cancelled. The default value does nothing,
+/// and is used on a server without jobs.
 #[derive(Default)]
 pub(crate) struct Ticket(Option<Listed>);
 
 struct Listed {
     book: Arc<Book>,
     entry: Entry,
-    /// Ends a pause, so that no request holds up a shutdown by one.
+    /// Interrupts a pause, so that a paused request cannot delay shutdown.
     closing: CancellationToken,
 }
 
@@ -30,14 +32,15 @@ impl Ticket {
         }))
     }
 
-    /// Does the work of a request, and tells those who wait for the job what came of it.
+    /// Runs the work of a request, and reports the outcome to the job's waiters.
     pub(crate) async fn run<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
         let outcome = self.unless_cancelled(work).await;
         self.finish(outcome.as_ref().err());
         outcome
     }
 
-    /// Work that is cancelled is dropped, as that of a request is whose client has gone.
+    /// Runs `work` until the job is cancelled. Cancellation drops the future, as a client's
+    /// disconnection does.
     pub(super) async fn unless_cancelled<T>(
         &self,
         work: impl Future<Output = Result<T>>,
@@ -48,14 +51,15 @@ impl Ticket {
         tokio::select! {
             biased;
             () = reach(entry, |state| state == JobState::Cancelled) => {
-                let message = "an administrator has cancelled this work; what it had done stays done";
+                let message = "an administrator cancelled this job; the work that it had already done \
+                     is not reverted";
                 Err(Error::conflict(message).with("job", &entry.borrow().id).outcome_unknown())
             }
             outcome = work => outcome,
         }
     }
 
-    /// Of what is not on record.
+    /// Records the outcome of a job that runs inside a request. Does nothing for a background job.
     pub(super) fn finish(&self, failure: Option<&Error>) {
         if let Some(Listed { book, entry, .. }) = &self.0 {
             entry.send_modify(|job| {
@@ -66,7 +70,8 @@ impl Ticket {
         }
     }
 
-    /// For where the work holds nothing that others need: waits while the job is paused.
+    /// Waits while the job is paused. Call this only where the job holds nothing that other work
+    /// needs.
     pub(super) async fn rest(&self) -> Result<()> {
         let Some(Listed { entry, closing, .. }) = &self.0 else {
             return Ok(());
@@ -84,7 +89,7 @@ impl Ticket {
             }
             let goes_on = reach(entry, |state| state != JobState::Paused);
             closing.run_until_cancelled(goes_on).await.ok_or_else(|| {
-                Error::unavailable("the node is stopping; ask again when it is back")
+                Error::unavailable("the node is stopping; retry when it has restarted")
             })?;
         }
     }
@@ -106,7 +111,7 @@ impl Ticket {
         });
     }
 
-    /// Forgets what was counted before a restart.
+    /// Resets the progress recorded before a restart.
     pub(super) fn begin(&self) {
         self.note(|job| {
             job.progress.clear();
@@ -114,7 +119,7 @@ impl Ticket {
         });
     }
 
-    /// Wakes nobody: all who wait do so for a state.
+    /// Updates the job without waking its waiters, which wait only for changes of state.
     fn note(&self, change: impl FnOnce(&mut Job)) {
         if let Some(Listed { entry, .. }) = &self.0 {
             entry.send_if_modified(|job| {
@@ -135,6 +140,6 @@ impl Drop for Listed {
 }
 
 async fn reach(entry: &Entry, wanted: fn(JobState) -> bool) {
-    // It fails only without a sender, and `entry` is one.
+    // The wait fails only if there is no sender, and `entry` is a sender.
     _ = entry.subscribe().wait_for(|job| wanted(job.state)).await;
 }

@@ -1,4 +1,5 @@
-//! What each kind of job does, what it counts, and where it pauses.
+//! The implementation of each kind of job, with its progress counters and the points at which it
+//! can pause.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -13,10 +14,11 @@ use nexus_services::records::Records;
 
 use super::ticket::Ticket;
 
-/// A rebuild is looked at and not waited for: for who waits, it would make no way for writers.
+/// The interval at which a rebuild is polled. A rebuild that has a waiter no longer yields to
+/// writers, so the job polls it instead of waiting.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// The work of a job in the background, from its beginning.
+/// Runs a background job from the beginning.
 pub(super) async fn all_of(
     job: &Job,
     files: &Session,
@@ -88,7 +90,7 @@ fn count_names(ticket: &Ticket, found: &StoreSync) {
     ]);
 }
 
-/// The reports of a verification, which waits while its job is paused.
+/// Verifies the zone and streams the progress reports. The stream waits while the job is paused.
 pub(crate) fn verify(
     files: &Session,
     ticket: &Ticket,
@@ -110,7 +112,8 @@ pub(crate) fn verify(
             if report.done {
                 ticket.finish(damage(problems).as_ref());
             } else if report.checked_files > 0 {
-                // Until then it holds a snapshot of the metastore.
+                // Before the first file is checked, verification holds a metastore snapshot and
+                // must not pause.
                 ticket.rest().await?;
             }
             yield report;
@@ -120,12 +123,12 @@ pub(crate) fn verify(
 
 fn damage(problems: u64) -> Option<Error> {
     (problems > 0).then(|| {
-        Error::corrupt("something is damaged; `nexus verify` names all of it")
+        Error::corrupt("verification found damage; run `nexus verify` to list it")
             .with("problems", problems)
     })
 }
 
-/// Waits until the tables can be used again, also through an outage of their database.
+/// Waits until the SQL tables are usable again, even across an outage of their database.
 pub(super) async fn rebuilt(records: &Records, ticket: &Ticket) -> Result<()> {
     let before = records.figures();
     loop {
@@ -145,7 +148,8 @@ pub(super) async fn rebuilt(records: &Records, ticket: &Ticket) -> Result<()> {
 pub(crate) fn tables<T>(records: Option<T>) -> Result<T> {
     records.ok_or_else(|| {
         Error::unsupported(
-            "this node keeps no tables for SQL; name a database in its setting `record_store`",
+            "SQL queries are not available on this node; name a database in its setting \
+             `record_store`",
         )
     })
 }

@@ -1,4 +1,4 @@
-//! Workflows, webhooks, exporters, hooks and plugins.
+//! Handlers for the operations on workflows, webhooks, exporters, hooks and plugins.
 
 use futures::future::BoxFuture;
 use nexus_api::{
@@ -16,7 +16,7 @@ use nexus_services::task::to_the_end;
 use super::{Call, Table};
 use crate::audit::note_wait;
 
-/// A row for each: the request, and who does it.
+/// Registers one handler per line, written as `Request => expression;`.
 macro_rules! serve {
     ($table:ident, $how:ident, |$it:ident, $files:ident, $ask:ident| $($request:ty => $run:expr;)*) => {$(
         $table.serve(|call, $ask: $request| $how(call, $ask, |$it, $files, $ask| Box::pin(async move {
@@ -35,7 +35,8 @@ async fn asked<O, A>(call: Call, ask: O, run: Run<O, A>) -> Result<A> {
         .await
 }
 
-/// A caller that hangs up between the row and its task would leave the two apart.
+/// Runs a change to completion even if the caller disconnects. Otherwise the stored row and its
+/// background task could disagree.
 async fn changed<O: Send + 'static, A: Send + 'static>(
     call: Call,
     ask: O,

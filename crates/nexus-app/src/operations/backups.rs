@@ -1,4 +1,4 @@
-//! Backups, and the archives of single zones.
+//! Handlers for the operations on backups and on archives of single zones.
 
 use nexus_api::{GetBackupStatus, RecordBackup};
 use nexus_dispatch::requests::{ExportArchive, ImportArchive};
@@ -53,7 +53,8 @@ pub(super) fn serve(table: &mut Table) {
         let work = async {
             match (ask.check, ask.replace) {
                 (true, true) => Err(Error::invalid(
-                    "a check replaces nothing; leave out `replace` or `check`",
+                    "`check` and `replace` cannot be combined, because a check replaces \
+                     nothing",
                 )),
                 (true, false) => backups.check_archive(&ask.name, archive).await,
                 (false, _) => zones.import(call.context(), ask, archive).await,

@@ -1,4 +1,4 @@
-//! Care of the zone.
+//! Handlers for the maintenance operations of a zone: garbage collection and verification.
 
 use futures::StreamExt;
 use nexus_api::{CollectGarbage, JobKind, StartJob, Verify, ask};

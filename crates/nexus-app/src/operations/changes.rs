@@ -1,4 +1,4 @@
-//! Changes to the tree.
+//! Handlers for the operations that change the tree, such as mkdir, rename, edit and batch.
 
 use nexus_api::{
     Append, Batch, BatchChanged, BatchStep, ChangeAttributes, Copy, EditFile, MakeDirectory,
@@ -46,7 +46,8 @@ pub(super) fn serve(table: &mut Table) {
     contents(table);
 }
 
-/// Changes of what a file holds, and of several files at once.
+/// Registers the operations that edit, append to or remove files, change their attributes, or apply
+/// a batch.
 fn contents(table: &mut Table) {
     table.serve(|call, ask: EditFile| async move {
         let defaults = EditOptions::default();
@@ -96,7 +97,7 @@ fn contents(table: &mut Table) {
     });
 }
 
-/// Options of a write as the filesystem takes them.
+/// Converts the API's write options to those of the filesystem.
 pub(super) fn write_options(options: nexus_api::WriteOptions) -> Result<WriteOptions> {
     Ok(convert!(WriteOptions {
         precondition: match options.precondition {

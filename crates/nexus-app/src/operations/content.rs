@@ -1,4 +1,4 @@
-//! Reading and writing the content of files.
+//! Handlers for the operations that read and write the content of files.
 
 use std::ops::Range;
 
@@ -43,7 +43,7 @@ pub(super) fn serve(table: &mut Table) {
     });
 }
 
-/// What is read of a file.
+/// The part of a file to read: a whole version, or a range at a point in history.
 enum Part {
     Version(u64),
     At(At, Option<Range<u64>>),
@@ -60,7 +60,7 @@ fn part(options: &ReadOptions) -> Result<Part> {
             Ok(Part::Version(version))
         }
         Some(_) => Err(Error::invalid(
-            "a version is read whole, and as it was; leave at and the range out",
+            "`version` cannot be combined with `at` or with a byte range",
         )),
     }
 }

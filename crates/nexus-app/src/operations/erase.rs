@@ -1,4 +1,4 @@
-//! Erasing a path from the zone and from all that its services have made of it.
+//! The handler that erases a path from the zone, and from all data that services derived from it.
 
 use nexus_api::{ErasePath, EraseReport};
 use nexus_kernel::{Error, Result};
@@ -6,15 +6,18 @@ use nexus_services::task::to_the_end;
 
 use super::{Call, Table};
 
-/// What no erasure reaches.
+/// The data that an erasure cannot remove. Every report lists it.
 const OUT_OF_REACH: [&str; 3] = [
-    "backups, archives and copies of the data folder that were made earlier, and whatever was sent to clients, hooks and models",
-    "the names of the files, and who changed them when, stay in history and the log; webhook deliveries also keep sizes and hashes",
-    "the operating system and the disk may keep the blocks of deleted files; encrypt the disk against that",
+    "earlier backups, archives and copies of the data folder, and any data that was sent \
+     to clients, hooks and models",
+    "file names, and who changed the files and when, remain in the history and the \
+     operation log; webhook deliveries also keep sizes and hashes",
+    "the operating system and the disk may keep the blocks of deleted files; encrypt the \
+     disk to protect them",
 ];
 
 pub(super) fn serve(table: &mut Table) {
-    // A caller that hangs up must not leave half an erasure.
+    // The erasure must run to completion even if the caller disconnects.
     table.serve(|call, ask: ErasePath| to_the_end(erase(call, ask)));
 }
 
@@ -23,12 +26,12 @@ async fn erase(call: Call, ask: ErasePath) -> Result<EraseReport> {
     files.check_administers().await?;
     if !ask.dry_run && ask.confirm != ask.path {
         return Err(Error::invalid(
-            "an erasure cannot be undone; give the path again as `confirm`, or ask for a `dry_run`",
+            "an erasure cannot be undone; repeat the path in `confirm`, or set `dry_run`",
         )
         .with("path", ask.path));
     }
     let mut erasure = files.erase_tree(&ask.path, ask.dry_run).await?;
-    // From here on a step that fails does not stop the others.
+    // From here on, a failed step does not stop the remaining steps.
     let mut steps = Vec::new();
     if let Some(automation) = &services.automation {
         let done = automation.workflows.erase(files, &mut erasure).await;

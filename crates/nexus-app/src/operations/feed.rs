@@ -1,4 +1,4 @@
-//! The change feed, and the cursors of its consumers.
+//! Handlers for the change feed and for the cursors of its consumers.
 
 use std::time::Duration;
 

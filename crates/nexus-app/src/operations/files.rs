@@ -1,4 +1,4 @@
-//! What the tree holds: attributes, listings, searches.
+//! Handlers for the operations that inspect the tree: stat, listings, disk usage, glob and grep.
 
 use futures::StreamExt;
 use nexus_api::{FindDuplicates, Glob, Grep, ListDirectory, MeasureUsage, StatPath, convert};
@@ -39,7 +39,7 @@ pub(super) fn serve(table: &mut Table) {
 
 fn searches(table: &mut Table) {
     table.handle(|call, ask: FindMissingGlobBase| async move {
-        // A glob that is malformed is taken as a path, which has no such directory.
+        // A malformed glob is treated as a literal path, which has no base directory to check.
         let Ok(pattern) = PathPattern::new(&ask.pattern, &ask.path) else {
             return Ok(None);
         };

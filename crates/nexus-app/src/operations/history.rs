@@ -1,4 +1,4 @@
-//! What was: versions, the log, differences and lineage.
+//! Handlers for the history operations: versions, the operation log, diffs and lineage.
 
 use futures::StreamExt;
 use nexus_api::{

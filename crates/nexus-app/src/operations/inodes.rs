@@ -1,4 +1,5 @@
-//! Names, attributes and metadata by inode numbers, as mounts ask for them.
+//! Handlers for the operations that remote mounts use, which address names, attributes and metadata
+//! by inode number.
 
 use nexus_api as api;
 use nexus_dispatch::requests::Raw;
@@ -14,7 +15,7 @@ use messages::{at, past, value};
 mod messages;
 mod open_files;
 
-/// With details, a page of so many entries fits into a message.
+/// A page of this many entries fits in one message, even with details.
 const PAGE_ENTRIES_MAX: usize = 512;
 
 pub(super) fn serve(table: &mut Table) {
@@ -151,7 +152,8 @@ async fn make(call: Call, Raw(ask): Raw<MakeRequest>) -> Result<Raw<Opened>> {
     let stat = call.files.make_at(parent, &name, new, durability).await?;
     if open {
         match open_files::open(&call, stat.ino, OpenMode::ReadWrite).await {
-            // It is made all the same; opening it will say so.
+            // The file was created regardless. The client gets the limit error when it opens the
+            // file.
             Err(error) if error.kind() == Kind::LimitExceeded => {}
             opened => return opened.map(Raw),
         }

@@ -1,4 +1,4 @@
-//! The long work of the node itself.
+//! Handlers for the operations that start, list, pause, resume and cancel jobs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,11 +34,14 @@ async fn steer(call: Call, id: String, wish: Wish) -> Result<Job> {
 async fn jobs(call: &Call) -> Result<&Arc<Jobs>> {
     call.files.check_administers().await?;
     call.services()?.jobs.as_ref().ok_or_else(|| {
-        Error::unsupported("this server runs no jobs; ask for gc, verify and the others themselves")
+        Error::unsupported(
+            "jobs are not available on this server; call gc, verify and the other operations \
+             directly",
+        )
     })
 }
 
-/// Has work that a request does itself show among the jobs, for as long as the ticket is kept.
+/// Lists work that runs inside a request as a job, for as long as the returned handle is kept.
 pub(super) async fn attend(call: &Call, work: StartJob) -> Result<Ticket> {
     call.files.check_administers().await?;
     let closing = call.zone()?.app.closing.clone();

@@ -1,4 +1,4 @@
-//! Keys.
+//! Handlers for the operations on API keys and delegations.
 
 use nexus_api::{
     CreateKey, Delegate, GetKey, Identity, KeyPage, LimitKey, ListDelegations, ListKeys, NewKey,
@@ -28,7 +28,9 @@ pub(super) fn serve(table: &mut Table) {
     });
     table.serve(|call, ask: CreateKey| async move {
         if ask.kind == PrincipalKind::System {
-            return Err(Error::invalid("a key is for a user or an agent").with("kind", "system"));
+            return Err(
+                Error::invalid("a key must belong to a user or an agent").with("kind", "system")
+            );
         }
         let zone = ask.zone.filter(|zone| !zone.is_empty());
         let new = convert!(nexus_service_api::NewKey {

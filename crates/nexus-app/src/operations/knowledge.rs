@@ -1,4 +1,4 @@
-//! Search, memories, trajectories, playbooks, skills and contexts.
+//! Handlers for search, memories, trajectories, playbooks, skills and contexts.
 
 use futures::future::BoxFuture;
 use nexus_api::{
@@ -16,7 +16,8 @@ use nexus_knowledge::{Asker, Knowledge, playbooks, skills};
 
 use super::{Call, Table};
 
-/// A row for each: the request, and who does it. They may wait for the index, a parser or a model.
+/// Registers one handler per line, written as `Request => expression;`. A handler may wait for the
+/// index, a parser or a model.
 macro_rules! serve {
     ($table:ident.$add:ident, |$knowledge:ident, $asker:ident, $ask:ident| $($request:ty => $run:expr;)*) => {$(
         $table.$add(|call, $ask: $request| done(call, $ask, |$knowledge, $asker, $ask| Box::pin(async move {
@@ -26,7 +27,8 @@ macro_rules! serve {
     )*};
 }
 
-/// Skills and playbooks are plain files, so they also work on a node without an index.
+/// A handler. It receives `Knowledge` as a `Result` because skills and playbooks are plain files,
+/// which also work on a node without an index.
 type Run<O, A> = for<'a> fn(Result<&'a Knowledge>, &'a Asker, O) -> BoxFuture<'a, Result<A>>;
 
 async fn done<O, A>(call: Call, ask: O, run: Run<O, A>) -> Result<A> {

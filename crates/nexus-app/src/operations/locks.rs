@@ -1,4 +1,4 @@
-//! Locks.
+//! Handlers for the operations that acquire, extend, release and list locks.
 
 use std::time::Duration;
 

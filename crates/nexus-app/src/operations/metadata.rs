@@ -1,4 +1,4 @@
-//! Custom metadata and tags.
+//! Handlers for the operations on custom metadata and tags.
 
 use nexus_api::{
     Find, FindByMetadata, FindByTag, GetMetadata, GetTags, Metadata, SetMetadata, SetTags, Tags,
@@ -47,7 +47,7 @@ pub(super) fn serve(table: &mut Table) {
             }
             _ => {
                 return Err(Error::invalid(
-                    "ask for a tag, or for a key and perhaps its value",
+                    "specify either `tag`, or `key` with an optional `value`",
                 ));
             }
         };

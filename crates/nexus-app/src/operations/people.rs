@@ -1,4 +1,4 @@
-//! Users and agents, and what they were refused.
+//! Handlers for the operations on users and agents, and for the audit trail of denied requests.
 
 use nexus_api::{DeleteUser, Heartbeat, ListAgents, ListRefusals, ListUsers, RemoveAgent};
 use nexus_kernel::Result;

@@ -1,4 +1,4 @@
-//! The operations behind the routes that need no key: readiness, public links and triggers.
+//! Handlers for the routes that need no key: readiness, public links and workflow triggers.
 
 use nexus_api::EntryPage;
 use nexus_dispatch::requests::{CheckReady, ListLinked, TriggerWorkflow};

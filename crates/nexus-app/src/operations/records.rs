@@ -1,4 +1,4 @@
-//! Questions in SQL.
+//! Handlers for SQL queries, and for the status and rebuild of the SQL tables.
 
 use nexus_api::{
     AskSql, GetRecordsStatus, GetSqlSchema, JobKind, RebuildRecords, StartJob, WaitForRecords, ask,

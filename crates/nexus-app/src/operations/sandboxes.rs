@@ -1,4 +1,4 @@
-//! Sandboxes.
+//! Handlers for the operations that create, list and control sandboxes, and run code in them.
 
 use std::sync::Arc;
 
@@ -43,19 +43,21 @@ pub(super) fn serve(table: &mut Table) {
     });
 }
 
-/// The node's sandboxes, if this caller may have some.
+/// Returns the node's sandboxes if the caller is allowed to use them.
 fn offered(call: &Call) -> Result<Arc<Sandboxes>> {
     let (zone, who) = (call.zone()?, &call.context().principal);
     let root = zone.root().unwrap_or_else(|| zone.clone());
     let sandboxes = crate::app::offered(
         root.services.sandboxes.clone(),
-        "sandboxes are off, as they run code on the node's machine; its setting `sandboxes.for` switches them on",
+        "sandboxes are disabled, because they run code on the node's machine; enable them \
+         with the setting `sandboxes.for`",
     )?;
-    // The administrator of one zone has no rights on the machine.
+    // The administrator of a zone other than the root zone has no rights on the machine.
     let is_of_root = zone.root().is_none() || is_visitor(who);
     if who.rights < sandboxes.least || sandboxes.least == Rights::Admin && !is_of_root {
         return Err(Error::denied(
-            "this key may not have sandboxes; the node's setting `sandboxes.for` says who may",
+            "this key may not use sandboxes; the node's setting `sandboxes.for` controls \
+             which keys may",
         ));
     }
     Ok(sandboxes)

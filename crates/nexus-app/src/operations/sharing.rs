@@ -1,4 +1,4 @@
-//! Sharing and relations.
+//! Handlers for the operations on shares, groups, public links and relations.
 
 use std::time::Duration;
 
@@ -139,7 +139,7 @@ async fn watch(call: Call, ask: WatchRelations) -> Result<RelationChanges> {
     changes(&call, found.revision).await
 }
 
-/// The next ones in the log.
+/// Returns the next changes of relations in the operation log after the given revision.
 async fn changes(call: &Call, after: Revision) -> Result<RelationChanges> {
     let newest = call.files.revision().await?;
     let mut query = LogQuery {

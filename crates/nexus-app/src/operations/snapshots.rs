@@ -1,4 +1,4 @@
-//! Snapshots and retention.
+//! Handlers for the operations on snapshots and retention policies.
 
 use std::time::Duration;
 

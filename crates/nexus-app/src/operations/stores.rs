@@ -1,4 +1,4 @@
-//! Mounted stores, and their credentials.
+//! Handlers for the operations on attached stores and their credentials.
 
 use std::time::Duration;
 
@@ -49,7 +49,7 @@ pub(super) fn serve(table: &mut Table) {
     });
 }
 
-/// Has the mounted stores go by a credential that may have changed.
+/// Reopens the attached stores if the credential may have changed, so that they use the new value.
 async fn reopened(call: &Call, changed: Result<Credential>) -> Result<Credential> {
     if !matches!(&changed, Err(error) if error.outcome() == Outcome::NotApplied) {
         call.zone()?.app.zone.reopen_external().await;

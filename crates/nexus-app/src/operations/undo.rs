@@ -1,4 +1,4 @@
-//! Undo and restore.
+//! Handlers for the undo and restore operations.
 
 use nexus_api::{Restore, Undo, convert};
 use nexus_fs::{At, RestoreOptions, UndoOptions, UndoWhat};
@@ -48,8 +48,8 @@ fn what(ask: &Undo) -> Result<UndoWhat> {
             })
         }
         _ => Err(Error::invalid(
-            "say what to undo by one of operation, from with to, session, and actor, which may \
-             come with since and until",
+            "specify exactly one thing to undo: `operation`, `from` with `to`, `session`, \
+             or `actor` with optional `since` and `until`",
         )),
     }
 }

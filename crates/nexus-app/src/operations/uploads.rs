@@ -1,4 +1,4 @@
-//! Uploads that can be resumed.
+//! Handlers for the operations on resumable uploads.
 
 use nexus_dispatch::requests::{BeginUpload, ContinueUpload, DeleteUpload, GetUpload, Upload};
 use nexus_kernel::Error;
@@ -15,7 +15,8 @@ pub(super) fn serve(table: &mut Table) {
     table.handle(|call, ask: ContinueUpload| async move {
         let upload = call.files.upload(ask.id).await?;
         if ask.offset != upload.received() {
-            let message = "this is not what follows; ask with HEAD how much has come";
+            let message = "the offset does not match the number of bytes received; send a HEAD request \
+                 to get the current offset";
             return Err(Error::conflict(message).with("upload_offset", upload.received()));
         }
         let options = write_options(ask.options)?;

@@ -1,4 +1,4 @@
-//! Workspaces, forks and merges.
+//! Handlers for the operations on workspaces, forks and merges.
 
 use std::time::Duration;
 

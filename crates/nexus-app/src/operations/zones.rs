@@ -1,4 +1,4 @@
-//! Zones.
+//! Handlers for the operations that create, list, describe, update and destroy zones.
 
 use nexus_api::{DescribeZone, ListZones};
 

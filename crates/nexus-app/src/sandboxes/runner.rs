@@ -1,4 +1,5 @@
-//! The programs of sandboxes: `nexus run`, as a child that has nothing of the node's but its address.
+//! Runs the programs of sandboxes. Each program is started by `nexus run`, in a child process with
+//! a cleared environment that reaches the node only through its URL.
 //!
 //! ```text
 //! FOLDER/ID/
@@ -23,22 +24,22 @@ use tokio::time::Instant;
 
 use super::Sandbox;
 
-/// Of standard output, and of standard error.
+/// The maximum number of bytes kept from each of standard output and standard error.
 const OUTPUT_BYTES_MAX: u64 = 1 << 20;
 const BEGIN_WITHIN: Duration = Duration::from_secs(60);
-/// Between asking a program to end and killing it.
+/// The grace period between SIGTERM and SIGKILL.
 const GRACE: &str = "--kill-after=3";
 const PATH: &str = "/usr/local/bin:/usr/bin:/bin";
-/// As `timeout` has it.
+/// The exit status that `timeout` uses for a program that timed out.
 const TIMED_OUT: i32 = 124;
 
-/// How the programs of sandboxes are started.
+/// Starts the programs of sandboxes.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Runner {
-    /// What no sandbox sees, by whole paths.
+    /// The absolute paths that are hidden from every sandbox.
     pub hidden: Vec<PathBuf>,
-    /// Of the node's certificate, if it has one.
+    /// The fingerprint of the node's TLS certificate, if it has one.
     pub fingerprint: Option<String>,
     program: PathBuf,
     folder: PathBuf,
@@ -46,8 +47,8 @@ pub struct Runner {
 }
 
 impl Runner {
-    /// With `program`, which is `nexus`, for the node at `url`. What an earlier node has left in
-    /// `folder`, a whole path, is removed.
+    /// Creates a runner for the node at `url`. `program` is the `nexus` executable. `folder` must
+    /// be an absolute path; any sandboxes that an earlier node left in it are removed.
     pub async fn new(program: PathBuf, folder: PathBuf, url: String) -> Self {
         let runner = Self {
             hidden: Vec::new(),
@@ -58,7 +59,7 @@ impl Runner {
         };
         for left in fs::read_dir(&runner.folder).into_iter().flatten().flatten() {
             if let Err(error) = runner.forget(&left.file_name().to_string_lossy()).await {
-                tracing::warn!(%error, "a sandbox of an earlier start is left");
+                tracing::warn!(%error, "failed to remove a sandbox left by an earlier start of the node");
             }
         }
         runner
@@ -67,18 +68,19 @@ impl Runner {
     pub(super) async fn begin(&self, sandbox: &Sandbox, bearer: &Bearer) -> Result<()> {
         for part in ["home", "project"] {
             fs::create_dir_all(self.folder.join(&sandbox.id).join(part))
-                .map_err(|error| failed("the folder of a sandbox cannot be made", error))?;
+                .map_err(|error| failed("cannot create the sandbox's folder", error))?;
         }
         let mut command = self.command(sandbox, bearer, BEGIN_WITHIN);
         command.args(["run", "-q", "--name", &sandbox.id, "--on"]);
         command.arg(format!("nx:{}", sandbox.asked.directory));
-        // These rules hold for the rest of the run.
+        // These rules also apply to later commands in the same run.
         for path in self.hidden.iter().chain([&self.folder]) {
             command.arg("--hidden").arg(path);
         }
         command.args(["--", "true"]);
         let ran = finish(&mut command, sandbox, "", BEGIN_WITHIN).await?;
-        let message = "the sandbox could not be made; it takes a directory that the key may change, and FUSE and user namespaces on the node's machine";
+        let message = "cannot create the sandbox; it needs a directory that the key may write to, and \
+             FUSE and user namespaces on the node's machine";
         match ran.status {
             0 => Ok(()),
             _ => Err(Error::unavailable(message).with("cause", ran.stderr.trim())),
@@ -92,7 +94,8 @@ impl Runner {
         finish(&mut command, sandbox, &code.text, code.timeout).await
     }
 
-    /// The time is kept by `timeout`, so that it holds when the node is killed, too.
+    /// Builds the command. `timeout` enforces the time limit, so that the limit applies even if the
+    /// node is killed.
     fn command(&self, sandbox: &Sandbox, bearer: &Bearer, timeout: Duration) -> Command {
         let folder = self.folder.join(&sandbox.id);
         let url = match &*sandbox.owner.zone {
@@ -116,21 +119,22 @@ impl Runner {
         command
     }
 
-    /// Removes the folder of a sandbox in which nothing runs.
+    /// Removes the folder of a sandbox. No program may be running in it.
     pub(super) async fn forget(&self, id: &str) -> Result<()> {
         let folder = self.folder.join(id);
         let is_gone = |removed: io::Result<()>| match removed {
             Err(error) if error.kind() != ErrorKind::NotFound => {
-                Err(failed("the folder of a sandbox cannot be removed", error))
+                Err(failed("cannot remove the sandbox's folder", error))
             }
             _ => Ok(()),
         };
-        // A run that was killed leaves its mount of the zone, which removing must never reach into.
+        // A killed run leaves the zone mounted. Unmount it first, so that the recursive removal
+        // never deletes files in the zone.
         let mount = folder.join("data/nexus/runs/.mounts").join(id);
         if is_gone(fs::remove_dir(&mount)).is_err() {
             let mut umount = Command::new(&self.program);
             umount.args(["umount", "--lazy"]).arg(&mount);
-            // Whether it has worked is seen next.
+            // The next line detects whether the unmount succeeded.
             let _ = umount.env_clear().env("PATH", PATH).output().await;
             is_gone(fs::remove_dir(&mount))?;
         }
@@ -144,7 +148,12 @@ async fn finish(
     input: &str,
     timeout: Duration,
 ) -> Result<Ran> {
-    let lost = |error| failed("`timeout` of coreutils could not run `nexus`", error);
+    let lost = |error| {
+        failed(
+            "cannot run `nexus` through the coreutils program `timeout`",
+            error,
+        )
+    };
     let started = Instant::now();
     command.stdin(Stdio::piped());
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -152,7 +161,7 @@ async fn finish(
     let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
     let feed = async {
         if let Some(mut stdin) = stdin {
-            // A program may end before it has read all.
+            // A program may exit before it has read all its input.
             let _ = stdin.write_all(input.as_bytes()).await;
         }
     };
@@ -174,10 +183,11 @@ async fn finish(
     })
 }
 
-/// The status as a shell has it.
+/// Waits for the child, and returns its exit status as a shell would report it.
 async fn wait(child: &mut Child, sandbox: &Sandbox) -> io::Result<i32> {
     sandbox.ending.run_until_cancelled(child.wait()).await;
-    // It has an id only until it has been waited for. `timeout` passes this on, and kills later.
+    // The child has a process id only if it has not exited yet. `timeout` forwards the signal, and
+    // sends SIGKILL after the grace period.
     if let Some(pid) = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)) {
         kill_process(pid, Signal::TERM)?;
     }
@@ -186,7 +196,7 @@ async fn wait(child: &mut Child, sandbox: &Sandbox) -> io::Result<i32> {
     Ok(status.code().unwrap_or(of_signal))
 }
 
-/// What is kept of an output, and whether there was more.
+/// Reads an output stream to its end. Returns the beginning, and whether it was truncated.
 async fn beginning(output: Option<impl AsyncRead + Unpin>) -> (String, bool) {
     let Some(mut output) = output else {
         return Default::default();
@@ -200,7 +210,7 @@ async fn beginning(output: Option<impl AsyncRead + Unpin>) -> (String, bool) {
 }
 
 fn failed(what: &str, error: io::Error) -> Error {
-    Error::unavailable(format!("{what}; tell who runs the node"))
+    Error::unavailable(format!("{what}; contact the node's administrator"))
         .with("cause", &error)
         .because(error)
 }

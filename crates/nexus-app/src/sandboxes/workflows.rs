@@ -1,4 +1,4 @@
-//! The commands of workflows: each in a sandbox of its own, with a key that is delegated for it.
+//! Runs the commands of workflows. Each command gets its own sandbox and its own delegated key.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,10 +15,11 @@ use tokio_util::sync::CancellationToken;
 use super::{Bearer, Code, NewSandbox, Sandboxes};
 use crate::ServedZone;
 
-/// How long the sandbox and its key may outlast the command's time, should nobody end them.
+/// How long the sandbox and its key may outlive the command's timeout if nothing ends them.
 const SPARE: Duration = Duration::from_mins(5);
 
-/// With the way to its zone, which holds it.
+/// The sandbox provider for workflows. It reaches its zone through a function, because the zone
+/// owns it and a strong reference would form a cycle.
 pub(crate) struct ForWorkflows<F>(pub(crate) F);
 
 #[async_trait]
@@ -36,7 +37,8 @@ impl<F: Fn() -> Option<ServedZone> + Send + Sync + 'static> Sandbox for ForWorkf
                 return ran;
             }
         }
-        // What ends with the node has not failed: it begins again at the next start.
+        // A command interrupted by the node's shutdown has not failed. It runs again at the next
+        // start.
         std::future::pending().await
     }
 }
@@ -45,9 +47,16 @@ fn offered(shared: &ServedZone) -> Result<Arc<Sandboxes>> {
     let root = shared.root().unwrap_or_else(|| shared.clone());
     let is_for_zone =
         |all: &Arc<Sandboxes>| all.least < Rights::Admin || shared.app.zone_id == ROOT_ZONE;
-    root.services.sandboxes.clone().filter(is_for_zone).ok_or_else(|| {
-        Error::unsupported("this node runs no commands for this zone; its setting `sandboxes.for` allows them, outside of a cluster")
-    })
+    root.services
+        .sandboxes
+        .clone()
+        .filter(is_for_zone)
+        .ok_or_else(|| {
+            Error::unsupported(
+                "this node does not run workflow commands for this zone; enable them with the \
+             setting `sandboxes.for` (not available in a cluster)",
+            )
+        })
 }
 
 async fn run(
@@ -82,7 +91,7 @@ async fn run(
             sandbox.stop().await;
         }
         if let Err(error) = keys.revoke(&owner, &key.info.key_id).await {
-            tracing::warn!(%error, "the key of a workflow's command is left to expire");
+            tracing::warn!(%error, "failed to revoke the key of a workflow command; the key will expire by itself");
         }
     });
     let new = NewSandbox {
@@ -111,7 +120,8 @@ async fn run(
     })
 }
 
-/// Removes the forks that a node has left there when it was killed. A sandbox is known before its fork is made.
+/// Removes the sandbox forks that a killed node left in `directory`. Live forks are safe, because a
+/// sandbox is registered before its fork is created.
 async fn clear_leftovers(sandboxes: &Sandboxes, files: &Session, directory: &str) {
     let query = GlobQuery {
         pattern: run_forks::sandbox_pattern(),
@@ -127,7 +137,7 @@ async fn clear_leftovers(sandboxes: &Sandboxes, files: &Session, directory: &str
         let is_left = run_forks::sandbox_of(&fork.path)
             .is_some_and(|(_, id)| !sandboxes.all.lock().contains_key(id));
         if is_left && let Err(error) = files.remove(&fork.path, whole).await {
-            tracing::debug!(%error, "the fork of an earlier sandbox stays");
+            tracing::debug!(%error, "failed to remove the fork of an earlier sandbox");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! A zone that is open, and whether anybody uses it.
+//! [`OpenZone`]: a handle on an open zone, which tracks whether the zone is in use or idle.
 
 use std::any::Any;
 use std::sync::{Arc, OnceLock};
@@ -9,10 +9,11 @@ use tokio::time::Instant;
 
 use crate::{Passage, ServedZone};
 
-/// A zone stays open at least so many times as long as it took to open.
+/// A zone stays open for at least this multiple of the time that it took to open.
 const OPENINGS: u32 = 20;
 
-/// A zone beside the root zone. It is not closed for being idle while somebody has a clone of this.
+/// An open zone other than the root zone. The zone is not closed as idle while a clone of this
+/// value is held.
 #[derive(Clone)]
 pub struct OpenZone {
     /// The zone.
@@ -21,7 +22,7 @@ pub struct OpenZone {
     used_until: Arc<Mutex<Instant>>,
 }
 
-/// An answer on its way.
+/// A guard that keeps the zone in use while a response is being sent.
 struct Use {
     until: Arc<Mutex<Instant>>,
     outlasts_by: Duration,
@@ -48,17 +49,20 @@ impl OpenZone {
         }
     }
 
-    /// What the server keeps for as long as the zone is open, such as its routes. `make` is called at the first request.
+    /// Returns the state that the server keeps while the zone is open, such as its routes. `make`
+    /// creates that state at the first call.
     ///
     /// # Panics
     ///
-    /// If it is asked for with two types.
+    /// Panics if it is called with two different types.
     pub fn attachment<T: Any + Send + Sync>(&self, make: impl FnOnce() -> T) -> &T {
         let attachment = self.attachment.get_or_init(|| Box::new(make()));
-        attachment.downcast_ref().expect("one server serves a zone")
+        attachment
+            .downcast_ref()
+            .expect("a zone is served by only one server")
     }
 
-    /// Keeps the zone in use until the guard is dropped, and for `outlasts_by` after that.
+    /// Keeps the zone in use until the returned guard is dropped, and for `outlasts_by` after that.
     #[must_use]
     pub fn in_use(&self, outlasts_by: Duration) -> impl Send + Sync + use<> {
         let until = Arc::clone(&self.used_until);

@@ -1,4 +1,5 @@
-//! Restoring one zone while all zones are served, that one included.
+//! Online restore of one zone. The archive is imported into staged stores, which then replace the
+//! zone's stores, so that all zones are served in the meantime.
 
 use std::sync::Arc;
 
@@ -31,7 +32,8 @@ impl Zones {
                 Ok(_) => self.swap(&who, &staged, &ask).await,
                 Err(_) => Ok(()),
             };
-            // After a swap in doubt either stores may be the zone's. The next start reads which.
+            // If the outcome of the swap is unknown, the zone may use either set of stores. The
+            // next start of the node determines which.
             if !matches!(&swapped, Err(error) if error.outcome() == Outcome::Unknown) {
                 self.erase_staged(&staged.name).await;
             }
@@ -49,7 +51,8 @@ impl Zones {
         archive: ByteStream,
     ) -> Result<RestoreReport> {
         let present = self.enter(root, name, None).await.unwrap_or_else(|error| {
-            tracing::warn!(%error, zone = name, "the zone does not open, so its revocations are not kept");
+            tracing::warn!(%error, zone = name, "cannot open the zone that is being replaced, so its revocations of keys and \
+                 links are not carried over");
             None
         });
         let replaced = present.as_ref().map(|open_zone| &open_zone.zone.app.zone);
@@ -67,7 +70,8 @@ impl Zones {
         Ok(report)
     }
 
-    /// New requests wait for the turn, and then open the restored stores.
+    /// Replaces the zone's stores with the staged ones. New requests wait for the zone's lock, and
+    /// then open the restored stores.
     async fn swap(&self, who: &Context, staged: &ListedZone, ask: &ImportZone) -> Result<()> {
         let _turn = self.turn(&ask.name).await;
         self.shut(&ask.name).await;
@@ -83,7 +87,7 @@ impl Zones {
             tracing::warn!(
                 ?error,
                 id = zone.id,
-                "unused stores of a zone stay until the next start"
+                "failed to erase the unused stores of a zone; will retry at the next start"
             );
         }
     }

@@ -1,4 +1,5 @@
-//! The way of one client's requests to the leader: a connection of the client's own version of HTTP, made when it is needed.
+//! Forwards one client's requests from a follower to the leader, over a connection that is opened
+//! on demand and uses the client's HTTP version.
 
 use axum::body::{Body, HttpBody};
 use axum::extract::Request;
@@ -20,11 +21,12 @@ use crate::serve::STREAMS_MAX;
 use crate::tls::Stream;
 
 const PIPE_BYTES: usize = 128 << 10;
-/// What the leader may send ahead of one answer. The connection has that for each, so that none which stands still holds up others.
+/// The flow-control window of one response. The connection's window has this much for every stream,
+/// so that a stalled response cannot block the others.
 const WINDOW_BYTES: u32 = 512 << 10;
 
 pub(crate) struct Upstream {
-    /// Brings the other end of a connection to the leader.
+    /// Hands the other end of a connection to the leader.
     pass_on: Box<dyn Fn(Box<dyn Stream>) + Send + Sync>,
     one: Mutex<Option<http1::SendRequest<Body>>>,
     two: Mutex<Option<http2::SendRequest<Body>>>,
@@ -103,14 +105,16 @@ impl Upstream {
         drop(open);
         let answer = sender.send_request(request).await;
         if answer.is_err() {
-            // A leader that stops takes no more requests on it, and keeps it for those that it has.
+            // A leader that is stopping accepts no new requests on this connection, but keeps it
+            // open for the requests in flight.
             self.two.lock().await.take();
         }
         answer
     }
 }
 
-/// The client is asked for it when it is first read, which is to be when the leader asks.
+/// Delays reading the request's body until the leader sends `100 Continue`. The first read of the
+/// body is what sends `100 Continue` to the client.
 fn hold_body_back(request: &mut Request) {
     let (asks, mut is_asked) = watch::channel(false);
     hyper::ext::on_informational(request, move |_| _ = asks.send_replace(true));
@@ -119,17 +123,17 @@ fn hold_body_back(request: &mut Request) {
         let is_asked = is_asked.wait_for(|is_asked| *is_asked).await.is_ok();
         match is_asked {
             true => body,
-            // The leader has answered without it, and closes.
+            // The leader responded without reading the body, and will close the connection.
             false => std::future::pending().await,
         }
     };
     *request.body_mut() = Body::from_stream(stream::once(held).flatten());
 }
 
-/// The two halves of a WebSocket.
+/// Connects the client's side and the leader's side of a WebSocket.
 async fn join(client: OnUpgrade, leader: OnUpgrade) {
     if let Ok((client, leader)) = tokio::try_join!(client, leader) {
-        // Each end learns of an error by losing the other.
+        // Each side detects an error when its connection closes.
         drop(copy_bidirectional(&mut TokioIo::new(client), &mut TokioIo::new(leader)).await);
     }
 }

@@ -1,4 +1,4 @@
-//! The service `Archive`.
+//! The gRPC service `Archive`, which streams the export and import of a zone.
 
 use futures::{StreamExt, TryStreamExt};
 use nexus_api::ImportZone;
@@ -18,7 +18,7 @@ use super::Answers;
 use super::content::{broken_off, pieces};
 use crate::shared::Shared;
 
-/// Most blobs that one message names.
+/// The maximum number of blob names in one message.
 const NAMES_MAX: usize = 1000;
 
 pub(super) async fn import(
@@ -30,13 +30,13 @@ pub(super) async fn import(
     let first = messages.message().await.map_err(broken_off)?;
     let Some(ImportPart::Begin(begin)) = first.and_then(|first| first.part) else {
         return Err(Error::invalid(
-            "the first message of an import names the zone",
+            "the first message of an import must name the zone",
         ));
     };
     let archive = messages.map(|message| match message.map_err(broken_off)?.part {
         Some(ImportPart::Data(data)) => Ok(data),
         _ => Err(Error::invalid(
-            "only data follows the first message of an import",
+            "all messages of an import after the first must contain data",
         )),
     });
     let import = ImportArchive(ImportZone::from_message(begin)?, archive.boxed());
@@ -56,7 +56,7 @@ pub(super) async fn export(
             ExportArchive::Rest(progress(resume)?, messages.map(names).boxed())
         }
         _ => {
-            let message = "the first message of an export begins or resumes one";
+            let message = "the first message of an export must be `begin` or `resume`";
             return Err(Error::invalid(message));
         }
     };
@@ -84,17 +84,17 @@ fn names(message: Result<ExportRequest, Status>) -> Result<Vec<BlobName>> {
             names.iter().map(|name| asked_name(name)).collect()
         }
         Some(Part::Blobs(_)) => Err(Error::limit(
-            "a message names at most 1000 blobs; send more messages",
+            "a message may name at most 1000 blobs; send more messages",
         )),
         _ => Err(Error::invalid(
-            "only names of blobs follow the first message",
+            "all messages of a resumed export after the first must contain blob names",
         )),
     }
 }
 
 fn asked_name(name: &[u8]) -> Result<BlobName> {
     BlobName::new(name).map_err(|why| {
-        Error::invalid("a blob's name has 33 bytes; take it from the rows of the archive")
+        Error::invalid("a blob name must be 33 bytes long; take it from the rows of the archive")
             .because(why)
     })
 }

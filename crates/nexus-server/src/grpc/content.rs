@@ -1,4 +1,4 @@
-//! `Files.Read` and `Files.Write`, whose bytes stream.
+//! The gRPC methods `Files.Read` and `Files.Write`, which stream file content.
 
 use bytes::Bytes;
 use futures::stream::{self, StreamExt, TryStreamExt};
@@ -13,10 +13,10 @@ use tonic::{Code, Request, Status, Streaming};
 use super::{Answers, status, too_large};
 use crate::shared::Shared;
 
-/// Clients accept messages of up to 4 MiB unless told otherwise.
+/// The size of a data message. By default, gRPC clients accept messages of up to 4 MiB.
 const PIECE_BYTES_MAX: usize = 1 << 20;
 
-/// Answers with a header, and then the bytes.
+/// Streams a header message, followed by the content.
 pub(super) async fn read(
     shared: Shared,
     request: Request<ReadRequest>,
@@ -49,13 +49,15 @@ pub(super) async fn write(
     let mut messages = request.into_inner();
     let first = messages.message().await.map_err(broken_off)?;
     let Some(WritePart::Header(header)) = first.and_then(|first| first.part) else {
-        return Err(Error::invalid("the first message of a write is its header"));
+        return Err(Error::invalid(
+            "the first message of a write must be its header",
+        ));
     };
     let pieces = messages.map(|message| match message.map_err(broken_off)?.part {
         Some(WritePart::Data(bytes)) => Ok(bytes),
         None => Ok(Bytes::new()),
         Some(WritePart::Header(_)) => Err(Error::invalid(
-            "only the first message of a write is a header",
+            "only the first message of a write may be a header",
         )),
     });
     let write = WriteFile {
@@ -70,10 +72,11 @@ pub(super) fn broken_off(source: Status) -> Error {
     if source.code() == Code::OutOfRange {
         return too_large(&source);
     }
-    Error::invalid("the stream broke off and nothing was changed; send it again").because(source)
+    Error::invalid("the stream was interrupted and nothing was changed; send it again")
+        .because(source)
 }
 
-/// The same bytes, in pieces that each fit into a message.
+/// Splits a byte stream into chunks that each fit in a message.
 pub(super) fn pieces(body: ByteStream) -> Answers<Bytes> {
     let cut = |mut piece: Bytes| {
         stream::iter(std::iter::from_fn(move || {

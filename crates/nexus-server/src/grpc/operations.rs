@@ -1,4 +1,4 @@
-//! The operations of the table as methods of gRPC.
+//! Serves the operations of the operation table as gRPC methods.
 
 use std::collections::BTreeSet;
 
@@ -21,9 +21,10 @@ use tower::service_fn;
 use super::{FEW_NAMES_BYTES_MAX, reply, server, status};
 use crate::shared::Shared;
 
-/// Largest message of a mount, which writes in pieces whatever the node's limit is.
+/// The size limit for messages from a mount. A mount splits its writes to fit this limit,
+/// regardless of the node's limit.
 const INODES_BYTES_MAX: usize = 4 << 20;
-/// Largest message that may name ten thousand paths.
+/// The size limit for messages that may list ten thousand paths.
 const MANY_NAMES_BYTES_MAX: usize = 8 << 20;
 
 pub(super) fn router(table: &'static [Served]) -> Router<Shared> {
@@ -78,13 +79,14 @@ async fn call<A>(
     codec: &encoded::Codec<A>,
     request: Request<Bytes>,
 ) -> Result<A> {
-    // Hashing a mount's writes would cost time for nothing.
+    // Hash the body only for operations that use an idempotency key. Hashing a mount's writes would
+    // waste time.
     let hashed = (served.policy.retry == Retry::WithKey).then_some(&request.get_ref()[..]);
     let zone = shared.client_of(request.extensions(), hashed)?;
     codec.call(&zone, request.into_inner()).await
 }
 
-/// Receives the bytes of a message, and sends a [`Reply`].
+/// A codec that receives a message as raw bytes, and sends a [`Reply`].
 struct Replies;
 
 impl Codec for Replies {

@@ -1,7 +1,8 @@
-//! `Files.Watch`, which encodes each commit once for all who are told the same.
+//! The gRPC method `Files.Watch`, which encodes each commit once for all subscribers that receive
+//! the same batch.
 //!
-//! Generated code encodes a message for each stream that it goes out on. So this call is served
-//! beside the others, by a codec whose messages are encoded already.
+//! Generated code would encode a message again for each stream. This method is therefore served
+//! separately, with a codec that sends pre-encoded messages.
 
 use std::sync::Arc;
 
@@ -20,10 +21,10 @@ use tonic::Request;
 use super::{Answers, status};
 use crate::shared::Shared;
 
-/// What a client of gRPC takes unless it is told otherwise.
+/// The default message size limit of gRPC clients.
 const MESSAGE_BYTES_MAX: usize = 4 << 20;
 
-/// The commits of the feed, each as a message, until the node stops.
+/// Streams the commits of the feed, one message each, until the node stops.
 pub(super) async fn watch(shared: Shared, request: Request<Bytes>) -> Result<Answers<Bytes>> {
     let zone = shared.client_of(request.extensions(), None)?;
     let Raw(ask) = Raw::<WatchRequest>::decode(request.into_inner())?;
@@ -43,10 +44,10 @@ pub(super) async fn watch(shared: Shared, request: Request<Bytes>) -> Result<Ans
     Ok(batches.try_flatten().take_until(closing).boxed())
 }
 
-/// The commits of a batch, each as a message.
+/// The commits of a batch, each encoded as a message.
 pub struct Messages(pub Vec<Bytes>);
 
-/// Subscribers that get the same batch share one encoding of it.
+/// Encodes a batch. Subscribers that receive the same batch share one encoding.
 pub fn encoded(batch: &FeedBatch) -> Arc<Messages> {
     batch.derived(|records| Messages(records.iter().cloned().map(message).collect()))
 }
@@ -65,12 +66,13 @@ fn parse(ask: WatchRequest) -> Result<Watch> {
         (None, None, Some(name)) => WatchStart::Cursor(name),
         (Some(_), _, Some(_)) => {
             return Err(Error::invalid(
-                "a watch begins after a revision or at a cursor; leave one of them out",
+                "`after` and `cursor` cannot be combined; send one",
             ));
         }
         (None, Some(_), _) => {
             return Err(Error::invalid(
-                "after_sequence names a change of the revision `after`; give that revision too",
+                "`after_sequence` is a position within the revision `after`; send `after` \
+                 too",
             ));
         }
     };

@@ -1,4 +1,4 @@
-//! The operations as programs of agents find and call them.
+//! The catalogue through which MCP clients find and call API operations by name.
 
 use std::sync::LazyLock;
 
@@ -16,7 +16,7 @@ use serde_json::{Map, Value};
 use crate::shared::Shared;
 use crate::{audit, door};
 
-/// Those that answer at once, and in JSON.
+/// The operations that have a single response in JSON.
 pub(crate) struct Catalog(pub(crate) Shared);
 
 fn served() -> impl Iterator<Item = &'static Served> {
@@ -52,7 +52,8 @@ impl Operations for Catalog {
     fn workflows<'a>(&'a self, context: &'a Context) -> BoxFuture<'a, Vec<WorkflowTool>> {
         let zone = self.0.client(context.clone());
         Box::pin(async move {
-            // The other tools are still listed if there are no workflows, or their node is down.
+            // The other tools are still listed if workflows are not available or their node is
+            // down.
             let tools = zone.call(ListWorkflowTools::default()).await;
             tools.inspect_err(door::log).unwrap_or_default()
         })
@@ -66,7 +67,9 @@ impl Operations for Catalog {
     ) -> BoxFuture<'_, Result<Bytes>> {
         let found = served().find(|served| served.row.name == name);
         let Some(codec) = found.and_then(|served| served.json.as_ref()) else {
-            let unknown = Error::not_found("there is no such operation; find_operation tells them");
+            let unknown = Error::not_found(
+                "there is no such operation; use find_operation to list the operations",
+            );
             return futures::future::err(unknown.with("operation", name.escape_debug())).boxed();
         };
         let request = Value::Object(request).to_string().into();

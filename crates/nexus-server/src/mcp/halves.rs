@@ -1,14 +1,15 @@
-//! Halves of characters. JSON writes a character beyond the first 65,536 as two escapes, and who cuts a text
-//! between them sends one alone. No text of this system can hold that: it becomes U+FFFD, as wherever
-//! JavaScript writes text out, and the message is not lost for it.
+//! Replaces unpaired UTF-16 surrogates in JSON. JSON escapes a character above U+FFFF as a
+//! surrogate pair, and a client that truncates text between the two escapes sends a lone surrogate.
+//! A Rust string cannot hold one, so it is replaced with U+FFFD, as JavaScript does when it encodes
+//! text, instead of the whole message being rejected.
 
 use bytes::Bytes;
 use memchr::memchr;
 
-/// The length of an escape, as `\ud83d`.
+/// The length of an escape such as `\ud83d`.
 const ESCAPE: usize = 6;
 
-/// The same JSON, with U+FFFD for each half without its other half.
+/// Returns the JSON with each unpaired surrogate replaced by U+FFFD.
 pub fn replaced(json: Bytes) -> Bytes {
     let mut halves = Vec::new();
     let mut from = 0;
@@ -40,7 +41,8 @@ enum Half {
     Second,
 }
 
-/// Which half the escape at the beginning of `json` is.
+/// Returns which half of a surrogate pair the escape at the start of `json` is, if it is a
+/// surrogate.
 fn half(json: &[u8]) -> Option<Half> {
     let digits = json.get(..ESCAPE)?.strip_prefix(b"\\u")?;
     match (digits[0], digits[1]) {

@@ -1,4 +1,4 @@
-//! The archive of a whole zone.
+//! The REST route that downloads the archive of a whole zone.
 
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
@@ -18,15 +18,15 @@ const MEDIA_TYPE: &str = "application/vnd.nexus.zone-archive";
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(super) struct ArchiveQuery {
-    /// With the settings of the zone, among them the hashes of its keys.
+    /// Include the zone's settings, which contain the hashes of its keys.
     #[serde(default)]
     secrets: bool,
 }
 
-/// The whole zone as it is now, with its history.
+/// Export the whole zone, with its history, as an archive.
 ///
-/// An answer that breaks off leaves an archive that `nexus zone export --resume` completes, and
-/// `nexus zone verify` tells from a whole one. Needs admin rights.
+/// If the download is interrupted, `nexus zones export --resume` completes the archive, and
+/// `nexus zones verify` detects that it is incomplete. Requires admin rights.
 #[utoipa::path(
     get, path = "/api/v2/zone/archive", tag = "care", params(ArchiveQuery),
     responses(
@@ -40,7 +40,8 @@ pub(super) async fn archive(
 ) -> Answer<Response> {
     let secrets = query.secrets;
     let mut blocks = zone.call(ExportArchive::Whole { secrets }).await?;
-    // What fails at once is an error and not a body that breaks off.
+    // Wait for the first block, so that an immediate failure is an error response and not a
+    // truncated body.
     let first = blocks.try_next().await?;
     let rest = blocks.inspect_err(door::log);
     let body = Body::from_stream(stream::iter(first.map(Ok)).chain(rest));

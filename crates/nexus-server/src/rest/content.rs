@@ -1,4 +1,5 @@
-//! Files under their own addresses: content streams both ways.
+//! The REST routes under `/api/v2/files`, which read, write, append to and remove files. Reads and
+//! writes stream their content.
 
 use axum::body::{Body, HttpBody};
 use axum::extract::{Request, State};
@@ -29,30 +30,30 @@ use super::range::{Wanted, wanted};
 use crate::shared::Shared;
 
 const VERSION: HeaderName = HeaderName::from_static("x-nexus-version");
-/// Where outside of the zone a content that is written comes from.
+/// The header that names the external source of the content being written.
 pub(super) const SOURCE: HeaderName = HeaderName::from_static("x-nexus-source");
-/// A body announced as no larger is taken in one piece.
+/// A body whose declared length is at most this size is buffered instead of streamed.
 const SMALL_BYTES_MAX: u64 = 64 << 10;
-/// How often a part is sought anew because the file was changed meanwhile, before it is
-/// answered whole.
+/// How many times a range read is attempted while the file keeps changing, before the whole file is
+/// returned instead.
 const PART_TRIES_MAX: usize = 8;
 
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(super) struct ReadQuery {
-    /// A revision, `>=revision`, or a time.
+    /// The point in history to read: a revision, `>=revision`, or a time.
     at: Option<String>,
-    /// Read this version instead; it comes whole.
+    /// Read this version of the file. It cannot be combined with `at` or `Range`.
     version: Option<u64>,
 }
 
 impl ReadQuery {
-    /// What to read, without a range.
+    /// Returns the read options, without a range.
     fn options(self, headers: &HeaderMap) -> Result<ReadOptions> {
         if self.version.is_some() && (self.at.is_some() || headers.contains_key(RANGE)) {
             return Err(Error::invalid(
-                "a version is read whole, and as it was; leave at and the range out",
+                "`version` cannot be combined with `at` or with a byte range",
             ));
         }
         Ok(ReadOptions {
@@ -65,17 +66,17 @@ impl ReadQuery {
 
 /// Read a file.
 ///
-/// Streams the content, or the part that `Range` asks for. `If-None-Match` with the file's
-/// etag answers 304, `If-Match` with any other 412.
+/// Streams the content, or the part that `Range` selects. Returns 304 if `If-None-Match` has the
+/// file's etag, and 412 if `If-Match` has a different etag.
 #[utoipa::path(
     get, path = "/api/v2/files/{*path}", tag = "files",
-    params(("path" = String, Path, description = "The file"), ReadQuery),
+    params(("path" = String, Path, description = "The path of the file"), ReadQuery),
     responses(
         (status = 200, description = "The content", body = [u8], content_type = "application/octet-stream"),
-        (status = 206, description = "The part asked for"),
-        (status = 304, description = "The caller has it already"),
-        (status = 412, description = "The condition does not hold", body = super::problem::Body),
-        (status = 416, description = "The file ends before the range"),
+        (status = 206, description = "The requested range"),
+        (status = 304, description = "The client already has the current content"),
+        (status = 412, description = "The precondition failed", body = super::problem::Body),
+        (status = 416, description = "The range starts beyond the end of the file"),
         (status = "default", body = super::problem::Body),
     ),
 )]
@@ -105,10 +106,12 @@ pub(super) async fn read(
     Ok((status, answer, body(content.body, length).await?).into_response())
 }
 
-/// The answer without content, if the conditions ask for one. Their order is that of RFC 9110, section 13.2.2.
+/// Returns a 304 or 412 response if the conditional headers call for one. They are evaluated in the
+/// order of RFC 9110, section 13.2.2.
 fn judged(headers: &HeaderMap, stat: &Stat, path: &str) -> Result<Option<Response>> {
     if !is_as_expected(headers, stat)? {
-        let error = Error::conflict("the file is not as the condition asks; read it anew");
+        let error =
+            Error::conflict("the file does not match the request's precondition; read it again");
         let problem = Problem(error.with("path", path));
         return Ok(Some(problem.with_status(StatusCode::PRECONDITION_FAILED)));
     }
@@ -139,7 +142,8 @@ async fn open(
 ) -> Result<Opened> {
     if headers.contains_key(RANGE) {
         for _ in 0..PART_TRIES_MAX {
-            // The range and `If-Range` are held against this content, so only this content may be sent.
+            // The range and `If-Range` are evaluated against this content, so only this content may
+            // be sent.
             let stat = stat(zone, path, &whole.at).await?;
             let applies = !stat.is_dir() && range_applies(headers, stat.etag.as_deref())?;
             let range = match wanted(headers, stat.size) {
@@ -154,7 +158,7 @@ async fn open(
             };
             match content(zone, path, part).await {
                 Ok(content) if content.stat.etag == stat.etag => return Ok(Opened::Part(content)),
-                // `InvalidArgument` says that the file has become shorter than the range.
+                // `InvalidArgument` means that the file has become shorter than the range.
                 Err(error) if error.kind() != Kind::InvalidArgument => return Err(error),
                 _ => {}
             }
@@ -174,13 +178,13 @@ async fn stat(zone: &ZoneClient, path: &str, at: &At) -> Result<Stat> {
 }
 
 fn beyond(size: u64, path: &str) -> Response {
-    let error = Error::invalid("the file ends before the range; ask for less").with("path", path);
+    let error = Error::invalid("the range starts beyond the end of the file").with("path", path);
     let refused = Problem(error.with("size", size)).with_status(StatusCode::RANGE_NOT_SATISFIABLE);
     ([(CONTENT_RANGE, format!("bytes */{size}"))], refused).into_response()
 }
 
-/// Waits for the first piece, so that content which cannot be read is an error and not a body
-/// that breaks off; a content of one piece then needs no stream.
+/// Builds the response body. It waits for the first chunk, so that unreadable content is an error
+/// response and not a truncated body. Content that arrives in one chunk needs no stream.
 async fn body(mut pieces: ByteStream, length: u64) -> Result<Body> {
     match pieces.try_next().await? {
         None => Ok(Body::empty()),
@@ -191,7 +195,7 @@ async fn body(mut pieces: ByteStream, length: u64) -> Result<Body> {
     }
 }
 
-/// What is said of a file along with its content.
+/// Returns the response headers that describe a file.
 fn file_headers(stat: &Stat, path: &str) -> HeaderMap {
     let mut headers = HeaderMap::with_capacity(16);
     if let Some(etag) = &stat.etag {
@@ -202,7 +206,7 @@ fn file_headers(stat: &Stat, path: &str) -> HeaderMap {
         .unwrap_or("application/octet-stream");
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-    // A stored page must not run as if it were the node's own.
+    // A stored HTML page must not run with the node's origin.
     headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static("sandbox"));
     headers.insert(ACCEPT_RANGES, HeaderValue::from_static("bytes"));
     headers.insert(LAST_MODIFIED, ascii(http_date(stat.modified)));
@@ -216,14 +220,14 @@ fn quoted(etag: &str) -> HeaderValue {
 }
 
 pub(super) fn ascii(text: String) -> HeaderValue {
-    HeaderValue::try_from(text).expect("made of printable ASCII")
+    HeaderValue::try_from(text).expect("the text is printable ASCII")
 }
 
-/// What is known of a file, in the headers that a read answers.
+/// Get the headers that a read would return, without the content.
 #[utoipa::path(
     head, path = "/api/v2/files/{*path}", tag = "files",
-    params(("path" = String, Path, description = "The file"), ReadQuery),
-    responses((status = 200), (status = 304), (status = 412), (status = "default", description = "An error, without its body")),
+    params(("path" = String, Path, description = "The path of the file"), ReadQuery),
+    responses((status = 200), (status = 304), (status = 412), (status = "default", description = "An error, without a body")),
 )]
 pub(super) async fn head(
     Zone(zone): Zone,
@@ -236,7 +240,7 @@ pub(super) async fn head(
         Some(_) => None,
         None => Some(stat(&zone, &path, &options.at).await?),
     };
-    // A directory is opened too, so that it is refused as in a read.
+    // Open a directory too, so that it fails with the same error as a read.
     let stat = match found.filter(|stat| !stat.is_dir()) {
         Some(stat) => stat,
         None => content(&zone, &path, options).await?.stat,
@@ -257,14 +261,15 @@ pub(super) struct WriteQuery {
     #[serde(default)]
     #[param(inline)]
     durability: Durability,
-    /// Make missing parent directories.
+    /// Create missing parent directories.
     #[serde(default)]
     parents: bool,
-    /// Permission bits of a file this creates.
+    /// The permission bits, if the request creates the file.
     #[param(inline)]
     mode: Option<Mode>,
-    /// The etag of the content that this one was made from: lines that others have written since are
-    /// merged with it, or the write is refused with 409. Not for what is appended.
+    /// The etag of the content that this write is based on. Lines that others have changed since
+    /// then are merged in; if the merge conflicts, the write fails with 409. Not allowed when
+    /// appending.
     based_on: Option<String>,
 }
 
@@ -279,7 +284,7 @@ impl WriteQuery {
             mode: self.mode.map(|mode| mode.0),
             metadata: Vec::new(),
             source: source.transpose().map_err(|_| {
-                Error::invalid("the name of a source is UTF-8; encode other bytes as in a URL")
+                Error::invalid("the source must be UTF-8; percent-encode other bytes")
                     .with("header", SOURCE)
             })?,
         })
@@ -288,17 +293,17 @@ impl WriteQuery {
 
 /// Write a file.
 ///
-/// Creates it or replaces its content, with as many bytes as the body streams; a body that
-/// breaks off changes nothing. `If-Match: "etag"` refuses to replace anything but that
-/// content, `If-None-Match: *` refuses to replace anything. `X-Nexus-Source` says where outside of
-/// the zone the content comes from, such as `file:///home/me/notes.txt`, for its lineage.
+/// Creates the file or replaces its content with the streamed body. An interrupted body changes
+/// nothing. With `If-Match: "etag"`, the write replaces only that content. With `If-None-Match: *`,
+/// it only creates a new file. `X-Nexus-Source` records the content's external origin, such as
+/// `file:///home/me/notes.txt`, in the file's lineage.
 #[utoipa::path(
     put, path = "/api/v2/files/{*path}", tag = "files",
-    params(("path" = String, Path, description = "The file"), WriteQuery),
+    params(("path" = String, Path, description = "The path of the file"), WriteQuery),
     request_body(content = [u8], content_type = "application/octet-stream"),
     responses(
         (status = 200, body = ref("#/components/schemas/Changed")),
-        (status = 412, description = "The condition does not hold", body = super::problem::Body),
+        (status = 412, description = "The precondition failed", body = super::problem::Body),
         (status = "default", body = super::problem::Body),
     ),
 )]
@@ -311,7 +316,7 @@ pub(super) async fn write(
 ) -> Answer<Response> {
     let options = query.options(request.headers());
     if let Some(based_on) = query.based_on {
-        // An impossible etag is refused before the body is read.
+        // Reject a malformed etag before reading the body.
         expected_etag(&based_on)?;
         let (options, content) = (options?, whole_body(request, &shared).await?);
         let write = ask!(WriteBasedOn {
@@ -324,8 +329,8 @@ pub(super) async fn write(
         if !written.merged {
             return Ok(changed(Ok(written.changed), false));
         }
-        // Without its etag as a header, which would say that the file is what was sent (RFC 9110,
-        // section 9.3.4).
+        // Omit the `ETag` header, which would claim that the file equals the body that was sent
+        // (RFC 9110, section 9.3.4).
         let revision = [(REVISION, written.changed.revision.0)];
         return Ok((revision, Json(written)).into_response());
     }
@@ -344,10 +349,10 @@ pub(super) async fn write(
 
 /// Append to a file.
 ///
-/// Adds the body at its end, creating it where it is missing.
+/// Adds the body to the end of the file, and creates the file if it does not exist.
 #[utoipa::path(
     post, path = "/api/v2/files/{*path}", tag = "files",
-    params(("path" = String, Path, description = "The file"), WriteQuery),
+    params(("path" = String, Path, description = "The path of the file"), WriteQuery),
     request_body(content = [u8], content_type = "application/octet-stream"),
     responses((status = 200, body = ref("#/components/schemas/Changed")), (status = "default", body = super::problem::Body)),
 )]
@@ -362,7 +367,7 @@ pub(super) async fn append(
     let appended = async {
         if query.based_on.is_some() {
             return Err(Error::invalid(
-                "what is appended replaces nothing; leave `based_on` out",
+                "`based_on` does not apply to an append; omit it",
             ));
         }
         let options = query.options(request.headers())?;
@@ -381,7 +386,7 @@ fn is_conditional(headers: &HeaderMap) -> bool {
     headers.contains_key(IF_MATCH) || headers.contains_key(IF_NONE_MATCH)
 }
 
-/// The answer to a write; a condition that does not hold has a status of its own.
+/// Builds the response to a write. A failed precondition has status 412.
 pub(super) fn changed(result: Result<Changed>, conditional: bool) -> Response {
     let changed = match result {
         Ok(changed) => changed,
@@ -396,7 +401,7 @@ pub(super) fn changed(result: Result<Changed>, conditional: bool) -> Response {
     (headers, Json(MergedWrite::new(changed, false))).into_response()
 }
 
-/// What the answer to a write says of the file in its headers.
+/// Returns the revision, version and etag headers of the response to a write.
 pub(super) fn state_headers(changed: &Changed) -> HeaderMap {
     let mut headers = HeaderMap::with_capacity(4);
     headers.insert(REVISION, changed.revision.0.into());
@@ -418,14 +423,15 @@ async fn incoming(body: Body) -> Result<requests::Body> {
 }
 
 fn broken_off(source: axum::Error) -> Error {
-    Error::invalid("the body broke off and nothing was changed; send it again").because(source)
+    Error::invalid("the request body was interrupted and nothing was changed; send it again")
+        .because(source)
 }
 
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(super) struct RemoveQuery {
-    /// A directory with all below it.
+    /// Remove a directory with all its contents.
     #[serde(default)]
     recursive: bool,
     /// `sync` (default) or `relaxed`.
@@ -441,7 +447,8 @@ impl RemoveQuery {
             Precondition::None | Precondition::Exists => None,
             Precondition::Absent => {
                 return Err(Error::invalid(
-                    "a removal takes no If-None-Match; to remove a known content use If-Match",
+                    "a removal does not support If-None-Match; to remove a specific \
+                     content, use If-Match",
                 ));
             }
         };
@@ -456,13 +463,13 @@ impl RemoveQuery {
 
 /// Remove a file, a link, an empty directory, or a tree.
 ///
-/// `If-Match: "etag"` refuses to remove a file with any other content.
+/// With `If-Match: "etag"`, the file is removed only if it has that etag.
 #[utoipa::path(
     delete, path = "/api/v2/files/{*path}", tag = "files",
-    params(("path" = String, Path, description = "What to remove"), RemoveQuery),
+    params(("path" = String, Path, description = "The path to remove"), RemoveQuery),
     responses(
         (status = 200, body = ref("#/components/schemas/Changed")),
-        (status = 412, description = "The condition does not hold", body = super::problem::Body),
+        (status = 412, description = "The precondition failed", body = super::problem::Body),
         (status = "default", body = super::problem::Body),
     ),
 )]
@@ -482,7 +489,7 @@ pub(super) async fn remove(
     Ok(changed(removed.await, conditional))
 }
 
-/// Attributes to change; what is left out stays.
+/// The attributes to change. Omitted attributes keep their values.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct SetAttributes {
@@ -490,16 +497,16 @@ pub(super) struct SetAttributes {
     uid: Option<u32>,
     gid: Option<u32>,
     modified: Option<Time>,
-    /// Truncates, or extends with zeros.
+    /// The new size. The file is truncated, or extended with zeros.
     size: Option<u64>,
     #[serde(default)]
     durability: Durability,
 }
 
-/// Change permission bits, owner, times or the size.
+/// Change the permission bits, owner, modification time or size.
 #[utoipa::path(
     patch, path = "/api/v2/files/{*path}", tag = "files",
-    params(("path" = String, Path, description = "What to change")),
+    params(("path" = String, Path, description = "The path to change")),
     request_body = SetAttributes,
     responses((status = 200, body = ref("#/components/schemas/Changed")), (status = "default", body = super::problem::Body)),
 )]

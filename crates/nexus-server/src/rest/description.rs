@@ -1,4 +1,4 @@
-//! What the description of REST says of the operations of the table.
+//! Generates the OpenAPI entries for the operations of the operation table.
 
 use http::HeaderName;
 use nexus_api::{Asks, Right, Verb};
@@ -10,10 +10,10 @@ use super::ndjson::NDJSON;
 use nexus_app::encoded::Served;
 use nexus_app::encoded::schemas::{answer_schema, generator, request_schema, schema_of_request};
 
-/// Carries the commit that made what is answered.
+/// The response header that carries the revision of the returned data or change.
 pub(super) const REVISION: HeaderName = HeaderName::from_static("x-nexus-revision");
 
-/// Adds the operations, and the schemas that they name.
+/// Adds the operations to the OpenAPI document, with the schemas that they refer to.
 pub(super) fn describe(api: &mut Value, table: &'static [Served]) {
     let mut asked = generator(Contract::Deserialize, false);
     let mut answered = generator(Contract::Serialize, false);
@@ -24,12 +24,12 @@ pub(super) fn describe(api: &mut Value, table: &'static [Served]) {
             "tags": [served.row.group],
             "operationId": served.row.name,
             "responses": { "default": {
-                "description": "What went wrong.",
+                "description": "An error.",
                 "content": { "application/json": { "schema": { "$ref": "#/components/schemas/Error" } } },
             } },
         });
         tell(&mut operation, served, &request);
-        // Only a request that is all in the body becomes a named schema.
+        // A request becomes a named schema only if all its fields are in the body.
         let ask = match served.row.asks {
             Asks::Body if parameters.is_empty() => request_schema(served, &mut asked),
             _ => request,
@@ -58,14 +58,15 @@ pub(super) fn describe(api: &mut Value, table: &'static [Served]) {
     }
 }
 
-/// What the documentation of the request says: a line, and more after an empty one.
+/// Sets the summary and description from the request's doc comment. The first paragraph is the
+/// summary.
 fn tell(operation: &mut Value, served: &Served, request: &Schema) {
     let text = request.get("description").and_then(Value::as_str);
     let text = text.unwrap_or_default();
     let (line, more) = text.split_once("\n\n").unwrap_or((text, ""));
     operation["summary"] = line.into();
     let admins = match served.row.right {
-        Right::Admin => "Takes admin rights.",
+        Right::Admin => "Requires admin rights.",
         Right::Read | Right::Change => "",
     };
     let more = [more, admins].join(" ");
@@ -84,7 +85,7 @@ const fn verb(verb: Verb) -> &'static str {
     }
 }
 
-/// The fields of a request that its address carries, or what follows the question mark.
+/// Returns the fields of a request that are sent as path or query parameters.
 fn parameters(served: &Served, request: &Schema) -> Vec<Value> {
     let fields = request.get("properties").and_then(Value::as_object);
     let required = request.get("required").and_then(Value::as_array);
@@ -106,7 +107,7 @@ fn parameters(served: &Served, request: &Schema) -> Vec<Value> {
     fields.into_iter().flatten().filter_map(parameter).collect()
 }
 
-/// A request without the fields that its address carries.
+/// Returns a request's schema without the fields that are sent in the URL.
 fn without(mut request: Schema, parameters: &[Value]) -> Value {
     let is_in_address = |name: &str| parameters.iter().any(|one| one["name"] == name);
     let object = request.ensure_object();

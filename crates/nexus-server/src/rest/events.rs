@@ -1,4 +1,4 @@
-//! The change feed: pages to wait for, server-sent events, lines, and a WebSocket.
+//! The change feed over HTTP: long polling, server-sent events, NDJSON and WebSocket.
 
 use std::time::Duration;
 
@@ -28,51 +28,52 @@ mod ws;
 pub(super) use ticket::{__path_events_ticket, events_ticket};
 pub(super) use ws::{__path_events_ws, events_ws};
 
-/// Longest time that a page is waited for.
+/// The longest time that a long poll may wait.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(super) struct EventsParams {
-    /// An absolute glob, which the path or the old path has to match; a directory stands for all below. Of several, put commas
-    /// between and braces around them.
+    /// An absolute glob that the path or the old path must match. A directory matches everything
+    /// below it. To give several patterns, separate them with commas and enclose them in braces.
     pattern: Option<String>,
-    /// One or more of `file_write`, `file_delete` and so on, with commas between.
+    /// A comma-separated list of event types, such as `file_write` and `file_delete`.
     kind: Option<String>,
-    /// Only by this principal, as `kind:id`.
+    /// Return only changes made by this principal, given as `kind:id`.
     actor: Option<String>,
-    /// Only of this run of an agent.
+    /// Return only changes made in this session.
     session: Option<String>,
-    /// Refused unless it is the zone of the key.
+    /// The expected zone. The request is rejected unless this is the key's zone.
     zone: Option<String>,
-    /// Begin after this position: a revision, or the id of an event, like `42.0`. From now unless
-    /// given.
+    /// Start after this position: a revision, or an event id such as `42.0`. By default, the feed
+    /// starts now.
     after: Option<String>,
-    /// Begin where this cursor is; then leave `after` out.
+    /// Start at the position of this named cursor. It cannot be combined with `after`.
     cursor: Option<String>,
-    /// Tell only what is durable.
+    /// Return only changes that are durable.
     #[serde(default)]
     durable: bool,
-    /// Of a page: how long to wait until there is something, up to `60s`.
+    /// For long polling: how long to wait for an event, up to `60s`.
     wait: Option<String>,
-    /// Of a page: most events; 1,000 unless given.
+    /// For long polling: the maximum number of events in a page. The default is 1,000.
     limit: Option<usize>,
-    /// In place of a key: from `POST /api/v2/events/ticket`.
+    /// A ticket from `POST /api/v2/events/ticket`, used instead of a key.
     #[expect(
         dead_code,
-        reason = "it is read where credentials are, and described here"
+        reason = "it is read during authentication; this field only documents it"
     )]
     ticket: Option<String>,
 }
 
-/// What happens in the zone, one event for each change, in order and without a gap.
+/// Follow the changes in the zone: one event per change, in order and without gaps.
 ///
-/// Answers a page of what came after a position, and waits for it for as long as `wait` says; ask
-/// on with its `next` as `after`. To those who accept `text/event-stream` it sends events as they
-/// happen; an event's id is its position, so that a browser that comes back goes on where it was.
-/// To those who accept `application/x-ndjson` it sends one event a line, and an empty line in every
-/// silence.
+/// By default, returns a page of the events after a position, and waits up to `wait` for the first
+/// event. To continue, pass the page's `next` as `after`.
+///
+/// With `Accept: text/event-stream`, streams server-sent events. An event's id is its position, so
+/// a browser that reconnects resumes where it stopped. With `Accept: application/x-ndjson`, streams
+/// one event per line, and an empty line as a keep-alive.
 #[utoipa::path(
     get, path = "/api/v2/events", tag = "feed", params(EventsParams),
     responses((status = 200, body = event::PageBody<'static>), (status = "default", body = problem::Body)),
@@ -92,7 +93,7 @@ pub(super) async fn events(
     }
     crate::audit::note_wait(!wait.is_zero());
     let next = feed.next_within(wait);
-    // The page is empty if nothing came in time, or the node stops.
+    // The page is empty if no event arrived in time, or if the node is stopping.
     let batch = shared.app.closing.run_until_cancelled(next).await;
     let page = match batch.transpose()?.flatten() {
         Some(batch) => event::page(&batch, limit, &shared.app.zone_id),
@@ -110,7 +111,7 @@ async fn open(
         (Some(seen), _, _) => WatchStart::After(seen),
         (None, Some(_), Some(_)) => {
             return Err(Error::invalid(
-                "events begin after a position or at a cursor; leave one of them out",
+                "`after` and `cursor` cannot be combined; send one",
             ));
         }
         (None, Some(after), None) => WatchStart::After(after.parse()?),
@@ -134,7 +135,7 @@ async fn open(
     zone.call(watch).await
 }
 
-/// Where a reader of events was; an empty `Last-Event-ID` says that it has seen none.
+/// Returns the position in `Last-Event-ID`. An empty value means that the client has seen no event.
 fn last_seen(headers: &HeaderMap) -> Result<Option<FeedPosition>> {
     let Some(value) = headers.get("last-event-id").filter(|id| !id.is_empty()) else {
         return Ok(None);
@@ -156,7 +157,7 @@ pub fn parse_wait(text: &str) -> Result<Duration> {
     wait.map(Duration::from_millis)
         .filter(|wait| *wait <= WAIT_MAX)
         .ok_or_else(|| {
-            Error::invalid("wait is a time from 0s to 60s, like 30s or 500ms")
+            Error::invalid("wait must be a duration from 0s to 60s, such as 30s or 500ms")
                 .with("wait", text.escape_debug())
         })
 }

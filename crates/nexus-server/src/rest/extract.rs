@@ -1,4 +1,4 @@
-//! What handlers take out of a request, refusing what they cannot read with a typed error.
+//! The axum extractors of the REST handlers. They reject malformed requests with Nexus errors.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,10 +22,10 @@ use super::problem::Problem;
 use crate::shared::Shared;
 use crate::wrong_json::in_words;
 
-/// The prefix of addresses that are files.
+/// The URL prefix of files.
 const FILES: &str = "/api/v2/files";
 
-/// The zone as the caller reaches it.
+/// Extracts a client for the zone, with the caller's rights.
 pub(crate) struct Zone(pub(crate) ZoneClient);
 
 impl FromRequestParts<Shared> for Zone {
@@ -36,7 +36,7 @@ impl FromRequestParts<Shared> for Zone {
     }
 }
 
-/// The file that the address names.
+/// Extracts the file path from the URL.
 pub(crate) struct FilePath(pub(crate) String);
 
 impl FromRequestParts<Shared> for FilePath {
@@ -45,14 +45,13 @@ impl FromRequestParts<Shared> for FilePath {
     async fn from_request_parts(parts: &mut Parts, _: &Shared) -> Result<Self, Problem> {
         let encoded = parts.uri.path().strip_prefix(FILES).unwrap_or_default();
         let decoded = percent_decode_str(encoded).decode_utf8().map_err(|_| {
-            Error::invalid("a path is UTF-8; percent-encode the bytes of that")
-                .with("path", encoded)
+            Error::invalid("a path must be percent-encoded UTF-8").with("path", encoded)
         })?;
         Ok(Self(decoded.into()))
     }
 }
 
-/// The one name in the address that is not a file's.
+/// Extracts the single path parameter of a route that does not name a file.
 pub(crate) struct Name(pub(crate) String);
 
 impl FromRequestParts<Shared> for Name {
@@ -66,7 +65,7 @@ impl FromRequestParts<Shared> for Name {
     }
 }
 
-/// The parameters after the question mark.
+/// Extracts the query parameters.
 pub(crate) struct Query<T>(pub(crate) T);
 
 impl<T: DeserializeOwned> FromRequestParts<Shared> for Query<T> {
@@ -79,38 +78,40 @@ impl<T: DeserializeOwned> FromRequestParts<Shared> for Query<T> {
 
 pub(crate) fn query<T: DeserializeOwned>(uri: &Uri) -> Result<T> {
     let text = uri.query().unwrap_or_default();
-    // The decoder below would replace what is not UTF-8, and so read another name.
+    // The decoder below would replace invalid UTF-8, and so produce a different name.
     if percent_decode_str(text).decode_utf8().is_err() {
         return Err(Error::invalid(
-            "parameters are UTF-8; percent-encode the bytes of that",
+            "query parameters must be percent-encoded UTF-8",
         ));
     }
     match axum::extract::Query::try_from_uri(uri) {
         Ok(axum::extract::Query(query)) => Ok(query),
         Err(rejection) => {
             let text = rejection.body_text();
-            // What is left names the parameter.
+            // The rest of the message names the parameter.
             let problem = text.strip_prefix("Failed to deserialize query string: ");
             Err(wrong_parameters(&in_words(&problem.unwrap_or(&text))))
         }
     }
 }
 
-/// Refuses parameters in the URL of a route that reads none there.
+/// Rejects query parameters on a route that accepts none.
 pub(crate) fn refuse_query(uri: &Uri) -> Result<()> {
     match query::<Vec<(String, String)>>(uri)?.first() {
         None => Ok(()),
         Some((name, _)) => Err(Error::invalid(
-            "this route takes no parameters in its URL; see /api/v2/openapi.json for where they go",
+            "this route takes no parameters in its URL; see /api/v2/openapi.json for \
+             where to send them",
         )
         .with("parameter", name.escape_debug())),
     }
 }
 
-/// Refuses a body on a route that reads none. Some clients always send `{}` or `null`.
+/// Rejects a body on a route that accepts none. `{}` and `null` are allowed, because some clients
+/// always send them.
 pub(crate) async fn refuse_body(request: Request, shared: &Shared) -> Result<()> {
     let body = whole_body(request, shared).await?;
-    let error = || Error::invalid("this route takes no body; put its parameters into the URL");
+    let error = || Error::invalid("this route takes no body; put its parameters in the URL");
     match serde_json::from_slice::<Option<BTreeMap<String, IgnoredAny>>>(&body) {
         _ if body.trim_ascii().is_empty() => Ok(()),
         Ok(fields) => match fields.unwrap_or_default().keys().next() {
@@ -122,17 +123,17 @@ pub(crate) async fn refuse_body(request: Request, shared: &Shared) -> Result<()>
 }
 
 pub(crate) fn wrong_parameters(problem: &str) -> Error {
-    Error::invalid("the parameters are not those that this address takes").with("problem", problem)
+    Error::invalid("the URL parameters are not valid for this route").with("problem", problem)
 }
 
-/// Whether the caller takes answers of this type.
+/// Returns whether the `Accept` header includes this content type.
 pub(crate) fn accepts(headers: &HeaderMap, content_type: &str) -> bool {
     let accept = headers.get(header::ACCEPT);
     let accept = accept.and_then(|value| value.to_str().ok());
     accept.is_some_and(|accept| accept.contains(content_type))
 }
 
-/// A JSON body, both ways.
+/// The JSON body of a request or a response.
 pub(crate) struct Json<T>(pub(crate) T);
 
 impl<T: DeserializeOwned> FromRequest<Shared> for Json<T> {
@@ -146,14 +147,14 @@ impl<T: DeserializeOwned> FromRequest<Shared> for Json<T> {
     }
 }
 
-/// A body that is a JSON object.
+/// Reads a body that must be a JSON object.
 pub(crate) async fn json_object(request: Request, shared: &Shared) -> Result<Bytes> {
     refuse_conditions(request.headers())?;
     refuse_query(request.uri())?;
     let bytes = whole_body(request, shared).await?;
-    // The parser would take the values of an array for those of the names, in order.
+    // Serde would accept an array, and assign its elements to the fields in order.
     if !bytes.trim_ascii_start().starts_with(b"{") {
-        return Err(wrong("the body is no object of JSON".to_owned()));
+        return Err(wrong("the body is not a JSON object".to_owned()));
     }
     Ok(bytes)
 }
@@ -164,13 +165,14 @@ impl<T: Serialize> IntoResponse for Json<T> {
     }
 }
 
-/// A body held in memory as a whole, within the limit for that.
+/// Reads a whole body into memory, within the message size limit.
 pub(crate) async fn whole_body(request: Request, shared: &Shared) -> Result<Bytes> {
     let (parts, body) = request.into_parts();
     whole(&parts.headers, &mut body.into_data_stream(), shared).await
 }
 
-/// The same, for who has to do with what is left of a body that is refused.
+/// Like [`whole_body`], but borrows the stream, so that the caller can drain the rest of a rejected
+/// body.
 pub(crate) async fn whole(
     headers: &HeaderMap,
     pieces: &mut BodyDataStream,
@@ -190,7 +192,7 @@ pub(crate) async fn whole(
     let mut whole = Buffered::new(&shared.buffers);
     while let Some(piece) = pieces.next().await {
         let piece = piece.map_err(|source| {
-            Error::invalid("the body broke off; send it again").because(source)
+            Error::invalid("the request body was interrupted; send it again").because(source)
         })?;
         let bytes = whole.bytes.len() + piece.len();
         if bytes > limit {
@@ -201,7 +203,7 @@ pub(crate) async fn whole(
     Ok(Bytes::from_owner(whole))
 }
 
-/// A body as it comes in, and its share of the room there is for all of them.
+/// A body that is being buffered, with its share of the memory budget for all bodies.
 struct Buffered {
     bytes: Vec<u8>,
     room: Arc<Semaphore>,
@@ -217,12 +219,14 @@ impl Buffered {
         }
     }
 
-    /// Takes room as bytes come, and none for what is only announced.
+    /// Appends a chunk. Memory is reserved as bytes arrive, not for the declared length.
     fn add(&mut self, piece: &[u8]) -> Result<()> {
         let count = u32::try_from(piece.len()).unwrap_or(u32::MAX);
         let more = Arc::clone(&self.room).try_acquire_many_owned(count);
         let more = more.map_err(|_| {
-            Error::unavailable("too much is being sent to the node at once; try again in a moment")
+            Error::unavailable(
+                "the node is buffering too many request bodies; try again in a moment",
+            )
         })?;
         match &mut self.held {
             Some(held) => held.merge(more),

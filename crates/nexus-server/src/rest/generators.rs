@@ -1,4 +1,4 @@
-//! What programs that make clients of the description need of it.
+//! Adjusts the OpenAPI document so that client generators can process it.
 
 use serde_json::{Map, Value, json};
 
@@ -25,16 +25,16 @@ pub(super) fn describe(api: &mut Value) {
 
 fn meaning(status: &str) -> &'static str {
     match status {
-        "default" => "What went wrong.",
-        "101" => "A WebSocket from here on.",
-        "304" => "The caller has it already.",
-        "412" => "The condition does not hold.",
+        "default" => "An error.",
+        "101" => "The connection is upgraded to a WebSocket.",
+        "304" => "The client already has the current content.",
+        "412" => "The precondition failed.",
         _ => "Done.",
     }
 }
 
-/// Bodies that are no JSON become bytes, not lists of numbers. The two shapes of bytes in JSON get
-/// names: generators make up one for each place, and these clash.
+/// Describes non-JSON bodies as binary strings instead of arrays of numbers. Also names the two
+/// JSON schemas for bytes, because generators would otherwise invent clashing names for each use.
 fn tidy_schemas(value: &mut Value, named: &mut Map<String, Value>) {
     let object = match value {
         Value::Array(items) => return items.iter_mut().for_each(|item| tidy_schemas(item, named)),

@@ -1,41 +1,48 @@
-//! Headers that every request may carry, in the description.
+//! The OpenAPI description of the headers that any request may carry.
 
 use serde_json::{Value, json};
 
-/// What is read of a request besides its key.
+/// The common request headers other than `Authorization`, with their descriptions.
 const HEADERS: [(&str, &str); 7] = [
     (
         "x-nexus-session",
-        "The run of an agent that the request belongs to: the log names it, and an undo can take \
-         back all that it did. Up to 128 ASCII characters.",
+        "The session that the request belongs to, usually one task of an agent. The \
+         operation log records it, and an undo can revert all changes of the session. Up \
+         to 128 ASCII characters.",
     ),
-    ("x-nexus-program", "The program that asks, for the log."),
+    (
+        "x-nexus-program",
+        "The name of the calling program, recorded in the operation log.",
+    ),
     (
         "x-request-id",
-        "Names the request, for the log and the answer; made up where it is left out.",
+        "The id of the request, recorded in the log and returned in the response. The \
+         node generates one if it is omitted.",
     ),
     (
         "x-nexus-on-behalf-of",
-        "For whom an administrator acts, as user:ID or agent:ID, for the log. It grants nothing, and \
-         is refused with other keys.",
+        "The principal for whom an administrator acts, as user:ID or agent:ID, recorded \
+         in the operation log. It grants no rights, and is rejected unless the key is an \
+         administrator's.",
     ),
     (
         "x-nexus-fence",
-        "`TOKEN RESOURCE`, percent-encoded: a change is committed only while that lease is held. Up \
-         to 8 times.",
+        "`TOKEN RESOURCE`, percent-encoded. A change is committed only while that lease \
+         is held. The header may be repeated up to 8 times.",
     ),
     (
         crate::auth::IDEMPOTENCY_KEY,
-        "Names a change of files or a batch, so that it is made once however often it is sent. Up to \
-         128 ASCII characters.",
+        "Identifies a file change or a batch, so that it is applied only once even if it \
+         is sent repeatedly. Up to 128 ASCII characters.",
     ),
     (
         nexus_api::STALE_HEADER,
-        "In a cluster, by how many milliseconds a read of files may be behind; 10000 counts for more.",
+        "In a cluster, how stale a file read may be, in milliseconds. Values above 10000 \
+         are treated as 10000.",
     ),
 ];
 
-/// Adds the headers to the description of every address.
+/// Adds the headers to every path of the OpenAPI document.
 pub(super) fn describe(api: &mut Value) {
     for (name, description) in HEADERS {
         api["components"]["parameters"][name] = json!({

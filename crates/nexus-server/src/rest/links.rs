@@ -1,4 +1,4 @@
-//! What a link shows: a file as it is now, or a page with the names in a directory.
+//! Serves public links: the current content of a file, or an HTML listing of a directory.
 
 use std::fmt::Write;
 
@@ -27,7 +27,8 @@ pub(crate) fn router() -> Router<Shared> {
     Router::new().route("/links/{*token}", get(follow))
 }
 
-/// Other parameters are passed over: mail and chat programs add their own.
+/// The query parameters of a link. Unknown parameters are ignored, because mail and chat programs
+/// add their own.
 #[derive(Deserialize)]
 struct Page {
     cursor: Option<String>,
@@ -46,7 +47,8 @@ async fn follow(
     if let Some(challenge) = headers.get_mut(WWW_AUTHENTICATE) {
         *challenge = HeaderValue::from_static("Basic realm=\"link\", charset=\"UTF-8\"");
     }
-    // The address is the secret, and what was revoked must not live on in a proxy.
+    // The URL is the secret, so it must not leak. A proxy must also not keep serving a revoked
+    // link.
     headers.insert(REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("private, no-cache"));
     headers.insert("x-robots-tag", HeaderValue::from_static("noindex"));
@@ -104,20 +106,23 @@ fn listing(path: &str, page: &EntryPage) -> String {
     html
 }
 
-/// RFC 7617.
+/// Returns the password from HTTP Basic authentication (RFC 7617).
 fn password(headers: &HeaderMap) -> Option<String> {
     let login = crate::base64::decode(authorization(headers, "basic")?).ok()?;
     Some(str::from_utf8(&login).ok()?.split_once(':')?.1.to_owned())
 }
 
-/// Strangers do not learn where in the zone they are.
+/// Removes the path from an error, so that anonymous callers do not learn where the link points in
+/// the zone.
 fn without_path(error: Error) -> Error {
     match error.kind() {
         _ if error.fact("path").is_none() => error,
         kind @ (Kind::Unavailable | Kind::Corrupt) => {
             Error::new(kind, error.message().to_owned()).because(error)
         }
-        _ => Error::not_found("the link shows no such file; check the address").because(error),
+        _ => {
+            Error::not_found("there is no such file under this link; check the URL").because(error)
+        }
     }
 }
 

@@ -1,11 +1,11 @@
-//! What REST speaks beside the nouns of the interface.
+//! The JSON types that the REST routes need in addition to those of `nexus-api`.
 
 use nexus_api::time::{format_rfc3339, parse_rfc3339};
 use nexus_kernel::{Result, Timestamp};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use utoipa::ToSchema;
 
-/// A time in RFC 3339.
+/// A time in RFC 3339 format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ToSchema)]
 #[schema(value_type = String, format = DateTime)]
 pub(crate) struct Time(pub(crate) Timestamp);
@@ -20,12 +20,13 @@ impl<'de> Deserialize<'de> for Time {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = std::borrow::Cow::<str>::deserialize(deserializer)?;
         let time = parse_rfc3339(&text);
-        time.map(Self)
-            .ok_or_else(|| serde::de::Error::custom("a time is like 2026-01-31T12:00:00Z"))
+        time.map(Self).ok_or_else(|| {
+            serde::de::Error::custom("invalid time; expected, for example, 2026-01-31T12:00:00Z")
+        })
     }
 }
 
-/// Permission bits as octal digits: `"0644"`.
+/// Permission bits as octal digits, such as `"0644"`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ToSchema)]
 #[schema(value_type = String, example = "0644")]
 pub(crate) struct Mode(pub(crate) u32);
@@ -36,7 +37,7 @@ impl<'de> Deserialize<'de> for Mode {
         match u32::from_str_radix(&text, 8) {
             Ok(mode) if mode <= 0o7777 => Ok(Self(mode)),
             _ => Err(serde::de::Error::custom(
-                "a mode is up to four octal digits, like \"0644\"",
+                "a mode must be up to four octal digits, such as \"0644\"",
             )),
         }
     }
@@ -46,10 +47,10 @@ impl<'de> Deserialize<'de> for Mode {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Durability {
-    /// When it will survive a power failure.
+    /// The change is acknowledged when it would survive a power failure.
     #[default]
     Sync,
-    /// When it is visible; the next sync makes it durable.
+    /// The change is acknowledged when it is visible. The next sync makes it durable.
     Relaxed,
 }
 

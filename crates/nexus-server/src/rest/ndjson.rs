@@ -1,4 +1,4 @@
-//! Answers that stream: one JSON value a line.
+//! Streamed responses in NDJSON, which has one JSON value per line.
 
 use std::convert::Infallible;
 
@@ -12,11 +12,11 @@ use nexus_kernel::Result;
 use super::problem;
 use nexus_app::encoded::EncodedItems;
 
-/// What a client asks for to get them.
+/// The media type that a client accepts to get a streamed response.
 pub(super) const NDJSON: &str = "application/x-ndjson";
 
-/// Streams items, once there is a first one: a failure before it is an ordinary error. A later one is
-/// the last line, in the form of every error.
+/// Streams items after waiting for the first one. A failure before the first item is an ordinary
+/// error response. A later failure is sent as the last line, in the usual error format.
 pub(super) async fn ndjson(mut items: EncodedItems) -> Result<Response> {
     let first = items.next().await.transpose()?;
     let lines = stream::iter(first.map(Ok)).chain(items).map(line);

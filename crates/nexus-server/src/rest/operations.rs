@@ -1,4 +1,4 @@
-//! The operations of the table at their addresses.
+//! Serves the operations of the operation table at their REST routes.
 
 use std::sync::Arc;
 
@@ -23,10 +23,10 @@ use super::problem::Problem;
 use crate::shared::Shared;
 use nexus_app::encoded::{Answer, Served, WRONG_JSON};
 
-/// One operation at its address.
+/// The REST route of one operation.
 struct Place {
     served: &'static Served,
-    /// Its fields that stand in the address.
+    /// Converts URL parameters to the fields of the operation's request.
     parameters: Parameters,
 }
 
@@ -88,11 +88,13 @@ impl Place {
             (Some(codec), None) => Ok(answered(codec.call(zone, asked).await?)),
             (Some(codec), Some(_)) if !lines => Ok(answered(codec.call(zone, asked).await?)),
             (_, Some(codec)) => ndjson(codec.call(zone, asked).await?).await,
-            (None, None) => Err(Error::unsupported("this is not offered here")),
+            (None, None) => Err(Error::unsupported(
+                "this operation is not available over REST",
+            )),
         }
     }
 
-    /// What stands in the path.
+    /// Returns the path parameters.
     async fn named(&self, parts: &mut Parts, shared: &Shared) -> Result<Vec<(String, String)>> {
         if !self.served.row.address.contains('{') {
             return Ok(Vec::new());
@@ -104,7 +106,7 @@ impl Place {
     }
 }
 
-/// What is wrong with parameters, for who wrote an address and no JSON.
+/// Rewords a JSON decoding error for a client that sent URL parameters instead of JSON.
 fn in_address(error: Error) -> Error {
     match error.fact("problem") {
         Some(problem) if error.message() == WRONG_JSON => {
@@ -115,7 +117,8 @@ fn in_address(error: Error) -> Error {
     }
 }
 
-/// An answer; the revision of a change is also a header, for clients that do not look into bodies.
+/// Builds the response. The revision of a change is also sent as a header, for clients that do not
+/// parse the body.
 fn answered(answer: Answer) -> Response {
     if answer.bytes == "null" {
         return StatusCode::NO_CONTENT.into_response();

@@ -1,4 +1,4 @@
-//! What an address says, as the JSON of a request.
+//! Converts path and query parameters to the JSON of an operation's request.
 
 use std::collections::BTreeSet;
 use std::sync::OnceLock;
@@ -11,21 +11,23 @@ use serde_json::{Map, Value};
 
 use super::extract::wrong_parameters;
 
-/// The fields of a request that an address may name.
+/// The fields of a request that may be sent as URL parameters.
 pub(super) struct Parameters {
     served: &'static Served,
-    /// Those that are no text: numbers, and true or false. Read from the schema at first use.
+    /// The fields that are numbers or booleans instead of strings. They are read from the schema at
+    /// first use.
     bare: OnceLock<BTreeSet<String>>,
 }
 
 impl Parameters {
-    /// Those of an operation's request.
+    /// Returns the parameters of an operation's request.
     pub(super) fn of(served: &'static Served) -> Self {
         let bare = OnceLock::new();
         Self { served, bare }
     }
 
-    /// An object of these fields. What is there twice is refused by whoever reads it.
+    /// Builds a JSON object from the parameters. Duplicates are kept, so that the decoder rejects
+    /// them.
     pub(super) fn as_json(&self, given: impl Iterator<Item = (String, String)>) -> Result<Bytes> {
         let mut object = String::from("{");
         for (name, text) in given {
@@ -39,7 +41,7 @@ impl Parameters {
         Ok(object.into())
     }
 
-    /// A body, and beside what it says the fields of the address.
+    /// Adds the path parameters to a JSON body.
     pub(super) fn beside(&self, named: Vec<(String, String)>, body: Bytes) -> Result<Bytes> {
         if named.is_empty() {
             return Ok(body);
@@ -49,7 +51,7 @@ impl Parameters {
         for (name, text) in named {
             if object.contains_key(&name) {
                 return Err(Error::invalid(
-                    "the address says this already; leave it out of the body",
+                    "this field is already given in the URL; omit it from the body",
                 )
                 .with("name", name));
             }
@@ -69,7 +71,7 @@ impl Parameters {
             .filter(|value: &Value| value.is_number() || value.is_boolean())
             .ok_or_else(|| {
                 let text = text.escape_debug();
-                wrong_parameters(&format!("{name}: `{text}` is no number, nor true or false"))
+                wrong_parameters(&format!("{name}: `{text}` is not a number, true or false"))
             })
     }
 }

@@ -1,4 +1,4 @@
-//! Errors as REST answers.
+//! Converts errors to REST responses with a JSON body.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use utoipa::ToSchema;
 use crate::door::{self, ERROR_HEADER};
 use crate::error_table::codes;
 
-/// An error on its way out of a REST handler.
+/// An error returned by a REST handler.
 #[derive(Debug)]
 pub(crate) struct Problem(pub(crate) Error);
 
@@ -25,12 +25,12 @@ impl From<Error> for Problem {
     }
 }
 
-/// What every error answers.
+/// The body of every error response.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Error)]
 pub(crate) struct Body {
     error: Details,
-    /// The message once more, where a key is missing or wrong.
+    /// A copy of the message, present only if the key is missing or invalid.
     #[serde(skip_serializing_if = "Option::is_none")]
     detail: Option<String>,
 }
@@ -38,15 +38,15 @@ pub(crate) struct Body {
 #[derive(Serialize, ToSchema)]
 #[schema(as = ErrorDetails)]
 struct Details {
-    /// `not_found`, `already_exists`, `wrong_type`, `not_empty`, `invalid_argument`,
-    /// `unauthenticated`, `permission_denied`, `conflict`, `limit_exceeded`, `unsupported`,
-    /// `unavailable`, `corrupt` or `internal`.
+    /// The kind of the error: `not_found`, `already_exists`, `wrong_type`, `not_empty`,
+    /// `invalid_argument`, `unauthenticated`, `permission_denied`, `conflict`, `limit_exceeded`,
+    /// `unsupported`, `unavailable`, `corrupt` or `internal`.
     kind: &'static str,
-    /// Why, and what to do next.
+    /// Why the request failed, and what to do next.
     message: String,
-    /// Named facts: the path, the limit, the etag.
+    /// Named details of the error, such as the path, the limit or the etag.
     context: BTreeMap<&'static str, String>,
-    /// `not_applied`, or `unknown` where the change may have been applied all the same.
+    /// `not_applied`, or `unknown` if the change may have been applied despite the error.
     outcome: &'static str,
 }
 
@@ -74,10 +74,10 @@ impl Body {
 /// Logs an error that ends a stream, and returns its JSON.
 pub(super) fn ending_stream(error: &Error) -> String {
     door::log(error);
-    serde_json::to_string(&Body::of(error)).expect("an error is plain data")
+    serde_json::to_string(&Body::of(error)).expect("an error always serialises to JSON")
 }
 
-/// The answer of a server that failed.
+/// Returns the response for an internal server error.
 pub(crate) fn internal() -> Response {
     let error = Details {
         kind: door::INTERNAL,
@@ -94,7 +94,7 @@ pub(crate) fn internal() -> Response {
 }
 
 impl Problem {
-    /// The same answer under another status.
+    /// Builds the error response with the given HTTP status.
     pub(crate) fn with_status(self, status: StatusCode) -> Response {
         let error = self.0;
         door::log(&error);

@@ -1,22 +1,23 @@
-//! The `Range` header (RFC 9110, section 14).
+//! Parses the `Range` header (RFC 9110, section 14).
 
 use std::ops::Range;
 
 use http::HeaderMap;
 use http::header::RANGE;
 
-/// What a `Range` header asks for of a file.
+/// The part of a file that a `Range` header selects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Wanted {
-    /// No range, or one in a form that a server may ignore: several ranges, other units.
+    /// The whole file. The request has no range, or has one that a server may ignore, such as
+    /// several ranges or another unit.
     Whole,
-    /// These bytes.
+    /// This range of bytes.
     Part(Range<u64>),
-    /// Nothing that the file has.
+    /// A range that contains no byte of the file.
     Beyond,
 }
 
-/// Reads the header for a file of `size` bytes.
+/// Parses the header for a file of `size` bytes.
 pub fn wanted(headers: &HeaderMap, size: u64) -> Wanted {
     let spec = headers.get(RANGE).and_then(|value| value.to_str().ok());
     let Some(spec) = spec.and_then(|text| text.trim().strip_prefix("bytes=")) else {

@@ -1,4 +1,5 @@
-//! The addresses at which others start workflows. The address is the credential.
+//! The trigger URLs through which external systems start workflows. The secret in the URL is the
+//! credential.
 
 use axum::extract::{Path, Request, State};
 use axum::routing::post;
@@ -13,7 +14,7 @@ use super::problem::Answer;
 use crate::auth::named;
 use crate::shared::Shared;
 
-/// By these, senders say that a request is one that they have sent before.
+/// The headers by which senders identify a request, so that a repeated delivery is recognised.
 const KEYS: [&str; 3] = ["idempotency-key", "webhook-id", "x-github-delivery"];
 
 pub(crate) fn router() -> Router<Shared> {
@@ -32,7 +33,8 @@ async fn trigger(
     let key = named(request.headers(), given.unwrap_or(KEYS[0]))?.map(str::to_owned);
     let too_long = |why| {
         Error::limit(
-            "the body has more than 16 KiB, or broke off; write a large one to a file instead",
+            "the body is larger than 16 KiB, or was interrupted; write large data to a \
+             file instead",
         )
         .because(why)
     };

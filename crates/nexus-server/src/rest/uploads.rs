@@ -1,5 +1,5 @@
-//! Uploads that go on after a cut: the protocol tus 1.0 (<https://tus.io/protocols/resumable-upload>),
-//! with its extensions for creation, checksums, expiration and termination.
+//! Resumable uploads with the protocol tus 1.0 (<https://tus.io/protocols/resumable-upload>),
+//! including its extensions for creation, checksums, expiration and termination.
 
 use axum::extract::Request;
 use axum::middleware::Next;
@@ -38,7 +38,8 @@ pub(crate) const METHOD_OVERRIDE: HeaderName = HeaderName::from_static("x-http-m
 const EXTENSIONS: &str = "creation,creation-with-upload,checksum,expiration,termination";
 const OFFSET_STREAM: &str = "application/offset+octet-stream";
 
-/// Lets requests pass that speak this version of the protocol, and says so in every answer.
+/// Middleware that admits only requests for the supported version of tus, and adds that version to
+/// every response.
 pub(super) async fn speaks_tus(request: Request, next: Next) -> Response {
     let spoken = request.headers().get(TUS_RESUMABLE) == Some(&VERSION);
     let mut response = if spoken || request.method() == Method::OPTIONS {
@@ -47,7 +48,8 @@ pub(super) async fn speaks_tus(request: Request, next: Next) -> Response {
             Err(error) => Problem(error).into_response(),
         }
     } else {
-        let error = Error::unsupported("send `Tus-Resumable: 1.0.0`, the version spoken here");
+        let error =
+            Error::unsupported("send `Tus-Resumable: 1.0.0`, the only supported version of tus");
         let mut refused = Problem(error).with_status(StatusCode::PRECONDITION_FAILED);
         refused.headers_mut().insert(TUS_VERSION, VERSION);
         refused
@@ -56,7 +58,7 @@ pub(super) async fn speaks_tus(request: Request, next: Next) -> Response {
     response
 }
 
-/// Which version and extensions of tus are spoken.
+/// Get the supported version and extensions of tus.
 #[utoipa::path(
     options, path = "/api/v2/uploads", tag = "files",
     responses((status = 204, description = "`Tus-Version`, `Tus-Extension`, `Tus-Checksum-Algorithm` and `Tus-Max-Size`")),
@@ -71,21 +73,21 @@ pub(super) async fn options() -> Response {
     (StatusCode::NO_CONTENT, headers).into_response()
 }
 
-/// Begin to upload a file that can be gone on with after a cut.
+/// Start a resumable upload.
 ///
-/// This is tus 1.0. `Upload-Metadata` has the `path` of the file, in Base64, and may have `parents`,
-/// to make missing directories, and `if-match` or `if-none-match`, which count as those headers do when a file
-/// is written. The body may have the beginning of the content.
+/// The protocol is tus 1.0. `Upload-Metadata` must contain the file's `path`, in Base64. It may
+/// also contain `parents`, to create missing directories, and `if-match` or `if-none-match`, which
+/// work like the headers of a file write. The body may contain the first part of the content.
 #[utoipa::path(
     post, path = "/api/v2/uploads", tag = "files",
     params(
         ("tus-resumable" = String, Header, description = "`1.0.0`"),
-        ("upload-length" = u64, Header, description = "How many bytes the file will have"),
-        ("upload-metadata" = String, Header, description = "`path BASE64`, and more after commas"),
+        ("upload-length" = u64, Header, description = "The total size of the file in bytes"),
+        ("upload-metadata" = String, Header, description = "`path BASE64`, optionally followed by more comma-separated pairs"),
     ),
     responses(
-        (status = 201, description = "`Location` is where it goes on"),
-        (status = 412, description = "The condition does not hold, or another version of tus is spoken", body = super::problem::Body),
+        (status = 201, description = "`Location` is the URL of the new upload"),
+        (status = 412, description = "The precondition failed, or the version of tus is not supported", body = super::problem::Body),
         (status = "default", body = super::problem::Body),
     ),
 )]
@@ -124,7 +126,7 @@ pub(super) async fn create(Zone(zone): Zone, request: Request) -> Answer<Respons
         false => progress(&upload, None),
     };
     if !response.status().is_success() {
-        // Its address is told to nobody.
+        // The client never receives the upload's URL, so delete the upload.
         zone.call(DeleteUpload(id)).await?;
         return Ok(response);
     }
@@ -132,16 +134,16 @@ pub(super) async fn create(Zone(zone): Zone, request: Request) -> Answer<Respons
     Ok((StatusCode::CREATED, location, response).into_response())
 }
 
-/// How much of an upload has come.
+/// Get the number of bytes that an upload has received.
 #[utoipa::path(
     head, path = "/api/v2/uploads/{id}", tag = "files", operation_id = "upload_offset",
     params(
-        ("id" = u64, Path, description = "The upload"),
+        ("id" = u64, Path, description = "The id of the upload"),
         ("tus-resumable" = String, Header, description = "`1.0.0`"),
     ),
     responses(
-        (status = 200, description = "`Upload-Offset`, of `Upload-Length`"),
-        (status = 404, description = "There is none, or it has expired: begin another one"),
+        (status = 200, description = "`Upload-Offset` bytes of `Upload-Length` have been received"),
+        (status = 404, description = "The upload does not exist or has expired; start a new one"),
     ),
 )]
 pub(super) async fn head(Zone(zone): Zone, Name(id): Name) -> Answer<Response> {
@@ -153,30 +155,34 @@ pub(super) async fn head(Zone(zone): Zone, Name(id): Name) -> Answer<Response> {
     headers.insert(UPLOAD_LENGTH, upload.size.into());
     if !upload.about.is_empty() {
         let about = HeaderValue::from_str(&upload.about);
-        headers.insert(UPLOAD_METADATA, about.expect("it came as a header"));
+        headers.insert(
+            UPLOAD_METADATA,
+            about.expect("the metadata was received as a header"),
+        );
     }
     Ok(response)
 }
 
-/// Go on with an upload.
+/// Resume an upload.
 ///
-/// With its last byte the file is written in one commit, and the answer has the headers of one to a
-/// `PUT`. Of a body that breaks off, what has come is kept, unless it has a checksum.
+/// When the last byte arrives, the file is written in one commit, and the response has the same
+/// headers as the response to a `PUT`. If the body is interrupted, the bytes received are kept,
+/// unless the request has a checksum.
 #[utoipa::path(
     patch, path = "/api/v2/uploads/{id}", tag = "files",
     params(
-        ("id" = u64, Path, description = "The upload"),
+        ("id" = u64, Path, description = "The id of the upload"),
         ("tus-resumable" = String, Header, description = "`1.0.0`"),
-        ("upload-offset" = u64, Header, description = "How much has come before"),
+        ("upload-offset" = u64, Header, description = "The number of bytes that the upload has already received"),
         ("upload-checksum" = Option<String>, Header, description = "`sha1`, `sha256`, `sha512` or `md5`, a space, and the hash of this body in Base64"),
     ),
     request_body(content = [u8], content_type = "application/offset+octet-stream"),
     responses(
-        (status = 204, description = "`Upload-Offset` is how much has come"),
-        (status = 404, description = "There is none, or it has expired: begin another one", body = super::problem::Body),
+        (status = 204, description = "`Upload-Offset` is the number of bytes received so far"),
+        (status = 404, description = "The upload does not exist or has expired; start a new one", body = super::problem::Body),
         (status = 460, description = "The body does not match `Upload-Checksum`, and was discarded", body = super::problem::Body),
-        (status = 409, description = "Another `Upload-Offset` has come", body = super::problem::Body),
-        (status = 412, description = "The condition does not hold, or another version of tus is spoken", body = super::problem::Body),
+        (status = 409, description = "`Upload-Offset` does not match the number of bytes received", body = super::problem::Body),
+        (status = 412, description = "The precondition failed, or the version of tus is not supported", body = super::problem::Body),
         (status = "default", body = super::problem::Body),
     ),
 )]
@@ -193,11 +199,11 @@ pub(super) async fn go_on(Zone(zone): Zone, Name(id): Name, request: Request) ->
     Ok(add(&zone, upload.id, offset, target, request).await)
 }
 
-/// End an upload; a file that was written stays.
+/// Delete an upload. A file that the upload has already written is kept.
 #[utoipa::path(
     delete, path = "/api/v2/uploads/{id}", tag = "files",
     params(
-        ("id" = u64, Path, description = "The upload"),
+        ("id" = u64, Path, description = "The id of the upload"),
         ("tus-resumable" = String, Header, description = "`1.0.0`"),
     ),
     responses((status = 204), (status = "default", body = super::problem::Body)),
@@ -207,13 +213,13 @@ pub(super) async fn end(Zone(zone): Zone, Name(id): Name) -> Answer<StatusCode> 
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// For clients that can send no `PATCH` or `DELETE`.
+/// Resume, delete or inspect an upload, for clients that cannot send `PATCH` or `DELETE`.
 ///
-/// `X-HTTP-Method-Override` says which one is meant.
+/// `X-HTTP-Method-Override` names the intended method.
 #[utoipa::path(
     post, path = "/api/v2/uploads/{id}", tag = "files",
     params(
-        ("id" = u64, Path, description = "The upload"),
+        ("id" = u64, Path, description = "The id of the upload"),
         ("tus-resumable" = String, Header, description = "`1.0.0`"),
         ("x-http-method-override" = String, Header, description = "`PATCH`, `DELETE` or `HEAD`"),
     ),
@@ -226,14 +232,16 @@ pub(super) async fn instead(zone: Zone, id: Name, request: Request) -> Answer<Re
         Some(b"DELETE") => Ok(end(zone, id).await?.into_response()),
         Some(b"HEAD") => head(zone, id).await,
         _ => Err(Error::invalid(
-            "an upload is gone on with by PATCH; name that in X-HTTP-Method-Override if you must POST",
+            "use PATCH to resume an upload; if you can only POST, name PATCH in \
+             X-HTTP-Method-Override",
         )
         .into()),
     }
 }
 
 fn upload_id(text: &str) -> Result<u64> {
-    let error = |_| Error::not_found("an upload has a number; take the address from `Location`");
+    let error =
+        |_| Error::not_found("an upload id is a number; use the URL from the `Location` header");
     text.parse().map_err(error)
 }
 
@@ -260,7 +268,8 @@ async fn add(
     if let Some(received) = error.fact("upload_offset").map(str::to_owned) {
         return ([(UPLOAD_OFFSET, received)], Problem(error)).into_response();
     }
-    // That another request goes on is nothing that the client has asked for.
+    // A conflict with another request to the same upload is not a failure of the client's
+    // precondition.
     let conditional = conditional && error.fact("upload").is_none();
     changed(Err(error), conditional)
 }
@@ -268,12 +277,16 @@ async fn add(
 fn incoming(request: Request) -> ByteStream {
     let body = request.into_body().into_data_stream();
     Box::pin(body.map_err(|source| {
-        Error::invalid("the body broke off; ask with HEAD how much has come, and go on")
-            .because(source)
+        Error::invalid(
+            "the request body was interrupted; get the current offset with HEAD, and resume \
+             from there",
+        )
+        .because(source)
     }))
 }
 
-/// How far an upload is, and what its end has written.
+/// Builds the response that reports an upload's offset and, if the upload is complete, the file
+/// that it wrote.
 fn progress(upload: &Upload, written: Option<&Changed>) -> Response {
     let mut headers = written.map(state_headers).unwrap_or_default();
     headers.insert(UPLOAD_OFFSET, upload.received.into());
@@ -286,7 +299,7 @@ fn progress(upload: &Upload, written: Option<&Changed>) -> Response {
 fn number(headers: &HeaderMap, name: &HeaderName) -> Result<u64> {
     let value = headers.get(name).and_then(|value| value.to_str().ok());
     value.and_then(|value| value.parse().ok()).ok_or_else(|| {
-        Error::invalid("this header is missing or no number of bytes").with("header", name)
+        Error::invalid("this header is missing or is not a number of bytes").with("header", name)
     })
 }
 
@@ -302,5 +315,5 @@ fn wrong_type() -> Response {
 }
 
 fn not_ascii(header: &HeaderName) -> Error {
-    Error::invalid("this header is ASCII; encode values as Base64").with("header", header)
+    Error::invalid("this header must be ASCII; encode its values as Base64").with("header", header)
 }

@@ -1,4 +1,4 @@
-//! Between the filesystem's types and the messages of `Inodes`.
+//! Conversions between the filesystem's types and the messages of the gRPC service `Inodes`.
 
 use nexus_api::{self as api, convert};
 use nexus_fs::{At, NewInode, NewKind, SetAttributes};
@@ -15,12 +15,12 @@ pub(super) fn at(text: &str) -> Result<At> {
     At::try_from(&api::At::from(text))
 }
 
-/// The past state that is asked for; none for the present.
+/// Parses a point in history. Returns `None` for the latest state.
 pub(super) fn past(text: &str) -> Result<Option<At>> {
     Ok(Some(at(text)?).filter(|at| *at != At::Latest))
 }
 
-/// A value of an enumeration; `name` is its field.
+/// Decodes an enum value. `name` is the field's name, for the error.
 pub(super) fn value<T: Field<i32>>(name: &'static str, value: i32) -> Result<T> {
     T::take(value).map_err(|error| error.with("field", name))
 }
@@ -37,7 +37,7 @@ pub(super) fn attributes(ask: &SetInodeAttributesRequest) -> SetAttributes {
     })
 }
 
-/// What is to be made, and its name.
+/// Returns the name and the description of the inode to create.
 pub(super) fn new_inode(ask: MakeRequest) -> Result<(String, NewInode)> {
     let kind = match ask.kind() {
         FileKind::File => NewKind::File,
@@ -45,7 +45,7 @@ pub(super) fn new_inode(ask: MakeRequest) -> Result<(String, NewInode)> {
         FileKind::Symlink => NewKind::Symlink(ask.target),
         FileKind::Unspecified => {
             return Err(Error::invalid(
-                "say what is to be made: a file, a directory or a link",
+                "`kind` is required: a file, a directory or a symbolic link",
             ));
         }
     };

@@ -1,4 +1,4 @@
-//! Reading, writing and locking through the handles of mounts.
+//! Handlers for reading, writing and locking files through the handles of remote mounts.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,12 +13,12 @@ use super::messages::{self, at};
 use super::{Call, Table};
 use crate::handles::written;
 
-/// Most bytes that are answered when a file is opened.
+/// The maximum number of bytes returned in the response that opens a file.
 const HEAD_BYTES_MAX: u32 = 64 << 10;
 const READ_BYTES_MAX: u32 = 2 << 20;
-/// Longest wait for a lock of a program in one call.
+/// The longest time that one call may wait for a file lock.
 const LOCK_WAIT_MS_MAX: u32 = 60_000;
-/// Most handles named in one call.
+/// The maximum number of handles listed in one call.
 const NAMED_MAX: usize = 16_384;
 
 pub(super) fn serve(table: &mut Table) {
@@ -143,15 +143,15 @@ fn lock_wait(wait_ms: u32) -> Result<Duration> {
     if wait_ms <= LOCK_WAIT_MS_MAX {
         return Ok(Duration::from_millis(wait_ms.into()));
     }
-    Err(
-        Error::limit("wait for a lock for up to a minute, and then ask again")
-            .with("limit", LOCK_WAIT_MS_MAX),
+    Err(Error::limit(
+        "a call may wait at most one minute for a lock; repeat the call to wait longer",
     )
+    .with("limit", LOCK_WAIT_MS_MAX))
 }
 
 fn check_named(handles: &[u64]) -> Result<()> {
     if handles.len() <= NAMED_MAX {
         return Ok(());
     }
-    Err(Error::limit("name at most 16,384 handles in one call").with("limit", NAMED_MAX))
+    Err(Error::limit("a call may list at most 16,384 handles").with("limit", NAMED_MAX))
 }

@@ -1,4 +1,4 @@
-//! Events as they are written out.
+//! The JSON encoding of change events, as pages, server-sent events and NDJSON lines.
 
 use bytes::Bytes;
 use nexus_api::FeedPosition;
@@ -9,33 +9,33 @@ use utoipa::ToSchema;
 
 use crate::rest::model::Time;
 
-/// About how many bytes an event has, written out.
+/// The approximate size of an encoded event.
 const EVENT_BYTES: usize = 384;
 
-/// One change of the zone.
+/// One change in the zone.
 #[derive(Serialize, ToSchema)]
 pub(in crate::rest) struct Event<'a> {
-    /// `file_write`, `file_delete`, `file_rename`, `dir_create` and so on.
+    /// The type of the change, such as `file_write`, `file_delete`, `file_rename` or `dir_create`.
     r#type: &'static str,
     path: &'a str,
-    /// Of a rename or copy: where it came from.
+    /// The source path of a rename or copy.
     #[serde(skip_serializing_if = "Option::is_none")]
     old_path: Option<&'a str>,
     zone: &'a str,
-    /// The commit.
+    /// The revision of the commit.
     revision: u64,
-    /// The change's place in its commit, from 0.
+    /// The index of the change within its commit, starting at 0.
     sequence: u32,
-    /// The content after it.
+    /// The etag of the content after the change.
     #[serde(skip_serializing_if = "Option::is_none")]
     etag: Option<String>,
     size: u64,
     version: u64,
-    /// What it is about besides the path: the name of the snapshot or workspace, the pattern of the
-    /// policy.
+    /// The other object that the change concerns: the name of a snapshot or workspace, or the
+    /// pattern of a retention policy.
     #[serde(skip_serializing_if = "Option::is_none")]
     subject: Option<&'a str>,
-    /// As `kind:id`.
+    /// The principal that made the change, as `kind:id`.
     actor: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     on_behalf_of: Option<&'a str>,
@@ -69,11 +69,11 @@ impl<'a> Event<'a> {
     }
 
     fn write_to(&self, out: &mut Vec<u8>) {
-        serde_json::to_writer(out, self).expect("an event is plain data");
+        serde_json::to_writer(out, self).expect("an event always serialises to JSON");
     }
 }
 
-/// The events of a batch.
+/// Returns the events of a batch.
 fn events<'a>(records: &'a [Record], zone: &'a str) -> impl Iterator<Item = Event<'a>> {
     records.iter().flat_map(move |record| {
         let event = move |change| Event::new(record, change, zone);
@@ -89,7 +89,7 @@ fn buffer(records: &[Record]) -> Vec<u8> {
     Vec::with_capacity(count(records) * EVENT_BYTES)
 }
 
-/// The events of a batch as one piece of a stream of server-sent events.
+/// Encodes a batch as one chunk of a stream of server-sent events.
 pub(super) fn server_sent(batch: &FeedBatch, zone: &str) -> Bytes {
     struct ServerSent(Bytes);
     let make = |records: &[Record]| {
@@ -104,7 +104,7 @@ pub(super) fn server_sent(batch: &FeedBatch, zone: &str) -> Bytes {
     batch.derived(make).0.clone()
 }
 
-/// The events of a batch, one a line.
+/// Encodes a batch as one event per line.
 pub(super) fn lines(batch: &FeedBatch, zone: &str) -> Bytes {
     struct Lines(Bytes);
     let make = |records: &[Record]| {
@@ -118,27 +118,27 @@ pub(super) fn lines(batch: &FeedBatch, zone: &str) -> Bytes {
     batch.derived(make).0.clone()
 }
 
-/// The next events, and where to go on.
+/// A page of events, with the position from which to continue.
 #[derive(Serialize, ToSchema)]
 #[schema(as = EventPage)]
 pub(in crate::rest) struct PageBody<'a> {
     events: Vec<Event<'a>>,
-    /// Give this as `after` for what comes next.
+    /// Pass this as `after` to get the following events.
     #[schema(value_type = String)]
     next: String,
 }
 
-/// A page with the first events of a batch.
+/// Encodes a page with the first `limit` events of a batch.
 pub(super) fn page(batch: &FeedBatch, limit: usize, zone: &str) -> Bytes {
     if count(batch.records()) <= limit {
         return whole_page(batch, zone);
     }
     let events: Vec<_> = events(batch.records(), zone).take(limit).collect();
-    let next = events.last().expect("a limit is not 0").id();
+    let next = events.last().expect("the limit is at least 1").id();
     written(events, next)
 }
 
-/// A page with all events of a batch.
+/// Encodes a page with all events of a batch.
 pub(super) fn whole_page(batch: &FeedBatch, zone: &str) -> Bytes {
     struct Page(Bytes);
     let next = batch.position();
@@ -149,5 +149,6 @@ pub(super) fn whole_page(batch: &FeedBatch, zone: &str) -> Bytes {
 pub(super) fn written(events: Vec<Event<'_>>, next: FeedPosition) -> Bytes {
     let next = next.to_string();
     let json = serde_json::to_vec(&PageBody { events, next });
-    json.expect("a page of events is plain data").into()
+    json.expect("a page of events always serialises to JSON")
+        .into()
 }

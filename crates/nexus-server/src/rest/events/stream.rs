@@ -1,4 +1,4 @@
-//! Answers that go on for as long as somebody reads them.
+//! Streams the change feed as server-sent events or NDJSON until the client disconnects.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -15,17 +15,18 @@ use super::event;
 use crate::rest::problem;
 use crate::shared::Shared;
 
-/// The longest silence: proxies cut what is silent for long, some after 15 seconds.
+/// The keep-alive interval. Proxies close idle connections, some after only 15 seconds.
 const PULSE: Duration = Duration::from_secs(10);
-/// After how long a browser whose connection was lost comes back, in milliseconds.
+/// How long a browser waits before it reconnects, in milliseconds.
 const RETRY_MS: u32 = 1_000;
 
-/// Server-sent events, as the HTML standard describes them.
+/// The media type of server-sent events, as defined in the HTML standard.
 pub(super) const EVENT_STREAM: &str = "text/event-stream";
 
-/// Streams server-sent events, or else one JSON object a line.
+/// Streams server-sent events, or one JSON object per line.
 ///
-/// Each piece is made when the one before it has been sent, so a slow reader holds one in memory.
+/// Each chunk is encoded only after the previous one has been sent, so a slow client keeps only one
+/// chunk in memory.
 pub(super) fn answer(
     mut feed: Box<dyn Feed>,
     shared: &Shared,
@@ -34,7 +35,8 @@ pub(super) fn answer(
     let (zone, is_sse) = (shared.app.zone_id.clone(), content_type == EVENT_STREAM);
     let pieces = stream! {
         if is_sse {
-            // An id without data makes no event, and yet says where to come back to.
+            // An id without data triggers no event, but sets the position at which the browser
+            // resumes.
             yield Bytes::from(format!("retry: {RETRY_MS}\nid: {}\n\n", feed.position()));
         }
         let error = loop {

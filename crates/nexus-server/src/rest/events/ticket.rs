@@ -1,4 +1,4 @@
-//! Where a browser gets its ticket for the feed.
+//! The route that issues tickets, with which browsers open the change feed.
 
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
@@ -15,15 +15,16 @@ use crate::tickets::{self, LIFE_SECONDS};
 
 #[derive(Serialize, ToSchema)]
 struct Ticket {
-    /// The address of the feed on this node, with the ticket; further parameters follow after `&`.
+    /// The URL of the feed on this node, including the ticket. Append further parameters with `&`.
     events: String,
-    /// The same for the WebSocket.
+    /// The URL of the feed's WebSocket, including the ticket.
     web_socket: String,
-    /// For so many seconds a connection can be made with it. One that was made stays.
+    /// The number of seconds for which the ticket can open a connection. An open connection
+    /// outlives the ticket.
     expires_in: u32,
 }
 
-/// Addresses of the feed that need no header, for a browser's `EventSource` and `WebSocket`.
+/// Get feed URLs that need no header, for a browser's `EventSource` and `WebSocket`.
 #[utoipa::path(
     post, path = "/api/v2/events/ticket", tag = "feed",
     responses((status = 200, body = Ticket), (status = "default", body = problem::Body)),
@@ -33,9 +34,10 @@ pub(in crate::rest) async fn events_ticket(
     headers: HeaderMap,
     uri: Uri,
 ) -> Answer<Response> {
-    // A ticket opens the whole feed, whatever `?path=` would suggest.
+    // Reject parameters such as `?path=`, which would suggest a restriction. A ticket always opens
+    // the whole feed.
     refuse_query(&uri)?;
-    // One of them has let the request in.
+    // The request was authenticated with one of these two credentials.
     let secret = bearer(&headers).or_else(|| session(&headers));
     let ticket = tickets::issue(&shared, secret.unwrap_or_default());
     let zone = match &*shared.app.zone_id {

@@ -1,4 +1,4 @@
-//! Events over a WebSocket (RFC 6455).
+//! Streams the change feed over a WebSocket (RFC 6455).
 
 use std::time::Duration;
 
@@ -18,27 +18,28 @@ use crate::rest::extract::{Query, Zone};
 use crate::rest::problem::{self, Answer};
 use crate::shared::Shared;
 
-/// How often the other side is asked whether it is there.
+/// The interval between pings.
 const PING_EVERY: Duration = Duration::from_secs(10);
-/// A side that has not answered for so long is gone.
+/// A client that has sent nothing for this long is considered disconnected.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
-/// How long one message may take to be sent.
+/// The timeout for sending one message.
 const SEND_MAX: Duration = Duration::from_secs(30);
-/// How long a goodbye may take.
+/// The timeout for sending the close frame.
 const CLOSE_MAX: Duration = Duration::from_secs(1);
-/// What a client has to say is short.
+/// The size limit for messages from the client, which has only short messages to send.
 const INCOMING_BYTES_MAX: usize = 4 << 10;
-/// Most bytes that wait to be sent. One message is made when the one before it has been sent, so
-/// more never gathers.
+/// The size limit of the write buffer. A message is encoded only after the previous one has been
+/// sent, so messages do not accumulate.
 const OUTGOING_BYTES_MAX: usize = 64 << 20;
-/// Most bytes in the reason of a close (RFC 6455, section 5.5).
+/// The maximum length of the reason in a close frame (RFC 6455, section 5.5).
 const REASON_BYTES_MAX: usize = 123;
 
-/// What happens in the zone, as messages over a WebSocket.
+/// Follow the changes in the zone over a WebSocket.
 ///
-/// Takes the parameters of `/api/v2/events` but `wait` and `limit`. Each message is a page as that
-/// answers it. The node asks every 10 seconds whether the client is there, and closes with the
-/// reason when the key ends, when the node does, and when the client takes nothing for 30 seconds.
+/// Accepts the parameters of `/api/v2/events`, except `wait` and `limit`. Each message is a page of
+/// events in the same format. The node pings the client every 10 seconds. It closes the connection,
+/// with a reason, when the key becomes invalid, when the node stops, or when the client reads
+/// nothing for 30 seconds.
 #[utoipa::path(
     get, path = "/api/v2/events/ws", tag = "feed", params(EventsParams),
     responses((status = 101), (status = "default", body = problem::Body)),
@@ -51,11 +52,11 @@ pub(in crate::rest) async fn events_ws(
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Answer<Response> {
     let upgrade = upgrade.map_err(|rejection| {
-        Error::invalid("this address is a WebSocket; upgrade to it over HTTP/1.1")
+        Error::invalid("this route requires a WebSocket upgrade over HTTP/1.1")
             .with("problem", rejection.body_text())
     })?;
     if params.wait.is_some() || params.limit.is_some() {
-        return Err(Error::invalid("wait and limit are for pages; leave them out").into());
+        return Err(Error::invalid("wait and limit apply only to long polling; omit them").into());
     }
     let feed = open(&zone, params, &headers).await?;
     let upgrade = upgrade
@@ -68,12 +69,13 @@ async fn serve(mut socket: WebSocket, feed: Box<dyn Feed>, shared: Shared) {
     if let Some((code, reason)) = converse(&mut socket, feed, &shared).await {
         let reason = reason[..reason.floor_char_boundary(REASON_BYTES_MAX)].into();
         let frame = CloseFrame { code, reason };
-        // Who does not take it is cut off.
+        // If the client does not accept the close frame in time, the connection is dropped.
         let _ = timeout(CLOSE_MAX, socket.send(Message::Close(Some(frame)))).await;
     }
 }
 
-/// Returns the code and the reason of the close frame, unless the other side is gone.
+/// Sends events until the connection ends. Returns the code and reason for the close frame, or
+/// `None` if the client has disconnected.
 async fn converse(
     socket: &mut WebSocket,
     mut feed: Box<dyn Feed>,
@@ -85,7 +87,7 @@ async fn converse(
         let message = tokio::select! {
             biased;
             () = shared.app.closing.cancelled() => {
-                return Some((close_code::AWAY, "the node ends; come back with `after`".into()));
+                return Some((close_code::AWAY, "the node is stopping; reconnect with `after`".into()));
             }
             said = socket.recv() => match said {
                 Some(Ok(Message::Close(_)) | Err(_)) | None => return None,
@@ -107,7 +109,7 @@ async fn converse(
             },
         };
         let Ok(sent) = timeout(SEND_MAX, socket.send(message)).await else {
-            let reason = "events were not taken for 30 seconds; come back with `after`";
+            let reason = "the client read no events for 30 seconds; reconnect with `after`";
             return Some((close_code::POLICY, reason.into()));
         };
         sent.ok()?;

@@ -1,4 +1,4 @@
-//! The headers that an upload refuses, because it would not do what they ask.
+//! Rejects the request headers that uploads do not support, so that they are not silently ignored.
 
 use axum::extract::Request;
 use http::header::{IF_MATCH, IF_NONE_MATCH, IF_UNMODIFIED_SINCE, TRAILER};
@@ -8,8 +8,8 @@ use nexus_kernel::{Error, Result};
 use crate::rest::content::SOURCE;
 use crate::rest::extract::refuse_query;
 
-const CONDITION: &str =
-    "an upload takes if-match and if-none-match in Upload-Metadata; put it there";
+const CONDITION: &str = "an upload does not support conditional headers; put if-match or if-none-match in \
+     Upload-Metadata";
 
 pub(super) fn refuse_unsupported(request: &Request) -> Result<()> {
     let unsupported = [
@@ -27,7 +27,7 @@ pub(super) fn refuse_unsupported(request: &Request) -> Result<()> {
         ),
         (
             SOURCE,
-            "an upload records no source; write the file with PUT",
+            "an upload cannot record a source; write the file with PUT",
         ),
         (IF_MATCH, CONDITION),
         (IF_NONE_MATCH, CONDITION),
@@ -40,7 +40,7 @@ pub(super) fn refuse_unsupported(request: &Request) -> Result<()> {
     }
 }
 
-/// Lets a header repeat what is true of the upload, and refuses any other value.
+/// Allows a header to repeat the upload's existing value, and rejects any other value.
 pub(super) fn refuse_other_than(headers: &HeaderMap, name: &HeaderName, value: &str) -> Result<()> {
     match headers.get(name) {
         Some(given) if given != value => Err(Error::invalid(
