@@ -1,4 +1,5 @@
-//! When what a provider publishes is read again.
+//! Caches the identity provider's discovery document and signing keys, and decides when to fetch
+//! them again.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,14 +13,15 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 use crate::discovery::{Published, discover};
 use crate::error::again;
 
-/// What is older is read again, while callers go on with it.
+/// After this age, the cached data is refreshed in the background while callers keep using it.
 pub(crate) const FRESH: Duration = Duration::from_secs(5 * 60);
-/// What is older is not used: so long, at most, a key that was withdrawn is believed.
+/// After this age, the cached data is not used. This bounds how long a withdrawn signing key is
+/// trusted.
 pub(crate) const AGE_MAX: Duration = Duration::from_secs(60 * 60);
-/// Between two readings, whatever tokens come.
+/// The minimum interval between two fetches, whatever tokens arrive.
 pub(crate) const PAUSE: Duration = Duration::from_secs(10);
 
-/// When the last reading ended, and how.
+/// The end time and the result of the last fetch.
 type LastReading = Option<(Timestamp, Result<Arc<Published>>)>;
 
 pub(crate) struct Cache {
@@ -27,7 +29,7 @@ pub(crate) struct Cache {
     http: Client,
     clock: Arc<dyn Clock>,
     known: RwLock<Option<(Timestamp, Arc<Published>)>>,
-    /// Held while the provider is asked, so that all who wait share one answer.
+    /// Locked during a fetch, so that all waiting callers share one response.
     last: Arc<Mutex<LastReading>>,
 }
 
@@ -42,7 +44,7 @@ impl Cache {
         })
     }
 
-    /// Waits for the provider only if nothing is known that may be used.
+    /// Returns the provider's metadata. Waits for a fetch only if the cache is empty or too old.
     pub(crate) async fn get(self: &Arc<Self>) -> Result<Arc<Published>> {
         let known = self.known.read().clone();
         let Some((at, published)) = known.filter(|(at, _)| self.age(*at) < AGE_MAX) else {
@@ -57,16 +59,17 @@ impl Cache {
         Ok(published)
     }
 
-    /// Asks the provider, unless that was done a moment ago.
+    /// Fetches the metadata, or returns the last result if it is less than [`PAUSE`] old.
     pub(crate) async fn newest(self: &Arc<Self>) -> Result<Arc<Published>> {
         let last = Arc::clone(&self.last).lock_owned().await;
         if let Some(outcome) = self.recent(&last) {
             return shared(outcome);
         }
-        // In a task, or callers who hang up would start one reading after the other.
+        // The fetch runs in its own task. Otherwise callers that disconnect would cancel it and
+        // start one fetch after another.
         let reading = tokio::spawn(Arc::clone(self).read(last));
         reading.await.map_err(|why| {
-            Error::unavailable("the call to the identity provider was cut short; try again")
+            Error::unavailable("the request to the identity provider was interrupted; try again")
                 .because(why)
         })?
     }
@@ -79,7 +82,11 @@ impl Cache {
         let now = self.clock.now();
         match &outcome {
             Ok(published) => *self.known.write() = Some((now, Arc::clone(published))),
-            Err(error) => tracing::warn!(issuer = self.issuer, ?error, "keys could not be read"),
+            Err(error) => tracing::warn!(
+                issuer = self.issuer,
+                ?error,
+                "cannot fetch the identity provider's signing keys"
+            ),
         }
         *last = Some((now, shared(&outcome)));
         outcome
@@ -90,7 +97,8 @@ impl Cache {
         (self.age(*at) < PAUSE).then_some(outcome)
     }
 
-    /// In either direction: a clock that is set back must not keep anything young.
+    /// Returns the absolute distance from now, so that setting the clock back cannot keep old data
+    /// fresh.
     fn age(&self, at: Timestamp) -> Duration {
         Duration::from_nanos(self.clock.now().0.abs_diff(at.0))
     }

@@ -1,4 +1,4 @@
-//! Whether what a token says is for this node, now.
+//! Validates the claims of a JWT: issuer, audience, subject, validity period and nonce.
 
 use nexus_kernel::{Result, Timestamp};
 use nexus_service_api::Vouched;
@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::error::Check;
 
 const SECOND: i64 = 1_000_000_000;
-/// By how much the clocks of node and provider may differ.
+/// The clock skew that is tolerated between the node and the provider.
 const LEEWAY: i64 = 60 * SECOND;
 /// The prefix of Okta's user ids.
 const OKTA_USER: &str = "00u";
@@ -23,9 +23,10 @@ pub(crate) struct Claims {
     exp: f64,
     nbf: Option<f64>,
     iat: Option<f64>,
-    /// Of a logout token, which otherwise looks like an ID token.
+    /// Present in a logout token, which otherwise looks like an ID token.
     events: Option<IgnoredAny>,
-    /// Of a token that is only good with a proof, which nobody here has checked.
+    /// Present in a token that is valid only with a proof of possession, which Nexus does not
+    /// check.
     cnf: Option<IgnoredAny>,
     /// These three identify Okta's access tokens and their holders. Other providers give them any type.
     jti: Option<Value>,
@@ -42,13 +43,13 @@ enum Audience {
     Many(Vec<String>),
 }
 
-/// What both a token and the userinfo tell.
+/// The claims about a user that appear both in a token and in the userinfo response.
 #[derive(Deserialize)]
 pub(crate) struct Person {
     pub(crate) sub: String,
     email: Option<String>,
     email_verified: Option<Value>,
-    /// What Entra has in place of `email_verified`.
+    /// Entra's replacement for `email_verified`.
     xms_edov: Option<Value>,
 }
 
@@ -81,7 +82,7 @@ impl Claims {
         match (self.okta_client(), &self.uid) {
             (None, _) => Some(&self.person.sub),
             (Some(_), Some(user)) => user.as_str(),
-            // Whoever registers a client can choose its id.
+            // The person who registers a client can choose its id, so it could imitate a user id.
             (Some(client), None) => Some(client).filter(|client| !client.starts_with(OKTA_USER)),
         }
     }
@@ -92,14 +93,16 @@ impl Claims {
         Some(self.person.sub.as_str()).filter(|login| is_of_user && login.contains('@'))
     }
 
-    /// The client, if this is an access token from Okta. The issuer does not show that, as Okta has custom domains,
-    /// and neither does `uid`, which elsewhere can be an attribute that users edit. No user chooses `jti`.
+    /// Returns the client id if this is an Okta access token. The issuer cannot show that, because
+    /// Okta has custom domains. Neither can `uid`, which at other providers can be an attribute
+    /// that users edit. No user chooses `jti`.
     fn okta_client(&self) -> Option<&str> {
         let is_access_token = self.jti.as_ref()?.as_str()?.starts_with("AT.");
         self.cid.as_ref()?.as_str().filter(|_| is_access_token)
     }
 
-    /// Only for signing in: in the token of a program, `azp` is that program.
+    /// Checks `azp` and `nonce`. This applies only to browser sign-in: in a program's token, `azp`
+    /// names that program.
     pub(crate) fn check_attempt(&self, client_id: &str, nonce: &str) -> Result<()> {
         Check::Party.holds(match &self.azp {
             Some(party) => party == client_id,
@@ -117,7 +120,7 @@ impl Claims {
 }
 
 impl Person {
-    /// There is an address, and a word on whether it is verified.
+    /// Returns whether the claims contain both an email address and its verification status.
     pub(crate) fn tells_of_email(&self) -> bool {
         self.email.is_some() && self.is_verified().is_some()
     }
@@ -129,19 +132,19 @@ impl Person {
             .filter(|email| is_verified && !email.is_empty())
     }
 
-    /// Cognito writes the truth as a string.
+    /// Returns the verification status. Cognito encodes the boolean as a string.
     fn is_verified(&self) -> Option<bool> {
         let said = self.email_verified.as_ref().or(self.xms_edov.as_ref())?;
         Some(said.as_bool().unwrap_or(said == "true"))
     }
 }
 
-/// Exactly, but for Google, which leaves the scheme out of some tokens.
+/// Compares issuers exactly, except for Google, which omits the URL scheme in some tokens.
 pub(crate) fn is_issuer(said: &str, issuer: &str) -> bool {
     said == issuer || (said, issuer) == ("accounts.google.com", "https://accounts.google.com")
 }
 
-/// In whole seconds, held at the ends of the range.
+/// Converts a JWT time to a timestamp, truncating to whole seconds and saturating on overflow.
 fn moment(seconds: f64) -> Timestamp {
     Timestamp((seconds as i64).saturating_mul(SECOND))
 }

@@ -1,11 +1,11 @@
-//! Which provider, and who this node is to it.
+//! The settings of the OpenID Connect client, and their validation.
 
 use std::fmt;
 
 use nexus_kernel::{Error, Result};
 use url::{Host, Url};
 
-/// A client that is registered at a provider.
+/// The settings of a client that is registered with an OpenID Connect provider.
 ///
 /// ```
 /// use nexus_driver_oidc::OidcConfig;
@@ -17,20 +17,21 @@ use url::{Host, Url};
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct OidcConfig {
-    /// The provider's address, as in the `iss` of its tokens; a slash at the end does not matter.
+    /// The provider's URL, as in the `iss` claim of its tokens. A trailing slash is ignored.
     pub issuer: String,
-    /// The provider's name for this node.
+    /// The client id under which this node is registered with the provider.
     pub client_id: String,
-    /// None for a public client.
+    /// The client secret, or `None` for a public client.
     pub client_secret: Option<String>,
-    /// Where browsers come back to, exactly as it is registered.
+    /// The URL to which the provider redirects browsers, exactly as it is registered.
     pub redirect_uri: String,
-    /// Whom the tokens that programs send have to be for; `client_id` if there is none.
+    /// The audience that tokens sent by programs must have. Defaults to `client_id`.
     pub audience: Option<String>,
 }
 
 impl OidcConfig {
-    /// A public client. Both addresses are `https`, or `http` on this machine.
+    /// Creates the settings of a public client. Both URLs must use `https`, or `http` on a loopback
+    /// host.
     #[must_use]
     pub fn new(
         issuer: impl Into<String>,
@@ -46,13 +47,13 @@ impl OidcConfig {
         }
     }
 
-    /// The provider's address, if all settings are right.
+    /// Validates all settings and returns the issuer URL.
     pub(crate) fn check(&self) -> Result<Url> {
         let issuer = address(&self.issuer).map_err(|fix| wrong("issuer", fix))?;
         if issuer.query().is_some() || issuer.path().contains("/.well-known/") {
             return Err(wrong(
                 "issuer",
-                "write it without a query and without /.well-known/…",
+                "remove the query string and any /.well-known/… path from the URL",
             ));
         }
         address(&self.redirect_uri).map_err(|fix| wrong("redirect_uri", fix))?;
@@ -62,22 +63,25 @@ impl OidcConfig {
             ("audience", self.audience.as_ref()),
         ] {
             if text.is_some_and(|text| text.trim().is_empty()) {
-                return Err(wrong(setting, "it is empty; copy it from the provider"));
+                return Err(wrong(
+                    setting,
+                    "the value is empty; copy it from the provider",
+                ));
             }
         }
         Ok(issuer)
     }
 }
 
-/// An address that secrets may be sent to, or how to make it one.
+/// Parses a URL to which secrets may be sent. The error is advice on how to correct the URL.
 pub(crate) fn address(text: &str) -> Result<Url, &'static str> {
-    let url = Url::parse(text).map_err(|_| "write an address like https://id.example")?;
+    let url = Url::parse(text).map_err(|_| "expected a URL such as https://id.example")?;
     if url.scheme() != "https" && !(url.scheme() == "http" && is_loopback(&url)) {
-        return Err("use https, as http is only for localhost");
+        return Err("use https; http is allowed only for localhost");
     }
     let has_user = !url.username().is_empty() || url.password().is_some();
     if has_user || url.fragment().is_some() || text.contains(char::is_whitespace) {
-        return Err("write it without user, password, fragment and spaces");
+        return Err("the URL must not contain a user, password, fragment or spaces");
     }
     Ok(url)
 }
@@ -90,15 +94,12 @@ pub(crate) fn is_loopback(url: &Url) -> bool {
     })
 }
 
-/// Without the value, which may have a password in it.
+/// Builds the error for an invalid setting. It omits the value, which may contain a password.
 fn wrong(setting: &'static str, fix: &str) -> Error {
-    Error::invalid(format!(
-        "a setting of the identity provider is wrong: {fix}"
-    ))
-    .with("setting", setting)
+    Error::invalid(format!("invalid identity provider setting: {fix}")).with("setting", setting)
 }
 
-/// Without the secret.
+/// Omits the client secret.
 impl fmt::Debug for OidcConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("OidcConfig")

@@ -1,4 +1,5 @@
-//! ring, for `jsonwebtoken`, whose own providers would each bring a second library of cryptography.
+//! A `jsonwebtoken` crypto provider that uses ring. Each of the built-in providers would add a
+//! second cryptography library.
 
 use jsonwebtoken::crypto::{CryptoProvider, JwtVerifier, KeyUtils};
 use jsonwebtoken::errors::ErrorKind;
@@ -6,17 +7,17 @@ use jsonwebtoken::signature::{Error, Verifier};
 use jsonwebtoken::{Algorithm, DecodingKey, DecodingKeyKind};
 use ring::signature::{self, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm};
 
-/// Verifies with public keys, and does nothing else.
+/// Supports only signature verification with public keys.
 static RING: CryptoProvider = CryptoProvider {
     signer_factory: |_, _| Err(ErrorKind::UnsupportedAlgorithm.into()),
     verifier_factory: |algorithm, key| Ok(Box::new(PublicKey(*algorithm, key.clone()))),
     key_utils: KeyUtils::new_unimplemented(),
 };
 
-/// A program that embeds Nexus keeps the provider that it has chosen.
+/// Installs the provider, unless a program that embeds Nexus has already chosen one.
 pub(crate) fn install() {
     if CryptoProvider::try_get_default().is_none() {
-        // Refused when another thread was faster, which is as good.
+        // This fails only if another thread installed a provider first, which is harmless.
         let _ = RING.install_default();
     }
 }
@@ -59,7 +60,8 @@ impl Verifier<Vec<u8>> for PublicKey {
     }
 }
 
-/// Some providers in Java publish numbers with a byte for the sign, which ring refuses.
+/// Strips leading zero bytes. Some Java providers publish numbers with a sign byte, which ring
+/// rejects.
 fn without_zeros(mut number: &[u8]) -> &[u8] {
     while let [0, rest @ ..] = number {
         number = rest;

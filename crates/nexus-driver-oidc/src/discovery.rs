@@ -1,4 +1,4 @@
-//! What a provider publishes: its addresses and keys.
+//! OpenID Connect discovery: fetches the provider's endpoints and signing keys.
 
 use nexus_kernel::{Error, Result};
 use reqwest::Client;
@@ -20,13 +20,14 @@ struct Document {
 }
 
 pub(crate) struct Published {
-    /// As the provider spells it.
+    /// The issuer, exactly as the provider spells it.
     pub(crate) issuer: String,
     /// Only sign-in uses these two. Issuers for workloads omit them (GitHub Actions) or put a URN there (Amazon EKS).
     authorization: Option<String>,
     token: Option<String>,
     pub(crate) userinfo: Option<Url>,
-    /// The client's secret goes into the form. Else it goes into a header, which is the default.
+    /// Whether the client secret is sent in the form body instead of the default `Authorization`
+    /// header.
     pub(crate) secret_in_form: bool,
     pub(crate) keys: Keys,
 }
@@ -41,7 +42,9 @@ impl Published {
     pub(crate) fn code_flow(&self) -> Result<CodeFlow> {
         let (Some(authorization), Some(token)) = (&self.authorization, &self.token) else {
             return Err(Error::unsupported(
-                "the identity provider has no sign-in for browsers, as it publishes no authorization_endpoint or token_endpoint; send its token in place of a key, or sign in with a password",
+                "the identity provider does not support browser sign-in, because it \
+                 publishes no authorization_endpoint or token_endpoint; send its token in \
+                 place of an API key, or sign in with a password",
             ));
         };
         let endpoint = |name, text: &str| {
@@ -55,15 +58,17 @@ impl Published {
 }
 
 pub(crate) async fn discover(http: &Client, issuer: &str) -> Result<Published> {
-    // The names of Auth0 and Authentik end with a slash, which people write or don't.
+    // The issuers of Auth0 and Authentik end with a slash, which users may omit.
     let issuer = issuer.trim_end_matches('/');
     let request = http.get(format!("{issuer}/.well-known/openid-configuration"));
     let document: Document = ask("discovery", request).await?.json()?;
     if document.issuer.trim_end_matches('/') != issuer {
         let message = if document.issuer.contains("{tenantid}") {
-            "the issuer stands for all tenants of Entra; write the id of one tenant into it"
+            "the configured issuer covers all Entra tenants; put one tenant's id in the \
+             issuer URL"
         } else {
-            "the identity provider has another name than the issuer that is set; set that name"
+            "the identity provider's name differs from the configured issuer; set the \
+             issuer to that name"
         };
         let name = format!("{:.200}", document.issuer);
         return Err(Error::unavailable(message).with("name", name.escape_debug()));
@@ -86,10 +91,14 @@ pub(crate) async fn discover(http: &Client, issuer: &str) -> Result<Published> {
     })
 }
 
-/// It may be on another host, as Google's are, but never less protected than the issuer.
+/// Parses an endpoint URL. It may be on another host, as Google's are, but may use `http` only if
+/// the issuer does.
 pub(crate) fn endpoint(issuer: &str, text: &str) -> Result<Url> {
     let is_safe = |url: &Url| url.scheme() == "https" || issuer.starts_with("http:");
     address(text).ok().filter(is_safe).ok_or_else(|| {
-        Error::unavailable("the identity provider names an endpoint that is no plain https address; check which public address it is set up with")
+        Error::unavailable(
+            "the identity provider publishes an endpoint that is not a plain https URL; check \
+             the provider's public URL setting",
+        )
     })
 }

@@ -1,4 +1,4 @@
-//! The steps of signing in.
+//! [`OidcProvider`], which implements browser sign-in and the verification of bearer tokens.
 
 use std::fmt;
 use std::sync::Arc;
@@ -21,10 +21,10 @@ use crate::error::{Check, of_token_endpoint};
 use crate::http::{ask, client};
 use crate::keys::{TOKEN_MAX, Token};
 
-/// A provider of OpenID Connect, which is first asked when it is first needed.
+/// A client of an OpenID Connect provider. It does not contact the provider until first use.
 ///
-/// A token is verified without the network, by keys that are at most an hour old. It is taken
-/// until a minute after its end, as clocks differ.
+/// Tokens are verified locally, with cached signing keys that are at most an hour old. A token is
+/// accepted for a minute after it expires, to allow for clock skew.
 pub struct OidcProvider {
     config: OidcConfig,
     clock: Arc<dyn Clock>,
@@ -39,12 +39,12 @@ struct Tokens {
 }
 
 impl OidcProvider {
-    /// Checks the settings, without asking anybody.
+    /// Validates the settings and creates the client, without any network request.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` with the setting that is wrong; `Unavailable` where the machine has no
-    /// certificates to trust.
+    /// `InvalidArgument`, naming the setting, if a setting is invalid. `Unavailable` if the machine
+    /// has no trusted certificates.
     pub fn new(config: OidcConfig, clock: Arc<dyn Clock>) -> Result<Self> {
         let http = client(&config.check()?)?;
         crate::crypto::install();
@@ -111,7 +111,7 @@ impl OidcProvider {
                 form.extend([("client_id", id), ("client_secret", secret)]);
             }
             Some(secret) => {
-                // RFC 6749, 2.3.1: both are escaped before they are joined.
+                // RFC 6749, 2.3.1: the id and the secret are URL-encoded before they are joined.
                 let escaped = |text: &str| byte_serialize(text.as_bytes()).collect::<String>();
                 request = request.basic_auth(escaped(id), Some(escaped(secret)));
             }

@@ -1,8 +1,9 @@
-//! Why a token or a code is refused. No error repeats either, or what the provider wrote of them.
+//! The errors for rejected tokens and authorisation codes. No error quotes a token, a code, or the
+//! provider's description of them.
 
 use nexus_kernel::Error;
 
-/// The check that failed. The error names it in the fact `check`.
+/// The check that failed. The error names it in the context field `check`.
 #[derive(Clone, Copy)]
 pub(crate) enum Check {
     Form,
@@ -30,43 +31,50 @@ impl Check {
         let (name, message) = match self {
             Self::Form => (
                 "form",
-                "the token is no JWT of at most 64 KiB with a known kind of signature; send an ID token, or an access token that is a signed JWT",
+                "the token is not a JWT of at most 64 KiB with a supported signature \
+                 algorithm; send an ID token, or an access token that is a signed JWT",
             ),
             Self::Algorithm => (
                 "algorithm",
-                "the token is signed with a shared secret; have the identity provider sign with RS256 or ES256",
+                "the token is signed with a shared secret; configure the identity \
+                 provider to sign with RS256 or ES256",
             ),
             Self::Key => (
                 "key",
-                "the identity provider publishes no key for this token; get a new token from it",
+                "the identity provider publishes no signing key for this token; get a new \
+                 token",
             ),
             Self::Signature => (
                 "signature",
-                "the token's signature is not the identity provider's; get a new token from it",
+                "the token's signature is invalid; get a new token from the identity \
+                 provider",
             ),
             Self::Claims => (
                 "claims",
-                "the token lacks one of iss, sub, aud and exp, or has a claim of the wrong type; check what the identity provider puts into tokens",
+                "the token lacks one of the claims iss, sub, aud and exp, or has a claim \
+                 of the wrong type; check the identity provider's token settings",
             ),
             Self::Purpose => (
                 "purpose",
-                "the token tells of an event, or is bound to a key of its holder; send an ID token or a bearer token",
+                "the token is an event token, or requires proof of possession; send an ID \
+                 token or a bearer token",
             ),
             Self::Issuer => (
                 "issuer",
-                "the token is of another issuer; get one from this node's identity provider",
+                "the token comes from another issuer; get a token from this node's \
+                 identity provider",
             ),
             Self::Audience => (
                 "audience",
-                "the token is for somebody else; get one for this node's audience",
+                "the token has the wrong audience; get a token for this node's audience",
             ),
             Self::Party => (
                 "azp",
-                "the token does not say that it was given to this node; sign in again",
+                "the token does not name this node as its authorised party; sign in again",
             ),
             Self::Nonce => (
                 "nonce",
-                "the token belongs to another attempt to sign in; sign in again",
+                "the token belongs to another sign-in attempt; sign in again",
             ),
             Self::Expiry => (
                 "expiry",
@@ -78,33 +86,38 @@ impl Check {
             ),
             Self::Code => (
                 "code",
-                "the identity provider refused the code as used, expired or of another attempt; sign in again",
+                "the identity provider rejected the authorisation code as used, expired \
+                 or from another attempt; sign in again",
             ),
             Self::Userinfo => (
                 "userinfo",
-                "the identity provider told of somebody else than who signed in; sign in again",
+                "the identity provider's userinfo describes a different user than the ID \
+                 token; sign in again",
             ),
         };
         Error::unauthenticated(message).with("check", name)
     }
 }
 
-/// What the `error` of a token endpoint means (RFC 6749, 5.2), if it is a known one.
+/// Translates the `error` field of a token endpoint's response (RFC 6749, 5.2). Returns `None` for
+/// an unknown value.
 pub(crate) fn of_token_endpoint(error: &str) -> Option<Error> {
     let message = match error {
         "invalid_grant" => return Some(Check::Code.failed()),
         "invalid_client" | "unauthorized_client" | "access_denied" => {
-            "the identity provider does not let this node redeem codes; check client_id and client_secret"
+            "the identity provider rejected this node's client credentials or does not \
+             authorise them; check client_id and client_secret"
         }
         "invalid_request" | "invalid_scope" | "unsupported_grant_type" => {
-            "the identity provider refused the request for tokens; check that the client is registered for the code flow, with the scopes openid and email"
+            "the identity provider rejected the token request; check that the client is \
+             registered for the code flow, with the scopes openid and email"
         }
         _ => return None,
     };
     Some(Error::unavailable(message).with("answer", error))
 }
 
-/// The same for one more caller, without the cause, which is in the log already.
+/// Copies an error for another caller. The copy omits the cause, which has already been logged.
 pub(crate) fn again(error: &Error) -> Error {
     let copy = Error::new(error.kind(), error.message().to_owned());
     error

@@ -1,4 +1,5 @@
-//! Calls to the provider: bounded in time and size, and never redirected.
+//! HTTP requests to the identity provider. They are limited in time and size, and never follow
+//! redirects.
 
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use url::Url;
 
 use crate::config::is_loopback;
 
-/// From connecting to the last byte.
+/// The timeout of a whole request, from connecting to the last byte.
 const DEADLINE: Duration = Duration::from_secs(15);
 pub(crate) const ANSWER_MAX: usize = 1 << 20;
 
@@ -21,28 +22,29 @@ pub(crate) fn client(issuer: &Url) -> Result<Client> {
         .user_agent(concat!("nexus/", env!("CARGO_PKG_VERSION")))
         .redirect(Policy::none())
         .timeout(DEADLINE)
-        // Calls are rare, and a code that is lost on a stale connection cannot be sent again.
+        // Requests are rare, and an authorisation code that is lost on a stale connection cannot be
+        // sent again.
         .pool_max_idle_per_host(0);
     if is_loopback(issuer) {
         http = http.no_proxy();
     }
     if issuer.scheme() == "http" {
-        // Certificates are of no use, and the machine may have none.
+        // Plain HTTP needs no certificates, and the machine may have none.
         http = http.tls_certs_only([]);
     }
     http.build().map_err(|error| {
-        Error::unavailable("HTTP can't be set up; check the certificates of this machine")
+        Error::unavailable("cannot create the HTTP client; check this machine's CA certificates")
             .because(error)
     })
 }
 
-/// The client takes the provider that the process has.
+/// Installs the process-wide TLS crypto provider, which the HTTP client uses.
 #[expect(
     deprecated,
     reason = "ring is the one provider here, and has no post-quantum algorithms"
 )]
 fn install_tls() {
-    // Refused when there is one, which is as good.
+    // This fails only if a provider is already installed, which is harmless.
     let _ = rustls::crypto::ring::default_provider().install_default();
 }
 
@@ -52,13 +54,16 @@ pub(crate) struct Answer {
     body: Vec<u8>,
 }
 
-/// The whole answer, whatever its status. `what` is for errors.
+/// Sends a request and returns the whole response, whatever its status. `what` names the request in
+/// errors.
 pub(crate) async fn ask(what: &'static str, request: RequestBuilder) -> Result<Answer> {
     let away = |error: reqwest::Error| {
         let message = if error.is_timeout() {
-            "the identity provider does not answer in time; try again, or check the network"
+            "the request to the identity provider timed out; try again, or check the \
+             network"
         } else {
-            "the identity provider cannot be reached; try again, or check its address and certificate"
+            "cannot reach the identity provider; try again, or check its URL and \
+             certificate"
         };
         Error::unavailable(message)
             .with("asked_for", what)
@@ -81,7 +86,7 @@ pub(crate) async fn ask(what: &'static str, request: RequestBuilder) -> Result<A
 }
 
 impl Answer {
-    /// What was asked for.
+    /// Parses the body of a successful response as JSON.
     pub(crate) fn json<T: DeserializeOwned>(&self) -> Result<T> {
         if self.status.is_redirection() {
             return Err(self.wrong("is a redirect, which is not followed"));
@@ -89,12 +94,12 @@ impl Answer {
         if !self.status.is_success() {
             return Err(self.wrong("is an error"));
         }
-        // The parser's error quotes what it read, which may be a token.
+        // The parser's error is dropped because it quotes the input, which may be a token.
         serde_json::from_slice(&self.body)
-            .map_err(|_| self.wrong("is not the JSON that OpenID Connect prescribes"))
+            .map_err(|_| self.wrong("is not valid OpenID Connect JSON"))
     }
 
-    /// OAuth's word for why the request was refused, if it was.
+    /// Returns the OAuth error code in the response, if there is one.
     pub(crate) fn refusal(&self) -> Option<String> {
         let body: serde_json::Value = serde_json::from_slice(&self.body).ok()?;
         body.get("error")?.as_str().map(str::to_owned)
@@ -102,7 +107,7 @@ impl Answer {
 
     fn wrong(&self, how: &str) -> Error {
         let message =
-            format!("the identity provider's answer {how}; check its address and its log");
+            format!("the identity provider's response {how}; check the provider's URL and log");
         Error::unavailable(message)
             .with("asked_for", self.what)
             .with("status", self.status.as_u16())

@@ -1,4 +1,4 @@
-//! Which key may have signed a token, and whether it has.
+//! Selects the provider's signing keys that match a token, and verifies the token's signature.
 
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, Validation};
@@ -10,7 +10,7 @@ use crate::error::Check;
 
 pub(crate) const TOKEN_MAX: usize = 64 << 10;
 
-/// A token that nothing is believed of yet. Keys and addresses in its header are never used.
+/// An unverified token. Keys and URLs in its header are never used.
 pub(crate) struct Token<'a> {
     text: &'a str,
     algorithm: Algorithm,
@@ -32,13 +32,14 @@ impl<'a> Token<'a> {
 
 struct Key {
     id: Option<String>,
-    /// Entra names none.
+    /// Entra publishes keys without an algorithm.
     algorithm: Option<Algorithm>,
     public: DecodingKey,
 }
 
 impl Key {
-    /// None for a key that encrypts, as one of Keycloak's does, or is of an unknown type.
+    /// Parses a JWK. Returns `None` for an unknown key type or an encryption key, which Keycloak
+    /// publishes.
     fn of(jwk: &Value) -> Option<Self> {
         let text = |name: &str| jwk[name].as_str();
         let number = |name| text(name).map(|number| number.trim_end_matches('='));
@@ -70,22 +71,23 @@ impl Key {
     }
 }
 
-/// The keys that a provider signs with. There may be none: it has withdrawn them all.
+/// The provider's signing keys. The set is empty if the provider has withdrawn them all.
 pub(crate) struct Keys(Vec<Key>);
 
 impl Keys {
     pub(crate) fn of(jwks: &Value) -> Result<Self> {
         let keys = jwks["keys"].as_array().ok_or_else(|| {
             Error::unavailable(
-                "the identity provider publishes no list of keys; check its jwks_uri",
+                "the identity provider's key set has no list of keys; check its jwks_uri",
             )
         })?;
         Ok(Self(keys.iter().filter_map(Key::of).collect()))
     }
 
-    /// What the token says, if one of the keys has signed it. None if a newer key may have.
+    /// Returns the token's claims if one of the keys signed it, or `None` if a newer key may have
+    /// signed it.
     pub(crate) fn open(&self, token: &Token<'_>) -> Result<Option<Claims>> {
-        // `Claims` checks these, by the clock that is handed in.
+        // `Claims` checks expiry and audience itself, using the injected clock.
         let mut signature_only = Validation::new(token.algorithm);
         signature_only.required_spec_claims.clear();
         signature_only.validate_exp = false;

@@ -1,17 +1,18 @@
-//! [`IdentityProvider`](nexus_service_api::IdentityProvider) on any provider of OpenID Connect: browsers sign
-//! in by the code flow with PKCE, and programs send the provider's JWTs. This crate is meant for users who embed Nexus.
+//! An [`IdentityProvider`](nexus_service_api::IdentityProvider) for any OpenID Connect provider.
+//! Browsers sign in through the authorisation code flow with PKCE, and programs send the provider's
+//! JWTs. This crate is meant for users who embed Nexus.
 //!
-//! | file | what |
+//! | module | contents |
 //! | --- | --- |
-//! | `config` | which provider, and who this node is to it |
-//! | `driver` | [`OidcProvider`]: the steps of signing in |
-//! | `discovery` | what the provider publishes: its addresses and keys |
-//! | `cache` | when that is read again |
-//! | `keys` | which key may have signed a token, and whether it has |
-//! | `crypto` | ring, for `jsonwebtoken` |
-//! | `claims` | whether what a token says is for this node, now |
-//! | `http` | calls that are bounded in time and size |
-//! | `error` | why a token or a code is refused |
+//! | `config` | the client's settings |
+//! | `driver` | [`OidcProvider`]: sign-in and token verification |
+//! | `discovery` | discovery of the provider's endpoints and signing keys |
+//! | `cache` | the cache of discovery results |
+//! | `keys` | signature verification |
+//! | `crypto` | a `jsonwebtoken` crypto provider that uses ring |
+//! | `claims` | validation of a token's claims |
+//! | `http` | HTTP requests with time and size limits |
+//! | `error` | errors for rejected tokens and authorisation codes |
 #![deny(missing_docs)]
 
 mod cache;

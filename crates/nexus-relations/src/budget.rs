@@ -1,8 +1,8 @@
-//! How much work one answer may take.
+//! The limit on the work that one permission query may do.
 
 use nexus_kernel::{Error, Result};
 
-/// How many relationships and rules one answer or page may lead over, unless the engine is given another budget.
+/// The default number of relationships and rules that one check or one page of a list may traverse.
 pub const STEPS_MAX: u64 = 10_000_000;
 
 #[derive(Debug)]
@@ -21,7 +21,8 @@ impl Budget {
         if self.spent <= self.allowed {
             return Ok(());
         }
-        let message = "the answer leads over too many relationships; split large groups, or ask for less at once";
+        let message = "the query traverses too many relationships; split large groups, or request less \
+             at once";
         Err(Error::limit(message).with("steps", self.allowed))
     }
 }

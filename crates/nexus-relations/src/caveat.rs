@@ -1,4 +1,5 @@
-//! Caveats: conditions on facts that are known when a relationship is written, or only when somebody asks.
+//! Caveats, which are conditions attached to relationships. A caveat is evaluated on facts that are
+//! stored with the relationship or supplied with the check.
 
 use std::collections::BTreeSet;
 
@@ -23,24 +24,25 @@ pub(crate) struct Caveat {
     test: Node,
 }
 
-/// What a caveat comes to.
+/// The result of evaluating a caveat.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
     Holds,
     Fails,
-    /// It depends on these facts, or can't be computed from those given for these reasons.
+    /// The caveat is undecided. Each item names a missing fact or gives a reason why evaluation
+    /// failed.
     Depends(BTreeSet<String>),
 }
 
 impl Caveat {
-    /// Reads a caveat and checks that its expression makes sense.
+    /// Parses a caveat and type-checks its expression.
     pub(crate) fn new(source: &str, caveat: &written::Caveat) -> Result<Self> {
         let mut parameters: Vec<(String, Type)> = Vec::new();
         for (name, of) in &caveat.parameters {
             let known = Type::read(&of.text).ok_or_else(|| {
                 let message = format!(
-                    "there is no type `{}` for parameters; there are any, bool, int, uint, double, string, timestamp, \
-                     duration, ipaddress, list<..> and map<..>",
+                    "unknown parameter type `{}`; use any, bool, int, uint, double, \
+                     string, timestamp, duration, ipaddress, list<..> or map<..>",
                     of.text
                 );
                 error_at(source, of.at, message)
@@ -49,7 +51,7 @@ impl Caveat {
                 return Err(error_at(
                     source,
                     name.at,
-                    format!("`{}` is there twice; rename one", name.text),
+                    format!("parameter `{}` is declared twice; rename one", name.text),
                 ));
             }
             parameters.push((name.text.clone(), known));
@@ -59,8 +61,10 @@ impl Caveat {
         let test = expression::parse(&caveat.body.text).map_err(refused)?;
         let result = types::type_of(&test, &mut parameters.clone()).map_err(refused)?;
         if !matches!(result, Type::Bool | Type::Any) {
-            let message =
-                format!("a caveat says yes or no, and this is {result}; compare it with something");
+            let message = format!(
+                "a caveat must evaluate to bool, but this expression is {result}; add a \
+                     comparison"
+            );
             return Err(error_at(source, caveat.body.at + test.at, message));
         }
         let name = caveat.name.text.clone();
@@ -71,7 +75,7 @@ impl Caveat {
         })
     }
 
-    /// Refuses facts that the caveat does not ask for, or that are of another type.
+    /// Rejects facts that are not parameters of the caveat or that have the wrong type.
     pub(crate) fn check(&self, facts: &Facts) -> Result<()> {
         for (name, fact) in facts {
             let parameter = self
@@ -79,10 +83,10 @@ impl Caveat {
                 .iter()
                 .find(|(parameter, _)| parameter == name);
             let message = match parameter {
-                None => "the caveat has no such parameter; leave the fact out, or correct its name"
+                None => "the caveat has no such parameter; remove the fact, or correct its name"
                     .to_owned(),
                 Some((_, of)) if of.value(fact).is_none() => {
-                    format!("this fact is no {of}; write one")
+                    format!("the fact has the wrong type; expected {of}")
                 }
                 Some(_) => continue,
             };
@@ -93,7 +97,8 @@ impl Caveat {
         Ok(())
     }
 
-    /// Decides, with what was `written` before what is `asked` with.
+    /// Evaluates the caveat. Facts `written` with the relationship take precedence over those
+    /// `asked` with the check.
     pub(crate) fn decide(&self, written: &Facts, asked: &Facts) -> Verdict {
         let mut evaluator = Evaluator::default();
         for (name, of) in &self.parameters {

@@ -1,4 +1,5 @@
-//! Questions and their answers.
+//! Permission checks: the request and result types, and the [`Asker`] that evaluates many checks
+//! for one subject.
 
 use std::collections::BTreeSet;
 
@@ -11,23 +12,24 @@ use crate::solver::{Asked, Solver, Value};
 use crate::store::{Holders, ObjectId};
 use crate::tuple::{EVERYONE, Facts, Object, Subject};
 
-/// Whether a subject has a relation or permission to an object, at a moment and with what is known then.
+/// A permission check: does a subject have a relation or permission on an object, at a given time
+/// and with given facts?
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Question {
-    /// What is to be used.
+    /// The object to be accessed.
     pub object: Object,
-    /// A relation or permission of its type.
+    /// A relation or permission of the object's type.
     pub permission: String,
-    /// Who wants to.
+    /// The subject that wants access.
     pub subject: Subject,
-    /// When: relationships that have expired by then do not count.
+    /// The time of the check. Relationships that have expired by then are ignored.
     pub now: Timestamp,
-    /// What caveats may ask for. What a relationship was written with goes before it.
+    /// Values for caveat parameters. Facts stored with a relationship take precedence.
     pub facts: Facts,
 }
 
 impl Question {
-    /// A question without facts.
+    /// Creates a check without facts.
     #[must_use]
     pub fn new(
         object: Object,
@@ -45,27 +47,29 @@ impl Question {
     }
 }
 
-/// The answer to a question.
+/// The result of a permission check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decision {
-    /// The subject has it.
+    /// The subject has the permission.
     Yes,
-    /// The subject does not have it.
+    /// The subject does not have the permission.
     No,
-    /// It depends on facts that did not come with the question. Whoever enforces takes this for a no.
+    /// The result depends on facts that were not supplied. Code that enforces access treats this as
+    /// a denial.
     Conditional {
-        /// Their names, sorted.
+        /// The names of the missing facts, sorted.
         missing: Vec<String>,
     },
 }
 
 impl Engine {
-    /// Answers a question.
+    /// Evaluates a permission check.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` if the schema does not know a name, or if the question is about everyone (`user:*`): ask about
-    /// one. `LimitExceeded` if the answer takes more steps than [`Engine::set_budget`] allows.
+    /// `InvalidArgument` if the schema does not define a name, or if the subject is a wildcard
+    /// (`user:*`). `LimitExceeded` if the check takes more steps than [`Engine::set_budget`]
+    /// allows.
     pub fn check(&self, question: &Question) -> Result<Decision> {
         let Question {
             object,
@@ -77,7 +81,8 @@ impl Engine {
         self.asker(subject, *now, facts)?.check(object, permission)
     }
 
-    /// Answers many questions, in order. Neighbours with the same subject, moment and facts share work.
+    /// Evaluates many checks, in order. Consecutive checks with the same subject, time and facts
+    /// share work.
     pub fn check_all(&self, questions: &[Question]) -> Vec<Result<Decision>> {
         let same = |one: &Question, other: &Question| {
             (&one.subject, one.now, &one.facts) == (&other.subject, other.now, &other.facts)
@@ -93,7 +98,7 @@ impl Engine {
         answers.collect()
     }
 
-    /// Prepares for many questions about one subject.
+    /// Returns an [`Asker`], which evaluates many checks for one subject.
     ///
     /// # Errors
     ///
@@ -106,7 +111,8 @@ impl Engine {
     ) -> Result<Asker<'a>> {
         let (kind, holders) = self.schema().subject(subject)?;
         if subject.object.id == EVERYONE {
-            let message = "a question is about one subject; ask about one, or list all subjects";
+            let message = "a check needs one specific subject, not a wildcard; name one, or list all \
+                 subjects";
             return Err(Error::invalid(message).with("subject", subject));
         }
         let store = self.store();
@@ -130,8 +136,8 @@ impl Engine {
     }
 }
 
-/// Asks for one subject, at one moment and with the same facts, and remembers what it found out. It borrows the engine:
-/// no change can come between its answers.
+/// Evaluates checks for one subject, time and set of facts, and caches intermediate results. It
+/// borrows the engine, so no change can happen between its checks.
 pub struct Asker<'a> {
     pub(crate) engine: &'a Engine,
     pub(crate) subject: &'a Subject,
@@ -139,7 +145,7 @@ pub struct Asker<'a> {
 }
 
 impl Asker<'_> {
-    /// Whether the subject has that relation or permission to `object`.
+    /// Checks whether the subject has the relation or permission on `object`.
     ///
     /// # Errors
     ///
@@ -149,7 +155,7 @@ impl Asker<'_> {
         decide(&mut self.solver, unknown).map_err(about(object, permission))
     }
 
-    /// Looks up the names of a question, and gives it a budget of its own.
+    /// Resolves the names in a check, and resets the step budget.
     pub(crate) fn begin(&mut self, object: &Object, permission: &str) -> Result<Unknown> {
         self.solver.budget = self.engine.budget();
         let (number, rule) = self.engine.unknown(object, permission)?;
@@ -165,7 +171,7 @@ impl Asker<'_> {
     }
 }
 
-/// Adds to an error what was asked.
+/// Returns a function that adds the object and the permission to an error.
 pub(crate) fn about(object: &Object, permission: &str) -> impl Fn(Error) -> Error {
     move |error| error.with("object", object).with("permission", permission)
 }
@@ -180,7 +186,8 @@ pub(crate) fn decide(solver: &mut Solver<'_>, unknown: Unknown) -> Result<Decisi
     })
 }
 
-/// The facts that leave an unknown undecided; not those on ways that lead nowhere.
+/// Returns the missing facts that leave `start` undecided. Facts on paths that cannot affect the
+/// result are omitted.
 fn missing_facts(solver: &mut Solver<'_>, start: Unknown) -> Result<Vec<String>> {
     let mut missing = BTreeSet::new();
     let mut walk = Walk::over([start]);

@@ -1,4 +1,5 @@
-//! Tuples by name, on top of the numbered store.
+//! The [`Engine`], which holds a schema and its relationships. It validates and applies changes,
+//! and translates between names and the numeric ids that the store uses.
 
 use nexus_kernel::{Error, Result, Revision};
 
@@ -8,17 +9,18 @@ use crate::schema::{KindId, Names, RuleId, Schema};
 use crate::store::{Edge, Holders, Link, ObjectId, Store, Traits};
 use crate::tuple::{Condition, EVERYONE, Object, Subject, Tuple};
 
-/// One step of a batch.
+/// One change in a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// Adds a relationship, or replaces the condition and expiry of one that is there.
+    /// Adds a relationship, or replaces the condition and expiry of an existing one.
     Write(Tuple),
-    /// Deletes a relationship, whatever its condition and expiry. That it is gone already is no error.
+    /// Deletes a relationship, whatever its condition and expiry. Deleting a relationship that does
+    /// not exist is not an error.
     Delete(Tuple),
 }
 
 impl Change {
-    /// The relationship that is written or deleted.
+    /// Returns the relationship that is written or deleted.
     #[must_use]
     pub fn tuple(&self) -> &Tuple {
         match self {
@@ -27,7 +29,7 @@ impl Change {
     }
 }
 
-/// A schema and the relationships of a zone, ready to be asked.
+/// The schema and relationships of a zone, held in memory for permission queries.
 #[derive(Debug)]
 pub struct Engine {
     schema: Schema,
@@ -37,7 +39,7 @@ pub struct Engine {
 }
 
 impl Engine {
-    /// An engine without relationships.
+    /// Creates an engine without relationships.
     #[must_use]
     pub fn new(schema: Schema) -> Self {
         Self {
@@ -48,41 +50,43 @@ impl Engine {
         }
     }
 
-    /// What the relationships are checked against.
+    /// Returns the schema that relationships are validated against.
     #[must_use]
     pub fn schema(&self) -> &Schema {
         &self.schema
     }
 
-    /// The newest change that counts.
+    /// Returns the revision of the latest applied change.
     #[must_use]
     pub fn revision(&self) -> Revision {
         self.revision
     }
 
-    /// How many relationships there are, expired ones among them.
+    /// Returns the number of relationships, including expired ones.
     #[must_use]
     pub fn len(&self) -> usize {
         self.store.len()
     }
 
-    /// Whether there are none.
+    /// Returns whether there are no relationships.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Sets how many steps one answer or page may take, instead of [`STEPS_MAX`].
+    /// Sets how many steps one check or one page of a list may take. The default is [`STEPS_MAX`].
     pub fn set_budget(&mut self, steps: u64) {
         self.steps = steps;
     }
 
-    /// Whether [`Engine::apply`] would take this batch next. Ask before committing it.
+    /// Checks that [`Engine::apply`] would accept this batch next. Call this before committing the
+    /// batch.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` if the schema does not allow a relationship that is written, or lacks the relation of one that is
-    /// deleted: a misspelt revocation must not pass for done. `LimitExceeded` if there are too many objects.
+    /// `InvalidArgument` if the schema does not allow a written relationship, or lacks the relation
+    /// of a deleted one, so that a misspelt revocation cannot appear to succeed. `LimitExceeded` if
+    /// there are too many objects.
     pub fn validate(&self, changes: &[Change]) -> Result<()> {
         let (mut objects, mut bytes) = (0, 0);
         for change in changes {
@@ -101,8 +105,8 @@ impl Engine {
         self.store.check_room(objects, bytes)
     }
 
-    /// Applies a batch that was committed at `revision`: all of it, or nothing where one change is refused. Later changes
-    /// of the same relationship win.
+    /// Applies a batch that was committed at `revision`. If any change is rejected, nothing is
+    /// applied. If a relationship is changed twice, the later change wins.
     ///
     /// # Errors
     ///
@@ -122,7 +126,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Adds a relationship that was stored at `revision`. This fills a new engine, in any order.
+    /// Adds a relationship that was stored at `revision`. Use this to fill a new engine, in any
+    /// order.
     ///
     /// # Errors
     ///
@@ -131,7 +136,7 @@ impl Engine {
         self.load_link(tuple, revision).map(drop)
     }
 
-    /// The same, and gives the tuple in numbers.
+    /// Like [`Engine::load`], but returns the numeric form of the tuple.
     pub(crate) fn load_link(&mut self, tuple: &Tuple, revision: Revision) -> Result<Link> {
         let names = self.schema.allowed_names(tuple)?;
         let bytes = tuple.object.id.len() + tuple.subject.object.id.len();
@@ -140,11 +145,13 @@ impl Engine {
         Ok(self.write(tuple, &names, revision))
     }
 
-    /// Whether [`Engine::set_schema`] would take this schema next. Ask before committing it.
+    /// Checks that [`Engine::set_schema`] would accept this schema next. Call this before
+    /// committing the schema.
     ///
     /// # Errors
     ///
-    /// `Conflict` if relationships would no longer fit, expired ones too: how many, one of them, and why.
+    /// `Conflict` if the schema does not allow some stored relationships, including expired ones.
+    /// The error gives their count, one example and the reason.
     pub fn validate_schema(&self, schema: &Schema) -> Result<()> {
         let mut misfits = self
             .tuples()
@@ -152,18 +159,21 @@ impl Engine {
         let Some((why, tuple)) = misfits.next() else {
             return Ok(());
         };
-        let message = "stored relationships do not fit the new schema; delete them first, or keep what they need";
+        let message = "the new schema does not allow some stored relationships; delete them first, or \
+             keep the definitions that they use";
         let error = Error::conflict(message).with("count", 1 + misfits.count());
         Err(error
             .with("relationship", tuple)
             .with("reason", why.message()))
     }
 
-    /// Changes the schema. All relationships are loaded anew, which takes as long as the first time.
+    /// Replaces the schema. All relationships are reloaded, which takes as long as the initial
+    /// load.
     ///
     /// # Errors
     ///
-    /// As [`Engine::validate_schema`], and `Conflict` if the engine has seen a later revision. Nothing is changed then.
+    /// As [`Engine::validate_schema`], and `Conflict` if the engine has seen a later revision. On
+    /// error, nothing is changed.
     pub fn set_schema(&mut self, revision: Revision, schema: Schema) -> Result<()> {
         self.check_order(revision)?;
         self.validate_schema(&schema)?;
@@ -180,7 +190,7 @@ impl Engine {
         Ok(())
     }
 
-    /// All relationships in no particular order, each with the revision that wrote it.
+    /// Returns all relationships in no particular order, each with the revision that wrote it.
     pub fn tuples(&self) -> impl Iterator<Item = (Tuple, Revision)> {
         let edges = self.store.iter();
         edges.map(|(object, edge)| (self.tuple(object, edge), edge.revision()))
@@ -190,8 +200,8 @@ impl Engine {
         if revision >= self.revision {
             return Ok(());
         }
-        let message =
-            "the engine has applied later changes; apply them in the order of their revisions";
+        let message = "the engine has already applied a later revision; apply changes in revision \
+             order";
         let error = Error::conflict(message).with("revision", revision);
         Err(error.with("newest", self.revision))
     }
@@ -220,7 +230,7 @@ impl Engine {
         }
     }
 
-    /// A tuple in numbers, if all of its names have one.
+    /// Returns the numeric form of a tuple, or `None` if one of its names has no id.
     pub(crate) fn link(&self, tuple: &Tuple) -> Option<Link> {
         let names = self.schema.names(tuple).ok()?;
         Some(Link {
@@ -258,23 +268,24 @@ impl Engine {
         Subject { object, relation }
     }
 
-    /// The numbers of a type and of the permission that is asked about.
+    /// Resolves a type and one of its permissions to their ids.
     pub(crate) fn permission(&self, kind: &str, name: &str) -> Result<(KindId, RuleId)> {
         let kind = self.schema.kind(kind)?;
         let rule = self.schema.rule_id(kind, name)?;
         if self.schema.needs_chain(rule) {
-            let message =
-                "a permission on a file depends on the directories above it; ask by its path";
+            let message = "a permission on a file depends on the directories above it; check it by \
+                 the file's path";
             return Err(Error::invalid(message).with("permission", name));
         }
         Ok((kind, rule))
     }
 
-    /// The numbers of an object and of the permission that is asked about.
+    /// Resolves an object and one of its permissions to their ids.
     pub(crate) fn unknown(&self, object: &Object, permission: &str) -> Result<Unknown> {
         let (kind, rule) = self.permission(&object.kind, permission)?;
         if object.id == EVERYONE {
-            let message = "a question is about one object; ask about one, or list all objects";
+            let message = "a check needs one specific object, not a wildcard; name one, or list all \
+                 objects";
             return Err(Error::invalid(message).with("object", object));
         }
         let number = self.store.find(kind, &object.id);

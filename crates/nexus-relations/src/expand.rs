@@ -1,4 +1,4 @@
-//! What a permission on one object is made of.
+//! Expands a permission on one object into the sets of subjects that it is built from.
 
 use nexus_kernel::{Result, Timestamp};
 
@@ -9,26 +9,28 @@ use crate::schema::{Arrow, How, RuleId, Union};
 use crate::store::{Holders, ObjectId};
 use crate::tuple::{Object, Subject, Tuple};
 
-/// A set of subjects, one level deep: where it names the holders of something, expand that in turn.
+/// A set of subjects, expanded by one level. If a leaf is a subject set such as `group:a#member`,
+/// expand that leaf in turn.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Expansion {
-    /// Whoever is in one of these. Nobody, if there are none.
+    /// The subjects in any of these sets. An empty union contains no subjects.
     Union(Vec<Expansion>),
-    /// Whoever is in all of these, of which there is one at least.
+    /// The subjects in all of these sets. There is at least one set.
     Intersection(Vec<Expansion>),
-    /// Whoever is in the first and not in the second.
+    /// The subjects in the first set that are not in the second.
     Exclusion(Box<Expansion>, Box<Expansion>),
-    /// A subject, or all that it stands for.
+    /// A single subject, a wildcard or a subject set.
     Leaf {
-        /// Who.
+        /// The subject.
         subject: Subject,
-        /// The relationship that leads there, whose condition has to hold. None if the schema alone says so.
+        /// The relationship that leads to the subject, whose condition must hold. `None` if the
+        /// schema alone includes the subject.
         through: Option<Box<Tuple>>,
     },
 }
 
 impl Engine {
-    /// The expression of a permission, filled with those relationships of the object that have not expired.
+    /// Returns the expression of a permission, filled in with the object's unexpired relationships.
     ///
     /// # Errors
     ///
@@ -113,7 +115,7 @@ impl Expander<'_> {
         Ok(parts)
     }
 
-    /// What has a name is not entered, so the tree is no deeper than the expression.
+    /// Expands an operand. Named rules stay leaves, so the tree is no deeper than the expression.
     fn part(&mut self, rule: RuleId) -> Result<Expansion> {
         if self.engine.schema().rule(rule).name.is_empty() {
             self.rule(rule)

@@ -1,4 +1,4 @@
-//! Why an answer is what it is. Read off the solver that gave it.
+//! Explains the result of a permission check, using the state of the solver that computed it.
 
 use std::fmt;
 
@@ -14,32 +14,33 @@ use crate::solver::{Solver, Value};
 use crate::store::{Edge, ObjectId};
 use crate::tuple::{Object, Tuple};
 
-/// An answer with its reasons.
+/// The result of a check, with its reasons.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Explanation {
-    /// What a check says.
+    /// The result of the check.
     pub decision: Decision,
-    /// For a yes: relationships that would give it if there were no others, from the object towards the subject.
+    /// If access is allowed: relationships that suffice on their own to allow it, ordered from the
+    /// object towards the subject.
     pub proof: Vec<Tuple>,
-    /// For any other answer: what stands in the way.
+    /// For any other result: the obstacles that prevent access.
     pub obstacles: Vec<Obstacle>,
 }
 
-/// What closes one way to a permission. A way may be closed by several.
+/// A reason why one path to a permission does not grant it. A path may have several obstacles.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Obstacle {
-    /// A relationship is not there: to the subject, or to anything for an arrow to follow.
+    /// A relationship is missing: either one to the subject, or any that an arrow could follow.
     Missing {
-        /// Where it would have to be written.
+        /// The object on which the relationship would have to be written.
         object: Object,
-        /// As what.
+        /// The relation that it would have.
         relation: String,
     },
     /// This relationship has expired.
     Expired(Tuple),
     /// The caveat of this relationship does not hold.
     Unmet(Tuple),
-    /// The caveat of this relationship needs facts that are not there.
+    /// The caveat of this relationship needs facts that were not supplied.
     Undecided(Tuple),
     /// The subject is excluded, and these relationships prove it.
     Excluded(Vec<Tuple>),
@@ -62,7 +63,7 @@ impl fmt::Display for Obstacle {
 }
 
 impl Explanation {
-    /// Leaves out what was found a second time, on another way.
+    /// Creates an explanation, removing duplicate obstacles that were found on different paths.
     pub(crate) fn new(decision: Decision, proof: Vec<Tuple>, obstacles: Vec<Obstacle>) -> Self {
         Self {
             decision,
@@ -79,7 +80,7 @@ fn each_once<T: ToString>(mut all: Vec<T>) -> Vec<T> {
 }
 
 impl Engine {
-    /// Answers a question, and says why.
+    /// Evaluates a permission check and explains the result.
     ///
     /// # Errors
     ///
@@ -113,7 +114,8 @@ impl<'a> Explainer<'a> {
         })
     }
 
-    /// The tuples that an unknown holds by. That something excluded fails may rest on tuples too, as in `a - (b - c)`.
+    /// Returns the tuples that prove `start`. The failure of an excluded set may depend on tuples
+    /// too, as in `a - (b - c)`.
     fn proof(&mut self, start: Unknown) -> Result<Vec<Tuple>> {
         let mut proof = Vec::new();
         let mut walk = Walk::over([start]);
@@ -128,7 +130,7 @@ impl<'a> Explainer<'a> {
         Ok(each_once(proof))
     }
 
-    /// The parts that settle an unknown which is yes or no.
+    /// Returns the parts that determine the value of an unknown that is `Yes` or `No`.
     fn grounds(&mut self, unknown: Unknown) -> Result<Vec<Part<'a>>> {
         let solver = &mut self.solver;
         if solver.is_subject(unknown) {
@@ -143,7 +145,8 @@ impl<'a> Explainer<'a> {
         let is_union = solver.graph.union(unknown).is_some();
         match solver.solve(unknown)? {
             Value::Yes if is_union => {
-                // The part that was proven first does not rest on this union.
+                // The part that was proven first cannot depend on this union, so the proof has no
+                // cycle.
                 parts.retain(|part| solver.holds(part.edge) == Value::Yes);
                 let proven = |part: Part<'a>| Some((solver.proven_at(part.unknown?)?, part));
                 let first = parts
@@ -154,7 +157,7 @@ impl<'a> Explainer<'a> {
             }
             Value::Yes => Ok(parts),
             _ if is_union => {
-                // It fails without its own tuples all the more.
+                // The union also fails without its own tuples, so the proof omits them.
                 parts.retain(|part| solver.holds(part.edge) != Value::No);
                 let bare = |part| Part { edge: None, ..part };
                 Ok(parts.into_iter().map(bare).collect())
@@ -173,7 +176,7 @@ impl<'a> Explainer<'a> {
     fn obstacles(&mut self, start: Unknown) -> Result<Vec<Obstacle>> {
         let (graph, now) = (self.solver.graph, self.question.now);
         let mut found = Vec::new();
-        // Within what is excluded, only what is undecided stands in the way.
+        // Inside an excluded set, only undecided caveats are obstacles.
         let mut walk = Walk::over([(start, false)]);
         while let Some((unknown, is_excluded)) = walk.next() {
             let mut edges: Vec<_> = self.solver.naming(unknown).collect();
@@ -206,7 +209,7 @@ impl<'a> Explainer<'a> {
         Ok(found)
     }
 
-    /// Why a tuple does not count, if it doesn't.
+    /// Returns the reason why a tuple does not apply, or `None` if it applies.
     fn flaw(&self, object: ObjectId, edge: &Edge) -> Option<Obstacle> {
         let obstacle = match self.solver.verdict(edge) {
             Verdict::Holds => return None,
@@ -219,7 +222,8 @@ impl<'a> Explainer<'a> {
         Some(obstacle(self.engine.tuple(object, edge)))
     }
 
-    /// The relations of an unknown that could lead to the subject and don't, and those of arrows that lead nowhere.
+    /// Returns the relations of an unknown that could name the subject but do not, and those that
+    /// give an arrow nothing to follow.
     fn missing(&self, unknown: Unknown) -> impl Iterator<Item = Obstacle> {
         let (schema, store) = (self.engine.schema(), self.engine.store());
         let could_lead = |allowed: &Allowed| {

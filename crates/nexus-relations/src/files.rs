@@ -1,7 +1,8 @@
-//! Permissions on files: the default schema, and a fast way to ask it.
+//! File permissions: the default schema, and an index that makes checks against it fast.
 //!
-//! A question brings its *chain*: the inode numbers from the root down to the file. So no parent is stored, a file that
-//! nobody shared costs nothing, and a move changes nothing here.
+//! Each check supplies the file's *chain*, which is the list of inode numbers from the root down to
+//! the file. Parent relationships are therefore not stored, an unshared file costs nothing, and
+//! moving a file changes nothing here.
 
 use nexus_kernel::{Result, Revision, Timestamp};
 
@@ -23,7 +24,8 @@ pub use loader::Loader;
 pub use model::{Access, FILES_SCHEMA, Principal};
 pub use rights::Rights;
 
-/// An [`Engine`] with [`FILES_SCHEMA`] and the zone's own definitions, and an index that changes with it.
+/// An [`Engine`] with [`FILES_SCHEMA`] and the zone's own definitions, plus an index that is
+/// updated with every change.
 ///
 /// ```
 /// use nexus_kernel::{Revision, Timestamp};
@@ -43,42 +45,43 @@ pub struct Files {
 }
 
 impl Files {
-    /// Without relationships. `definitions` are the zone's own, in either language, and may be empty.
+    /// Creates an instance without relationships. `definitions` is the zone's own schema text, in
+    /// SpiceDB's or OpenFGA's language, and may be empty.
     ///
     /// # Errors
     ///
-    /// As [`Schema::parse`](crate::Schema::parse), and `InvalidArgument` if they redefine a type of the default schema or
-    /// rest on a permission of a file.
+    /// As [`Schema::parse`](crate::Schema::parse), and `InvalidArgument` if the definitions
+    /// redefine a type of the default schema or depend on a file permission.
     pub fn new(definitions: &str) -> Result<Self> {
         let engine = Engine::new(model::schema(definitions)?);
         let index = Index::of(&engine);
         Ok(Self { engine, index })
     }
 
-    /// For reading tuples, and for questions about groups and the zone's own types. It refuses questions about the
-    /// permissions of a file, which need a chain.
+    /// Returns the engine, for reading tuples and for checks on groups and the zone's own types.
+    /// The engine rejects checks of file permissions, which need a chain.
     #[must_use]
     pub fn engine(&self) -> &Engine {
         &self.engine
     }
 
-    /// The zone's own definitions, as they were given.
+    /// Returns the zone's own definitions, as they were given.
     #[must_use]
     pub fn definitions(&self) -> &str {
         self.engine.schema().source()
     }
 
-    /// As [`Engine::set_budget`].
+    /// Sets the step budget; see [`Engine::set_budget`].
     pub fn set_budget(&mut self, steps: u64) {
         self.engine.set_budget(steps);
     }
 
-    /// Whether [`Files::apply`] would take this batch next.
+    /// Checks that [`Files::apply`] would accept this batch next.
     ///
     /// # Errors
     ///
-    /// As [`Engine::validate`], and `InvalidArgument` for a `parent`, a `stop` that leads to another file, or a file whose
-    /// id is no inode number.
+    /// As [`Engine::validate`], and `InvalidArgument` for a `parent` relationship, a `stop` that
+    /// points to another file, or a file id that is not an inode number.
     pub fn validate(&self, changes: &[Change]) -> Result<()> {
         changes
             .iter()
@@ -87,7 +90,7 @@ impl Files {
         self.engine.validate(changes)
     }
 
-    /// Applies a batch that was committed at `revision`: all of it, or nothing.
+    /// Atomically applies a batch that was committed at `revision`.
     ///
     /// # Errors
     ///
@@ -104,7 +107,7 @@ impl Files {
         Ok(())
     }
 
-    /// As [`Engine::load`].
+    /// Adds a stored relationship; see [`Engine::load`].
     ///
     /// # Errors
     ///
@@ -116,7 +119,7 @@ impl Files {
         Ok(())
     }
 
-    /// Whether [`Files::set_definitions`] would take these next.
+    /// Checks that [`Files::set_definitions`] would accept these definitions next.
     ///
     /// # Errors
     ///
@@ -137,13 +140,15 @@ impl Files {
         Ok(())
     }
 
-    /// What somebody may do at a moment. One whom no relationship names has what is public.
+    /// Returns the rights of a user or agent at a given time. A principal that no relationship
+    /// names has only public access.
     #[must_use]
     pub fn rights(&self, who: Principal<'_>, now: Timestamp) -> Rights<'_> {
         Rights::new(&self.engine, &self.index, who, now)
     }
 
-    /// The grants and denials in force at a chain, and the stop that ends inheritance; nearest first.
+    /// Returns the grants and denials that apply to the last file of a chain, and the stop that
+    /// ends inheritance, nearest first.
     #[must_use]
     pub fn grants(&self, chain: &[u64], now: Timestamp) -> Vec<Tuple> {
         let edges = holders::in_force(self.engine.store(), &self.index, chain, now).into_iter();
@@ -152,18 +157,20 @@ impl Files {
             .collect()
     }
 
-    /// The inodes at which inheritance stops.
+    /// Returns the inodes at which inheritance stops.
     #[doc(hidden)]
     pub fn stops(&self) -> impl Iterator<Item = u64> {
         self.index.stops.iter().copied()
     }
 
-    /// The users and agents who have access at a chain, directly or through groups, sorted. What is public has `user:*`
-    /// or `agent:*` among them; only then are the denied listed, with [`Access::None`].
+    /// Lists the users and agents that have access to the last file of a chain, directly or through
+    /// groups, sorted. For a public file the list includes `user:*` or `agent:*`, and only then
+    /// does it include denied principals, with [`Access::None`].
     ///
     /// # Errors
     ///
-    /// `LimitExceeded` if the groups are larger than the budget, `InvalidArgument` for a limit of 0.
+    /// `LimitExceeded` if expanding the groups exceeds the budget. `InvalidArgument` for a limit of
+    /// 0.
     pub fn who(
         &self,
         chain: &[u64],

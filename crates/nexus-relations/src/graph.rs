@@ -1,5 +1,6 @@
-//! Rules and relationships as one graph: what "has this rule to this object" is made of, whoever asks. Checks, lists and
-//! explanations all walk it, so they can't differ on what a schema means.
+//! A view of the rules and relationships as one dependency graph, independent of the subject.
+//! Checks, lists and explanations all walk this graph, so they cannot disagree about what a schema
+//! means.
 
 use std::collections::VecDeque;
 use std::hash::Hash;
@@ -11,17 +12,18 @@ use crate::budget::Budget;
 use crate::schema::{Arrow, How, RuleId, Schema, Union};
 use crate::store::{Edge, Holders, ObjectId, Store};
 
-/// Whether a subject has this rule to this object.
+/// A node of the graph, which stands for "the subject has this rule on this object".
 pub(crate) type Unknown = (ObjectId, RuleId);
 
-/// One of those that an unknown is made of. A union needs one of its parts; any other rule needs all, and one at least.
+/// An operand of an unknown. A union needs one of its parts to hold. Any other rule needs all of
+/// them, and must have at least one.
 #[derive(Clone, Copy)]
 pub(crate) struct Part<'a> {
-    /// None where an arrow leads to a type that lacks its target.
+    /// `None` if an arrow leads to a type that lacks the arrow's target.
     pub(crate) unknown: Option<Unknown>,
-    /// The tuple that leads there; none for another rule of the same object.
+    /// The tuple that leads to this part, or `None` for another rule of the same object.
     pub(crate) edge: Option<&'a Edge>,
-    /// It counts against the whole.
+    /// Whether this part is the right side of an exclusion.
     pub(crate) excluded: bool,
 }
 
@@ -57,18 +59,18 @@ impl<'a> Graph<'a> {
         }
     }
 
-    /// The relations whose subjects have the rule.
+    /// Returns the relations whose subjects directly have the rule.
     pub(crate) fn relations(self, unknown: Unknown) -> &'a [RuleId] {
         self.union(unknown).map_or(&[], |union| &union.direct)
     }
 
-    /// The tuples of those relations, expired ones too.
+    /// Returns the tuples of those direct relations, including expired ones.
     pub(crate) fn written(self, unknown: Unknown) -> impl Iterator<Item = &'a Edge> {
         let relations = self.relations(unknown).iter();
         relations.flat_map(move |relation| self.store.edges(unknown.0, *relation))
     }
 
-    /// Whether these holders of the object itself have the rule, by the schema alone.
+    /// Returns whether the schema alone gives the rule to this subject set of the same object.
     pub(crate) fn includes(self, unknown: Unknown, holders: Holders) -> bool {
         match (self.union(unknown), holders.rule()) {
             (Some(union), Some(rule)) => union.includes.contains(&rule),
@@ -77,12 +79,12 @@ impl<'a> Graph<'a> {
         }
     }
 
-    /// Whether the way to a part has not expired.
+    /// Returns whether the tuple that leads to a part, if any, is unexpired.
     pub(crate) fn counts(self, part: &Part<'_>, now: Timestamp) -> bool {
         part.edge.is_none_or(|edge| self.store.counts(edge, now))
     }
 
-    /// The parts of an unknown, expired ones too.
+    /// Returns the parts of an unknown, including expired ones.
     pub(crate) fn parts(self, unknown: Unknown, budget: &mut Budget) -> Result<Vec<Part<'a>>> {
         let mut parts = Vec::new();
         self.for_parts(unknown, |part| parts.push(part));
@@ -123,7 +125,7 @@ impl<'a> Graph<'a> {
     }
 }
 
-/// Gives what it is extended with, breadth first and each once.
+/// A queue for breadth-first search, which yields each item only once.
 pub(crate) struct Walk<T> {
     seen: HashSet<T>,
     ahead: VecDeque<T>,

@@ -1,9 +1,10 @@
-//! The engine of relationship-based permissions: who may do what, from relationships and a schema.
-//! This crate is internal to Nexus.
+//! The engine for relationship-based access control, which computes permissions from relationships
+//! and a schema. This crate is internal to Nexus.
 //!
-//! It is pure: no I/O, no clock, no randomness that an answer could depend on. Whoever owns it stores the text of the
-//! [`Schema`] and the [`Tuple`]s, makes an [`Engine`] of them, and tells it of each change. A change counts for the next
-//! question, always. [`Files`] is an engine with the default schema, which a filesystem can ask at every access.
+//! The crate is pure: no result depends on I/O, a clock or randomness. The caller stores the text
+//! of the [`Schema`] and the [`Tuple`]s, builds an [`Engine`] from them, and applies each change to
+//! it. A change always takes effect for the next check. [`Files`] is an engine with the default
+//! schema, and is fast enough for a filesystem to query on every access.
 //!
 //! ```
 //! use nexus_kernel::{Revision, Timestamp};

@@ -1,4 +1,5 @@
-//! Lists of objects and of subjects. A walk finds all that could be on the list, and the check says which are.
+//! Lists the objects that a subject can access, and the subjects that can access an object. A graph
+//! walk finds the candidates, and a permission check filters them.
 
 use hashbrown::{HashMap, HashSet};
 use nexus_kernel::{Error, Result, Timestamp};
@@ -13,36 +14,37 @@ use crate::solver::{Asked, Solver};
 use crate::store::{Edge, ObjectId};
 use crate::tuple::{EVERYONE, Facts, Object, Subject};
 
-/// Which subjects of a type have a permission to an object.
+/// A query for the subjects of one type that have a permission on an object.
 #[derive(Clone, Copy, Debug)]
 pub struct SubjectsQuestion<'a> {
-    /// What is to be used.
+    /// The object to be accessed.
     pub object: &'a Object,
-    /// A relation or permission of its type.
+    /// A relation or permission of the object's type.
     pub permission: &'a str,
     /// The type of the subjects, `user`, or a type and a relation, `group#member`.
     pub subjects: &'a str,
-    /// When.
+    /// The time of the query.
     pub now: Timestamp,
-    /// What caveats may ask for.
+    /// Values for caveat parameters.
     pub facts: &'a Facts,
 }
 
 /// A page of subjects, sorted by id. `items` and `except` count towards its limit together.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Subjects {
-    /// Those who have the permission, or may have it, depending on facts.
+    /// The subjects that have the permission, or may have it depending on facts.
     pub items: Vec<(Subject, Decision)>,
-    /// The answer for all that no page names: `No`, unless there is a wildcard.
+    /// The result for every subject that no page lists. It is `No` unless a wildcard applies.
     pub everyone: Decision,
-    /// Those who do not have it in spite of the wildcard.
+    /// The subjects that lack the permission despite the wildcard.
     pub except: Vec<Subject>,
-    /// As [`Page::next`].
+    /// The cursor for the next page; see [`Page::next`].
     pub next: Option<String>,
 }
 
 impl Asker<'_> {
-    /// The objects of a type for which a check does not say no, sorted by id, each with what it says.
+    /// Lists the objects of a type for which a check returns `Yes` or `Conditional`, sorted by id,
+    /// each with its result.
     ///
     /// # Errors
     ///
@@ -69,7 +71,7 @@ impl Asker<'_> {
     }
 }
 
-/// The objects from which relationships that can give `rule` lead to the subject.
+/// Returns the objects that are connected to the subject by relationships that can grant `rule`.
 fn reached_objects(solver: &mut Solver<'_>, rule: RuleId) -> Result<Vec<ObjectId>> {
     let (Graph { schema, store }, asked) = (solver.graph, solver.asked);
     let relations = giving_relations(schema, rule);
@@ -87,7 +89,8 @@ fn reached_objects(solver: &mut Solver<'_>, rule: RuleId) -> Result<Vec<ObjectId
     Ok(reached)
 }
 
-/// Relations of which every holder of `rule` needs an unbroken row of tuples.
+/// Returns the relations that can grant `rule`. Every subject that has `rule` has an unbroken path
+/// of tuples in these relations.
 fn giving_relations(schema: &Schema, rule: RuleId) -> HashSet<RuleId> {
     let mut relations = HashSet::new();
     let mut walk = Walk::over([rule]);
@@ -99,7 +102,7 @@ fn giving_relations(schema: &Schema, rule: RuleId) -> HashSet<RuleId> {
                 relations.extend(union.arrows.iter().map(|arrow| arrow.over));
             }
             How::Each(arrow) => relations.extend([arrow.over]),
-            // Nobody has these without their first part.
+            // No subject has an intersection or exclusion without having its first operand.
             How::Intersection(_) | How::Exclusion(..) => parts.truncate(1),
         }
         walk.extend(parts);
@@ -108,7 +111,7 @@ fn giving_relations(schema: &Schema, rule: RuleId) -> HashSet<RuleId> {
 }
 
 impl Engine {
-    /// The subjects for which a check does not say no.
+    /// Lists the subjects for which a check returns `Yes` or `Conditional`.
     ///
     /// # Errors
     ///
@@ -169,8 +172,8 @@ impl Engine {
     }
 }
 
-/// The subjects whose answer may differ from that for a stranger. Those reached over unions alone and without a caveat
-/// are sure, and need no check.
+/// Returns the subjects whose result may differ from that of a subject with no relationships. The
+/// flag is set for those reached only through unions and without a caveat, which need no check.
 fn reached_subjects(
     graph: Graph<'_>,
     start: Unknown,

@@ -1,25 +1,26 @@
-//! Long answers in parts. A cursor is the name of the last item, so it holds after changes and on any other engine.
+//! Pagination of lists. A cursor is the name of the last item, so it stays valid after changes and
+//! on any other engine.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use nexus_kernel::{Error, Result};
 
-/// Which part of a list is wanted.
+/// Selects one page of a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Paging<'a> {
-    /// The [`Page::next`] of the page before.
+    /// The [`Page::next`] cursor of the previous page.
     pub after: Option<&'a str>,
-    /// How many items at most.
+    /// The maximum number of items.
     pub limit: usize,
 }
 
-/// A part of a list.
+/// One page of a list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Page<T> {
-    /// As many as were asked for, unless the list ends here.
+    /// The items. Only the last page has fewer than the limit.
     pub items: Vec<T>,
-    /// Where to go on. There is one exactly if there are more items.
+    /// The cursor for the next page. It is present if and only if there are more items.
     pub next: Option<String>,
 }
 
@@ -30,7 +31,8 @@ impl Paging<'_> {
         limit: usize::MAX,
     };
 
-    /// Fills a page from candidates by name. They are sorted and turned into items only as far as the page needs.
+    /// Fills a page from named candidates. Only as many candidates as the page needs are sorted and
+    /// converted to items.
     pub(crate) fn select<N: AsRef<str> + Ord, C: Ord, T>(
         self,
         candidates: impl IntoIterator<Item = (N, C)>,
@@ -60,9 +62,6 @@ impl Paging<'_> {
         if self.limit > 0 {
             return Ok(());
         }
-        Err(
-            Error::invalid("a page without items leads nowhere; ask for one at least")
-                .with("limit", 0),
-        )
+        Err(Error::invalid("the page limit must be at least 1").with("limit", 0))
     }
 }

@@ -1,4 +1,4 @@
-//! Relationships as they were written, by filter.
+//! Reads the stored relationships that match a filter, without evaluating permissions.
 
 use std::collections::BTreeMap;
 
@@ -9,28 +9,29 @@ use crate::page::{Page, Paging};
 use crate::store::{Edge, ObjectId};
 use crate::tuple::Tuple;
 
-/// Which relationships to read: those that agree with all that is given.
+/// Selects the relationships that match every field that is set.
 ///
-/// With type and id of the object or of the subject, only its relationships are looked at; else all, for each page.
+/// If both the type and the id of the object or of the subject are set, only its relationships are
+/// scanned. Otherwise each page scans all relationships.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Filter<'a> {
     /// The type of the object.
     pub object_kind: Option<&'a str>,
-    /// Its id.
+    /// The id of the object.
     pub object_id: Option<&'a str>,
     /// The relation.
     pub relation: Option<&'a str>,
     /// The type of the subject.
     pub subject_kind: Option<&'a str>,
-    /// Its id; `*` finds what was written for everyone.
+    /// The id of the subject. `*` matches wildcard relationships.
     pub subject_id: Option<&'a str>,
-    /// What follows its `#`; empty for subjects that have none.
+    /// The relation after the subject's `#`. An empty string matches subjects without one.
     pub subject_relation: Option<&'a str>,
-    /// Only those that no longer count at this moment.
+    /// Selects only relationships that have expired by this time.
     pub expired_at: Option<Timestamp>,
 }
 
-/// The names of a relationship in the order in which they are written, and sorted.
+/// The sort key of a relationship: its names, in the order in which they are written.
 type Key<'a> = [&'a str; 6];
 
 type Edges<'a> = Box<dyn Iterator<Item = (ObjectId, &'a Edge)> + 'a>;
@@ -51,13 +52,12 @@ impl Filter<'_> {
 }
 
 impl Engine {
-    /// Relationships sorted by object, relation and subject, each with the revision that wrote it. Expired ones are
-    /// there until they are deleted.
+    /// Returns relationships sorted by object, relation and subject, each with the revision that
+    /// wrote it. Expired relationships are included until they are deleted.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for a type that the schema lacks, a relation that its type lacks, a limit of 0, or a cursor that
-    /// no read gave.
+    /// `InvalidArgument` for an undefined type or relation, a limit of 0, or an invalid cursor.
     pub fn read(&self, filter: &Filter<'_>, paging: Paging<'_>) -> Result<Page<(Tuple, Revision)>> {
         paging.check()?;
         let after = paging.after.map(read_cursor).transpose()?;
@@ -89,7 +89,7 @@ impl Engine {
         Ok(Page { items, next })
     }
 
-    /// The tuples that a filter has to be tried on.
+    /// Returns the tuples that must be tested against a filter.
     fn edges_for(&self, filter: &Filter<'_>) -> Result<Edges<'_>> {
         let store = self.store();
         let find = |kind: Option<&str>, id: Option<&str>, relation| -> Result<_> {
@@ -125,7 +125,7 @@ fn read_cursor(cursor: &str) -> Result<Key<'_>> {
     let names: Vec<&str> = cursor.split(':').collect();
     names.try_into().map_err(|_| {
         let message =
-            "no read of relationships gave this cursor; pass the one of the page before, or none";
+            "invalid cursor; pass the cursor of the previous page of relationships, or none";
         Error::invalid(message).with("cursor", cursor)
     })
 }

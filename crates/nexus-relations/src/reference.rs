@@ -1,5 +1,5 @@
-//! What the engine is compared with: an evaluator that writes out every set of subjects, over and over, until nothing
-//! changes. It shares the parser with the engine and nothing else.
+//! A naive reference evaluator that tests compare the engine with. It recomputes every set of
+//! subjects until it reaches a fixpoint, and shares only the parser with the engine.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ pub(crate) mod properties;
 pub(crate) mod random;
 
 type Subjects = BTreeSet<Subject>;
-/// Who has each relation and permission of each object.
+/// The subjects that have each relation and permission on each object.
 type Sets = BTreeMap<(Object, String), Subjects>;
 
 pub(crate) struct Reference {
@@ -24,7 +24,8 @@ pub(crate) struct Reference {
 }
 
 impl Reference {
-    /// Writes out the sets for these tuples, all of which count. `others` are asked about without being in any.
+    /// Computes the sets for these tuples, treating all as valid. `others` are objects that are
+    /// queried but appear in no tuple.
     pub(crate) fn new(schema: &str, tuples: &[Tuple], others: &[Object]) -> Self {
         let ends = tuples
             .iter()
@@ -36,8 +37,8 @@ impl Reference {
             objects: objects.cloned().collect(),
             sets: Sets::new(),
         };
-        // The alternating fixpoint (Van Gelder): what is excluded is first too little, then too much, and ends as the
-        // truth, in whatever order exclusions depend on each other.
+        // The alternating fixpoint (Van Gelder): the excluded sets are alternately underestimated
+        // and overestimated until they converge, in whatever order exclusions depend on each other.
         loop {
             let too_many = reference.grow(&reference.sets);
             let sets = reference.grow(&too_many);
@@ -54,7 +55,7 @@ impl Reference {
         set.is_some_and(|set| set.contains(subject))
     }
 
-    /// The least sets, if `excluded` says who is in a set that is excluded.
+    /// Returns the least fixpoint, taking the members of excluded sets from `excluded`.
     fn grow(&self, excluded: &Sets) -> Sets {
         let mut sets = Sets::new();
         loop {

@@ -1,4 +1,5 @@
-//! Schemas: which types there are, which relations lead between them, and what follows from them.
+//! Permission schemas, which define object types, the relations between them, and the permissions
+//! computed from those relations.
 
 use std::fmt;
 use std::str::FromStr;
@@ -23,10 +24,10 @@ mod zed;
 pub(crate) use names::Names;
 pub(crate) use rules::{Allowed, Arrow, CaveatId, How, KindId, Rule, RuleId, Union, Who};
 
-/// How long the text of a schema may be, in bytes.
+/// The maximum length of a schema's text, in bytes.
 pub const SCHEMA_BYTES_MAX: usize = 1 << 20;
 
-/// The types, relations, permissions and caveats of a zone, checked, with the text they were written in.
+/// The validated types, relations, permissions and caveats of a zone, with their source text.
 ///
 /// The text is SpiceDB's schema language, or OpenFGA's if it begins with `model`. Cloning is cheap.
 #[derive(Clone)]
@@ -38,7 +39,8 @@ pub(crate) struct Compiled {
     kind_ids: HashMap<String, KindId>,
     rules: Vec<Rule>,
     caveats: Vec<Caveat>,
-    /// The permissions that tuples alone can't answer.
+    /// The permissions that cannot be computed from tuples alone, because they need a file's chain
+    /// of ancestors.
     chained: Vec<RuleId>,
 }
 
@@ -48,24 +50,24 @@ struct Kind {
 }
 
 impl Schema {
-    /// Reads and checks a schema.
+    /// Parses and validates a schema.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` with line and column: what is malformed, names that nothing defines, operators and features
-    /// that this engine does not know, and permissions that are defined by their own exclusion.
+    /// `InvalidArgument`, with line and column, for a syntax error, an undefined name, an
+    /// unsupported operator or feature, or a permission that depends on its own exclusion.
     pub fn parse(source: &str) -> Result<Self> {
         let compiled = compile::compile(source, &read(source)?)?;
         Ok(Self(Arc::new(compiled)))
     }
 
-    /// The text this schema was read from.
+    /// Returns the source text of this schema.
     #[must_use]
     pub fn source(&self) -> &str {
         &self.0.source
     }
 
-    /// The rules whose holders a rule is made of, on whatever object.
+    /// Returns the rules that a rule directly depends on, on any object.
     pub(crate) fn parts(&self, id: RuleId) -> Vec<RuleId> {
         strata::parts(&self.0.rules, id)
     }
@@ -79,11 +81,10 @@ impl Schema {
     }
 }
 
-/// The schema as it is written, its names not looked up.
+/// Parses a schema into its syntax tree, without resolving names.
 pub(crate) fn read(source: &str) -> Result<written::Written> {
     if source.len() > SCHEMA_BYTES_MAX {
-        let error =
-            Error::limit("a schema has 1 MiB at most; remove definitions that are not used");
+        let error = Error::limit("the schema exceeds 1 MiB; remove unused definitions");
         return Err(error.with("bytes", source.len()));
     }
     if openfga::is_language_of(source) {

@@ -1,9 +1,12 @@
-//! Finds out whether one subject has a rule to an object: the least fixpoint of the rules over the relationships.
+//! Computes whether one subject has a rule on an object, as the least fixpoint of the rules over
+//! the relationships.
 //!
-//! The subject is fixed, so "has rule R to object O" is one unknown per (O, R). They are solved depth first, on a stack
-//! of its own: relationships may lead arbitrarily deep. Unknowns that depend on each other in a circle begin as `No` and
-//! are solved again until none of them rises; this is Tarjan's algorithm with a loop at the head of each component. A
-//! value is kept only when it is final. The schema is stratified, so what is excluded is always final.
+//! The subject is fixed, so "has rule R on object O" is one unknown for each pair (O, R). Unknowns
+//! are solved depth first, on an explicit stack, because relationships may nest arbitrarily deep.
+//! Unknowns that depend on each other in a cycle start as `No` and are solved again until no value
+//! rises. This is Tarjan's algorithm with a loop at the root of each component. A value is reused
+//! later only if it is final. The schema is stratified, so the value of an excluded set is always
+//! final.
 
 use hashbrown::HashMap;
 use nexus_kernel::{Result, Timestamp};
@@ -15,11 +18,12 @@ use crate::schema::How;
 use crate::store::{Edge, Holders, ObjectId};
 use crate::tuple::Facts;
 
-/// In the order of truth, so that a union is the greatest and an intersection the least.
+/// A truth value. The order makes a union the maximum of its operands, and an intersection the
+/// minimum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Value {
     No,
-    /// It depends on facts that are missing.
+    /// The value depends on missing facts.
     Maybe,
     Yes,
 }
@@ -34,60 +38,61 @@ impl Value {
     }
 }
 
-/// Whom the questions are about, and what holds meanwhile.
+/// The subject, time and facts that all checks of one solver share.
 #[derive(Clone, Copy)]
 pub(crate) struct Asked<'a> {
     pub(crate) subject: ObjectId,
     pub(crate) holders: Holders,
-    /// Stands for all subjects of that type, if any tuple names them.
+    /// The wildcard of the subject's type, if any tuple names it.
     pub(crate) everyone: Option<ObjectId>,
     pub(crate) now: Timestamp,
     pub(crate) facts: &'a Facts,
 }
 
-/// What is known of an unknown.
+/// The solver's current knowledge of an unknown.
 #[derive(Clone, Copy)]
 struct Known {
-    /// Never more than the truth.
+    /// A lower bound on the true value.
     value: Value,
     state: State,
-    /// Somebody used the value before it was final.
+    /// Whether the value was read before it was final.
     used: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum State {
-    /// Solved for good, after so many others.
+    /// Solved. The number gives the order in which unknowns became final.
     Final(usize),
-    /// Being solved, by the frame of this number.
+    /// Being solved by the frame with this number.
     Open(usize),
-    /// Solved as far as the frame of this number allows.
+    /// Provisionally solved: the value depends on the open frame with this number.
     Tied(usize),
-    /// To be solved again when somebody asks.
+    /// Must be solved again when it is next needed.
     Stale,
 }
 
 /// An unknown that is being solved.
 struct Frame {
-    /// How many were begun before it. Its depth would not do: what is tied to a frame may outlast it.
+    /// The number of frames begun before this one. Stack depth would not work as an id, because an
+    /// unknown that is tied to a frame may outlast the frame.
     number: usize,
     unknown: Unknown,
     value: Value,
-    /// Under which condition the one below wants to know.
+    /// The value of the condition on the tuple through which the parent frame reached this unknown.
     guard: Value,
-    /// Where its parts begin in `parts`.
+    /// The index in `parts` at which this frame's parts begin.
     parts: usize,
-    /// How many parts have been answered.
+    /// How many parts have been evaluated.
     answered: usize,
-    /// Where those tied to it begin in `tied`.
+    /// The index in `tied` at which the unknowns tied to this frame begin.
     tied: usize,
-    /// The lowest open unknown that the value depends on.
+    /// The lowest number of an open frame that the value depends on (Tarjan's low-link).
     low: usize,
-    /// `Solver::rises` when it was begun.
+    /// The value of `Solver::rises` when the frame was begun.
     rises: u64,
 }
 
-/// Depends on no open unknown.
+/// The low-link of a value that depends on no open frame.
 const FREE: usize = usize::MAX;
 
 pub(crate) struct Solver<'a> {
@@ -100,7 +105,7 @@ pub(crate) struct Solver<'a> {
     tied: Vec<Unknown>,
     begun: usize,
     finished: usize,
-    /// How often a value rose that had been used.
+    /// How often a value has risen after it had been read.
     rises: u64,
 }
 
@@ -120,13 +125,14 @@ impl<'a> Solver<'a> {
         }
     }
 
-    /// Goes on with another subject of the same type, and what is left of the budget.
+    /// Switches to another subject of the same type, keeping the remaining budget.
     pub(crate) fn turn_to(&mut self, subject: ObjectId) {
         self.asked.subject = subject;
         self.known.clear();
     }
 
-    /// When an unknown was found to hold, if it was. What it rests on was found earlier.
+    /// Returns the position at which an unknown was proven, if it was. Everything that its proof
+    /// depends on has an earlier position.
     pub(crate) fn proven_at(&self, unknown: Unknown) -> Option<usize> {
         let known = self.known.get(&unknown)?;
         match (known.value, known.state) {
@@ -135,11 +141,11 @@ impl<'a> Solver<'a> {
         }
     }
 
-    /// Whether the subject has that rule to that object.
+    /// Computes whether the subject has the rule on the object.
     pub(crate) fn solve(&mut self, unknown: Unknown) -> Result<Value> {
         let answer = self.run(unknown);
         if answer.is_err() {
-            // What was open is not known.
+            // Discard all state, because the open unknowns were left unsolved.
             self.known.clear();
             self.frames.clear();
             self.parts.clear();
@@ -148,7 +154,7 @@ impl<'a> Solver<'a> {
         answer
     }
 
-    /// What a part contributes to its rule.
+    /// Returns the value that a part contributes to its rule.
     pub(crate) fn value_of(&mut self, part: &Part<'_>) -> Result<Value> {
         let value = match self.holds(part.edge) {
             Value::No => Value::No,
@@ -157,7 +163,7 @@ impl<'a> Solver<'a> {
         Ok(if part.excluded { value.not() } else { value })
     }
 
-    /// The value of what a part leads to, whether or not its tuple counts.
+    /// Returns the value of a part's unknown, ignoring the expiry and caveat of its tuple.
     pub(crate) fn value_behind(&mut self, part: &Part<'_>) -> Result<Value> {
         part.unknown
             .map_or(Ok(Value::No), |unknown| self.solve(unknown))
@@ -192,7 +198,8 @@ impl<'a> Solver<'a> {
         }
     }
 
-    /// The value of an unknown that is final, or that is being solved further down the stack.
+    /// Returns the value and low-link of an unknown that is final, or that is being solved further
+    /// down the stack.
     fn look_up(&mut self, unknown: Unknown) -> Option<(Value, usize)> {
         let known = self.known.get_mut(&unknown)?;
         let low = match known.state {
@@ -228,7 +235,8 @@ impl<'a> Solver<'a> {
         self.take_apart(unknown)
     }
 
-    /// Puts the parts of the top frame's unknown on the stack, and gives it its first value.
+    /// Pushes the parts of the top frame's unknown on the stack, and sets the frame's initial
+    /// value.
     fn take_apart(&mut self, unknown: Unknown) -> Result<()> {
         let (graph, now) = (self.graph, self.asked.now);
         let before = self.parts.len();
@@ -241,7 +249,7 @@ impl<'a> Solver<'a> {
                     self.parts.push(part);
                 }
             });
-            // The last one is answered first.
+            // The stack is popped from the end, so reverse the parts to evaluate them in order.
             self.parts[before..].reverse();
             if graph.union(unknown).is_none() && self.parts.len() > before {
                 value = Value::Yes;
@@ -251,7 +259,7 @@ impl<'a> Solver<'a> {
         self.budget.spend(steps)
     }
 
-    /// What an unknown comes to without any other.
+    /// Returns the value that an unknown has without consulting any other unknown.
     fn outright(&self, unknown: Unknown) -> Value {
         if self.is_subject(unknown) {
             return Value::Yes;
@@ -260,12 +268,14 @@ impl<'a> Solver<'a> {
         values.max().unwrap_or(Value::No)
     }
 
-    /// Whether it holds without a tuple, as `group:eng#member` is a member of `group:eng`.
+    /// Returns whether an unknown holds without a tuple, as when `group:eng#member` is a member of
+    /// `group:eng`.
     pub(crate) fn is_subject(&self, unknown: Unknown) -> bool {
         unknown.0 == self.asked.subject && self.graph.includes(unknown, self.asked.holders)
     }
 
-    /// The tuples of an unknown that name the subject or everyone, expired ones too.
+    /// Returns the tuples of an unknown that name the subject or its wildcard, including expired
+    /// ones.
     pub(crate) fn naming(&self, unknown: Unknown) -> impl Iterator<Item = &'a Edge> + use<'a> {
         let (store, asked) = (self.graph.store, self.asked);
         self.graph
@@ -279,7 +289,7 @@ impl<'a> Solver<'a> {
             })
     }
 
-    /// Whether a tuple counts, if there is one.
+    /// Evaluates the expiry and caveat of a tuple. Returns `Yes` if there is no tuple.
     pub(crate) fn holds(&self, edge: Option<&Edge>) -> Value {
         match edge.map_or(Verdict::Holds, |edge| self.verdict(edge)) {
             Verdict::Holds => Value::Yes,
@@ -297,7 +307,7 @@ impl<'a> Solver<'a> {
         }
     }
 
-    /// Takes the answer to one part of the top frame.
+    /// Combines the value of one part into the top frame.
     fn answer(&mut self, part: Value, low: usize) {
         let frame = self.frames.last_mut().expect("a part belongs to a frame");
         frame.value = match self.graph.schema.rule(frame.unknown.1).how {
@@ -317,8 +327,8 @@ impl<'a> Solver<'a> {
         }
     }
 
-    /// Ends the top frame and answers the one below; or begins it again, if it is the head of a circle in which a value
-    /// rose. Gives the value when no frame is left.
+    /// Pops the top frame and passes its value to the parent frame, or restarts it if it is the
+    /// root of a cycle in which a value rose. Returns the value once no frame is left.
     fn finish(&mut self) -> Result<Option<Value>> {
         let frame = self.frames.last_mut().expect("there is a frame to finish");
         let number = frame.number;
@@ -348,7 +358,7 @@ impl<'a> Solver<'a> {
             ..
         } = self.frames.pop().expect("it was there above");
         let low = if is_final {
-            // In a circle whose values no longer rise, they are all true.
+            // Once no value in a cycle rises any more, all of its values are correct.
             let settled = if value != Value::Yes && low == number {
                 number
             } else {
@@ -370,7 +380,8 @@ impl<'a> Solver<'a> {
         Ok(None)
     }
 
-    /// Lets go of those that were tied since `start`: final if tied to `settled` or above, else to be solved again.
+    /// Releases the unknowns that were tied since `start`. Those tied to frame `settled` or later
+    /// become final, and the rest become stale.
     fn release(&mut self, start: usize, settled: usize) {
         for unknown in self.tied.drain(start..) {
             let known = known_mut(&mut self.known, unknown);

@@ -1,4 +1,5 @@
-//! The relationships in memory: objects by number, and from each object the edges that lead out of it and into it.
+//! The in-memory store of relationships. Objects have numeric ids, and each object's outgoing and
+//! incoming edges are indexed.
 
 use hashbrown::HashMap;
 use nexus_kernel::{Error, Result, Revision, Timestamp};
@@ -12,29 +13,31 @@ mod sorted;
 use names::Names;
 use sorted::{Keyed, Sorted};
 
-/// An object, by number. It keeps it as long as the store lasts, even without tuples.
+/// The numeric id of an object. An object keeps its id for the lifetime of the store, even without
+/// tuples.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct ObjectId(pub(crate) u32);
 
 impl ObjectId {
-    /// Stands for an object that no tuple names.
+    /// A placeholder for an object that no tuple names.
     pub(crate) const UNKNOWN: Self = Self(u32::MAX);
-    /// Another such object.
+    /// A second placeholder, distinct from the first.
     pub(crate) const UNKNOWN_TOO: Self = Self(u32::MAX - 1);
 }
 
-/// One tuple as its object sees it.
+/// One tuple, as stored under its object.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Edge {
     pub(crate) relation: RuleId,
     pub(crate) holders: Holders,
     pub(crate) subject: ObjectId,
     pub(crate) traits: TraitsId,
-    /// In halves, which saves the gap before a `u64`.
+    /// Stored in two halves, which avoids the padding that a `u64` would need.
     revision: [u32; 2],
 }
 
-/// Whether a subject is an object itself, or those who have a relation to it.
+/// Distinguishes a plain subject from a subject set, which is everyone who has some relation to an
+/// object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Holders(u16);
 
@@ -54,7 +57,7 @@ impl Holders {
     }
 }
 
-/// The condition and expiry of a tuple, by number.
+/// The id of a tuple's condition and expiry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TraitsId(u32);
 
@@ -74,7 +77,7 @@ impl Edge {
     }
 }
 
-/// Sorts edges by relation, and among those of one relation the plain subjects before the others.
+/// Builds a sort key that orders edges by relation, with plain subjects before subject sets.
 const fn key(relation: u16, holders: u16, other: u32) -> u64 {
     (relation as u64) << 48 | (holders as u64) << 32 | other as u64
 }
@@ -85,7 +88,7 @@ impl Keyed for Edge {
     }
 }
 
-/// What a tuple is told apart by.
+/// The identity of a tuple, in numeric ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Link {
     pub(crate) object: ObjectId,
@@ -97,13 +100,14 @@ pub(crate) struct Link {
 #[derive(Debug, Default)]
 pub(crate) struct Store {
     names: Names,
-    /// The tuples of each object, by its number.
+    /// The tuples of each object, indexed by its id.
     edges: Vec<Sorted<Edge>>,
-    /// The same tuples as their subject sees them: relation, holders and the object. Most objects are no subject.
+    /// The reverse index from a subject to the relation, holders and object of its tuples. It is a
+    /// map because most objects are never a subject.
     back: HashMap<ObjectId, Sorted<u64>>,
-    /// While it is set, `back` is not kept up, and nothing may be asked.
+    /// While this is set, `back` is not maintained and the store must not be queried.
     is_loading: bool,
-    /// Number 0 is never given: it means none.
+    /// Index 0 is never allocated, because it means "no traits".
     traits: Vec<Option<Traits>>,
     free_traits: Vec<u32>,
     tuples: usize,
@@ -118,12 +122,12 @@ impl Store {
         self.names.find(kind, id)
     }
 
-    /// Whether so many more objects can be named, with that many bytes in their ids.
+    /// Checks that there is room for this many more objects, whose ids total `bytes`.
     pub(crate) fn check_room(&self, objects: usize, bytes: usize) -> Result<()> {
         self.names.check_room(objects, bytes)
     }
 
-    /// The number of that object, which is given one if it has none.
+    /// Returns the id of an object, allocating one if necessary.
     pub(crate) fn number(&mut self, kind: KindId, id: &str) -> ObjectId {
         let number = self.names.number(kind, id);
         if number.0 as usize == self.edges.len() {
@@ -144,12 +148,13 @@ impl Store {
         (0..u32::try_from(self.edges.len()).expect("objects are numbered by u32")).map(ObjectId)
     }
 
-    /// From here to [`Store::end_loading`], tuples are only written.
+    /// Starts a bulk load. Until [`Store::end_loading`], tuples may only be written.
     pub(crate) fn begin_loading(&mut self) {
         self.is_loading = true;
     }
 
-    /// Tells all subjects of their tuples. One sort costs less than an insertion for each, far apart in memory.
+    /// Builds the reverse index. One sort is cheaper than one insertion per tuple at scattered
+    /// memory addresses.
     pub(crate) fn end_loading(&mut self) {
         let mut all = Vec::with_capacity(self.tuples);
         for (object, edge) in self.iter() {
@@ -163,7 +168,7 @@ impl Store {
         self.is_loading = false;
     }
 
-    /// Writes a tuple, or what belongs to it anew.
+    /// Inserts a tuple, or replaces its traits and revision.
     pub(crate) fn insert(&mut self, link: Link, traits: Option<Traits>, revision: Revision) {
         self.remove(link);
         let traits = traits.map_or(TraitsId::NONE, |traits| self.keep(traits));
@@ -183,7 +188,7 @@ impl Store {
         self.tuples += 1;
     }
 
-    /// Deletes a tuple; says whether there was one.
+    /// Deletes a tuple, and returns whether it existed.
     pub(crate) fn remove(&mut self, link: Link) -> bool {
         let edge = key(link.relation.0, link.holders.0, link.subject.0);
         let Some(edge) = self.edges[link.object.0 as usize].remove(edge) else {
@@ -208,7 +213,7 @@ impl Store {
         let free = self.free_traits.pop();
         let id = free.unwrap_or_else(|| {
             self.traits.push(None);
-            // Each belongs to a tuple, and those are fewer than numbers: see `check_room`.
+            // Each entry belongs to a tuple, and there are fewer tuples than ids: see `check_room`.
             (self.traits.len() - 1) as u32
         });
         self.traits[id as usize] = Some(traits);
@@ -227,13 +232,13 @@ impl Store {
         self.traits(edge.traits)?.expires
     }
 
-    /// Whether a tuple has not expired.
+    /// Returns whether a tuple is unexpired.
     pub(crate) fn counts(&self, edge: &Edge, now: Timestamp) -> bool {
         self.expires(edge).is_none_or(|expires| now < expires)
     }
 
-    /// The tuples of a relation, or of any, whose subject is this object or the holders of something of it; each with its
-    /// object.
+    /// Returns the tuples whose subject is this object or one of its subject sets, each with its
+    /// object. `relation` optionally filters them.
     pub(crate) fn edges_into(
         &self,
         subject: ObjectId,
@@ -251,13 +256,13 @@ impl Store {
         })
     }
 
-    /// Every tuple, with its object.
+    /// Returns every tuple, with its object.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (ObjectId, &Edge)> {
         self.objects()
             .flat_map(|object| self.all_edges(object).map(move |edge| (object, edge)))
     }
 
-    /// The tuple of that relation with exactly that subject.
+    /// Returns the tuple with exactly this object, relation and subject.
     pub(crate) fn edge(
         &self,
         object: ObjectId,
@@ -269,7 +274,7 @@ impl Store {
         edges.get(key(relation.0, holders.0, subject.0))
     }
 
-    /// All tuples of a relation of an object.
+    /// Returns all tuples of one relation of an object.
     pub(crate) fn edges(&self, object: ObjectId, relation: RuleId) -> impl Iterator<Item = &Edge> {
         self.range(
             object,
@@ -278,7 +283,7 @@ impl Store {
         )
     }
 
-    /// Those whose subject is the holders of something.
+    /// Returns the tuples of a relation whose subject is a subject set.
     pub(crate) fn edges_to_holders(
         &self,
         object: ObjectId,
@@ -291,12 +296,13 @@ impl Store {
         )
     }
 
-    /// All tuples of an object.
+    /// Returns all tuples of an object.
     pub(crate) fn all_edges(&self, object: ObjectId) -> impl Iterator<Item = &Edge> {
         self.range(object, 0, u64::MAX)
     }
 
-    /// The same as an array, unless they are too many to be kept in one.
+    /// Returns all tuples of an object as a slice, unless they are too many to be stored in one
+    /// array.
     pub(crate) fn few_edges(&self, object: ObjectId) -> Option<&[Edge]> {
         self.edges.get(object.0 as usize)?.as_slice()
     }
@@ -309,9 +315,10 @@ impl Store {
     }
 }
 
-/// Why no more objects can be named.
+/// Builds the error for running out of object ids.
 fn full() -> Error {
     Error::limit(
-        "a zone has relationships among 4 billion objects at most; delete those of objects that are gone",
+        "a zone's relationships can name at most 4 billion objects; delete the \
+         relationships of objects that no longer exist",
     )
 }

@@ -1,4 +1,4 @@
-//! Relationships as people write them: `document:plan#viewer@group:eng#member`.
+//! Relationship tuples and their text form, such as `document:plan#viewer@group:eng#member`.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,23 +7,23 @@ use nexus_kernel::{Error, Result, Timestamp};
 
 use crate::text;
 
-/// The facts that a caveat is evaluated with, by the names of its parameters.
+/// The facts that a caveat is evaluated with, keyed by parameter name.
 pub type Facts = serde_json::Map<String, serde_json::Value>;
 
-/// What all subjects of a type are written as: `user:*`.
+/// The wildcard id, which stands for all subjects of a type, as in `user:*`.
 pub const EVERYONE: &str = "*";
 
-/// A thing that has relations: `document:plan`.
+/// An object that can have relations, such as `document:plan`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Object {
-    /// What it is, a definition of the schema.
+    /// The object's type, which the schema must define.
     pub kind: String,
-    /// Which one. Compared byte by byte.
+    /// The object's id, compared byte by byte.
     pub id: String,
 }
 
 impl Object {
-    /// The object of that type and id.
+    /// Creates an object from its type and id.
     #[must_use]
     pub fn new(kind: impl Into<String>, id: impl Into<String>) -> Self {
         let (kind, id) = (kind.into(), id.into());
@@ -31,13 +31,13 @@ impl Object {
     }
 }
 
-/// Who has a relation: one object, all of a type (`user:*`), or all that have a relation to an object
-/// (`group:eng#member`).
+/// The subject of a relationship: one object, a wildcard (`user:*`), or a subject set, which is
+/// everyone who has a relation to an object (`group:eng#member`).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Subject {
-    /// The object, or the one whose relation is meant.
+    /// The subject itself, or the object of the subject set.
     pub object: Object,
-    /// Whose holders are meant instead of the object itself.
+    /// The relation of the subject set, or `None` for a plain subject.
     pub relation: Option<String>,
 }
 
@@ -48,35 +48,35 @@ impl From<Object> for Subject {
     }
 }
 
-/// The condition under which a tuple counts.
+/// The condition under which a tuple applies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Condition {
-    /// A caveat of the schema.
+    /// The name of a caveat in the schema.
     pub caveat: String,
-    /// What is known already. A question cannot change it.
+    /// The facts stored with the tuple. A check cannot override them.
     pub facts: Facts,
 }
 
 /// One relationship: this subject has this relation to this object.
 ///
-/// Two tuples are the same relationship if object, relation and subject agree; condition and expiry belong to it and
-/// are replaced when it is written again.
+/// Two tuples are the same relationship if their object, relation and subject are equal. Writing a
+/// relationship again replaces its condition and expiry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tuple {
-    /// What the relation is to.
+    /// The object of the relationship.
     pub object: Object,
-    /// Its name in the schema.
+    /// The name of the relation in the schema.
     pub relation: String,
-    /// Who has it.
+    /// The subject that has the relation.
     pub subject: Subject,
-    /// Under which condition.
+    /// The condition under which the relationship applies, if any.
     pub condition: Option<Condition>,
-    /// The first moment at which it does not count.
+    /// The first time at which the relationship no longer applies.
     pub expires: Option<Timestamp>,
 }
 
 impl Tuple {
-    /// A relationship that always counts.
+    /// Creates a relationship without a condition or expiry.
     #[must_use]
     pub fn new(object: Object, relation: impl Into<String>, subject: impl Into<Subject>) -> Self {
         Self {
@@ -137,7 +137,7 @@ impl FromStr for Object {
 impl FromStr for Subject {
     type Err = Error;
 
-    /// Reads `user:ann`, `user:*`, `group:eng#member`, and `user:ann#...`, which means `user:ann`.
+    /// Parses `user:ann`, `user:*`, `group:eng#member`, and `user:ann#...`, which means `user:ann`.
     fn from_str(text: &str) -> Result<Self> {
         let (object, relation) = match text.split_once('#') {
             Some((object, "...")) => (object, None),
@@ -149,7 +149,8 @@ impl FromStr for Subject {
         }
         let object: Object = object.parse()?;
         if relation.is_some() && object.id == EVERYONE {
-            let message = "all objects of a type have no common relation; name one object, or leave `#...` out";
+            let message = "a wildcard subject cannot have a `#relation`; name one object, or remove the \
+                 relation";
             return Err(Error::invalid(message).with("subject", text));
         }
         let relation = relation.map(str::to_owned);
@@ -168,7 +169,8 @@ impl FromStr for Tuple {
         let (subject, traits) = rest.split_at(rest.find('[').unwrap_or(rest.len()));
         let mut tuple = Self::new(object.parse()?, relation, subject.parse::<Subject>()?);
         if tuple.object.id == EVERYONE {
-            let message = "a relation is to one object; `*` stands for subjects only";
+            let message = "the object of a relationship cannot be `*`; wildcards are allowed only as \
+                 subjects";
             return Err(Error::invalid(message).with("tuple", text));
         }
         let mut rest = traits;
@@ -181,7 +183,7 @@ impl FromStr for Tuple {
     }
 }
 
-/// Reads what stands between one pair of brackets: an expiry, or a caveat with or without facts.
+/// Parses the text in one pair of brackets: an expiry, or a caveat with or without facts.
 fn read_trait(tuple: &mut Tuple, text: &str) -> Result<()> {
     let (name, value) = match text.split_once(':') {
         Some((name, value)) => (name, Some(value)),
@@ -196,7 +198,8 @@ fn read_trait(tuple: &mut Tuple, text: &str) -> Result<()> {
     let facts = match value {
         None => Facts::new(),
         Some(value) => serde_json::from_str(value).map_err(|error| {
-            let message = "the facts of a caveat are a JSON object, such as {\"day\":\"friday\"}";
+            let message =
+                "the facts of a caveat must be a JSON object, such as {\"day\":\"friday\"}";
             let error = Error::invalid(format!("{message}: {error}"));
             error.with("caveat", name).with("facts", value)
         })?,
@@ -209,7 +212,8 @@ fn read_trait(tuple: &mut Tuple, text: &str) -> Result<()> {
     }
 }
 
-/// Where the bracket closes that `text` begins with. Brackets and quotes inside JSON do not count.
+/// Returns the offset of the bracket that closes the first one in `text`, allowing for brackets and
+/// quotes inside JSON.
 fn end_of_trait(text: &str) -> Option<usize> {
     let (mut depth, mut quoted, mut escaped) = (0_usize, false, false);
     for (at, byte) in text.bytes().enumerate() {
@@ -228,14 +232,14 @@ fn end_of_trait(text: &str) -> Option<usize> {
 }
 
 fn malformed(text: &str) -> Error {
-    let message = "a relationship is written as type:id#relation@type:id, with an optional #relation, [caveat:{..}] and \
-                   [expiration:2030-01-01T00:00:00Z] after it";
+    let message = "invalid relationship; expected type:id#relation@type:id, optionally followed by \
+         #relation, [caveat:{..}] and [expiration:2030-01-01T00:00:00Z]";
     Error::invalid(message).with("found", text)
 }
 
 fn twice(text: &str) -> Error {
-    let message =
-        "a relationship has one caveat and one expiry at most; write the conditions as one caveat";
+    let message = "a relationship may have at most one caveat and one expiry; combine the \
+         conditions into one caveat";
     Error::invalid(message).with("found", text)
 }
 

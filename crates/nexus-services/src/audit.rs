@@ -1,7 +1,7 @@
-//! Who was refused what.
+//! The audit trail of refused requests.
 //!
-//! The trail is lines of JSON in a file beside the zone. In the zone itself, whoever is refused could make
-//! commits, and fill its history.
+//! The trail is stored as JSON Lines in files outside the zone. If it were stored in the zone, a
+//! refused caller could cause commits and fill the zone's history.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
@@ -20,14 +20,15 @@ use crate::authorizer::administer;
 #[cfg(test)]
 mod tests;
 
-/// A file of this size takes the place of the one before it.
+/// A file is rotated at this size, replacing the previously rotated file.
 const FILE_BYTES_MAX: u64 = 4 << 20;
-/// Of who came with a credential, and of who did not: strangers push out only their own.
+/// Authenticated and anonymous callers have separate trails, so that anonymous callers can push out
+/// only their own entries.
 const TRAILS: [&str; 2] = ["refusals", "refusals-of-strangers"];
 const CURRENT: &str = "jsonl";
 const EARLIER: &str = "1.jsonl";
 
-/// The refusals of a zone.
+/// The audit trail of a zone's refused requests.
 pub struct Audit {
     folder: PathBuf,
     authorizer: Arc<dyn Authorizer>,
@@ -36,7 +37,7 @@ pub struct Audit {
 
 #[compile_once]
 impl Audit {
-    /// Keeps them in a folder.
+    /// Creates an audit trail that stores its files in `folder`.
     #[must_use]
     pub fn new(folder: PathBuf, authorizer: Arc<dyn Authorizer>) -> Self {
         Self {
@@ -46,10 +47,11 @@ impl Audit {
         }
     }
 
-    /// Adds one. It waits for no flush: it outlives the process, and not always the machine's power.
+    /// Records a refusal. The file is not synced, so the entry survives a process crash but may be
+    /// lost in a power failure.
     pub fn note(&self, refusal: &Refusal) {
         if let Err(error) = self.append(refusal) {
-            tracing::warn!(%error, folder = %self.folder.display(), "a refusal is in this log only");
+            tracing::warn!(%error, folder = %self.folder.display(), "cannot write a refused request to the audit trail; it appears only in this log");
         }
     }
 
@@ -74,11 +76,11 @@ impl Audit {
         Ok(())
     }
 
-    /// The newest.
+    /// Returns the most recent refusals, newest first.
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` to who may not administer the zone.
+    /// `PermissionDenied` if the caller may not administer the zone.
     pub async fn list(&self, who: &Context, ask: ListRefusals) -> Result<Vec<Refusal>> {
         administer(&*self.authorizer, who).await?;
         let mut found = Vec::new();
@@ -88,13 +90,11 @@ impl Audit {
                 let bytes = match tokio::fs::read(&file).await {
                     Err(why) if why.kind() == io::ErrorKind::NotFound => continue,
                     read => read.map_err(|why| {
-                        Error::unavailable(
-                            "the trail of refusals cannot be read; check the node's disk",
-                        )
-                        .with("cause", why)
+                        Error::unavailable("cannot read the audit trail; check the node's disk")
+                            .with("cause", why)
                     })?,
                 };
-                // A full disk or a loss of power leaves half a line.
+                // Skip partial lines, which a full disk or a power failure can leave.
                 let lines = bytes.split(|byte| *byte == b'\n');
                 let all = lines.filter_map(|line| serde_json::from_slice::<Refusal>(line).ok());
                 found.extend(
@@ -113,7 +113,8 @@ impl Audit {
     }
 }
 
-/// A name may lack its kind, and the key of a delegation.
+/// Returns whether a refusal's actor matches `name`. The name may omit the kind prefix and the key
+/// id of a delegation.
 fn is_of(refusal: &Refusal, name: &str) -> bool {
     let whole = refusal.actor.as_deref().unwrap_or_default();
     let agent = whole.split_once('~').map_or(whole, |(agent, _)| agent);

@@ -1,4 +1,4 @@
-//! What a credential's rights and prefix allow.
+//! The authorizer that decides requests by an API key's rights and path prefixes.
 
 use async_trait::async_trait;
 use nexus_kernel::{Error, Result};
@@ -9,25 +9,26 @@ use crate::prefix::{self, Place, place_for};
 #[cfg(test)]
 mod tests;
 
-/// Decides by the facts of the principal alone: its zone, its rights, its prefix.
+/// An authorizer that uses only the principal's zone, rights and path prefixes.
 ///
-/// * The system may do anything.
+/// * The system principal may do anything.
 /// * A credential of another zone may do nothing.
-/// * At and below the prefix, rights decide: read-only may stat and read, read-write may
-///   change files too.
-/// * What lies between the root and the prefix may be stat-ed, so that listings lead to the
-///   prefix; everything else outside of it is refused.
-/// * Administration takes admin rights without a prefix, since it reaches the whole zone.
+/// * At and below the prefix, the rights decide: read-only allows stat and read, and read-write
+///   also allows changes.
+/// * The ancestors of the prefix may be stat-ed, so that listings lead to the prefix. Everything
+///   else outside the prefix is refused.
+/// * Administration requires admin rights without a prefix, because it affects the whole zone.
 ///
-/// The prefix is a path: what is moved out of it is out of reach, what is moved into it
-/// comes within reach. Of several, the nearest counts.
+/// A prefix is a path, so a file that is moved out of it becomes inaccessible, and a file that is
+/// moved into it becomes accessible. If a key has several prefixes, the most permissive one for the
+/// path applies.
 #[derive(Clone, Debug)]
 pub struct KeyAuthorizer {
     zone: String,
 }
 
 impl KeyAuthorizer {
-    /// Guards the zone of this name.
+    /// Creates the authorizer for the named zone.
     #[must_use]
     pub fn new(zone: impl Into<String>) -> Self {
         Self { zone: zone.into() }
@@ -66,19 +67,24 @@ impl KeyAuthorizer {
 
     fn refusal(&self, why: Refusal, who: &Principal, action: Action, path: &str) -> Error {
         let error = match why {
-            Refusal::Zone => Error::denied("this key belongs to another zone; use a key of this one")
-                .with("zone", &self.zone)
-                .with("key's zone", &who.zone),
+            Refusal::Zone => {
+                Error::denied("this key belongs to another zone; use a key for this zone")
+                    .with("zone", &self.zone)
+                    .with("key's zone", &who.zone)
+            }
             Refusal::Rights => Error::denied(
-                "this key's rights do not allow that; ask an administrator for a key with the rights needed",
+                "this key lacks the rights for this request; ask an administrator for a \
+                 key with the rights needed",
             )
             .with("rights", who.rights.as_str())
             .with("needed", needed(action).as_str()),
             Refusal::Confined => Error::denied(
-                "a key that is bound to a prefix cannot administer the zone; use an admin key without one",
+                "a key that is limited to a prefix cannot administer the zone; use an \
+                 admin key without a prefix",
             ),
             Refusal::Prefix => Error::denied(
-                "this key reaches nothing outside of its prefix; use a path below it, or ask an administrator for a key with a wider one",
+                "the path is outside this key's prefix; use a path under the prefix, or \
+                 ask an administrator for a key with a wider prefix",
             ),
         };
         let error = error
@@ -109,7 +115,7 @@ impl Authorizer for KeyAuthorizer {
         self.reaches_all_below(who, target.path)
     }
 
-    /// Keys make nobody an owner.
+    /// Always returns `false`, because keys do not confer ownership.
     async fn may_override(
         &self,
         _: &Context,
@@ -120,7 +126,7 @@ impl Authorizer for KeyAuthorizer {
     }
 }
 
-/// Refuses who may not administer the zone.
+/// Fails unless the caller may administer the zone.
 pub(crate) async fn administer(authorizer: &dyn Authorizer, who: &Context) -> Result<()> {
     let zone = Target {
         path: "/",
@@ -129,7 +135,7 @@ pub(crate) async fn administer(authorizer: &dyn Authorizer, who: &Context) -> Re
     authorizer.authorize(who, Action::Administer, zone).await
 }
 
-/// Why not.
+/// The reason why a request is refused.
 #[derive(Clone, Copy)]
 enum Refusal {
     Zone,
@@ -138,7 +144,7 @@ enum Refusal {
     Prefix,
 }
 
-/// The least rights that include an action.
+/// Returns the lowest rights that allow an action.
 const fn needed(action: Action) -> Rights {
     match action {
         Action::Stat | Action::Read => Rights::ReadOnly,

@@ -1,12 +1,12 @@
-//! Keys, and whose they are.
+//! API keys, and the users and agents that they belong to.
 //!
-//! A key is kept as one row of the service `keys`, under its id, with a hash in place of its secret.
-//! All of them are also held in memory, so that the hot path of every request is a lookup, a
-//! hash and a comparison; this process is the only one that writes them, and it changes
-//! memory before a change returns.
+//! Each key is stored as one row of the service `keys`, under its id, with a hash in place of its
+//! secret. All keys are also held in memory, so authenticating a request costs one lookup, one hash
+//! and one comparison. This process is the only writer, and it updates memory before a change
+//! returns.
 //!
-//! [`People`] has the accounts of users and the agents that belong to them. Those bound their keys; a session is
-//! a key that ends by itself.
+//! [`People`] holds the user accounts and their agents, which limit what their keys may do. A login
+//! is an API key that expires automatically.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -48,38 +48,39 @@ pub use sessions::csrf_token;
 #[cfg(test)]
 mod tests;
 
-/// Most keys, counting those that ended and are still remembered.
+/// The maximum number of keys, including revoked and expired keys that are still stored.
 pub const KEYS_MAX: usize = 10_000;
 
-/// The fact that says whose key was refused. It is in the cause of the error, which no caller is told.
+/// The name of the error context field that identifies the holder of a refused key. The field is in
+/// the error's cause, which is never sent to callers.
 pub const BEARER: &str = "bearer";
 
-/// The user whose the first key is.
+/// The user that owns the first key.
 const FIRST_ADMIN: &str = "admin";
 
-/// What keys stand on.
+/// The dependencies of the key service.
 #[derive(Clone)]
 pub struct KeyParts {
     /// The zone the keys are for.
     pub zone: String,
-    /// Where they are kept.
+    /// The store that holds the keys.
     pub settings: Arc<dyn Settings>,
-    /// Who decides whether somebody may manage them.
+    /// The authorizer that decides who may manage keys.
     pub authorizer: Arc<dyn Authorizer>,
-    /// Tells when they end.
+    /// The clock that is used for expiry.
     pub clock: Arc<dyn Clock>,
-    /// Makes secrets.
+    /// The source of randomness for secrets.
     pub entropy: Arc<dyn Entropy>,
 }
 
-/// The keys of a zone. Cheap to clone.
+/// The API keys of a zone. Cheap to clone.
 ///
-/// When [`KEYS_MAX`] is reached, a new key takes the place of the one that ended longest ago.
-/// The last admin key that does not expire can be neither revoked nor weakened: `Conflict`.
+/// When [`KEYS_MAX`] is reached, a new key replaces the key that was revoked or expired earliest.
+/// Revoking or weakening the last admin key that does not expire fails with `Conflict`.
 ///
 /// # Cancel safety
 ///
-/// A change that has begun goes on to its end when its future is dropped.
+/// A change that has started runs to completion even if its future is dropped.
 #[derive(Clone)]
 pub struct Keys {
     store: Arc<KeyStore>,
@@ -88,12 +89,12 @@ pub struct Keys {
 
 #[compile_once]
 impl Keys {
-    /// Reads the keys of a zone.
+    /// Loads the keys of a zone.
     ///
     /// # Errors
     ///
-    /// `Corrupt` for a record that cannot be read, `Unsupported` for one of a newer version,
-    /// and whatever the settings answer.
+    /// `Corrupt` for an unreadable record, `Unsupported` for a record written by a newer version,
+    /// and any error from the settings store.
     pub async fn open(parts: KeyParts) -> Result<Self> {
         Ok(Self {
             store: Arc::new(KeyStore::open(parts).await?),
@@ -101,7 +102,7 @@ impl Keys {
         })
     }
 
-    /// The same keys, each of which may ask only so often.
+    /// Returns the same key service with rate limiting enabled.
     #[must_use]
     pub fn limited_by(self, rates: Arc<Rates>) -> Self {
         Self {
@@ -110,7 +111,7 @@ impl Keys {
         }
     }
 
-    /// Makes the first admin key, if there is none that lasts.
+    /// Creates the first admin key, unless a non-expiring admin key already exists.
     ///
     /// # Errors
     ///
@@ -129,7 +130,8 @@ impl Keys {
             .await
     }
 
-    /// Asked once more before a change, which may have to wait for others.
+    /// Checks that the caller may manage keys. The caller's own key is checked again before a
+    /// change, which may have to wait for other changes.
     async fn permit(&self, who: &Context) -> Result<()> {
         self.store.check_in_force(&who.principal)?;
         administer(&*self.store.parts.authorizer, who).await
@@ -149,12 +151,13 @@ impl KeyService for Keys {
     async fn authenticate(&self, secret: &str) -> Result<Principal> {
         let refusal = || {
             Error::unauthenticated(
-                "this is not the secret of a key in force; check it, or ask an administrator for a new key",
+                "the API key is invalid, expired or revoked; check it, or ask an \
+                 administrator for a new key",
             )
         };
         let table = self.store.table.load();
         let key = Secret::parse(secret).and_then(|secret| {
-            // Comparing two BLAKE3 hashes takes the same time wherever they differ.
+            // Comparing two BLAKE3 hashes takes constant time.
             table
                 .get(secret.key_id())
                 .filter(|key| key.record.hash == secret.hash())
@@ -163,8 +166,10 @@ impl KeyService for Keys {
         self.store.bearer(&table, key).ok_or_else(|| {
             let info = &key.record.info;
             let why = Error::unauthenticated(match self.store.ceiling(&table, key) {
-                Some(_) => "the key, or one that it stands on, is revoked or has expired",
-                None => "its user is disabled or deleted, or its agent suspended",
+                Some(_) => {
+                    "the key, or a key that it was delegated from, is revoked or has expired"
+                }
+                None => "the key's user is disabled or deleted, or its agent is suspended",
             });
             refusal().because(
                 why.with(BEARER, format_args!("{}:{}", info.kind.as_str(), info.id))
@@ -178,12 +183,12 @@ impl KeyService for Keys {
             return Ok(());
         };
         let table = self.store.table.load();
-        // Agents count against the key that delegated to them.
+        // Requests made with a delegated key count against the original key's rate limit.
         match table
             .get(key_id)
             .and_then(|key| delegation::chain(&table, key).last())
         {
-            // Signing in again gives no further requests.
+            // All logins of a user share one limit, so signing in again does not reset it.
             Some(first) if sessions::is_session(&first.record.info) => {
                 let info = &first.record.info;
                 rates.admit(&people::account_id(&info.zone, &info.id), info.rate)

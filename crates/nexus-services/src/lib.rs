@@ -1,15 +1,16 @@
-//! The services of a zone, each a closed module over `nexus-service-api` and the stores of
-//! `nexus-store-api`. This crate is meant for users who embed Nexus.
+//! The services of a zone: identity, authorisation, sharing, SQL queries and more. Each is a
+//! self-contained module that builds on `nexus-service-api` and the stores of `nexus-store-api`.
+//! This crate is meant for users who embed Nexus.
 //!
-//! * [`identity`]: keys, and the users and agents whose they are.
-//! * [`authorizer`]: what a key's rights and prefix allow.
-//! * [`rates`]: how often a key may ask.
-//! * [`records`]: questions in SQL, and the tables that answer them.
-//! * [`sharing`]: roles on files, groups, and the authorizer that goes by them too.
-//! * [`links`]: addresses at which files are read without a key.
-//! * [`audit`]: who was refused what.
-//! * [`vault`]: credentials of outside stores, encrypted.
-//! * [`zones`]: of the root zone only, which other zones there are.
+//! * [`identity`]: API keys, users and agents.
+//! * [`authorizer`]: authorisation by a key's rights and path prefixes.
+//! * [`rates`]: rate limits for keys.
+//! * [`records`]: SQL queries, and the tables that they run on.
+//! * [`sharing`]: roles on files, groups, and an authorizer that enforces roles as well as keys.
+//! * [`links`]: public links, which are URLs for reading files without a key.
+//! * [`audit`]: the audit trail of refused requests.
+//! * [`vault`]: encrypted credentials for external stores.
+//! * [`zones`]: the list of a node's other zones, which only the root zone has.
 #![deny(missing_docs)]
 
 pub mod audit;

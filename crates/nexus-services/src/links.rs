@@ -1,6 +1,7 @@
-//! Addresses at which files are read without a key.
+//! Public links, which are URLs for reading files without an API key.
 //!
-//! A link copies no right. It reads as its maker, below its path, for as long as they could make it again.
+//! A link stores no rights of its own. It reads as its creator, is limited to its path, and works
+//! only as long as the creator would be allowed to create it again.
 
 use std::sync::Arc;
 
@@ -16,12 +17,12 @@ use crate::prefix::{Place, place, place_for};
 use crate::register::{Register, Registered};
 use crate::sharing::Shares;
 
-/// A token begins with its link's id.
+/// The length of a link's id, which is the start of its token.
 const ID_DIGITS: usize = 12;
-/// So that nobody uses up those of the zone.
+/// A limit for each creator, so that no creator can exhaust the zone's limit.
 const LINKS_OF_A_MAKER_MAX: usize = 1_000;
 
-/// The links of a zone.
+/// The public links of a zone.
 #[derive(nexus_macros::SendSync)]
 pub struct Links {
     links: Arc<Register<Link>>,
@@ -33,13 +34,15 @@ pub struct Links {
 pub(crate) struct Link {
     path: String,
     maker: String,
-    /// Who had made what it shows. What a third puts at the path later is not shown.
+    /// The creator of the linked file or directory. The link does not show anything that a third
+    /// party later puts in its place.
     shown_maker: String,
     voucher: Voucher,
     token_hash: String,
     password_hash: Option<String>,
     until: Option<i64>,
-    /// A quick hash of the password, once it was given: browsers send it with every request.
+    /// A fast hash of the password, cached after a successful check, because browsers send the
+    /// password with every request.
     #[serde(skip)]
     proven: Mutex<Option<blake3::Hash>>,
 }
@@ -54,11 +57,11 @@ impl Registered for Link {
 
 #[compile_once]
 impl Links {
-    /// Reads the links of the zone of these people.
+    /// Loads the links of the zone that `people` belongs to.
     ///
     /// # Errors
     ///
-    /// Whatever the zone answers.
+    /// Any error from the zone's storage.
     pub async fn open(people: People, shares: Arc<Shares>) -> Result<Self> {
         let links = Arc::new(Register::open(&*people.parts().settings).await?);
         let (all, clock) = (Arc::clone(&links), Arc::clone(&people.parts().clock));
@@ -72,21 +75,20 @@ impl Links {
         })
     }
 
-    /// Makes one.
+    /// Creates a link.
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` to who is no owner; `InvalidArgument` for an end in the past or a short password.
+    /// `PermissionDenied` if the caller is not an owner of the path. `InvalidArgument` for an
+    /// expiry in the past or a short password.
     pub async fn create(&self, who: &Context, ask: CreatePublicLink) -> Result<PublicLink> {
         let place = self.shares.owned(who, &ask.path).await?;
         let voucher = self.people.voucher(&who.principal);
         let voucher = voucher.ok_or_else(|| {
-            Error::denied("a link stands on a key or an account of its own zone; use one")
+            Error::denied("creating a link requires a key or an account of the same zone")
         })?;
         if ask.until.is_some_and(|end| end <= self.people.now()) {
-            return Err(Error::invalid(
-                "the end of a link lies in the future; name a later one",
-            ));
+            return Err(Error::invalid("a link's expiry must be in the future"));
         }
         let warnings = self.shares.shown_by_link(who, &place).await?;
         let all = self.links.all();
@@ -128,32 +130,33 @@ impl Links {
         })
     }
 
-    /// Those that somebody has made; for an administrator, all.
+    /// Returns the links that the caller created, or all links if the caller is an administrator.
     #[must_use]
     pub fn list(&self, who: &Principal) -> Vec<PublicLink> {
         self.lasting(|link| is_theirs(who, link))
     }
 
-    /// Those that show a path, as roles.
+    /// Returns the links that expose a path, as viewer grants.
     #[must_use]
     pub fn grants(&self, path: &str) -> Vec<Grant> {
         grants(&self.links, path, self.people.now())
     }
 
-    /// Whether a link may show the path with these inodes: none shows the private fork of a run.
+    /// Returns whether a link may expose the path with these inodes. No link exposes the private
+    /// fork of a run.
     ///
     /// # Errors
     ///
-    /// Whatever the zone answers.
+    /// Any error from the zone's storage.
     pub async fn may_show(&self, inodes: &[u64]) -> Result<bool> {
         Ok(self.shares.run_forks_on(inodes).await?.is_none())
     }
 
-    /// Ends one.
+    /// Revokes a link.
     ///
     /// # Errors
     ///
-    /// `NotFound` unless the caller has made it, or owns what it shows.
+    /// `NotFound` unless the caller created the link or owns its path.
     pub async fn revoke(&self, who: &Context, id: &str) -> Result<PublicLink> {
         let link = self.links.find(id)?;
         if !is_theirs(&who.principal, &link) && self.shares.owned(who, &link.path).await.is_err() {
@@ -163,16 +166,19 @@ impl Links {
         Ok(told(id, &link))
     }
 
-    /// The path that a token shows, and as whom it is read. That caller could do more than read: it is for a
-    /// door that does nothing else.
+    /// Resolves a token to its path and to the context in which to read it. That context may allow
+    /// more than reading, so pass it only to a front end that does nothing but read.
     ///
     /// # Errors
     ///
-    /// `NotFound` for a link that is not in force, whatever the reason; `Unauthenticated` without its password.
+    /// `NotFound` if the link is invalid for any reason. `Unauthenticated` if its password is
+    /// missing or wrong.
     pub async fn follow(&self, token: &str, password: Option<String>) -> Result<(String, Context)> {
         let gone = || {
-            Error::not_found("this link has ended, or is not whole; ask who sent it for a new one")
-                .because(Error::denied("the link is not in force"))
+            Error::not_found(
+                "this link is incomplete, expired or revoked; ask the sender for a new link",
+            )
+            .because(Error::denied("the link is not valid"))
         };
         let id = token.get(..ID_DIGITS).unwrap_or_default();
         let is_its =
@@ -203,14 +209,16 @@ impl Links {
         }
         let refusal = || {
             Error::unauthenticated(
-                "this link takes its password; give it with any name, as in curl -u :PASSWORD",
+                "this link requires a password; send it with any user name, as in curl -u \
+                 :PASSWORD",
             )
             .with("link", id)
         };
         let password = password.ok_or_else(refusal)?;
         let (name, quick) = (format!("link {id}"), blake3::hash(password.as_bytes()));
         {
-            // A wrong one ends the quick way, on which guesses are not counted.
+            // A wrong password clears the cached hash, because guesses against the cache are not
+            // rate-limited.
             let mut proven = link.proven.lock();
             if *proven == Some(quick) {
                 return Ok(());

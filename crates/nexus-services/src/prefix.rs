@@ -1,4 +1,4 @@
-//! Path prefixes: the part of the tree a key reaches.
+//! Path prefixes, which limit an API key to part of the tree.
 
 use nexus_api::path::is_within;
 use nexus_kernel::{Error, Result};
@@ -7,26 +7,26 @@ use nexus_service_api::{Principal, join_prefixes, split_prefixes};
 #[cfg(test)]
 mod tests;
 
-/// Most bytes in a path.
+/// The maximum length of a path, in bytes.
 const BYTES_MAX: usize = 4096;
-/// Most bytes in one name of it.
+/// The maximum length of one path component, in bytes.
 const NAME_BYTES_MAX: usize = 255;
-/// Most prefixes of one key: each request goes through them.
+/// The maximum number of prefixes of one key. Every request checks them all.
 const PREFIXES_MAX: usize = 32;
 
-/// Where a path lies, seen from a prefix; the nearest first.
+/// The position of a path relative to a prefix, ordered from most to least accessible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Place {
-    /// The prefix itself, or below it.
+    /// The prefix itself, or a path below it.
     Within,
-    /// On the way from the root to the prefix.
+    /// An ancestor of the prefix.
     Above,
     /// Anywhere else.
     Outside,
 }
 
-/// Where `path` lies, seen from `prefix`; both absolute and normalised. Names count whole:
-/// `/team2` is outside of `/team`.
+/// Returns the position of `path` relative to `prefix`. Both must be absolute and normalised. Whole
+/// components are compared, so `/team2` is outside `/team`.
 pub(crate) fn place(path: &str, prefix: &str) -> Place {
     if is_within(path, prefix) {
         Place::Within
@@ -37,13 +37,13 @@ pub(crate) fn place(path: &str, prefix: &str) -> Place {
     }
 }
 
-/// Where `path` lies, seen from the nearest of somebody's prefixes.
+/// Returns the most accessible position of `path` relative to any of a principal's prefixes.
 pub(crate) fn place_for(who: &Principal, path: &str) -> Place {
     let places = who.prefixes().map(|prefix| place(path, prefix));
     places.min().unwrap_or(Place::Within)
 }
 
-/// Somebody's prefixes, for a message.
+/// Formats a principal's prefixes for an error message.
 pub(crate) fn shown(who: &Principal) -> Option<String> {
     let each: Vec<_> = who
         .prefixes()
@@ -52,11 +52,11 @@ pub(crate) fn shown(who: &Principal) -> Option<String> {
     (!each.is_empty()).then(|| each.join(", "))
 }
 
-/// Checks a prefix as given by a person. The root is no restriction, hence `None`.
+/// Validates a prefix given by a user. Returns `None` for the root, which restricts nothing.
 ///
 /// # Errors
 ///
-/// `InvalidArgument` unless it is an absolute path without empty, `.` or `..` names.
+/// `InvalidArgument` unless the prefix is an absolute path without empty, `.` or `..` components.
 pub(crate) fn parse(text: &str) -> Result<Option<String>> {
     if text == "/" {
         return Ok(None);
@@ -70,7 +70,8 @@ pub(crate) fn parse(text: &str) -> Result<Option<String>> {
         return Ok(Some(path.to_owned()));
     }
     Err(Error::invalid(
-        "a prefix is an absolute path like /team/reports, without empty, . or .. names",
+        "a prefix must be an absolute path such as /team/reports, without empty, . or .. \
+         components",
     )
     .with(
         "prefix",
@@ -78,12 +79,13 @@ pub(crate) fn parse(text: &str) -> Result<Option<String>> {
     ))
 }
 
-/// As [`parse`], of one or several in a text. The root among them is no restriction.
+/// Like [`parse`], for a joined list of prefixes. Returns `None` if one of them is the root.
 pub(crate) fn parse_all(joined: Option<&str>) -> Result<Option<String>> {
     let prefixes: Vec<_> = split_prefixes(joined).map(parse).collect::<Result<_>>()?;
     if prefixes.len() > PREFIXES_MAX {
         return Err(Error::invalid(
-            "a key has 32 prefixes at most; name a directory above them, or share them with its bearer",
+            "a key may have at most 32 prefixes; use a common parent directory, or share \
+             the directories with the key's holder",
         )
         .with("prefixes", prefixes.len()));
     }

@@ -1,9 +1,10 @@
-//! How often a key may ask, over all doors and all nodes together.
+//! Rate limits for API keys, enforced across all protocols and all nodes together.
 //!
-//! Each node has a bucket of tokens for each key: it fills at the key's rate up to its burst, and a
-//! request takes one. So a request never waits for another machine. What was taken is told to a
-//! counter in the [`CacheStore`] at most every 100 ms, which answers what the other nodes took, and
-//! that comes out of the bucket as well. If the store forgets, each node counts by itself.
+//! Each node has a token bucket for each key. The bucket fills at the key's rate up to its burst
+//! size, and each request takes one token, so a request never waits for another machine. At most
+//! every 100 ms, the node adds the tokens that it used to a shared counter in the [`CacheStore`].
+//! The new total shows how many tokens the other nodes used, and those are deducted from the bucket
+//! too. If the store loses the counter, each node counts on its own.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -22,14 +23,15 @@ mod bucket;
 #[cfg(test)]
 mod tests;
 
-/// Between two round trips for the same key.
+/// The minimum interval between two updates of a key's shared counter.
 const TELL_EVERY: Duration = Duration::from_millis(100);
-/// What was taken longer ago is in no bucket any more, but for the slowest rates.
+/// The lifetime of a shared counter. Older usage no longer affects any bucket, except at the
+/// slowest rates.
 const REMEMBERED: Duration = Duration::from_secs(600);
-/// Buckets are looked through for full ones, which say nothing, when there are so many.
+/// At this many buckets, full ones are evicted, because they hold no information.
 const BUCKETS_MAX: usize = 20_000;
 
-/// The buckets of all keys. Used within a runtime of tokio.
+/// The token buckets of all keys. Must be used inside a Tokio runtime.
 pub struct Rates {
     usual: Option<Rate>,
     shared: Arc<Shared>,
@@ -41,8 +43,8 @@ struct Shared {
 }
 
 impl Rates {
-    /// Keys may ask as `usual` says, or as often as they like. Nodes with the same `store` count
-    /// together.
+    /// Creates a rate limiter. `usual` is the default rate, and `None` means unlimited. Nodes that
+    /// use the same `store` share their limits.
     #[must_use]
     pub fn new(usual: Option<Rate>, store: Arc<dyn CacheStore>) -> Self {
         let buckets = Mutex::default();
@@ -52,11 +54,11 @@ impl Rates {
         }
     }
 
-    /// Counts a request of a key, which may have a rate of its own.
+    /// Counts one request against a key. `own` is the key's own rate, which overrides the default.
     ///
     /// # Errors
     ///
-    /// `LimitExceeded` if it comes too early, with [`RETRY_AFTER_MS`].
+    /// `LimitExceeded`, with [`RETRY_AFTER_MS`], if the key is over its limit.
     pub fn admit(&self, key_id: &str, own: Option<Rate>) -> Result<()> {
         let Some(rate) = own.or(self.usual) else {
             return Ok(());
@@ -84,7 +86,7 @@ impl Rates {
 }
 
 impl Shared {
-    /// Tells what is taken from a bucket, for as long as something is.
+    /// Reports a bucket's usage to the shared counter until there is no new usage.
     async fn tell(self: Arc<Self>, key_id: String) {
         let counter = format!("rate/{key_id}");
         while let Some(next) = self.bucket(&key_id, |bucket| bucket.next_telling) {
@@ -103,8 +105,8 @@ impl Shared {
 
 fn too_often(rate: Rate, wait: Duration) -> Error {
     Error::limit(
-        "this key asks more often than it may; wait as long as retry_after_ms says, ask for more at a \
-         time, or have an administrator raise the limit",
+        "this key has exceeded its rate limit; wait for retry_after_ms, batch your \
+         requests, or ask an administrator to raise the limit",
     )
     .with(RETRY_AFTER_MS, wait.as_millis() + 1)
     .with("requests_per_second", rate.per_second)

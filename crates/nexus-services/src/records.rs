@@ -1,4 +1,5 @@
-//! Questions in SQL, answered from tables that follow the zone.
+//! SQL queries over a zone's metadata. They run on tables that a background task, the projector,
+//! keeps in step with the zone.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,22 +25,24 @@ mod projector;
 
 pub use progress::RecordsFigures;
 
-/// Most rows of an answer.
+/// The maximum number of rows in a query result.
 pub const SQL_ROWS_MAX: usize = 100_000;
-/// Longest statement.
+/// The maximum length of an SQL statement, in bytes.
 pub const SQL_BYTES_MAX: usize = 32 << 10;
-/// Most bytes of an answer: every client of gRPC takes 4 MiB.
+/// The maximum size of a query result, in bytes. It stays below the 4 MiB that every gRPC client
+/// accepts.
 const ANSWER_BYTES_MAX: usize = 3 << 20;
 const ROWS: usize = 1_000;
 const TIME: Duration = Duration::from_secs(10);
 const TIME_MAX: Duration = Duration::from_secs(3600);
-/// Questions that are answered at a time; others wait.
+/// The number of queries that run at once. Further queries wait.
 const QUESTIONS_MAX: usize = 4;
 
-/// Keeps the tables of a zone up to date while it lives, and lets administrators ask them.
+/// Keeps the SQL tables of a zone up to date until it is dropped, and lets administrators query
+/// them.
 ///
-/// No writer waits for it, and whatever happens to the database, files go on working. All methods that
-/// take a caller answer `PermissionDenied` to who may not administer the zone.
+/// Writers never wait for it, and files keep working whatever happens to the database. All methods
+/// that take a caller return `PermissionDenied` if the caller may not administer the zone.
 #[derive(nexus_macros::SendSync)]
 pub struct Records {
     projector: Projector,
@@ -50,7 +53,7 @@ pub struct Records {
 
 #[compile_once]
 impl Records {
-    /// Begins to project `source` into `store`.
+    /// Starts projecting `source` into `store`.
     #[must_use]
     pub fn start(
         source: Arc<dyn RecordSource>,
@@ -72,11 +75,12 @@ impl Records {
         }
     }
 
-    /// Answers a question.
+    /// Runs an SQL query.
     ///
     /// # Errors
     ///
-    /// `Unavailable` when the tables do not catch up in time; as [`RecordStore::query`].
+    /// `Unavailable` if the tables do not catch up in time, and the errors of
+    /// [`RecordStore::query`].
     pub async fn ask(&self, who: &Context, ask: AskSql) -> Result<SqlAnswer> {
         administer(&*self.authorizer, who).await?;
         let (sql, limits) = checked(&ask)?;
@@ -93,8 +97,10 @@ impl Records {
             .await?;
         let turn = tokio::time::timeout(limits.time, self.questions.acquire()).await;
         let _turn = turn.map_err(|_| {
-            Error::limit("other questions have taken all this time; ask again later")
-                .with("questions_max", QUESTIONS_MAX)
+            Error::limit(
+                "the query timed out while waiting for other queries to finish; try again later",
+            )
+            .with("questions_max", QUESTIONS_MAX)
         })?;
         let found = store.query(sql, limits).await?;
         let rows = found.rows.into_iter();
@@ -108,11 +114,11 @@ impl Records {
         })
     }
 
-    /// What can be asked about.
+    /// Returns the tables and columns that can be queried.
     ///
     /// # Errors
     ///
-    /// None of its own.
+    /// Only `PermissionDenied`, if the caller may not administer the zone.
     pub async fn schema(&self, who: &Context) -> Result<SqlSchema> {
         administer(&*self.authorizer, who).await?;
         let column = |column: &tables::Column| SqlColumn {
@@ -131,11 +137,11 @@ impl Records {
         })
     }
 
-    /// How far the tables have come.
+    /// Returns the state of the tables and the revision that they have reached.
     ///
     /// # Errors
     ///
-    /// Whatever the zone answers.
+    /// Any error from the zone's storage.
     pub async fn status(&self, who: &Context) -> Result<RecordsStatus> {
         administer(&*self.authorizer, who).await?;
         let Projector {
@@ -144,11 +150,11 @@ impl Records {
         Ok(progress.status(store.dialect(), self.projector.newest().await?))
     }
 
-    /// Waits until they know of a revision, also while the database is away.
+    /// Waits until the tables include a revision. It keeps waiting through a database outage.
     ///
     /// # Errors
     ///
-    /// `Unavailable` when the time is up; what keeps them from it, if waiting does not help.
+    /// `Unavailable` on timeout, or the projector's error if waiting would not help.
     pub async fn wait(&self, who: &Context, ask: WaitForRecords) -> Result<RecordsStatus> {
         administer(&*self.authorizer, who).await?;
         let wanted = ask.revision.unwrap_or(self.projector.newest().await?);
@@ -159,11 +165,12 @@ impl Records {
         self.status(who).await
     }
 
-    /// Has them made anew, whatever zone they are of now. Questions wait for that.
+    /// Requests a rebuild of the tables, even if they currently belong to another zone. Queries
+    /// wait for the rebuild.
     ///
     /// # Errors
     ///
-    /// `Conflict` while another node writes them.
+    /// `Conflict` while another node writes the tables.
     pub async fn rebuild(&self, who: &Context) -> Result<RecordsStatus> {
         administer(&*self.authorizer, who).await?;
         self.projector.progress.ask_for_rebuild()?;
@@ -174,7 +181,7 @@ impl Records {
     ///
     /// # Errors
     ///
-    /// As [`rebuild`](Self::rebuild); whatever keeps the tables from following the zone.
+    /// As [`rebuild`](Self::rebuild), and any error that prevents the tables from being updated.
     pub async fn scrub(&self, who: &Context) -> Result<Vec<String>> {
         administer(&*self.authorizer, who).await?;
         let (progress, newest) = (&self.projector.progress, self.projector.newest().await?);
@@ -185,39 +192,43 @@ impl Records {
         self.projector.store.scrub().await
     }
 
-    /// Figures for metrics.
+    /// Returns the projector's metrics.
     #[must_use]
     pub fn figures(&self) -> RecordsFigures {
         self.projector.progress.figures()
     }
 
-    /// Stops where it is, and lets go of the database.
+    /// Stops the projector immediately and closes the database.
     pub async fn close(&self) {
         self.task.lock().await.shutdown().await;
         self.projector.store.close().await;
     }
 }
 
-/// The statement without what editors put around it, and what it may take.
+/// Validates a query. Returns the statement without surrounding whitespace, semicolons and byte
+/// order marks, and its limits.
 fn checked(ask: &AskSql) -> Result<(&str, QueryLimits)> {
     let sql = ask
         .sql
         .trim_matches(|c: char| c.is_whitespace() || matches!(c, '\u{feff}' | ';'));
     if sql.is_empty() || sql.contains('\0') {
         return Err(Error::invalid(
-            "a question is one SELECT in UTF-8, like: select path, size from files",
+            "a query must be one SELECT statement in UTF-8, such as: select path, size \
+             from files",
         ));
     }
     if sql.len() > SQL_BYTES_MAX {
-        return Err(Error::limit("the statement is too long; ask in parts")
-            .with("bytes_max", SQL_BYTES_MAX));
+        return Err(
+            Error::limit("the SQL statement is too long; split it into several queries")
+                .with("bytes_max", SQL_BYTES_MAX),
+        );
     }
     let rows = ask.limit.unwrap_or(ROWS);
     if !(1..=SQL_ROWS_MAX).contains(&rows) {
-        return Err(
-            Error::limit("an answer has 1 to 100000 rows; page with ORDER BY and WHERE")
-                .with("limit", rows),
-        );
+        return Err(Error::limit(
+            "the row limit must be between 1 and 100000; page with ORDER BY and WHERE",
+        )
+        .with("limit", rows));
     }
     let limits = QueryLimits {
         rows,
@@ -231,7 +242,7 @@ fn time(timeout_ms: Option<u64>) -> Result<Duration> {
     let time = timeout_ms.map_or(TIME, Duration::from_millis);
     if time.is_zero() || time > TIME_MAX {
         return Err(
-            Error::limit("a timeout is between a millisecond and an hour")
+            Error::limit("the timeout must be between a millisecond and an hour")
                 .with("timeout_ms", time.as_millis()),
         );
     }
@@ -243,7 +254,7 @@ fn value(cell: Cell) -> SqlValue {
         Cell::Null => SqlValue::Null,
         Cell::Integer(number) => SqlValue::Integer(number),
         Cell::Real(number) if number.is_finite() => SqlValue::Real(number),
-        // JSON has no such numbers.
+        // JSON cannot represent infinity or NaN.
         Cell::Real(number) => SqlValue::Text(number.to_string()),
         Cell::Text(text) => SqlValue::Text(text),
     }

@@ -1,4 +1,5 @@
-//! A few thousand named things of one kind: durable as rows of the zone, in JSON, and all of them in memory.
+//! A small durable map from names to records of one kind, such as users or links. Records are
+//! stored as JSON in the zone's service rows, and all of them, at most 10,000, are kept in memory.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,19 +16,19 @@ use crate::task::to_the_end;
 
 const ENTRIES_MAX: usize = 10_000;
 
-/// What a register holds.
+/// A type of record that a [`Register`] can hold.
 pub trait Registered: Serialize + DeserializeOwned + Send + Sync + 'static {
-    /// Whose rows they are; its name is their plural.
+    /// The service that owns the rows. Its name is the plural of [`NOUN`](Self::NOUN).
     const SERVICE: Service;
-    /// What one is called in errors.
+    /// The noun for one record in error messages.
     const NOUN: &'static str;
-    /// The largest entry, as JSON.
+    /// The maximum size of one record as JSON, in bytes.
     const BYTES_MAX: usize = 32 << 10;
 }
 
 type Entries<T> = BTreeMap<String, Arc<T>>;
 
-/// This process is the only one that writes it.
+/// A durable map from names to records, held in memory. This process must be its only writer.
 pub struct Register<T> {
     rows: Arc<dyn ServiceRows>,
     entries: Arc<ArcSwap<Entries<T>>>,
@@ -35,10 +36,11 @@ pub struct Register<T> {
 }
 
 impl<T: Registered> Register<T> {
-    /// Reads all of them.
+    /// Loads all records.
     pub async fn open(settings: &dyn Settings) -> Result<Self> {
         let rows = settings.rows(T::SERVICE);
-        let rows = rows.ok_or_else(|| Error::unsupported("this takes the settings of a zone"))?;
+        let rows = rows
+            .ok_or_else(|| Error::unsupported("this service requires a zone's settings store"))?;
         let mut entries = Entries::new();
         loop {
             let after = entries.keys().next_back().map(String::as_str);
@@ -59,37 +61,39 @@ impl<T: Registered> Register<T> {
     }
 
     pub(crate) fn read(row: &Setting) -> Result<T> {
-        // What the parser says may quote a secret.
+        // The parser's error is dropped because it may quote a secret.
         serde_json::from_slice(&row.value).map_err(|_| {
-            Error::corrupt("a stored row cannot be read; run the version that wrote it, or restore the metastore from a copy")
-                .with(T::NOUN, shown(&row.name))
+            Error::corrupt(
+                "a stored record cannot be read; run the version that wrote it, or restore \
+                 the metastore from a backup",
+            )
+            .with(T::NOUN, shown(&row.name))
         })
     }
 
-    /// By name.
+    /// Returns all records, by name.
     pub fn all(&self) -> Arc<Entries<T>> {
         self.entries.load_full()
     }
 
-    /// One, if there is such.
+    /// Returns the named record, if it exists.
     pub fn get(&self, name: &str) -> Option<Arc<T>> {
         self.entries.load().get(name).cloned()
     }
 
-    /// One, or `NotFound`.
+    /// Returns the named record, or `NotFound`.
     pub fn find(&self, name: &str) -> Result<Arc<T>> {
         self.get(name).ok_or_else(|| Self::missing(name))
     }
 
     pub(crate) fn missing(name: &str) -> Error {
         let (one, all) = (T::NOUN, T::SERVICE.name);
-        Error::not_found(format!(
-            "there is no such {one}; `nexus {all} list` tells which there are"
-        ))
-        .with(one, shown(name))
+        Error::not_found(format!("there is no such {one}; see `nexus {all} list`"))
+            .with(one, shown(name))
     }
 
-    /// Stores what `make` answers. No other change comes between the two.
+    /// Stores the record that `make` returns. No other change can happen between calling `make` and
+    /// storing its result.
     pub async fn put(
         &self,
         who: &Context,
@@ -102,16 +106,16 @@ impl<T: Registered> Register<T> {
             Ok(vec![(name.to_owned(), Some(Arc::clone(entry)))])
         };
         self.change_all(who, change).await?;
-        Ok(stored.expect("there is what was made"))
+        Ok(stored.expect("the change stored a record"))
     }
 
-    /// Forgets one.
+    /// Removes a record.
     pub async fn remove(&self, who: &Context, name: &str) -> Result<()> {
         self.change_all(who, || Ok(vec![(name.to_owned(), None)]))
             .await
     }
 
-    /// Stores or removes the entries that `make` names, in one commit.
+    /// Stores or removes the records that `make` returns, in one commit.
     pub(crate) async fn change_all(
         &self,
         who: &Context,
@@ -127,9 +131,11 @@ impl<T: Registered> Register<T> {
                 .as_ref()
                 .is_some_and(|value| value.len() > T::BYTES_MAX)
             {
-                return Err(Error::limit("its texts are too long; shorten them")
-                    .with(T::NOUN, shown(&name))
-                    .with("bytes_max", T::BYTES_MAX));
+                return Err(
+                    Error::limit("the record is too large; shorten its text fields")
+                        .with(T::NOUN, shown(&name))
+                        .with("bytes_max", T::BYTES_MAX),
+                );
             }
             match entry {
                 Some(entry) => after.insert(name.clone(), entry),
@@ -153,7 +159,8 @@ impl<T: Registered> Register<T> {
         to_the_end(async move {
             let _turn = turn;
             let stored = rows.commit(&who, &changes).await;
-            // In doubt, what was asked for holds: it may have been to keep somebody out.
+            // If the outcome is unknown, apply the change in memory, because it may have been meant
+            // to revoke access.
             if stored
                 .as_ref()
                 .err()
@@ -167,14 +174,15 @@ impl<T: Registered> Register<T> {
     }
 }
 
-/// Checks a name that stands in addresses, and in the names of folders.
+/// Validates a name that is used in URLs and in the names of folders.
 pub fn check_label(noun: &'static str, name: &str) -> Result<()> {
     let is_plain = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-');
     if (1..=63).contains(&name.len()) && name.bytes().all(is_plain) && !name.starts_with('-') {
         return Ok(());
     }
-    Err(
-        Error::invalid("the name has 1 to 63 small letters, digits and hyphens, like team-a")
-            .with(noun, shown(name)),
+    Err(Error::invalid(
+        "the name must have 1 to 63 lower-case letters, digits and hyphens, and not start \
+             with a hyphen, such as team-a",
     )
+    .with(noun, shown(name)))
 }

@@ -1,9 +1,10 @@
-//! Who may use which files, beyond what their keys allow.
+//! Sharing: roles on files and directories, which control access in addition to API keys.
 //!
-//! What may be done is the key, and the role, and the delegation, and the time, all at once. Relationships are
-//! rows of the zone with an index in memory (`ledger`). The [`SharingAuthorizer`] asks that index and
-//! remembers no answer, so a change holds for the next request. [`Shares`] changes and explains it: by
-//! paths and names (`files`, `groups`), as tuples (`relations`), or as other protocols ask (`entities`).
+//! A request is allowed only if the key, the role and any delegation all allow it at that time.
+//! Relationships are stored as rows of the zone, with an index in memory (`relation_store`). The
+//! [`SharingAuthorizer`] queries that index and caches no decisions, so a change takes effect for
+//! the next request. [`Shares`] changes and explains permissions by paths and names (`files`,
+//! `groups`), as tuples (`relations`), or as the entities of other protocols (`entities`).
 
 mod authorizer;
 mod barriers;

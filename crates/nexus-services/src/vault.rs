@@ -1,8 +1,9 @@
-//! Credentials of outside stores, encrypted at rest.
+//! The vault, which holds the credentials of external stores, encrypted at rest.
 //!
-//! Each is sealed with a key of its own, and that key with a master key, which the zone never holds. Both are
-//! XChaCha20-Poly1305, whose nonces are long enough to be random, and are bound to the credential's name. So
-//! a new master key seals 32 bytes a credential anew.
+//! Each credential is encrypted with its own data key, and the data key is encrypted with a master
+//! key, which is never stored in the zone. Both layers use XChaCha20-Poly1305, whose nonces are
+//! long enough to be chosen at random, and both authenticate the credential's name. Rotating the
+//! master key therefore re-encrypts only 32 bytes for each credential.
 
 use std::str::FromStr;
 
@@ -25,14 +26,14 @@ pub use texts::SealedText;
 type Key = [u8; 32];
 const NONCE_BYTES: usize = 24;
 
-/// The keys that open credentials. The first one seals.
+/// The master keys. All of them can decrypt, and the first one encrypts.
 #[derive(Clone, Default)]
 pub struct MasterKeys(Vec<Key>);
 
 impl FromStr for MasterKeys {
     type Err = Error;
 
-    /// Random texts with white space between them.
+    /// Parses random strings separated by whitespace, each of which is one master key.
     fn from_str(text: &str) -> Result<Self> {
         let words: Vec<_> = text
             .trim_start_matches('\u{feff}')
@@ -40,7 +41,8 @@ impl FromStr for MasterKeys {
             .collect();
         if words.is_empty() || words.iter().any(|word| word.len() < 32) {
             return Err(Error::invalid(
-                "a master key is a line of at least 32 random characters; make one with `openssl rand -hex 32`",
+                "a master key must be a line of at least 32 random characters; generate \
+                 one with `openssl rand -hex 32`",
             ));
         }
         let key = |word: &str| blake3::derive_key("nexus master key", word.as_bytes());
@@ -48,7 +50,7 @@ impl FromStr for MasterKeys {
     }
 }
 
-/// The credentials of a zone.
+/// The encrypted credentials of a zone.
 #[derive(nexus_macros::SendSync)]
 pub struct Vault {
     sealed: Register<Sealed>,
@@ -73,10 +75,12 @@ impl Registered for Sealed {
     const NOUN: &'static str = "credential";
 }
 
-/// Those of these that take a caller answer `PermissionDenied` to who may not administer the zone.
+/// The methods that take a caller return `PermissionDenied` if the caller may not administer the
+/// zone.
 #[compile_once]
 impl Vault {
-    /// Reads the credentials of a zone, and seals with the first master key what one of the others opens.
+    /// Loads the credentials of a zone. Any that were encrypted with another of the master keys are
+    /// re-encrypted with the first.
     pub async fn open(parts: KeyParts, masters: MasterKeys) -> Result<Self> {
         let sealed = Register::<Sealed>::open(&*parts.settings).await?;
         let vault = Self {
@@ -99,24 +103,28 @@ impl Vault {
                 }
                 (Ok(_), _) => {}
                 (Err(error), _) => {
-                    tracing::warn!(%error, "stores that use this credential cannot be opened");
+                    tracing::warn!(%error, "cannot decrypt a credential, so the stores that use it cannot be \
+                         opened");
                 }
             }
         }
         Ok(vault)
     }
 
-    /// Keeps one; `Unsupported` without a master key.
+    /// Encrypts and stores a credential. Returns `Unsupported` if there is no master key.
     pub async fn set(&self, who: &Context, ask: SetCredential) -> Result<Credential> {
         administer(&*self.parts.authorizer, who).await?;
         check_label(Sealed::NOUN, &ask.name)?;
         let master = self.masters.0.first().ok_or_else(|| {
-            Error::unsupported("the node has no key to encrypt credentials with; start it with the setting `master_key`")
+            Error::unsupported(
+                "the node has no master key to encrypt credentials with; start it with the \
+                 setting `master_key`",
+            )
         })?;
         let secret = ask.secret.trim_start_matches('\u{feff}').trim();
         if secret.is_empty() {
             return Err(Error::invalid(
-                "the credential is empty; give lines like AWS_ACCESS_KEY_ID=...",
+                "the credential is empty; give lines such as AWS_ACCESS_KEY_ID=...",
             ));
         }
         let mut key = Key::default();
@@ -131,7 +139,7 @@ impl Vault {
         Ok(told(&ask.name, &sealed))
     }
 
-    /// Which there are.
+    /// Lists the credentials, without their secrets.
     pub async fn list(&self, who: &Context) -> Result<Vec<Credential>> {
         administer(&*self.parts.authorizer, who).await?;
         Ok(self
@@ -142,7 +150,7 @@ impl Vault {
             .collect())
     }
 
-    /// Forgets one.
+    /// Removes a credential.
     pub async fn remove(&self, who: &Context, name: &str) -> Result<Credential> {
         administer(&*self.parts.authorizer, who).await?;
         let sealed = self.sealed.find(name)?;
@@ -150,7 +158,8 @@ impl Vault {
         Ok(told(name, &sealed))
     }
 
-    /// The text of one, for a driver; no door offers this. `Unavailable` without its master key.
+    /// Decrypts a credential for a storage driver. No protocol exposes this. Returns `Unavailable`
+    /// if the credential's master key is missing.
     pub fn reveal(&self, name: &str) -> Result<String> {
         let sealed = self.sealed.find(name)?;
         unseal(&self.key_of(name, &sealed)?, name, &sealed.secret)
@@ -163,9 +172,12 @@ impl Vault {
             .iter()
             .find(|key| fingerprint(key) == sealed.master);
         let master = master.ok_or_else(|| {
-            Error::unavailable("the node lacks the key that this credential is encrypted with; add it to `master_key`, or set the credential again")
-                .with("credential", name)
-                .with("sealed_by", &sealed.master)
+            Error::unavailable(
+                "the node lacks the master key that this credential is encrypted with; add it \
+                 to `master_key`, or set the credential again",
+            )
+            .with("credential", name)
+            .with("sealed_by", &sealed.master)
         })?;
         unseal(master, name, &sealed.key)
     }

@@ -1,7 +1,7 @@
-//! Which zones a node has beside its root zone, in which this list is kept.
+//! The list of a node's zones other than the root zone. The list is stored in the root zone.
 //!
-//! A zone is listed before anything of it is stored, and marked before anything is erased: after a crash
-//! nothing lies around that the list does not know.
+//! A zone is added to the list before any of its data is stored, and is marked as destroyed before
+//! any is erased. A crash therefore never leaves data that the list does not know about.
 
 use std::sync::Arc;
 
@@ -18,37 +18,38 @@ use crate::register::{Register, Registered, check_label};
 
 mod restoring;
 
-/// A zone as it is listed.
+/// A zone's entry in the list.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ListedZone {
-    /// Its name.
+    /// The zone's name.
     pub name: String,
-    /// The name of its folders. A later zone of the same name has another.
+    /// The name of the zone's folders. A later zone with the same name gets a different id.
     pub id: String,
-    /// The address of the bucket that the node had when the zone was made, if it had one.
+    /// The URL of the bucket that the node used when the zone was created, if any.
     pub bucket: Option<String>,
-    /// What it is for.
+    /// A description of the zone's purpose.
     pub description: String,
-    /// Its limits.
+    /// The zone's limits.
     pub quota: Quota,
-    /// When it was made, in nanoseconds.
+    /// The creation time, in nanoseconds since the Unix epoch.
     pub created: i64,
-    /// It is only still to be erased.
+    /// Whether the zone has been destroyed and is waiting to be erased.
     pub destroyed: bool,
-    /// A cluster is making it. One that a later leader finds so may be on no node, and nobody has its key.
+    /// Whether a cluster is still creating the zone. If a later leader finds this set, the zone may
+    /// exist on no member, and nobody has its key.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unfinished: bool,
 }
 
-/// Whose rows the list is.
+/// The service whose rows hold the list.
 pub const SERVICE: Service = Service {
     name: "zones",
     secret: true,
 };
 
 impl ListedZone {
-    /// From one of those rows.
+    /// Decodes an entry from a row of [`SERVICE`].
     pub fn read(row: &Setting) -> Result<Self> {
         Register::read(row)
     }
@@ -59,17 +60,18 @@ impl Registered for ListedZone {
     const NOUN: &'static str = "zone";
 }
 
-/// The list.
+/// The list of a node's zones.
 #[derive(nexus_macros::SendSync)]
 pub struct ZoneList {
     zones: Register<ListedZone>,
     root: KeyParts,
 }
 
-/// Those of these that take a caller answer `PermissionDenied` to who may not administer the root zone.
+/// The methods that take a caller return `PermissionDenied` if the caller may not administer the
+/// root zone.
 #[compile_once]
 impl ZoneList {
-    /// Reads it from the root zone.
+    /// Loads the list from the root zone.
     pub async fn open(root: KeyParts) -> Result<Self> {
         Ok(Self {
             zones: Register::open(&*root.settings).await?,
@@ -77,27 +79,30 @@ impl ZoneList {
         })
     }
 
-    /// Refuses who may not manage zones.
+    /// Fails unless the caller may manage zones.
     pub async fn permit(&self, who: &Context) -> Result<()> {
         administer(&*self.root.authorizer, who).await.map_err(|_| {
-            Error::denied("zones are managed in the root zone, by its administrators; use such a key, and enter no other zone with it")
+            Error::denied(
+                "managing zones requires an admin key of the root zone; use one without \
+                 selecting another zone",
+            )
         })
     }
 
-    /// All, also those that are still to be erased.
+    /// Returns all entries, including zones that are waiting to be erased.
     #[must_use]
     pub fn all(&self) -> Vec<Arc<ListedZone>> {
         self.zones.all().values().cloned().collect()
     }
 
-    /// One that is not destroyed.
+    /// Returns the named zone, unless it has been destroyed.
     pub fn find(&self, name: &str) -> Result<Arc<ListedZone>> {
         check_name(name)?;
         let zone = self.zones.get(name).filter(|zone| !zone.destroyed);
         zone.ok_or_else(|| Register::<ListedZone>::missing(name))
     }
 
-    /// Lists a new one.
+    /// Adds a new zone to the list.
     pub async fn add(
         &self,
         who: &Context,
@@ -107,7 +112,7 @@ impl ZoneList {
         self.begin(who, ask, bucket, false).await
     }
 
-    /// Says that one is made.
+    /// Marks a zone as fully created.
     pub async fn finish(&self, name: &str) -> Result<()> {
         let finished = || {
             Ok(ListedZone {
@@ -121,7 +126,7 @@ impl ZoneList {
             .map(drop)
     }
 
-    /// As [`add`](Self::add), and if asked to as [unfinished](ListedZone::unfinished).
+    /// Like [`add`](Self::add), but can mark the zone as [unfinished](ListedZone::unfinished).
     pub async fn begin(
         &self,
         who: &Context,
@@ -140,7 +145,8 @@ impl ZoneList {
         };
         let added = self.zones.put(who, name, || match self.zones.get(name) {
             Some(_) => Err(Error::already_exists(
-                "there is such a zone; choose another name, or destroy it first",
+                "a zone with this name already exists; choose another name, or destroy \
+                 that zone first",
             )
             .with("zone", name)),
             None => Ok(zone),
@@ -161,7 +167,7 @@ impl ZoneList {
         }
     }
 
-    /// Changes one.
+    /// Changes a zone's description or quota.
     pub async fn update(&self, who: &Context, ask: UpdateZone) -> Result<Arc<ListedZone>> {
         self.permit(who).await?;
         let updated = self.zones.put(who, &ask.name, || {
@@ -173,21 +179,28 @@ impl ZoneList {
         updated.await
     }
 
-    /// Marks one as destroyed, also once more.
+    /// Marks a zone as destroyed. This may be repeated.
     pub async fn destroy(&self, who: &Context, ask: &DestroyZone) -> Result<Arc<ListedZone>> {
         self.permit(who).await?;
         check_name(&ask.name)?;
         let marked = self.zones.put(who, &ask.name, || {
             let zone = Arc::unwrap_or_clone(self.zones.find(&ask.name)?);
             if ask.confirm != ask.name {
-                return Err(Error::invalid("this destroys all files and history of the zone for good; to confirm it, give the name once more (--confirm NAME)").with("zone", shown(&ask.name)));
+                return Err(Error::invalid(
+                    "this permanently destroys all files and history of the zone; to confirm, \
+                     repeat its name with --confirm NAME",
+                )
+                .with("zone", shown(&ask.name)));
             }
-            Ok(ListedZone { destroyed: true, ..zone })
+            Ok(ListedZone {
+                destroyed: true,
+                ..zone
+            })
         });
         marked.await
     }
 
-    /// Takes one off the list that is erased.
+    /// Removes an erased zone from the list.
     pub async fn forget(&self, zone: &ListedZone) -> Result<()> {
         self.zones.remove(&Context::system(), &zone.name).await
     }
@@ -196,10 +209,12 @@ impl ZoneList {
 fn check_name(name: &str) -> Result<()> {
     match name {
         ROOT_ZONE => Err(Error::invalid(
-            "the root zone is the node's own: it is always there, and has no quota; name another",
+            "the root zone always exists and cannot be created, destroyed or given a \
+             quota; name another zone",
         )),
         "default" => Err(Error::invalid(
-            "to clients of JSON-RPC `default` is the zone of their key; name another",
+            "the zone name `default` is reserved, because JSON-RPC clients use it for \
+             their key's zone; choose another name",
         )),
         name => check_label(ListedZone::NOUN, name),
     }

@@ -1,5 +1,5 @@
-//! The one difference that is expected: where OpenFGA meets a circle on the right of `but not`, it takes the subject
-//! for excluded. For Nexus a circle holds nobody.
+//! Detects the one expected difference from OpenFGA. When OpenFGA finds a cycle on the right of
+//! `but not`, it treats the subject as excluded. Nexus treats a cycle as an empty set.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use nexus_relations::{Engine, Expansion, Subject, Tuple};
 
 use crate::world::NOW;
 
-/// Whether a question leads to an exclusion whose right side leads into a circle.
+/// Returns whether a check reaches an exclusion whose right side leads into a cycle.
 pub(crate) fn excludes_a_circle(engine: &Engine, question: &Tuple) -> bool {
     let asked = Subject {
         object: question.object.clone(),
@@ -25,7 +25,7 @@ enum Side {
     Excluded,
 }
 
-/// These sets and all that they are made of.
+/// Returns these sets and, transitively, all sets that they are built from.
 fn reached(engine: &Engine, mut ahead: Vec<Subject>) -> BTreeSet<Subject> {
     let mut found = BTreeSet::new();
     while let Some(set) = ahead.pop() {

@@ -1,4 +1,5 @@
-//! Asks Nexus, SpiceDB and OpenFGA the same random questions. `cargo xtask differential` runs it.
+//! A differential test that sends the same random permission checks to Nexus, SpiceDB and OpenFGA.
+//! `cargo xtask differential` runs it.
 
 #![expect(clippy::print_stdout, reason = "it reports on its output")]
 
@@ -21,7 +22,7 @@ fn main() -> Result<()> {
     match &Vec::from_iter(std::env::args().skip(1))[..] {
         [word] if word == "record" => record(),
         [seed, worlds] => compare(seed.parse()?, worlds.parse()?),
-        _ => Err("give the first seed and the number of worlds, or `record`".into()),
+        _ => Err("pass the first seed and the number of worlds, or `record`".into()),
     }
 }
 
@@ -34,7 +35,7 @@ fn compare(seed: u64, worlds: u64) -> Result<()> {
             println!("{difference}");
         }
         println!("{}: the same {:?}", dialect.name(), tally.same);
-        println!("{:>7} where a circle is excluded", tally.excluded_circles);
+        println!("{:>7} where a cycle is excluded", tally.excluded_circles);
         println!("{:>7} unexplained", tally.unexplained.len());
         println!("{:>7} of {worlds} schemas refused", tally.refused);
         unexplained += tally.unexplained.len();
@@ -60,7 +61,8 @@ fn recording(dialect: Dialect) -> String {
     format!("{package}/examples/differential/recorded/{name}.txt")
 }
 
-/// In random worlds, a check answers what SpiceDB and OpenFGA were recorded to answer.
+/// In randomly generated worlds, checks return the same results as were recorded from SpiceDB and
+/// OpenFGA.
 #[test]
 fn checks_agree_with_recorded_rivals() {
     for dialect in Dialect::ALL {

@@ -1,4 +1,4 @@
-//! The real engines, each behind a script.
+//! Runs permission checks on the real SpiceDB and OpenFGA, through a Python script.
 
 use std::io::{BufRead, BufReader, Write};
 use std::ops::Range;
@@ -10,7 +10,7 @@ use crate::Result;
 use crate::schema::Dialect;
 use crate::world::World;
 
-/// For the world of each seed, a line with a letter for each question.
+/// Returns one line for each seed's world, with one letter for the result of each check.
 pub(crate) fn answers(dialect: Dialect, seeds: Range<u64>) -> Result<String> {
     let mut script = Command::new("python3")
         .args(["tests/rivals/python/answer.py", dialect.name()])
@@ -30,7 +30,7 @@ pub(crate) fn answers(dialect: Dialect, seeds: Range<u64>) -> Result<String> {
         });
         input.write_all(format!("{world}\n").as_bytes())?;
         if output.read_line(&mut lines)? == 0 {
-            return Err(format!("{} ended at seed {seed}", dialect.name()).into());
+            return Err(format!("{} exited at seed {seed}", dialect.name()).into());
         }
     }
     script.wait()?;

@@ -1,12 +1,13 @@
-//! Random schemas that a rival accepts, in its language.
+//! Generates random schemas that SpiceDB or OpenFGA accepts, each in its own language.
 
 use nexus_relations::Schema;
 
 use crate::random::Random;
 
-/// Both have the same members, so that every arrow has a target.
+/// Both types have the same members, so that every arrow has a target.
 pub(crate) const KINDS: [&str; 2] = ["team", "file"];
-/// Three relations, then three permissions. Each names only those before it, except behind an arrow.
+/// Three relations, then three permissions. Each refers only to earlier members, except through an
+/// arrow.
 pub(crate) const MEMBERS: [&str; 6] = ["first", "second", "third", "one", "two", "three"];
 const RELATIONS: usize = 3;
 /// The relation that arrows follow.
@@ -47,7 +48,7 @@ impl Dialect {
             };
             match Schema::parse(&text) {
                 Ok(schema) => return schema,
-                // The one refusal that is meant: what a permission excludes leads back to it.
+                // The only expected rejection is a permission that depends on its own exclusion.
                 Err(error) => assert!(error.message().contains("exclu"), "{error}\n{text}"),
             }
         }
@@ -61,12 +62,13 @@ fn spicedb(random: &mut Random) -> String {
         let parents = allowed(random, &["team", "file"], &["team#first"], &traits).join(" | ");
         text += &format!("definition {kind} {{\n  relation {PARENT}: {parents}\n");
         for name in &MEMBERS[..RELATIONS] {
-            // One form of each type: SpiceDB overlooks the tuples with a caveat in `file with when | file#second`.
+            // Use one form of each type, because SpiceDB overlooks the tuples with a caveat in
+            // `file with when | file#second`.
             let mut others = vec![
                 *random.one_of(&["file", "file#second", "file#three"]),
                 *random.one_of(&["team#first", "team#two"]),
             ];
-            // SpiceDB refuses a wildcard in a relation whose holders are subjects.
+            // SpiceDB rejects a wildcard in a relation that is used as a subject set.
             others.extend((*name == "third").then_some("user:*"));
             let subjects = allowed(random, &["user"], &others, &traits).join(" | ");
             text += &format!("  relation {name}: {subjects}\n");
@@ -113,7 +115,8 @@ fn openfga(random: &mut Random) -> String {
             } else {
                 openfga_expression(random, &MEMBERS[..at], 1)
             };
-            // OpenFGA refuses what could never hold, so only a union leads to this or a later member.
+            // OpenFGA rejects a relation that could never hold, so only a union may refer to this
+            // member or a later one.
             value += &match random.below(4) {
                 0 => format!(" or {} from {PARENT}", random.one_of(&MEMBERS[at..])),
                 1 if at > 0 => openfga_operation(random, &MEMBERS[..at], 1),
@@ -136,13 +139,14 @@ fn openfga_expression(random: &mut Random, names: &[&str], depth: usize) -> Stri
     }
 }
 
-/// An operator and its right side.
+/// Generates an operator and its right operand.
 fn openfga_operation(random: &mut Random, names: &[&str], depth: usize) -> String {
     let operator = random.one_of(&["or", "and", "but not"]);
     format!(" {operator} {}", openfga_expression(random, names, depth))
 }
 
-/// The subjects of a relation: all of `always` and some `others`, half of them also with one of the `traits`.
+/// Generates the subject types of a relation: all of `always` and some of `others`. Half of them
+/// also appear with one of the `traits`.
 fn allowed(random: &mut Random, always: &[&str], others: &[&str], traits: &[&str]) -> Vec<String> {
     let mut allowed = Vec::new();
     for subject in always.iter().chain(others) {

@@ -1,4 +1,4 @@
-//! Compares the answers of a rival with those of Nexus.
+//! Compares the results of SpiceDB or OpenFGA with those of Nexus, and counts the differences.
 
 use std::collections::BTreeMap;
 
@@ -9,18 +9,18 @@ use crate::world::World;
 
 #[derive(Default)]
 pub(crate) struct Tally {
-    /// How often both gave each answer.
+    /// How often both engines agreed, by result.
     pub(crate) same: BTreeMap<char, usize>,
-    /// How often OpenFGA said no to a yes of Nexus where a circle is excluded.
+    /// How often OpenFGA denied and Nexus allowed a check that excludes a cycle.
     pub(crate) excluded_circles: usize,
-    /// Worlds whose schema the rival did not take.
+    /// The number of worlds whose schema the other engine rejected.
     pub(crate) refused: usize,
-    /// Each with its world.
+    /// The unexplained differences, each with a listing of its world.
     pub(crate) unexplained: Vec<String>,
 }
 
 impl Tally {
-    /// `answers` has a line for each seed from the first on.
+    /// Compares `answers`, which has one line for each seed starting at `first_seed`.
     pub(crate) fn of(dialect: Dialect, first_seed: u64, answers: &str) -> Result<Self> {
         let mut tally = Self::default();
         for (seed, theirs) in (first_seed..).zip(answers.lines()) {
@@ -32,7 +32,7 @@ impl Tally {
             let ours = world.answers()?;
             if theirs.len() != ours.len() {
                 return Err(
-                    format!("seed {seed}: not an answer for each question: {theirs}").into(),
+                    format!("seed {seed}: expected one result for each check: {theirs}").into(),
                 );
             }
             for ((question, ours), theirs) in world.questions.iter().zip(ours).zip(theirs.chars()) {

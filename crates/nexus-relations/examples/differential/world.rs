@@ -1,4 +1,4 @@
-//! A schema, relationships and questions, all from one seed.
+//! A "world": a random schema with relationships and checks, all generated from one seed.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,10 +11,12 @@ use crate::random::Random;
 use crate::schema::{Dialect, KINDS, MEMBERS, PARENT};
 
 const QUESTIONS: usize = 100;
-/// How many tuples may close circles. With many, OpenFGA takes seconds for a world.
+/// The maximum number of tuples that may close a cycle. With many, OpenFGA takes seconds for one
+/// world.
 const BACKWARDS_MAX: usize = 3;
 const IDS: [&str; 3] = ["a", "b", "c"];
-/// In 2001, 2033 and 2223. SpiceDB goes by the real clock, which is between the same two.
+/// Times in 2001, 2033 and 2223. SpiceDB uses the real clock, which like `NOW` lies between `PAST`
+/// and `FUTURE`.
 const PAST: Timestamp = Timestamp(10_i64.pow(18));
 pub(crate) const NOW: Timestamp = Timestamp(2 * PAST.0);
 const FUTURE: Timestamp = Timestamp(8 * PAST.0);
@@ -22,9 +24,9 @@ const FUTURE: Timestamp = Timestamp(8 * PAST.0);
 pub(crate) struct World {
     pub(crate) engine: Engine,
     pub(crate) tuples: Vec<Tuple>,
-    /// They come with every question.
+    /// The caveat context that is passed with every check.
     pub(crate) facts: Facts,
-    /// No two are the same.
+    /// The checks, all distinct.
     pub(crate) questions: Vec<Tuple>,
 }
 
@@ -32,7 +34,7 @@ impl World {
     pub(crate) fn new(dialect: Dialect, seed: u64) -> Self {
         let random = &mut Random(seed);
         let schema = dialect.schema(random);
-        // A circle is an error to SpiceDB, and a missing fact is one to OpenFGA.
+        // SpiceDB reports a cycle as an error, and OpenFGA reports a missing fact as an error.
         let mut backwards = match dialect {
             Dialect::SpiceDb => 0,
             Dialect::OpenFga => random.below(BACKWARDS_MAX + 1),
@@ -64,7 +66,7 @@ impl World {
         }
     }
 
-    /// What Nexus answers to each question: `y`, `n`, or `?` for conditional.
+    /// Returns Nexus's result for each check: `y`, `n`, or `?` for conditional.
     pub(crate) fn answers(&self) -> Result<Vec<char>> {
         let answer = |question: &Tuple| {
             let mut asker = self.engine.asker(&question.subject, NOW, &self.facts)?;
@@ -88,7 +90,7 @@ impl fmt::Display for World {
     }
 }
 
-/// So many tuples that differ in more than caveat and expiry.
+/// Draws `count` tuples that differ in more than their caveat and expiry.
 fn distinct(count: usize, mut draw: impl FnMut() -> Option<Tuple>) -> Vec<Tuple> {
     let key = |tuple: &Tuple| format!("{}#{}@{}", tuple.object, tuple.relation, tuple.subject);
     let mut found = BTreeMap::new();
@@ -98,13 +100,14 @@ fn distinct(count: usize, mut draw: impl FnMut() -> Option<Tuple>) -> Vec<Tuple>
     found.into_values().collect()
 }
 
-/// Tuples that all do so form no circle.
+/// Returns whether a tuple points forwards in a fixed order of objects. Such tuples cannot form a
+/// cycle.
 fn leads_onwards(tuple: &Tuple) -> bool {
     let (from, to) = (&tuple.object, &tuple.subject.object);
     to.kind == "user" || (&from.id, &from.kind) < (&to.id, &to.kind)
 }
 
-/// Says that a set contains itself, which OpenFGA refuses to store.
+/// Returns whether a tuple states that a set contains itself, which OpenFGA refuses to store.
 fn is_implicit(tuple: &Tuple) -> bool {
     tuple.subject.object == tuple.object && tuple.subject.relation.as_ref() == Some(&tuple.relation)
 }

@@ -1,4 +1,5 @@
-//! Runs the test suites of SpiceDB and OpenFGA. `cargo xtask relations FOLDER` hands them over as one JSON file.
+//! Runs the test suites of SpiceDB and OpenFGA against Nexus. `cargo xtask relations FOLDER`
+//! converts them to one JSON file and passes it in.
 
 #![expect(clippy::print_stdout, reason = "it reports on its output")]
 
@@ -11,13 +12,14 @@ use std::error::Error;
 use nexus_kernel::Timestamp;
 use serde_json::Value;
 
-/// The beginning of 2026: after what the suites take for the past, and before their future.
+/// The start of 2026, which is after the times that the suites treat as past and before those that
+/// they treat as future.
 const NOW: Timestamp = Timestamp(1_767_225_600_000_000_000);
 
-/// What became of one assertion.
+/// The outcome of one assertion.
 enum Outcome {
     Same,
-    /// Another answer, for a reason that docs/concepts/relations.md lists.
+    /// A different result, for a reason that docs/concepts/relations.md lists.
     Dialect(&'static str),
     Wrong(String),
 }
@@ -57,7 +59,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         }
     }
     if wrong > 0 {
-        return Err(format!("{wrong} answers differ for no known reason").into());
+        return Err(format!("{wrong} results differ for no known reason").into());
     }
     Ok(())
 }

@@ -1,4 +1,5 @@
-//! A file of OpenFGA's: tests in stages, each with a new model, more tuples, and checks and lists.
+//! Runs one file of OpenFGA's test suite. Each test has stages, and each stage has a new model,
+//! more tuples, and assertions about checks and lists.
 
 use std::collections::BTreeSet;
 
@@ -10,17 +11,18 @@ use serde_json::Value;
 
 use crate::{NOW, Outcome, items, text};
 
-/// OpenFGA's codes of errors.
+/// OpenFGA's error codes.
 const INVALID: u64 = 2000;
 const TOO_DEEP: u64 = 2002;
 
-/// Tests in which either of two facts gives a yes, and OpenFGA fails for want of the other.
+/// Tests in which either of two facts allows access, and OpenFGA fails because the other is
+/// missing.
 const EITHER_FACT: [&str; 2] = [
     "direct_relations_with_condition",
     "relation_through_ttu_with_condition",
 ];
 
-/// The answer to any question as a list; that to a check is one of the word `true`.
+/// The result of any query, as a list. A check returns one item, the word `true`.
 type Answer = Vec<(String, Decision)>;
 type Ask = fn(&Engine, &Value) -> Result<Answer>;
 
@@ -64,7 +66,8 @@ pub(crate) fn run(file: &Value) -> Result<Vec<Outcome>> {
     Ok(outcomes)
 }
 
-/// OpenFGA ignores the tuples of earlier stages that the model no longer allows. Here they would have to be deleted.
+/// Builds the engine for a stage. OpenFGA ignores earlier stages' tuples that the model no longer
+/// allows, whereas Nexus requires them to be deleted.
 fn engine(schema: &Schema, (earlier, new): (&[Tuple], &[Tuple])) -> Result<Engine> {
     let mut engine = Engine::new(schema.clone());
     let kept = earlier.iter().filter(|tuple| schema.allows(tuple).is_ok());
@@ -82,7 +85,7 @@ fn add_contextual(engine: &mut Engine, assertion: &Value) -> Result<()> {
 fn judge_refused_model(error: &Error) -> Outcome {
     if error
         .message()
-        .starts_with("what is excluded here depends on the result")
+        .starts_with("the excluded set depends on the permission")
     {
         return Outcome::Dialect("a permission that rests on its own exclusion is refused");
     }
@@ -99,7 +102,7 @@ fn judge(test: &str, assertion: &Value, answer: Result<Answer>) -> Outcome {
         Err(error)
             if error
                 .message()
-                .starts_with("a question is about one subject") =>
+                .starts_with("a check needs one specific subject") =>
         {
             return Outcome::Dialect("a question about `user:*` is refused");
         }

@@ -1,4 +1,5 @@
-//! A file of SpiceDB's: a schema, relationships and checks. Each check is also asked of both lists and of `explain`.
+//! Runs one file of SpiceDB's test suite: a schema, relationships and checks. Each check is also
+//! verified against `list_objects`, `list_subjects` and `explain`.
 
 use nexus_kernel::{Error, Result, Revision};
 use nexus_relations::{Decision, Engine, Paging, Question, SubjectsQuestion, Tuple};
@@ -38,7 +39,7 @@ fn question(assertion: &str) -> Result<Question> {
     let tuple: Tuple = tuple.parse()?;
     let mut question = Question::new(tuple.object, tuple.relation, tuple.subject, NOW);
     question.facts = serde_json::from_str(facts)
-        .map_err(|_| Error::invalid("facts are a JSON object").with("found", facts))?;
+        .map_err(|_| Error::invalid("facts must be a JSON object").with("found", facts))?;
     Ok(question)
 }
 

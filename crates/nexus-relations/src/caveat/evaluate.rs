@@ -1,5 +1,5 @@
-//! Computes an expression. What it would need and does not have makes the result unknown, unless the rest decides:
-//! `false && unknown` is false.
+//! Evaluates caveat expressions with three-valued logic. A missing fact makes the result unknown,
+//! unless the other operands decide it: `false && unknown` is false.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,7 +16,7 @@ mod time;
 /// How many steps one evaluation may take.
 const STEPS_MAX: usize = 100_000;
 
-/// A value, or the names of what it depends on and why else there is none.
+/// A value, or else the names of the missing facts and any other reasons why there is no value.
 pub(super) type Outcome = Result<Value, BTreeSet<String>>;
 
 fn unknown(why: impl Into<String>) -> Outcome {
@@ -25,7 +25,7 @@ fn unknown(why: impl Into<String>) -> Outcome {
 
 #[derive(Default)]
 pub(super) struct Evaluator<'a> {
-    /// The names in reach, the innermost last.
+    /// The variables in scope, innermost last.
     pub(super) scope: Vec<(&'a str, Outcome)>,
     steps: usize,
 }
@@ -34,7 +34,7 @@ impl<'a> Evaluator<'a> {
     pub(super) fn value(&mut self, node: &'a Node) -> Outcome {
         self.steps += 1;
         if self.steps > STEPS_MAX {
-            return unknown("the caveat takes too many steps; ask with shorter lists");
+            return unknown("the caveat takes too many steps to evaluate; pass shorter lists");
         }
         match &node.what {
             What::Literal(value) => Ok(value.clone()),
@@ -83,7 +83,7 @@ impl<'a> Evaluator<'a> {
         }
     }
 
-    /// `&&` and `||`: whichever part has the value `decides`, decides.
+    /// Evaluates `&&` or `||`. An operand equal to `decides` determines the result.
     fn joined(&mut self, parts: [&'a Node; 2], decides: bool) -> Outcome {
         let mut joined = Joined::new(decides);
         for part in parts {
@@ -103,7 +103,7 @@ impl<'a> Evaluator<'a> {
         };
         let is = |wanted: fn(Ordering) -> bool| match left.compare(&right) {
             Some(order) => Ok(Value::Bool(wanted(order))),
-            None => unknown("values of different types have no order"),
+            None => unknown("values of different types cannot be ordered"),
         };
         match sign {
             Sign::Equal => Ok(Value::Bool(left.equals(&right))),
@@ -128,7 +128,9 @@ impl<'a> Evaluator<'a> {
 
     fn field(&mut self, value: &'a Node, name: &str) -> Outcome {
         let Value::Map(items) = self.value(value)? else {
-            return unknown(format!("`{name}` is asked of a value that has no fields"));
+            return unknown(format!(
+                "cannot read field `{name}` of a value that has no fields"
+            ));
         };
         items
             .get(name)
@@ -194,7 +196,7 @@ impl<'a> Evaluator<'a> {
             _ => None,
         };
         result.map_or_else(
-            || unknown(format!("`{name}` can't be computed from what was given")),
+            || unknown(format!("cannot evaluate `{name}` with these arguments")),
             Ok,
         )
     }
@@ -221,7 +223,7 @@ impl<'a> Evaluator<'a> {
                 _ => kept.extend(matches!(found?, Value::Bool(true)).then_some(value)),
             }
             if self.steps > STEPS_MAX {
-                return unknown("the caveat takes too many steps; ask with shorter lists");
+                return unknown("the caveat takes too many steps to evaluate; pass shorter lists");
             }
         }
         match name {
@@ -232,7 +234,7 @@ impl<'a> Evaluator<'a> {
     }
 }
 
-/// Some bools of which one value decides for all.
+/// A conjunction or disjunction in progress. One operand equal to `decides` determines the result.
 struct Joined {
     decides: bool,
     is_decided: bool,
@@ -248,7 +250,7 @@ impl Joined {
         }
     }
 
-    /// Whether nothing after this one matters.
+    /// Adds an operand, and returns whether the result is now decided.
     fn add(&mut self, part: Outcome) -> bool {
         match part {
             Ok(Value::Bool(value)) => self.is_decided = value == self.decides,
@@ -266,7 +268,7 @@ impl Joined {
     }
 }
 
-/// The name of a field as it is written: `request.country`.
+/// Returns the dotted name of a field, such as `request.country`.
 fn path(value: &Node, name: &str) -> String {
     match &value.what {
         What::Name(outer) => format!("{outer}.{name}"),
@@ -288,7 +290,7 @@ fn item(value: &Value, key: &Value) -> Outcome {
     };
     found
         .cloned()
-        .map_or_else(|| unknown("an item that the list or map does not have"), Ok)
+        .map_or_else(|| unknown("the list or map has no such item"), Ok)
 }
 
 fn minus(value: &Value) -> Outcome {
@@ -298,7 +300,7 @@ fn minus(value: &Value) -> Outcome {
         Value::Double(value) => Some(Value::Double(-value)),
         _ => None,
     };
-    result.map_or_else(|| unknown("`-` needs a number that can be negative"), Ok)
+    result.map_or_else(|| unknown("`-` needs a signed number"), Ok)
 }
 
 fn compute(sign: Sign, left: &Value, right: &Value) -> Outcome {
@@ -329,7 +331,7 @@ fn compute(sign: Sign, left: &Value, right: &Value) -> Outcome {
         _ => compute_others(sign, left, right),
     };
     result.map_or_else(
-        || unknown("a result that is out of range, or of values that do not go together"),
+        || unknown("the result is out of range, or the operand types are incompatible"),
         Ok,
     )
 }
@@ -364,7 +366,7 @@ fn whole(count: usize) -> Option<Value> {
     i64::try_from(count).ok().map(Value::Int)
 }
 
-/// The functions that are named after the type they make.
+/// Evaluates a conversion function, which is named after its result type.
 fn convert(name: &str, value: &Value) -> Option<Value> {
     if let Value::String(text) = value {
         return match name {

@@ -1,4 +1,5 @@
-//! The expressions of caveats, in the Common Expression Language, read into a tree.
+//! Parses caveat expressions, which are written in the Common Expression Language (CEL), into a
+//! syntax tree.
 
 use std::iter::Peekable;
 use std::str::CharIndices;
@@ -10,7 +11,7 @@ const NESTING_MAX: usize = 64;
 
 #[derive(Debug)]
 pub(super) struct Node {
-    /// At which byte of the expression it stands.
+    /// The byte offset of the node in the expression.
     pub(super) at: usize,
     pub(super) what: What,
 }
@@ -56,7 +57,7 @@ pub(super) enum Sign {
     Remainder,
 }
 
-/// Why an expression can't be read, and at which byte.
+/// An error in an expression, with its byte offset.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Refusal {
     pub(super) at: usize,
@@ -84,7 +85,7 @@ enum Literal {
     Text(String),
 }
 
-/// Longer ones before those they begin with.
+/// Operators and punctuation. Each comes before its prefixes, so that the longest match wins.
 const SIGNS: [&str; 25] = [
     "&&", "||", "==", "!=", "<=", ">=", "<", ">", "!", "+", "-", "*", "/", "%", "(", ")", "[", "]",
     "{", "}", ",", ".", "?", ":", "=",
@@ -122,7 +123,10 @@ fn tokens(text: &str) -> Result<Vec<(usize, Token)>, Refusal> {
         } else {
             let sign = SIGNS.iter().find(|sign| rest.starts_with(**sign));
             let sign = sign.ok_or_else(|| {
-                refusal(at, format!("`{c}` has no meaning in a caveat; remove it"))
+                refusal(
+                    at,
+                    format!("unexpected character `{c}` in a caveat; remove it"),
+                )
             })?;
             chars.by_ref().take(sign.len()).for_each(|_| ());
             Token::Sign(sign)
@@ -157,7 +161,7 @@ fn number(chars: &mut Peekable<CharIndices<'_>>, at: usize) -> Result<Literal, R
         digits += &take_while(chars, |c| c.is_ascii_digit());
     }
     let unsigned = is_whole && chars.next_if(|(_, c)| matches!(c, 'u' | 'U')).is_some();
-    let wrong = |_| refusal(at, "this number can't be read; write 42, 42u or 4.2");
+    let wrong = |_| refusal(at, "invalid number; expected, for example, 42, 42u or 4.2");
     if is_whole {
         let value = digits
             .parse()
@@ -196,12 +200,12 @@ fn string(
             _ => {
                 return Err(refusal(
                     at,
-                    "this escape is not known; there are \\n, \\t, \\r, \\\\, \\\" and \\'",
+                    "unknown escape sequence; use \\n, \\t, \\r, \\\\, \\\" or \\'",
                 ));
             }
         });
     }
-    Err(refusal(start, "this text is not closed; add a quote"))
+    Err(refusal(start, "unterminated string; add the closing quote"))
 }
 
 struct Parser {
@@ -209,7 +213,7 @@ struct Parser {
     at: usize,
 }
 
-/// Binary operators, the loosest first.
+/// Binary operators, lowest precedence first.
 const LEVELS: [&[(&str, Sign)]; 3] = [
     &[
         ("==", Sign::Equal),
@@ -265,7 +269,7 @@ impl Parser {
         if depth == NESTING_MAX {
             return Err(refusal(
                 at,
-                "this is nested more than 64 deep; make it simpler",
+                "the expression is nested more than 64 deep; simplify it",
             ));
         }
         let test = self.either(depth)?;
@@ -339,7 +343,7 @@ impl Parser {
         if depth == NESTING_MAX {
             return Err(refusal(
                 at,
-                "this is nested more than 64 deep; make it simpler",
+                "the expression is nested more than 64 deep; simplify it",
             ));
         }
         let what = what(Box::new(self.unary(depth + 1)?));
@@ -445,7 +449,7 @@ impl Parser {
                 let too_big = |_| {
                     refusal(
                         at,
-                        "an int ends at 9223372036854775807; write a `u` after it for a uint",
+                        "an int cannot exceed 9223372036854775807; append `u` for a uint",
                     )
                 };
                 Value::Int(i64::try_from(value).map_err(too_big)?)

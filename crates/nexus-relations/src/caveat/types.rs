@@ -1,14 +1,16 @@
-//! Whether an expression makes sense, found out when the schema is read and not when somebody waits for an answer.
+//! Type-checks caveat expressions, so that mistakes are reported when the schema is parsed instead
+//! of during a permission check.
 
 use super::expression::{Node, Refusal, Sign, What, refusal};
 use super::value::{Type, Value};
 
-/// The names in reach, the innermost last.
+/// The variables in scope, innermost last.
 pub(super) type Scope = Vec<(String, Type)>;
 
-/// The functions over the items of a list or the keys of a map, called as `items.all(item, test)`.
+/// The macros that iterate over the items of a list or the keys of a map, called as
+/// `items.all(item, test)`.
 pub(super) const LOOPS: [&str; 5] = ["all", "exists", "exists_one", "filter", "map"];
-/// The parts of a timestamp, in UTC.
+/// The functions that return a part of a timestamp, in UTC.
 pub(super) const PARTS_OF_TIME: [&str; 10] = [
     "getFullYear",
     "getMonth",
@@ -53,7 +55,7 @@ pub(super) fn type_of(node: &Node, scope: &mut Scope) -> Found {
             Type::Any => Ok(Type::Any),
             other => Err(refusal(
                 at,
-                format!("`{name}` is a field, and {other} has none; fields are of maps"),
+                format!("cannot read field `{name}` of {other}; only maps have fields"),
             )),
         },
         What::Item(value, key) => match type_of(value, scope)? {
@@ -62,7 +64,7 @@ pub(super) fn type_of(node: &Node, scope: &mut Scope) -> Found {
             Type::Any => type_of(key, scope).map(|_| Type::Any),
             other => Err(refusal(
                 at,
-                format!("{other} has no items; lists and maps have"),
+                format!("cannot index {other}; only lists and maps have items"),
             )),
         },
         What::Call {
@@ -79,7 +81,13 @@ pub(super) fn type_of(node: &Node, scope: &mut Scope) -> Found {
         What::Binary(sign, left, right) => {
             let (left, right) = (type_of(left, scope)?, type_of(right, scope)?);
             binary(*sign, &left, &right).ok_or_else(|| {
-                refusal(at, format!("{left} and {right} do not go together here; convert one, or correct the operator"))
+                refusal(
+                    at,
+                    format!(
+                        "this operator cannot combine {left} and {right}; convert an operand, or \
+                     correct the operator"
+                    ),
+                )
             })
         }
         What::Choice(parts) => {
@@ -119,7 +127,8 @@ fn same(types: Vec<Type>) -> Type {
     }
 }
 
-/// The type of `node`, which has to be one of `wanted`; what is only known later may be.
+/// Returns the type of `node`, which must be one of `wanted`, or `any`, which is checked at
+/// evaluation.
 fn expect(node: &Node, scope: &mut Scope, wanted: &[Type]) -> Found {
     let found = type_of(node, scope)?;
     if found == Type::Any || wanted.contains(&found) {
@@ -186,7 +195,8 @@ fn binary(sign: Sign, left: &Type, right: &Type) -> Option<Type> {
     fits.then_some(Type::Bool)
 }
 
-/// Lists and maps are compared whatever their items are.
+/// Returns whether both types are lists or both are maps. These can be compared whatever their item
+/// types are.
 fn are_nested(left: &Type, right: &Type) -> bool {
     matches!(
         (left, right),
@@ -206,20 +216,20 @@ fn call(at: usize, name: &str, on_value: bool, arguments: &[Node], scope: &mut S
                     ..
                 },
             ] => type_of(node, scope).map(|_| Type::Bool),
-            _ => Err(refusal(at, "`has` asks for a field, as in has(map.field)")),
+            _ => Err(refusal(at, "`has` takes a field, as in has(map.field)")),
         };
     }
     let text = vec![Type::String];
     let (wanted, result): (Vec<Vec<Type>>, Type) = match (on_value, name) {
         (_, "size") => {
             let [value] = arguments else {
-                return Err(refusal(at, "`size` takes one value"));
+                return Err(refusal(at, "`size` takes one argument"));
             };
             return match type_of(value, scope)? {
                 Type::String | Type::List(_) | Type::Map(_) | Type::Any => Ok(Type::Int),
                 other => Err(refusal(
                     value.at,
-                    format!("{other} has no size; strings, lists and maps have"),
+                    format!("{other} has no size; only strings, lists and maps have one"),
                 )),
             };
         }
@@ -239,7 +249,7 @@ fn call(at: usize, name: &str, on_value: bool, arguments: &[Node], scope: &mut S
         _ => {
             return Err(refusal(
                 at,
-                format!("there is no function `{name}` here; see the documentation of caveats"),
+                format!("unknown function `{name}`; see the documentation of caveats"),
             ));
         }
     };
@@ -247,7 +257,7 @@ fn call(at: usize, name: &str, on_value: bool, arguments: &[Node], scope: &mut S
         return Err(refusal(
             at,
             format!(
-                "`{name}` takes {} values, the one before the dot included",
+                "`{name}` takes {} arguments, counting any value before the dot",
                 wanted.len()
             ),
         ));
@@ -281,7 +291,7 @@ fn loop_over(at: usize, name: &str, arguments: &[Node], scope: &mut Scope) -> Fo
         other => {
             return Err(refusal(
                 at,
-                format!("{other} has no items; lists and maps have"),
+                format!("cannot iterate over {other}; only lists and maps have items"),
             ));
         }
     };

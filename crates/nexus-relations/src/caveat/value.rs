@@ -26,7 +26,7 @@ pub(crate) enum Type {
 }
 
 impl Type {
-    /// Reads `list<int>`.
+    /// Parses a type name such as `list<int>`.
     pub(super) fn read(text: &str) -> Option<Self> {
         if let Some((outer, inner)) = text.split_once('<') {
             let inner = Box::new(Self::read(inner.strip_suffix('>')?)?);
@@ -52,7 +52,8 @@ impl Type {
         })
     }
 
-    /// The value of this type that a fact stands for. As in SpiceDB, numbers may also come as text.
+    /// Converts a JSON fact to a value of this type. As in SpiceDB, numbers may also be given as
+    /// strings.
     pub(super) fn value(&self, json: &Json) -> Option<Value> {
         Some(match (self, json) {
             (Self::Any, json) => Value::of_any(json),
@@ -91,9 +92,9 @@ impl Type {
     }
 }
 
-/// The whole number that a JSON number such as `42.0` is.
+/// Converts a JSON number such as `42.0` to an integer, if that is exact.
 fn whole(number: f64) -> Option<i64> {
-    // Up to here every whole number has its own `f64`.
+    // `f64` represents every integer up to this value exactly.
     const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
     (number.fract() == 0.0 && number.abs() <= EXACT_MAX).then_some(number as i64)
 }
@@ -154,7 +155,8 @@ impl Value {
         }
     }
 
-    /// How two values compare; `None` where they can't be. Numbers compare by value, whatever their types.
+    /// Compares two values, or returns `None` if they have no order. Numbers compare by value,
+    /// whatever their types.
     pub(super) fn compare(&self, other: &Self) -> Option<Ordering> {
         match (self, other) {
             (Self::Bool(one), Self::Bool(other)) => Some(one.cmp(other)),
@@ -205,7 +207,8 @@ impl Value {
     }
 }
 
-/// Reads `1h30m`, `-1.5s`, `300ms`, as Go and CEL write durations.
+/// Parses a duration in the syntax of Go and CEL, such as `1h30m`, `-1.5s` or `300ms`, into
+/// nanoseconds.
 pub(super) fn read_duration(text: &str) -> Option<i64> {
     let (sign, mut rest) = match text.strip_prefix('-') {
         Some(rest) => (-1.0, rest),

@@ -1,12 +1,13 @@
-//! A map by inode number that is quick to say no. Most files have no tuples, and the entries of a directory tend to
-//! have numbers close together: their bits here are neighbours in memory, which their places in a hash table are not.
+//! A map keyed by inode number, with a bitmap that rejects most absent keys quickly. Most files
+//! have no tuples, and the entries of a directory tend to have nearby inode numbers. Their bits are
+//! therefore adjacent in memory, unlike their hash table slots.
 
 use hashbrown::HashMap;
 
-/// At most one bit in so many is set.
+/// At most one in this many bits is set.
 const SPARSENESS: usize = 8;
 
-/// An inode number that asks for no gap before it.
+/// An inode number with 4-byte alignment, which avoids padding in the table's entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(C, packed(4))]
 struct Packed(u64);
@@ -14,14 +15,15 @@ struct Packed(u64);
 #[derive(Debug)]
 pub(super) struct ByInode<T> {
     values: HashMap<Packed, T>,
-    /// A power of two of words. An inode that has a value has its bit set; others may share it.
+    /// The bitmap, whose length is a power of two. Every inode in the map has its bit set, but
+    /// other inodes may share that bit.
     bits: Vec<u64>,
-    /// How many inodes have set their bit, removed ones too.
+    /// How many inodes have set their bit, including inodes that were later removed.
     marked: usize,
 }
 
 impl<T> ByInode<T> {
-    /// With room for so many.
+    /// Creates a map with capacity for this many inodes.
     pub(super) fn for_about(inodes: usize) -> Self {
         Self {
             values: HashMap::with_capacity(inodes),
@@ -30,7 +32,7 @@ impl<T> ByInode<T> {
         }
     }
 
-    /// `false` is certain.
+    /// Returns `false` only if the inode is certainly absent.
     pub(super) fn may_have(&self, inode: u64) -> bool {
         let (word, bit) = place(&self.bits, inode);
         self.bits[word] & bit != 0
@@ -56,7 +58,8 @@ impl<T> ByInode<T> {
         self.values.remove(&Packed(inode));
     }
 
-    /// Forgets the removed inodes, and leaves room for as many as there are.
+    /// Rebuilds the bitmap without the removed inodes, sized for twice the current number of
+    /// entries.
     fn mark_anew(&mut self) {
         self.marked = self.values.len();
         self.values.shrink_to(2 * self.marked);

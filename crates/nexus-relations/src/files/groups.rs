@@ -1,5 +1,6 @@
-//! All groups of a user or agent, however they are nested. They are found when first asked for, and forgotten by every
-//! change that could alter them. Time alters nothing: each membership is kept with its end.
+//! A cache of all groups that a user or agent belongs to, directly or through nested groups. An
+//! entry is computed on first use and invalidated by every change that could affect it. The passage
+//! of time invalidates nothing, because each membership is cached with its expiry.
 
 use std::collections::{BTreeMap, BinaryHeap};
 use std::sync::{Mutex, OnceLock, PoisonError};
@@ -11,13 +12,13 @@ use super::marks::Marks;
 use crate::schema::RuleId;
 use crate::store::{Holders, Link, ObjectId, Store};
 
-/// The way into a group that lasts longest.
+/// A principal's membership of a group, through the path that expires last.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Membership {
     pub(super) group: ObjectId,
-    /// The direct member on that way: the principal, or another of its groups.
+    /// The group's direct member on that path: the principal, or another of its groups.
     pub(super) through: ObjectId,
-    /// The last moment at which it counts.
+    /// The last time at which the membership is valid.
     pub(super) last: Timestamp,
 }
 
@@ -25,14 +26,15 @@ type Found = (Box<[Membership]>, Marks);
 
 #[derive(Debug, Default)]
 pub(super) struct Groups {
-    /// A place for everybody who was put into a group.
+    /// A cache slot for every principal that has been added to a group.
     memberships: HashMap<ObjectId, OnceLock<Found>>,
-    /// Whose places are filled, so that forgetting costs no more than finding did.
+    /// The principals whose slots are filled, so that invalidating them costs no more than filling
+    /// them did.
     filled: Mutex<HashSet<ObjectId>>,
 }
 
 impl Groups {
-    /// Takes note that a membership was written or deleted.
+    /// Invalidates the cache entries that a written or deleted membership could affect.
     pub(super) fn note(&mut self, link: Link) {
         if link.holders == Holders::ITSELF {
             self.memberships.insert(link.subject, OnceLock::new());
@@ -47,7 +49,8 @@ impl Groups {
         }
     }
 
-    /// The memberships of a principal, expired ones too, sorted by group; and the marks of those groups.
+    /// Returns the memberships of a principal, including expired ones, sorted by group, and the
+    /// marks of those groups.
     pub(super) fn of(
         &self,
         store: &Store,
@@ -67,7 +70,8 @@ impl Groups {
     }
 }
 
-/// Dijkstra's algorithm for widest paths: a way lasts as long as its shortest-lived tuple.
+/// Finds a principal's groups with Dijkstra's algorithm for widest paths. A path expires when its
+/// first tuple to expire does.
 fn find(store: &Store, member: RuleId, principal: ObjectId) -> Found {
     let above = |inner, last: Timestamp| {
         store

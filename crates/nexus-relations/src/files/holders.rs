@@ -1,4 +1,4 @@
-//! Who has access at a chain.
+//! Lists the grants that apply to a file, and the users and agents that have access to it.
 
 use hashbrown::HashMap;
 use nexus_kernel::{Result, Timestamp};
@@ -11,7 +11,8 @@ use crate::page::{Page, Paging};
 use crate::store::{Edge, ObjectId, Store};
 use crate::tuple::Object;
 
-/// The tuples that count at a chain, each with its file, nearest first.
+/// Returns the tuples that apply to the last file of a chain, each with the file that it is on,
+/// nearest first.
 pub(super) fn in_force<'a>(
     store: &'a Store,
     index: &Index,
@@ -40,7 +41,8 @@ pub(super) fn list(
     let (store, model, mut budget) = (engine.store(), &index.model, engine.budget());
     let tuples = in_force(store, index, chain, now);
     let mut reached = HashMap::new();
-    // The walk meets everybody once, so each has the strongest of their roles.
+    // The walk visits each subject once and takes the strongest role first, so each subject gets
+    // its strongest role.
     let mut walk = Walk::over([]);
     for role in model.roles() {
         let named = tuples.iter().filter(|(_, edge)| edge.relation == role);

@@ -1,4 +1,5 @@
-//! What is kept beside the tuples so that a question about a chain is a few look-ups. It holds no decision.
+//! An index over the tuples that reduces a file permission check to a few look-ups. It caches no
+//! decisions.
 
 use std::collections::BTreeSet;
 
@@ -14,9 +15,9 @@ use crate::tuple::EVERYONE;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Shared {
     pub(super) file: ObjectId,
-    /// It inherits no grant.
+    /// Whether grant inheritance stops at this file.
     pub(super) stops: bool,
-    /// Somebody is denied here.
+    /// Whether this file has a denial.
     pub(super) denies: bool,
     pub(super) marks: FileMarks,
 }
@@ -62,7 +63,7 @@ impl Index {
         index
     }
 
-    /// Takes note that a tuple was written to the store, or deleted from it.
+    /// Updates the index after a tuple was written to the store or deleted from it.
     pub(super) fn note(&mut self, store: &Store, link: Link) {
         if link.relation == self.model.member {
             self.groups.note(link);
@@ -105,7 +106,7 @@ impl Index {
         store.edge(file, self.model.stop, Holders::ITSELF, file)
     }
 
-    /// The files of a chain that have tuples, from its end to the root.
+    /// Returns the files of a chain that have tuples, from the last file up to the root.
     pub(super) fn upwards(&self, chain: &[u64]) -> impl Iterator<Item = &Shared> {
         chain
             .iter()

@@ -1,4 +1,4 @@
-//! Opening a zone that has many relationships.
+//! Bulk loading of stored relationships, for opening a zone that has many of them.
 
 use nexus_kernel::{Result, Revision};
 
@@ -7,12 +7,13 @@ use super::{Files, model};
 use crate::engine::Engine;
 use crate::tuple::Tuple;
 
-/// Makes [`Files`] of stored relationships. It is faster than [`Files::load`], since it indexes them once, at the end.
+/// Builds [`Files`] from stored relationships. This is faster than [`Files::load`], because it
+/// indexes them once, at the end.
 #[derive(Debug)]
 pub struct Loader(Engine);
 
 impl Loader {
-    /// Begins with the zone's own definitions.
+    /// Creates a loader with the zone's own definitions.
     ///
     /// # Errors
     ///
@@ -33,7 +34,7 @@ impl Loader {
         self.0.load(tuple, revision)
     }
 
-    /// Indexes what was loaded, which takes 16 more bytes a relationship while it lasts.
+    /// Indexes the loaded relationships, which temporarily takes 16 more bytes for each.
     #[must_use]
     pub fn finish(self) -> Files {
         let Self(mut engine) = self;

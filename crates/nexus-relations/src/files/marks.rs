@@ -1,5 +1,6 @@
-//! A quick way to see that a file's tuples are about somebody else, without fetching them from memory. Each subject has
-//! one of 256 marks; a file and a principal that have no mark in common have no subject in common.
+//! A small Bloom filter that shows when a file's tuples cannot concern a principal, without
+//! fetching the tuples from memory. Each subject hashes to one of 256 marks. A file and a principal
+//! that share no mark share no subject.
 
 use crate::store::ObjectId;
 
@@ -7,19 +8,19 @@ fn mark(subject: ObjectId) -> u8 {
     (subject.0.wrapping_mul(0x9e37_79b9) >> 24) as u8
 }
 
-/// The marks of all that stands for a principal.
+/// The marks of a principal, its groups and its wildcard.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Marks([u64; 4]);
 
-/// The marks of a file's subjects, if they are few.
+/// The marks of a file's subjects, if there are at most [`FEW`].
 #[derive(Clone, Copy, Debug)]
 pub(super) struct FileMarks {
     marks: [u8; FEW],
-    /// More than [`FEW`] where they did not fit.
+    /// The number of marks, or more than [`FEW`] if they did not fit.
     count: u8,
 }
 
-/// As many as fill an entry of the index to 20 bytes.
+/// The number of marks that brings an index entry to 20 bytes.
 const FEW: usize = 5;
 
 impl FileMarks {
@@ -42,7 +43,7 @@ impl Marks {
         self
     }
 
-    /// `false` is certain.
+    /// Returns `false` only if the principal and the file certainly share no subject.
     pub(super) fn may_meet(&self, file: &FileMarks) -> bool {
         let has = |mark: &u8| self.0[usize::from(mark / 64)] >> (mark % 64) & 1 == 1;
         let marks = file.marks.get(..usize::from(file.count));

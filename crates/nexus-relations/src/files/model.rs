@@ -1,4 +1,5 @@
-//! The default schema, its names, and the rules for its tuples that the schema language can't state.
+//! The default schema for files, the ids of its names, and the constraints on its tuples that the
+//! schema language cannot express.
 
 use nexus_kernel::{Error, Result};
 
@@ -10,10 +11,10 @@ pub const FILES_SCHEMA: &str = include_str!("schema.zed");
 
 const FILE: &str = "file";
 
-/// What somebody may do with a file. Each includes those before it.
+/// A level of access to a file. Each level includes the levels before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Access {
-    /// Nothing.
+    /// No access.
     None,
     /// The permission `view`.
     View,
@@ -24,7 +25,7 @@ pub enum Access {
 }
 
 impl Access {
-    /// The relation that grants it.
+    /// Returns the relation that grants this access.
     #[must_use]
     pub const fn relation(self) -> Option<&'static str> {
         match self {
@@ -36,7 +37,7 @@ impl Access {
     }
 }
 
-/// Who asks, by id.
+/// The user or agent whose access is checked, by id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Principal<'a> {
     /// `user:ID`
@@ -46,7 +47,7 @@ pub enum Principal<'a> {
 }
 
 impl<'a> Principal<'a> {
-    /// Reads `user:ID` or `agent:ID`.
+    /// Parses `user:ID` or `agent:ID`.
     ///
     /// # Errors
     ///
@@ -55,23 +56,23 @@ impl<'a> Principal<'a> {
         let user = text.strip_prefix("user:").map(Self::User);
         user.or_else(|| text.strip_prefix("agent:").map(Self::Agent))
             .ok_or_else(|| {
-                let message = "only users and agents use files; write user:ID or agent:ID";
+                let message = "only users and agents can access files; write user:ID or agent:ID";
                 Error::invalid(message).with("found", text)
             })
     }
 }
 
 impl Object {
-    /// The file or directory of that inode number.
+    /// Returns the object for the file or directory with this inode number.
     #[must_use]
     pub fn file(inode: u64) -> Self {
         Self::new(FILE, inode.to_string())
     }
 
-    /// Its inode number, if it is a file.
+    /// Returns the inode number, if this object is a file.
     #[must_use]
     pub fn inode(&self) -> Option<u64> {
-        // One spelling for each number, or a revocation could miss its grant.
+        // Accept only one spelling of each number, or a revocation could miss its grant.
         let is_plain = self.id == "0" || !self.id.starts_with(['0', '+']);
         self.id
             .parse()
@@ -80,7 +81,7 @@ impl Object {
     }
 }
 
-/// The numbers of the default schema's names.
+/// The numeric ids of the default schema's names.
 #[derive(Debug)]
 pub(super) struct Model {
     pub(super) user: KindId,
@@ -112,7 +113,7 @@ impl Model {
         }
     }
 
-    /// The relations that name somebody on a file, the strongest first.
+    /// Returns the relations between a file and a principal, strongest first.
     pub(super) fn roles(&self) -> [RuleId; 4] {
         [self.denied, self.owner, self.editor, self.viewer]
     }
@@ -136,11 +137,14 @@ pub(super) fn check(tuple: &Tuple) -> Result<()> {
     let is_misnamed = |end: &Object| end.kind == FILE && end.inode().is_none();
     let message = match (object.kind.as_str(), tuple.relation.as_str()) {
         _ if is_misnamed(object) || is_misnamed(subject) => {
-            "the id of a file is its inode number; write it as in file:42"
+            "the id of a file must be its inode number, as in file:42"
         }
-        (FILE, "parent") => "the parent of a file is the directory it is in; move the file instead",
+        (FILE, "parent") => {
+            "a file's parent is the directory that contains it and cannot be written as a \
+             relationship; move the file instead"
+        }
         (FILE, "stop") if object != subject => {
-            "a stop leads to the file itself; write it as in file:42#stop@file:42"
+            "a stop must point to the file itself, as in file:42#stop@file:42"
         }
         _ => return Ok(()),
     };

@@ -1,4 +1,4 @@
-//! What one user or agent may do with files at one moment, and why.
+//! Computes and explains the access that one user or agent has to files at a given time.
 
 use std::collections::BTreeMap;
 
@@ -15,9 +15,11 @@ use crate::schema::RuleId;
 use crate::store::{Edge, Holders, ObjectId};
 use crate::tuple::{Object, Tuple};
 
-/// Answers for one principal and moment. A chain is the inode numbers from the root down to a file.
+/// The rights of one principal at one time. A chain is the list of inode numbers from the root down
+/// to a file.
 ///
-/// It borrows the [`Files`](crate::Files), so no change can come between its answers. None of them can fail.
+/// This type borrows the [`Files`](crate::Files), so no change can happen between calls. None of
+/// its methods can fail.
 #[derive(Clone, Copy)]
 pub struct Rights<'a> {
     engine: &'a Engine,
@@ -55,20 +57,22 @@ impl<'a> Rights<'a> {
         }
     }
 
-    /// What they may do with the last file of a chain.
+    /// Returns the principal's access to the last file of a chain.
     #[must_use]
     pub fn access(&self, chain: &[u64]) -> Access {
         self.access_given(chain, Access::None)
     }
 
-    /// The same, if they have this access from above the root.
+    /// Like [`Rights::access`], for a principal that inherits `from_above` at the start of the
+    /// chain.
     #[must_use]
     pub fn access_given(&self, chain: &[u64], from_above: Access) -> Access {
         self.unless_denied(chain, from_above)
             .unwrap_or(Access::None)
     }
 
-    /// [`Rights::access_given`] for the entries of a directory, by their inode. The directory's chain is walked once, here.
+    /// Returns a function that computes [`Rights::access_given`] for an entry of a directory from
+    /// its inode. The directory's chain is walked only once.
     pub fn access_in(&self, directory: &[u64], given: Access) -> impl Fn(u64) -> Access + use<'a> {
         let (rights, inherited) = (*self, self.unless_denied(directory, given));
         move |inode| match inherited {
@@ -80,7 +84,8 @@ impl<'a> Rights<'a> {
         }
     }
 
-    /// Their access at a chain; nothing if they are denied, which no grant below can change.
+    /// Returns the principal's access, or `None` if the principal is denied, which no grant further
+    /// down can override.
     fn unless_denied(&self, chain: &[u64], from_above: Access) -> Option<Access> {
         let (store, model) = (self.engine.store(), &self.index.model);
         let (mut access, mut inherits, mut is_denied) = (Access::None, true, false);
@@ -104,33 +109,37 @@ impl<'a> Rights<'a> {
         }
     }
 
-    /// Whether something below a directory could be hidden from them. `false` is certain: they may view it and all below.
-    /// The tree is not known here, so each of the [`Rights::barriers`] that is not on the chain is taken to be below.
+    /// Returns whether something below a directory could be hidden from the principal. `false`
+    /// guarantees that the principal may view the directory and everything below it. This crate
+    /// does not know the tree, so each of the [`Rights::barriers`] that is not on the chain is
+    /// assumed to be below.
     #[must_use]
     pub fn may_hide_below(&self, chain: &[u64]) -> bool {
         self.access(chain) == Access::None || self.barriers().any(|inode| !chain.contains(&inode))
     }
 
-    /// The inodes that they can't view even if they may view the parent: where they are denied, and where inheritance
-    /// stops without a grant for them. In no order, and some more than once.
+    /// Returns the inodes that the principal cannot view even with access to the parent: those with
+    /// a denial, and those where inheritance stops without a grant for the principal. They are
+    /// unordered and may repeat.
     pub fn barriers(&self) -> impl Iterator<Item = u64> {
         self.barriers_to(Access::View)
     }
 
-    /// The same of another access than viewing.
+    /// Like [`Rights::barriers`], for any access level.
     pub fn barriers_to(&self, wanted: Access) -> impl Iterator<Item = u64> {
         let stops = self.index.stops.iter().copied();
         let closed = stops.filter(move |inode| self.access(&[*inode]) < wanted);
         closed.chain(self.denials())
     }
 
-    /// The inodes at which they are denied.
+    /// Returns the inodes at which the principal is denied.
     pub fn denials(&self) -> impl Iterator<Item = u64> {
         self.named_as(self.index.model.denied)
     }
 
-    /// The inodes with a grant for them, one of their groups or everyone, each with the highest. A denial there or above
-    /// may void it: ask [`Rights::access`] before showing one.
+    /// Returns the inodes with a grant for the principal, one of its groups or everyone, each with
+    /// the highest level granted. A denial on the inode or above it may override the grant, so call
+    /// [`Rights::access`] before showing one.
     #[must_use]
     pub fn granted(&self) -> BTreeMap<u64, Access> {
         let model = &self.index.model;
@@ -142,8 +151,9 @@ impl<'a> Rights<'a> {
         granted
     }
 
-    /// Why they have `wanted` at a chain, or why not. A proof is the nearest grant, then the memberships that lead to
-    /// them. What excludes them is a denial with its memberships, or a stop with the proof that it cuts off.
+    /// Explains why the principal does or does not have `wanted` access to the last file of a
+    /// chain. A proof is the nearest grant, followed by the memberships that lead to the principal.
+    /// An exclusion is a denial with its memberships, or a stop with the proof that it cuts off.
     #[must_use]
     pub fn explain(&self, chain: &[u64], wanted: Access) -> Explanation {
         let Some(relation) = wanted.relation() else {
@@ -189,7 +199,8 @@ impl<'a> Rights<'a> {
         Explanation::new(Decision::No, Vec::new(), obstacles)
     }
 
-    /// A tuple that names them or a group of theirs, then the memberships down to them.
+    /// Returns a tuple that names the principal or one of its groups, followed by the memberships
+    /// that lead to the principal.
     fn way(&self, file: ObjectId, edge: &Edge) -> Vec<Tuple> {
         let (store, member) = (self.engine.store(), self.index.model.member);
         let mut way = vec![self.engine.tuple(file, edge)];
@@ -202,8 +213,9 @@ impl<'a> Rights<'a> {
         way
     }
 
-    /// Visits the tuples of a file, expired ones too, that name them, everyone, or a group they are in at `moment`. It
-    /// goes through the file's tuples or through their groups, whichever is less work.
+    /// Visits the tuples of a file, including expired ones, that name the principal, everyone, or a
+    /// group that the principal is in at `moment`. Iterates over the file's tuples or the
+    /// principal's groups, whichever is cheaper.
     fn for_naming(&self, file: ObjectId, moment: Timestamp, mut visit: impl FnMut(&'a Edge)) {
         let (store, roles) = (self.engine.store(), self.index.model.roles());
         let look_ups = roles.len() * (2 + self.groups.len());
@@ -225,7 +237,7 @@ impl<'a> Rights<'a> {
         }
     }
 
-    /// The inodes to which they have a relation.
+    /// Returns the inodes on which the principal has `relation`.
     fn named_as(&self, relation: RuleId) -> impl Iterator<Item = u64> {
         let store = self.engine.store();
         self.subjects(self.now)
@@ -234,7 +246,8 @@ impl<'a> Rights<'a> {
             .map(|(file, _)| inode(store, file))
     }
 
-    /// All that stands for them at a moment.
+    /// Returns the subjects that match the principal at a given time: itself, its wildcard and its
+    /// groups.
     fn subjects(&self, moment: Timestamp) -> impl Iterator<Item = ObjectId> {
         let groups = self.groups.iter().filter(move |way| moment <= way.last);
         [self.principal, self.everyone]

@@ -1,4 +1,4 @@
-//! The engine against the reference, on random schemas and relationships.
+//! Tests the engine against the reference evaluator, on random schemas and relationships.
 
 use nexus_kernel::{Revision, Timestamp};
 
@@ -8,11 +8,11 @@ use crate::{Change, Decision, Engine, Facts, Object, Schema, Subject, Tuple};
 
 const SEEDS: u64 = 40;
 
-/// A schema that the engine accepts, and relationships for it.
+/// Generates a schema that the engine accepts, and relationships for it.
 pub(super) fn world(seed: u64) -> (Schema, Vec<Tuple>) {
     let mut random = Random(seed);
     let schema = loop {
-        // Those that can't be stratified are refused.
+        // Schemas that cannot be stratified are rejected.
         if let Ok(schema) = Schema::parse(&random.schema()) {
             break schema;
         }
@@ -31,7 +31,7 @@ pub(crate) fn engine(schema: &Schema, tuples: &[Tuple]) -> Engine {
     engine
 }
 
-/// Everything that can be asked about, `d` being in no relationship.
+/// Returns every object that the tests query. The id `d` appears in no relationship.
 pub(super) fn objects() -> Vec<Object> {
     let kinds = ["user", "team", "file"];
     kinds
@@ -55,7 +55,7 @@ fn subjects() -> Vec<Subject> {
     objects().into_iter().flat_map(holders).collect()
 }
 
-/// A check answers what the sets of subjects say, whatever the schema, in whatever order it is asked.
+/// Checks agree with the reference evaluator, for any schema and in any order.
 #[test]
 fn checks_agree_with_sets_written_out() {
     for seed in 0..SEEDS {

@@ -1,4 +1,4 @@
-//! Random schemas and relationships, each from a seed that makes them again.
+//! Generates random schemas and relationships for tests, reproducibly from a seed.
 
 use super::random::Random;
 use crate::{Object, Schema, Subject, Tuple};
@@ -23,7 +23,8 @@ impl Random {
         }
     }
 
-    /// Two types with the same names, so that every arrow has a target, and random permissions.
+    /// Generates a schema with random permissions. Its two types have the same members, so that
+    /// every arrow has a target.
     pub(super) fn schema(&mut self) -> String {
         let subjects = [
             "user",
@@ -55,7 +56,7 @@ impl Random {
         Object::new(kind, *self.one_of(&["a", "b", "c"]))
     }
 
-    /// A tuple that the schema allows.
+    /// Generates a tuple that the schema allows.
     pub(super) fn tuple(&mut self, schema: &Schema) -> Tuple {
         loop {
             let kind = *self.one_of(&["team", "file"]);

@@ -1,4 +1,5 @@
-//! Every other answer against the check, on random schemas and relationships with caveats and expiry.
+//! Property tests that compare lists, explanations and expansions with checks, on random schemas
+//! and relationships with caveats and expiry.
 
 use nexus_kernel::Timestamp;
 
@@ -12,7 +13,8 @@ use crate::{
 const SEEDS: u64 = 60;
 const NOW: Timestamp = Timestamp(5);
 
-/// A random world in which some relationships have expired, and some caveats hold, fail or lack their fact.
+/// Generates an engine in which some relationships have expired, and some caveats hold, fail or
+/// lack their fact.
 fn uncertain(seed: u64) -> Engine {
     let (schema, mut tuples) = world(seed);
     let mut text = "use expiration caveat when(open bool) { open }\n".to_owned();
@@ -71,7 +73,8 @@ fn subjects() -> [Subject; 6] {
     .map(|text| text.parse().unwrap())
 }
 
-/// A whole list, which has to be the same at every size of page, with full pages and no empty one at the end.
+/// Returns a whole list, after asserting that every page size gives the same items, in full pages
+/// and with no empty last page.
 pub(crate) fn at_all_sizes<T: PartialEq + std::fmt::Debug>(
     mut list: impl FnMut(Paging<'_>) -> Page<T>,
 ) -> Vec<T> {
@@ -89,7 +92,7 @@ pub(crate) fn at_all_sizes<T: PartialEq + std::fmt::Debug>(
     whole
 }
 
-/// A list of objects has exactly those that a check allows, at every size of page.
+/// A list of objects contains exactly those that a check allows, at every page size.
 #[test]
 fn listed_objects_are_those_that_check_allows() {
     for seed in 0..SEEDS {
@@ -108,7 +111,8 @@ fn listed_objects_are_those_that_check_allows() {
     }
 }
 
-/// A list of subjects, with its wildcard and exceptions, says of each what a check says, at every size of page.
+/// A list of subjects, with its wildcard and exceptions, agrees with a check of each subject, at
+/// every page size.
 #[test]
 fn listed_subjects_are_those_that_check_allows() {
     for seed in 0..SEEDS {
@@ -152,7 +156,8 @@ fn listed_subjects_are_those_that_check_allows() {
     }
 }
 
-/// An explanation says what a check says; its proof is stored and is enough by itself, and its obstacles are real.
+/// An explanation agrees with the check. Its proof consists of stored tuples and suffices on its
+/// own, and its obstacles are real.
 #[test]
 fn explanations_agree_with_check() {
     for seed in 0..SEEDS {
@@ -207,7 +212,7 @@ fn contains(engine: &Engine, set: &Expansion, who: &Subject) -> bool {
     }
 }
 
-/// An expansion contains those whom a check allows.
+/// An expansion contains exactly the subjects that a check allows.
 #[test]
 fn expansions_agree_with_check() {
     for seed in 0..SEEDS {
@@ -229,7 +234,7 @@ fn expansions_agree_with_check() {
     }
 }
 
-/// A read gives the relationships that its filter describes, in order, at every size of page.
+/// A read returns the relationships that match its filter, in order, at every page size.
 #[test]
 fn reads_give_what_their_filter_describes() {
     let engine = uncertain(1);

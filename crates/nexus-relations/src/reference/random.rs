@@ -1,4 +1,4 @@
-//! Random numbers, from a seed that makes them again.
+//! A seeded random number generator for reproducible tests.
 
 /// SplitMix64.
 pub(crate) struct Random(pub(crate) u64);

@@ -1,4 +1,4 @@
-//! A zone's own definitions beside those that are built in.
+//! Merges a zone's own schema definitions with the built-in ones.
 
 use std::sync::Arc;
 
@@ -9,8 +9,9 @@ use super::written::error_at;
 use super::{RuleId, Schema, read};
 
 impl Schema {
-    /// One schema of both texts. Its source is `own`, and errors point into that. The permissions of the built-in type
-    /// `chained` rest on parents that no tuple tells, so nothing in `own` may rest on them.
+    /// Compiles both texts into one schema. Its source is `own`, and error positions refer to
+    /// `own`. The permissions of the built-in type `chained` depend on parents that are not stored
+    /// as tuples, so nothing in `own` may depend on those permissions.
     pub(crate) fn beside(built_in: &str, chained: &str, own: &str) -> Result<Self> {
         let (mut whole, added) = (read(built_in)?, read(own)?);
         let first_own = whole.definitions.len();
@@ -21,7 +22,7 @@ impl Schema {
                 whole.definitions.push(definition);
             } else if !definition.members.is_empty() {
                 let message = format!(
-                    "`{}` is built in and can't be changed; give your type another name",
+                    "`{}` is built in and cannot be changed; give your type another name",
                     name.text
                 );
                 return Err(error_at(own, name.at, message));
@@ -39,7 +40,7 @@ impl Schema {
         Ok(schema)
     }
 
-    /// Whether tuples alone can't tell who has this permission.
+    /// Returns whether this permission needs a file's chain of ancestors as well as tuples.
     pub(crate) fn needs_chain(&self, rule: RuleId) -> bool {
         self.0.chained.contains(&rule)
     }
@@ -48,8 +49,8 @@ impl Schema {
         let rules = (0..=u16::MAX).map(RuleId).zip(&self.0.rules);
         for (id, rule) in rules.filter(|(_, rule)| rule.kind.index() >= first_own) {
             if self.parts(id).iter().any(|part| self.needs_chain(*part)) {
-                let message = "this rests on a permission of a file, which depends on where the file is; use one of its \
-                               relations, or a group";
+                let message = "a definition cannot use a file permission, which depends on the file's \
+                     location; use one of the file's relations, or a group";
                 return Err(error_at(self.source(), rule.at, message));
             }
         }

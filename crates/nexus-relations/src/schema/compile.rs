@@ -1,4 +1,4 @@
-//! Looks up the names of a schema and makes its rules.
+//! Compiles a parsed schema: resolves its names and builds its rules.
 
 use hashbrown::HashMap;
 use nexus_kernel::{Error, Result};
@@ -49,8 +49,8 @@ impl Compiler<'_> {
         for definition in &written.definitions {
             let name = &definition.name;
             let kind = u16::try_from(self.kinds.len()).map(KindId);
-            let kind =
-                kind.map_err(|_| self.error(name.at, "a schema has 65,535 definitions at most"))?;
+            let kind = kind
+                .map_err(|_| self.error(name.at, "a schema may have at most 65,535 definitions"))?;
             if self.kind_ids.insert(name.text.clone(), kind).is_some() {
                 return Err(self.error(
                     name.at,
@@ -80,7 +80,7 @@ impl Compiler<'_> {
         let id = id.map_err(|_| {
             self.error(
                 name.at,
-                "a schema has 65,535 relations and parts of permissions at most",
+                "a schema may have at most 65,535 relations, permissions and subexpressions",
             )
         })?;
         self.rules.push(Rule {
@@ -104,14 +104,14 @@ impl Compiler<'_> {
                 ));
             }
             if self.caveats.len() == usize::from(u16::MAX) {
-                return Err(self.error(name.at, "a schema has 65,535 caveats at most"));
+                return Err(self.error(name.at, "a schema may have at most 65,535 caveats"));
             }
             self.caveats.push(Caveat::new(self.source, caveat)?);
         }
         Ok(())
     }
 
-    /// Says of each relation whom it may lead to, which arrows need to know.
+    /// Resolves the subject types that each relation allows. Compiling arrows depends on them.
     fn subjects(&mut self, written: &Written) -> Result<()> {
         for (kind, member) in members(written) {
             let allowed: Result<Vec<Allowed>> = member
@@ -256,7 +256,7 @@ impl Compiler<'_> {
         Ok(())
     }
 
-    /// A rule for a part of the expression of `id`.
+    /// Returns a rule for a subexpression of `id`, creating an anonymous rule if necessary.
     fn part(
         &mut self,
         kind: KindId,
@@ -277,8 +277,8 @@ impl Compiler<'_> {
         let rule = &self.rules[over_id.index()];
         if !matches!(&rule.how, How::Union(union) if union.is_relation(over_id)) {
             let message = format!(
-                "an arrow leads over a relation, and `{}` is computed; put the relation before the \
-                                   arrow",
+                "an arrow must follow a stored relation, but `{}` is computed; put a \
+                 relation before the arrow",
                 over.text
             );
             return Err(self.error(over.at, message));
@@ -289,7 +289,8 @@ impl Compiler<'_> {
             .any(|allowed| allowed.who == Who::Everyone)
         {
             let message = format!(
-                "an arrow can't lead over `{}`, which may be everyone of a type; take `:*` from it",
+                "an arrow cannot follow `{}`, which allows a wildcard; remove `:*` from \
+                 that relation",
                 over.text
             );
             return Err(self.error(over.at, message));
@@ -302,8 +303,8 @@ impl Compiler<'_> {
         }
         if targets.is_empty() {
             let message = format!(
-                "no type that `{}` leads to has a relation or permission `{}`; add it there, or \
-                                   correct the name",
+                "no subject type of `{}` has a relation or permission `{}`; add it to one \
+                 of them, or correct the name",
                 over.text, target.text
             );
             return Err(self.error(target.at, message));

@@ -1,4 +1,4 @@
-//! Dissolves unions into the unions that name them, so that a question meets each object once.
+//! Flattens nested unions in a compiled schema, so that a check visits each object once.
 
 use super::rules::{Arrow, How, Rule, RuleId, Union};
 
@@ -52,8 +52,8 @@ fn add_new<T: Clone + PartialEq>(all: &mut Vec<T>, more: &[T]) {
     }
 }
 
-/// Leaves out arrows whose holders another one gives anyway. In `parent->edit + parent->view`, where whoever edits may
-/// view, following both would double the work with each level above.
+/// Removes arrows that another arrow subsumes. In `parent->edit + parent->view`, where every editor
+/// may view, following both arrows would double the work at each level.
 fn needed_arrows(rules: &[Rule], arrows: &[Arrow]) -> Vec<Arrow> {
     let mut needed = arrows.to_vec();
     let mut at = 0;

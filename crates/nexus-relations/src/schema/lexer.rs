@@ -1,11 +1,11 @@
-//! Words and signs of both schema languages.
+//! The lexer for both schema languages, SpiceDB's and OpenFGA's.
 
 use nexus_kernel::{Error, Result};
 
 use super::written::{Caveat, Word, error_at};
 use crate::text::is_part_of_name;
 
-/// Signs of more than one character, which go before their first character.
+/// Multi-character tokens, which take precedence over their first character.
 const LONG_SIGNS: [&str; 2] = ["->", "..."];
 
 #[derive(Clone, Copy, Debug)]
@@ -18,7 +18,7 @@ pub(super) struct Token<'a> {
 pub(super) enum Language {
     /// SpiceDB's: comments as in C, and `a-b` is a difference.
     Zed,
-    /// OpenFGA's: `#` after a blank begins a comment, and `a-b` is a name.
+    /// OpenFGA's: `#` after whitespace begins a comment, and `a-b` is a name.
     OpenFga,
 }
 
@@ -71,7 +71,7 @@ impl<'a> Lexer<'a> {
         self.at = token.at + token.text.len();
     }
 
-    /// Whether the next token is `text`; if so, goes past it.
+    /// Consumes the next token if it is `text`, and returns whether it did.
     pub(super) fn take(&mut self, text: &str) -> Result<bool> {
         let next = self.peek()?.filter(|token| token.text == text);
         if let Some(token) = next {
@@ -96,7 +96,7 @@ impl<'a> Lexer<'a> {
         self.error(format!("expected {expected}, found {found}"))
     }
 
-    /// The next word, whatever it is; `None` at the end. Semicolons between statements are passed over.
+    /// Consumes the next word, or returns `None` at the end. Skips semicolons between statements.
     pub(super) fn next_word(&mut self) -> Result<Option<Word>> {
         while self.take(";")? {}
         match self.peek()? {
@@ -105,7 +105,7 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    /// A name; `what` it is for is said where there is none.
+    /// Consumes a name. `what` describes the expected name in the error.
     pub(super) fn name(&mut self, what: &str) -> Result<Word> {
         while self.take(";")? {}
         match self.peek()? {
@@ -122,7 +122,7 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    /// Names with `/` between them.
+    /// Consumes names separated by `/`.
     pub(super) fn path(&mut self, what: &str) -> Result<Word> {
         let mut path = self.name(what)?;
         while self.take("/")? {
@@ -132,7 +132,7 @@ impl<'a> Lexer<'a> {
         Ok(path)
     }
 
-    /// The parameters and the body of a caveat, which OpenFGA calls a condition.
+    /// Consumes the parameters and body of a caveat, which OpenFGA calls a condition.
     pub(super) fn caveat(&mut self, name: Word) -> Result<Caveat> {
         self.expect("(")?;
         let mut parameters = Vec::new();
@@ -154,7 +154,8 @@ impl<'a> Lexer<'a> {
         })
     }
 
-    /// A type of a caveat's parameter, such as `map<list<int>>`, without blanks.
+    /// Consumes the type of a caveat's parameter, such as `map<list<int>>`, and returns it without
+    /// whitespace.
     fn parameter_type(&mut self) -> Result<Word> {
         let mut found = self.name("the type of the parameter")?;
         let mut open = 0_usize;
@@ -170,7 +171,8 @@ impl<'a> Lexer<'a> {
         Ok(found)
     }
 
-    /// What stands between braces, in another language: its quotes and inner braces are respected.
+    /// Consumes a CEL expression between braces, allowing for quotes and nested braces, and returns
+    /// its text.
     fn braces(&mut self) -> Result<Word> {
         let open = self.after_blanks()?;
         self.expect("{")?;
@@ -196,7 +198,7 @@ impl<'a> Lexer<'a> {
         Err(self.error_at(open, "this brace is not closed; add `}`"))
     }
 
-    /// Where the next token begins.
+    /// Returns the offset of the next token.
     fn after_blanks(&self) -> Result<usize> {
         let mut at = self.at;
         loop {
@@ -207,7 +209,7 @@ impl<'a> Lexer<'a> {
             let is_comment = if is_zed {
                 trimmed.starts_with("//")
             } else {
-                // In `group#member` it is none.
+                // The `#` in `group#member` does not begin a comment.
                 trimmed.starts_with('#')
                     && self.source[..at]
                         .chars()

@@ -1,4 +1,4 @@
-//! The names in tuples and questions, looked up in a schema.
+//! Resolves the names in tuples and checks against a schema, and validates tuples.
 
 use nexus_kernel::{Error, Result};
 
@@ -7,7 +7,7 @@ use crate::store::Holders;
 use crate::text::check_id;
 use crate::tuple::{EVERYONE, Subject, Tuple};
 
-/// The numbers of a tuple's names, as far as the schema gives them.
+/// The ids that the schema assigns to a tuple's names.
 pub(crate) struct Names {
     pub(crate) object: KindId,
     pub(crate) relation: RuleId,
@@ -16,17 +16,17 @@ pub(crate) struct Names {
 }
 
 impl Schema {
-    /// Whether a relationship may be written.
+    /// Checks that the schema allows a relationship to be written.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` with the reason: a name that the schema does not have, a permission, which is computed, or a
-    /// subject, condition or expiry that the relation is not defined with.
+    /// `InvalidArgument` if a name is undefined, if the relation is a computed permission, or if
+    /// the relation does not allow the subject, condition or expiry.
     pub fn allows(&self, tuple: &Tuple) -> Result<()> {
         self.allowed_names(tuple).map(drop)
     }
 
-    /// The names of a relationship that may be written.
+    /// Validates a relationship for writing, and returns the ids of its names.
     pub(crate) fn allowed_names(&self, tuple: &Tuple) -> Result<Names> {
         self.check(tuple)
             .map_err(|error| error.with("relationship", tuple))
@@ -38,13 +38,14 @@ impl Schema {
         let names = self.names(tuple)?;
         if tuple.object.id == EVERYONE {
             return Err(Error::invalid(
-                "a relation is to one object; `*` stands for subjects only",
+                "the object of a relationship cannot be `*`; wildcards are allowed only \
+                 as subjects",
             ));
         }
         let rule = self.rule(names.relation);
         let who = match names.holders.rule() {
             Some(_) if tuple.subject.object.id == EVERYONE => {
-                let message = "all objects of a type have no common relation; name one object";
+                let message = "a wildcard subject cannot have a `#relation`; name one object";
                 return Err(Error::invalid(message));
             }
             Some(rule) => Who::HoldersOf(rule),
@@ -54,7 +55,8 @@ impl Schema {
         let fits = |allowed: &&Allowed| allowed.kind == names.subject && allowed.who == who;
         let mut allowed = rule.allowed.iter().filter(fits).peekable();
         if allowed.peek().is_none() {
-            let message = "this relation is not defined for such subjects; write another subject, or add it to the schema";
+            let message = "the relation does not allow this type of subject; use another subject, or \
+                 add its type to the schema";
             return Err(Error::invalid(message));
         }
         let caveat = tuple
@@ -68,8 +70,8 @@ impl Schema {
             name == caveat && allowed.expires == tuple.expires.is_some()
         };
         let Some(allowed) = allowed.find(fits) else {
-            let message = "a relationship has a caveat and an expiry exactly where the schema says `with`; write them so, \
-                           or change the relation";
+            let message = "the relationship's caveat and expiry do not match the relation's `with` \
+                 clause; correct the relationship, or change the schema";
             return Err(Error::invalid(message));
         };
         if let (Some(caveat), Some(condition)) = (allowed.caveat, &tuple.condition) {
@@ -82,7 +84,8 @@ impl Schema {
         let object = self.kind(&tuple.object.kind)?;
         let relation = self.rule_id(object, &tuple.relation)?;
         if self.rule(relation).allowed.is_empty() {
-            let message = "a permission is computed and can't be written or deleted; name one of the relations it is made of";
+            let message = "a permission is computed and cannot be written or deleted; name one of the \
+                 relations that it is computed from";
             return Err(Error::invalid(message));
         }
         let (subject, holders) = self.subject(&tuple.subject)?;
@@ -127,7 +130,7 @@ impl Schema {
         &self.0.kinds[kind.index()].name
     }
 
-    /// The relation or permission of that name.
+    /// Returns the id of the relation or permission with this name.
     pub(crate) fn rule_id(&self, kind: KindId, name: &str) -> Result<RuleId> {
         let kind = &self.0.kinds[kind.index()];
         kind.members.get(name).copied().ok_or_else(|| {

@@ -1,4 +1,4 @@
-//! OpenFGA's modelling language, schemas 1.1 and 1.2.
+//! The parser for OpenFGA's modelling language, schema versions 1.1 and 1.2.
 
 use nexus_kernel::Result;
 
@@ -6,7 +6,8 @@ use super::lexer::{Language, Lexer, Token};
 use super::written::{Allowed, Caveat, Definition, Expression, Member, Who, Word, Written};
 use super::zed::NESTING_MAX;
 
-/// Whether a schema is written in this language: it begins with the word `model`, comments aside.
+/// Returns whether a schema is in OpenFGA's language, that is, whether its first word after any
+/// comments is `model` or `module`.
 pub(super) fn is_language_of(source: &str) -> bool {
     let mut lines = source.lines().map(str::trim);
     let first = lines.find(|line| !line.is_empty() && !line.starts_with('#'));
@@ -29,7 +30,7 @@ struct Parser<'a> {
 impl Parser<'_> {
     fn model(&mut self) -> Result<Written> {
         if self.lexer.take("module")? {
-            let message = "modules are parts of a model, which are not supported; write the model as one text";
+            let message = "OpenFGA modules are not supported; write the model as one text";
             return Err(self.lexer.error(message));
         }
         self.lexer.expect("model")?;
@@ -40,7 +41,9 @@ impl Parser<'_> {
             self.lexer.take("1")? || self.lexer.take("2")?,
         ];
         if version != [true; 3] {
-            return Err(self.lexer.error("this version of the language is not supported; there are `schema 1.1` and `schema 1.2`"));
+            return Err(self
+                .lexer
+                .error("unsupported schema version; use `schema 1.1` or `schema 1.2`"));
         }
         let mut written = Written::default();
         while let Some(word) = self.lexer.next_word()? {
@@ -79,7 +82,8 @@ impl Parser<'_> {
         })
     }
 
-    /// Operands with one kind of operator between them: the language has no precedence, only parentheses.
+    /// Parses operands joined by one kind of operator. The language has no precedence, only
+    /// parentheses.
     fn value(&mut self, allowed: &mut Vec<Allowed>, depth: usize) -> Result<Expression> {
         let first = self.operand(allowed, depth)?;
         let Some(Token {
@@ -108,9 +112,13 @@ impl Parser<'_> {
 
     fn end(&self, value: Expression) -> Result<Expression> {
         match self.lexer.peek()? {
-            Some(Token { text: "or" | "and" | "but", .. }) => {
-                Err(self.lexer.error("different operators stand side by side; put parentheses around those that go first"))
-            }
+            Some(Token {
+                text: "or" | "and" | "but",
+                ..
+            }) => Err(self.lexer.error(
+                "different operators cannot be mixed without parentheses; add parentheses \
+                     to set their order",
+            )),
             _ => Ok(value),
         }
     }
@@ -119,7 +127,8 @@ impl Parser<'_> {
         if self.lexer.take("(")? {
             if depth == NESTING_MAX {
                 return Err(self.lexer.error(
-                    "parentheses are nested more than 64 deep; give parts a relation of their own",
+                    "parentheses are nested more than 64 deep; move subexpressions into \
+                     their own relations",
                 ));
             }
             let inner = self.value(allowed, depth + 1)?;
@@ -129,7 +138,8 @@ impl Parser<'_> {
         if self.lexer.take("[")? {
             if !allowed.is_empty() {
                 return Err(self.lexer.error(
-                    "the types of the subjects stand in one pair of brackets; write them together",
+                    "a relation may have only one list of subject types; put them all in \
+                     one pair of brackets",
                 ));
             }
             allowed.push(self.allowed()?);

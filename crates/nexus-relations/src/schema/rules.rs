@@ -1,14 +1,15 @@
-//! What a schema comes to: for each relation and permission one flat rule over numbered names.
+//! The compiled form of a schema: one flat rule for each relation and permission, with names
+//! replaced by numeric ids.
 
-/// A type, by number.
+/// The id of a type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct KindId(pub(crate) u16);
 
-/// A relation, a permission, or a part of a permission's expression, by number.
+/// The id of a relation, a permission, or a subexpression of a permission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct RuleId(pub(crate) u16);
 
-/// A caveat, by number.
+/// The id of a caveat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CaveatId(pub(crate) u16);
 
@@ -24,18 +25,18 @@ impl RuleId {
     }
 }
 
-/// Who has a relation or permission to an object.
+/// The definition of which subjects have a relation or permission on an object.
 #[derive(Debug)]
 pub(crate) struct Rule {
     pub(crate) kind: KindId,
-    /// Empty for a part of an expression.
+    /// The name, which is empty for a subexpression.
     pub(crate) name: String,
-    /// Where it stands in the schema's text.
+    /// The byte offset of the rule in the schema's text.
     pub(crate) at: usize,
-    /// Which subjects tuples of this relation may have. Nobody where it is a permission.
+    /// The subjects that tuples of this relation may have. Empty for a permission.
     pub(crate) allowed: Vec<Allowed>,
     pub(crate) how: How,
-    /// The same as the schema spells it, with no union dissolved.
+    /// The rule as it is written in the schema, before unions are flattened.
     pub(crate) spelled: How,
 }
 
@@ -56,24 +57,25 @@ pub(crate) enum Who {
 
 #[derive(Clone, Debug)]
 pub(crate) enum How {
-    /// Whoever any part gives it to.
+    /// The subjects that any operand includes.
     Union(Union),
-    /// Whoever has all of these to the object.
+    /// The subjects that have all of these rules on the object.
     Intersection(Vec<RuleId>),
-    /// Whoever has the first and not the second.
+    /// The subjects that have the first rule but not the second.
     Exclusion(RuleId, RuleId),
-    /// Whoever has the target on each object that the arrow leads to, of which there is one at least.
+    /// The subjects that have the arrow's target on every object that the arrow leads to. There
+    /// must be at least one such object.
     Each(Arrow),
 }
 
-/// The unions that a union names are dissolved into it.
+/// A union, into which nested unions have been flattened.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Union {
-    /// This rule and those dissolved: who has one of them has this.
+    /// This rule and the rules flattened into it. A subject that has any of them has this rule.
     pub(crate) includes: Vec<RuleId>,
-    /// The object is its own subject.
+    /// Whether the object is its own subject.
     pub(crate) itself: bool,
-    /// The subjects of tuples of these relations.
+    /// The relations whose tuples' subjects are included.
     pub(crate) direct: Vec<RuleId>,
     pub(crate) arrows: Vec<Arrow>,
     /// Other rules of the same object, none of them a union.
@@ -81,17 +83,18 @@ pub(crate) struct Union {
 }
 
 impl Union {
-    /// Whether it is a plain relation: whoever was written has it, and nobody else.
+    /// Returns whether this is a plain relation, which only the subjects of its stored tuples have.
     pub(crate) fn is_relation(&self, id: RuleId) -> bool {
         self.direct == [id] && !self.itself && self.arrows.is_empty() && self.others.is_empty()
     }
 }
 
-/// From an object over a relation to the rules of the objects found there.
+/// An arrow such as `parent->view`, which follows a relation and evaluates a rule on the objects
+/// that it finds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Arrow {
     pub(crate) over: RuleId,
-    /// By the type of the object found; other types have no such permission.
+    /// The target rule for each type of object found. Other types lack the target.
     pub(crate) targets: Vec<(KindId, RuleId)>,
 }
 

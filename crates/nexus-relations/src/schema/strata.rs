@@ -1,4 +1,5 @@
-//! A permission must not depend on its own exclusion: `allowed = user - blocked` and `blocked = allowed` have no answer.
+//! Checks that a schema is stratified, meaning that no permission depends on its own exclusion. For
+//! example, `allowed = user - blocked` with `blocked = allowed` has no solution.
 
 use nexus_kernel::Result;
 
@@ -11,15 +12,15 @@ pub(super) fn check(source: &str, rules: &[Rule]) -> Result<()> {
         if let How::Exclusion(_, what) = rule.how
             && circles[what.index()] == *circle
         {
-            let message = "what is excluded here depends on the result, so there is no answer; exclude something that \
-                           does not lead back to this permission";
+            let message =
+                "the excluded set depends on the permission that excludes it; remove the cycle";
             return Err(error_at(source, rule.at, message));
         }
     }
     Ok(())
 }
 
-/// The rules whose holders a rule is made of, on whatever object.
+/// Returns the rules that a rule directly depends on, on any object.
 pub(super) fn parts(rules: &[Rule], id: RuleId) -> Vec<RuleId> {
     match &rules[id.index()].how {
         How::Union(union) => {
@@ -42,8 +43,8 @@ pub(super) fn parts(rules: &[Rule], id: RuleId) -> Vec<RuleId> {
     }
 }
 
-/// For each rule the number of its circle: rules that depend on each other have the same (Tarjan's strongly connected
-/// components, with a stack of its own, since a schema may be deep).
+/// Returns the strongly connected component of each rule, so that mutually dependent rules get the
+/// same number. This is Tarjan's algorithm with an explicit stack, because a schema may be deep.
 fn circles(rules: &[Rule]) -> Vec<usize> {
     const NEW: usize = usize::MAX;
     let parts: Vec<Vec<RuleId>> = (0..)

@@ -1,8 +1,9 @@
-//! A schema as it was written, before its names are looked up. Both languages are read into this.
+//! The syntax tree of a schema, before its names are resolved. Both schema languages are parsed
+//! into this form.
 
 use nexus_kernel::Error;
 
-/// A word of the text, and at which byte it stands.
+/// A word of the source text, with its byte offset.
 #[derive(Clone, Debug)]
 pub(crate) struct Word {
     pub(crate) text: String,
@@ -21,11 +22,11 @@ pub(crate) struct Definition {
     pub(crate) members: Vec<Member>,
 }
 
-/// A relation or a permission. OpenFGA has relations that are both: written, and computed from others.
+/// A relation or a permission. In OpenFGA, one member can be both stored and computed from others.
 #[derive(Debug)]
 pub(crate) struct Member {
     pub(crate) name: Word,
-    /// Which subjects may be written; nobody for a permission.
+    /// The subjects that tuples may have. Empty for a permission.
     pub(crate) allowed: Vec<Allowed>,
     pub(crate) value: Expression,
 }
@@ -51,10 +52,11 @@ pub(crate) enum Expression {
     Nobody,
     /// `self`: the object is its own subject.
     Itself,
-    /// Whoever was written as a subject of this relation.
+    /// The subjects of this relation's stored tuples.
     Direct,
     Named(Word),
-    /// `over->target`, or with `all` the ones who have the target on every object that `over` leads to.
+    /// `over->target`. With `all`, the subjects that have the target on every object that `over`
+    /// leads to.
     Arrow {
         over: Word,
         target: Word,
@@ -68,12 +70,12 @@ pub(crate) enum Expression {
 #[derive(Debug)]
 pub(crate) struct Caveat {
     pub(crate) name: Word,
-    /// Name and type, such as `list<string>`.
+    /// The name and type of each parameter. A type is text such as `list<string>`.
     pub(crate) parameters: Vec<(Word, Word)>,
     pub(crate) body: Word,
 }
 
-/// An error that says where in the schema's text it is.
+/// Builds an error with the line and column of a byte offset in the schema's text.
 pub(crate) fn error_at(source: &str, at: usize, message: impl Into<String>) -> Error {
     let before = &source.as_bytes()[..at.min(source.len())];
     let line = before.iter().filter(|byte| **byte == b'\n').count() + 1;

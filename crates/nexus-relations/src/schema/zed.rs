@@ -1,4 +1,4 @@
-//! SpiceDB's schema language.
+//! The parser for SpiceDB's schema language.
 
 use nexus_kernel::{Error, Result};
 
@@ -19,9 +19,9 @@ pub(super) fn parse(source: &str) -> Result<Written> {
 
 struct Parser<'a> {
     lexer: Lexer<'a>,
-    /// `use expiration` was written.
+    /// Whether the schema contains `use expiration`.
     expiration: bool,
-    /// `use self` was written.
+    /// Whether the schema contains `use self`.
     itself: bool,
 }
 
@@ -35,8 +35,7 @@ impl Parser<'_> {
                 "caveat" => written.caveats.push(self.caveat()?),
                 "partial" | "import" | "from" => {
                     let message = format!(
-                        "`{}` puts a schema together from parts, which is not supported; write the \
-                                           definitions out in one text",
+                        "`{}` is not supported; write all definitions in one schema text",
                         word.text
                     );
                     return Err(self.lexer.error_at(word.at, message));
@@ -58,7 +57,8 @@ impl Parser<'_> {
             "self" => self.itself = true,
             found => {
                 let message = format!(
-                    "`use {found}` is not supported; there are `use expiration` and `use self`"
+                    "`use {found}` is not supported; only `use expiration` and `use self` \
+                     are"
                 );
                 return Err(self.lexer.error_at(flag.at, message));
             }
@@ -141,7 +141,8 @@ impl Parser<'_> {
         if is_new {
             return Ok(());
         }
-        let message = "a subject has one caveat and one `expiration` at most; write the conditions as one caveat";
+        let message = "a subject may have at most one caveat and one `expiration`; combine the \
+             conditions into one caveat";
         Err(self.lexer.error_at(word.at, message))
     }
 
@@ -156,7 +157,7 @@ impl Parser<'_> {
         })
     }
 
-    // `+` binds tighter than `&`, and that tighter than `-`, as in SpiceDB.
+    // As in SpiceDB, `+` binds more tightly than `&`, which binds more tightly than `-`.
 
     fn exclusion(&mut self, depth: usize) -> Result<Expression> {
         let from = self.intersection(depth)?;
@@ -167,7 +168,7 @@ impl Parser<'_> {
         if excluded.is_empty() {
             return Ok(from);
         }
-        // `a - b - c` is `a - (b + c)`, which is no deeper however long it gets.
+        // `a - b - c` becomes `a - (b + c)`, so the tree's depth does not grow with its length.
         let excluded = one_or(excluded, Expression::Union);
         Ok(Expression::Exclusion(Box::new(from), Box::new(excluded)))
     }
@@ -191,7 +192,8 @@ impl Parser<'_> {
     fn operand(&mut self, depth: usize) -> Result<Expression> {
         if self.lexer.take("(")? {
             if depth == NESTING_MAX {
-                let message = "parentheses are nested more than 64 deep; give parts a permission of their own";
+                let message = "parentheses are nested more than 64 deep; move subexpressions into their \
+                     own permissions";
                 return Err(self.lexer.error(message));
             }
             let inner = self.exclusion(depth + 1)?;
@@ -208,7 +210,7 @@ impl Parser<'_> {
 
     fn arrow(&mut self, over: Word) -> Result<Expression> {
         if self.lexer.take("->")? {
-            let target = self.lexer.name("the permission behind the arrow")?;
+            let target = self.lexer.name("the permission after the arrow")?;
             if matches!(
                 self.lexer.peek()?,
                 Some(Token {
@@ -216,8 +218,8 @@ impl Parser<'_> {
                     ..
                 })
             ) {
-                let message =
-                    "an arrow leads one step; give the rest a permission of its own on that type";
+                let message = "arrows cannot be chained; define the rest as a permission on the \
+                     target type";
                 return Err(self.lexer.error(message));
             }
             return Ok(Expression::Arrow {
@@ -238,13 +240,13 @@ impl Parser<'_> {
         self.lexer.expect("(")?;
         let target = self
             .lexer
-            .name("the permission that any or all must give")?;
+            .name("the permission to pass to `any` or `all`")?;
         self.lexer.expect(")")?;
         Ok(Expression::Arrow { over, target, all })
     }
 
     fn unknown_function(&self, at: usize, found: &str) -> Error {
-        let message = format!("there is no `.{found}()`; there are `.any()` and `.all()`");
+        let message = format!("unknown function `.{found}()`; use `.any()` or `.all()`");
         self.lexer.error_at(at, message)
     }
 
@@ -254,7 +256,7 @@ impl Parser<'_> {
     }
 }
 
-/// The part itself where there is one, else `all` of them.
+/// Returns a single part unchanged, or combines several with `all`.
 pub(super) fn one_or(
     mut parts: Vec<Expression>,
     all: fn(Vec<Expression>) -> Expression,

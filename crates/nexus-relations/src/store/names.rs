@@ -1,4 +1,5 @@
-//! Objects by name and by number. The names lie one after the other in one text.
+//! Interns object names, mapping them to numeric ids and back. All names are concatenated in one
+//! string.
 
 use std::hash::BuildHasher;
 
@@ -11,11 +12,12 @@ use crate::schema::KindId;
 #[derive(Debug, Default)]
 pub(super) struct Names {
     text: String,
-    /// Where each name ends; it begins where the one before ends.
+    /// The end offset of each name. A name begins where the previous one ends.
     ends: Vec<u32>,
     kinds: Vec<KindId>,
-    /// A table for each type, so that those of users and groups stay in the cache beside millions of files. A number
-    /// comes with the hash of its name, so that a table grows without reading the names.
+    /// One table for each type, so that the tables of users and groups stay in the CPU cache even
+    /// with millions of files. Each id is stored with the hash of its name, so that a table can
+    /// grow without reading the names.
     numbers: Vec<HashTable<(u32, ObjectId)>>,
     hasher: DefaultHashBuilder,
 }
@@ -52,7 +54,7 @@ impl Names {
         self.hasher.hash_one(id) as u32
     }
 
-    /// Whether so many more names fit, with that many bytes together.
+    /// Checks that there is room for this many more names, which total `bytes`.
     pub(super) fn check_room(&self, names: usize, bytes: usize) -> Result<()> {
         let bytes = self.text.len().saturating_add(bytes);
         let names = self.ends.len().saturating_add(names);
@@ -71,7 +73,8 @@ impl Names {
     }
 }
 
-/// A table goes by the lowest and the highest bits of a hash.
+/// Repeats a 32-bit hash, because the table uses both the lowest and the highest bits of a 64-bit
+/// hash.
 fn widened(hash: u32) -> u64 {
     u64::from(hash) << 32 | u64::from(hash)
 }

@@ -1,8 +1,9 @@
-//! A sorted collection that is small most of the time and sometimes huge.
+//! A sorted collection for an object's edges, which are usually few but can be very many.
 
 use std::collections::BTreeMap;
 
-/// The most items in one array, since an insertion moves half of them.
+/// The maximum number of items in one array. It is small because an insertion moves half of the
+/// items on average.
 const RUN_MAX: usize = 256;
 
 pub(super) trait Keyed: Copy {
@@ -15,12 +16,13 @@ impl Keyed for u64 {
     }
 }
 
-/// There is one for each object, so it is no larger than an item and its tag.
+/// Every object has one of these, so the type is no larger than one item plus the enum tag.
 #[derive(Debug)]
 pub(super) enum Sorted<T> {
     One(T),
     Few(Box<[T]>),
-    /// Runs of items, each under the highest key that belongs into it: the last under `u64::MAX`.
+    /// Chunks of items, each keyed by the highest key that belongs in it. The last chunk's key is
+    /// `u64::MAX`.
     Many(Box<Runs<T>>),
 }
 
@@ -40,7 +42,7 @@ impl<T> Default for Sorted<T> {
 }
 
 impl<T: Keyed> Sorted<T> {
-    /// Of items with different keys, in any order.
+    /// Builds a collection from items with distinct keys, in any order.
     pub(super) fn of(mut items: Vec<T>) -> Self {
         items.sort_unstable_by_key(Keyed::key);
         if let [only] = items[..] {
@@ -56,7 +58,7 @@ impl<T: Keyed> Sorted<T> {
         Self::many(runs.chain([(u64::MAX, last)]))
     }
 
-    /// Adds an item whose key is not there.
+    /// Adds an item whose key is not yet present.
     pub(super) fn insert(&mut self, item: T) {
         match self {
             Self::One(only) => {
@@ -78,7 +80,7 @@ impl<T: Keyed> Sorted<T> {
             Self::Many(runs) => {
                 let Runs(runs) = &mut **runs;
                 let run = runs.range_mut(item.key()..).next();
-                let (_, run) = run.expect("the last run takes any key");
+                let (_, run) = run.expect("the last chunk takes any key");
                 if run.len() < RUN_MAX {
                     return insert(run, item);
                 }
@@ -126,7 +128,7 @@ impl<T: Keyed> Sorted<T> {
         position(run, key).map(|at| &run[at])
     }
 
-    /// All items, unless they are too many to be kept in one array.
+    /// Returns all items, unless they are too many to be stored in one array.
     pub(super) fn as_slice(&self) -> Option<&[T]> {
         match self {
             Self::One(only) => Some(std::slice::from_ref(only)),
@@ -135,7 +137,7 @@ impl<T: Keyed> Sorted<T> {
         }
     }
 
-    /// Items with keys from `first` to `last`, both included.
+    /// Returns the items with keys from `first` to `last` inclusive.
     pub(super) fn range(&self, first: u64, last: u64) -> impl Iterator<Item = &T> {
         let mut run = from_key(self.as_slice().unwrap_or_default(), first);
         let mut later = match self {
@@ -155,7 +157,8 @@ fn insert<T: Keyed>(run: &mut Vec<T>, item: T) {
     if run.len() == run.capacity() {
         run.reserve_exact(run.len().min(RUN_MAX - run.len()));
     }
-    // From the end, where the newest object belongs: this reads only what has to be moved anyway.
+    // Search from the end, where the newest object belongs. This reads only the items that must be
+    // moved anyway.
     let before = run.iter().rposition(|other| other.key() < item.key());
     run.insert(before.map_or(0, |at| at + 1), item);
 }

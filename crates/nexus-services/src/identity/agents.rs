@@ -1,4 +1,4 @@
-//! The agents that belong to users.
+//! The registry of agents, each of which belongs to a user.
 
 use std::sync::Arc;
 
@@ -13,29 +13,31 @@ use super::{People, rules, users};
 use crate::register::Register;
 use crate::task::to_the_end;
 
-/// After so long without a heartbeat an agent is offline.
+/// An agent counts as offline after this long without a heartbeat.
 const SILENCE_NANOS: i64 = 90 * 1_000_000_000;
-/// So that nobody uses up those of the zone.
+/// A limit for each user, so that no user can exhaust the zone's limit.
 const AGENTS_OF_A_USER_MAX: usize = 1_000;
 
-/// Those of these that change an agent answer `NotFound` for one of somebody else, unless an administrator
-/// asks, and `PermissionDenied` to agents and to keys that are read-only or bound to a prefix.
+/// The methods that change an agent return `NotFound` for another user's agent, unless the caller
+/// is an administrator. They return `PermissionDenied` to agents, and to keys that are read-only or
+/// limited to a prefix.
 #[compile_once]
 impl People {
-    /// Registers an agent; `AlreadyExists` for a name that is taken.
+    /// Registers an agent. Returns `AlreadyExists` if the name is taken.
     pub async fn register_agent(&self, who: &Context, ask: RegisterAgent) -> Result<Agent> {
         let name = bare(&ask.name).to_owned();
         rules::check_id(&name)?;
         self.change_agent(who, &name, move |people, who, name| {
             let before = people.roster.agents.get(name);
-            // With the name, they could suspend an agent that an administrator has given a key.
+            // Otherwise a user could register the name and then suspend an agent whose key an
+            // administrator issued.
             let is_taken = match &before {
                 Some(agent) => !is_theirs(who, agent),
                 None => who.rights < Rights::Admin && people.has_key(|key| is_of_agent(key, name)),
             };
             if is_taken {
                 return Err(Error::already_exists(
-                    "somebody else has an agent of this name; choose another",
+                    "another user already has an agent with this name; choose another name",
                 )
                 .with("agent", shown(name)));
             }
@@ -73,7 +75,7 @@ impl People {
         .await
     }
 
-    /// Suspends an agent, or no longer.
+    /// Suspends or resumes an agent.
     pub async fn suspend_agent(&self, who: &Context, ask: SuspendAgent) -> Result<Agent> {
         let suspended_by = (!ask.lift).then_some(who.principal.rights);
         self.change_agent(who, bare(&ask.name), move |people, who, name| {
@@ -86,7 +88,7 @@ impl People {
         .await
     }
 
-    /// Forgets an agent, and revokes its keys.
+    /// Removes an agent and revokes its keys.
     pub async fn remove_agent(&self, who: &Context, name: &str) -> Result<Agent> {
         self.change_agent(who, bare(name), |people, who, name| {
             people.their_agent(who, name).map(|_| None)
@@ -94,7 +96,7 @@ impl People {
         .await
     }
 
-    /// Somebody's agents; of an administrator, all.
+    /// Returns the caller's agents, or all agents if the caller is an administrator.
     #[must_use]
     pub fn agents(&self, who: &Principal) -> Vec<Agent> {
         let all = self.roster.agents.all();
@@ -102,13 +104,14 @@ impl People {
         theirs.map(|(name, agent)| self.told(name, agent)).collect()
     }
 
-    /// One of them.
+    /// Returns the named agent, if the caller owns it or is an administrator.
     #[must_use]
     pub fn agent(&self, who: &Principal, name: &str) -> Option<Agent> {
         Some(self.told(name, &*self.their_agent(who, name).ok()?))
     }
 
-    /// The user who is behind a caller: they themselves, who delegated to them, or whose registered agent they are.
+    /// Returns the user that a caller acts for: the caller itself, the user that delegated to it,
+    /// or the owner of the registered agent.
     #[must_use]
     pub fn user_behind(&self, who: &Principal) -> Option<String> {
         let table = self.keys.store.table.load();
@@ -120,13 +123,19 @@ impl People {
         }
     }
 
-    /// Notes that the caller lives; `NotFound` if it is no registered agent.
+    /// Records a heartbeat from the caller. Returns `NotFound` if the caller is not a registered
+    /// agent.
     pub fn heartbeat(&self, who: &Principal, busy: bool) -> Result<Agent> {
         let table = self.keys.store.table.load();
         let key = who.key_id.as_ref().and_then(|id| table.get(id));
-        let (name, agent) = key.and_then(|key| self.roster.agent_of(&table, key)).ok_or_else(|| {
-            Error::not_found("this is not the key of a registered agent; its user registers it with `nexus agents register`")
-        })?;
+        let (name, agent) = key
+            .and_then(|key| self.roster.agent_of(&table, key))
+            .ok_or_else(|| {
+                Error::not_found(
+                    "this key does not belong to a registered agent; the agent's user can \
+                 register it with `nexus agents register`",
+                )
+            })?;
         *agent.pulse.lock() = Some((self.now(), busy));
         Ok(self.told(name, &agent))
     }
@@ -143,7 +152,10 @@ impl People {
             || caller.prefix.is_some()
         {
             self.keys.permit(who).await.map_err(|_| {
-                Error::denied("agents are managed by users; sign in, or use a user's key that may write and has no prefix")
+                Error::denied(
+                    "only users can manage agents; sign in, or use a user's read-write key \
+                     without a prefix",
+                )
             })?;
         }
         let (people, who, name) = (self.clone(), who.clone(), name.to_owned());
@@ -155,10 +167,12 @@ impl People {
             if let Some(before) = roster.agents.get(&name) {
                 if before.suspended_by > Some(who.principal.rights) {
                     return Err(Error::denied(
-                        "an administrator has suspended this agent; ask one to resume it",
+                        "an administrator has suspended this agent; ask an administrator \
+                         to resume it",
                     ));
                 }
-                // What its owner has delegated would not count as its keys under another.
+                // Keys that the old owner delegated would no longer count as the agent's keys under
+                // a new owner, so revoke them.
                 let ends = |key: &KeyInfo| {
                     after.as_ref().is_none_or(|after| {
                         after.owner != before.owner && key.delegated_by.is_some()
@@ -198,7 +212,7 @@ impl People {
     fn check_owner(&self, who: &Principal, owner: &str) -> Result<()> {
         if who.rights < Rights::Admin {
             return Err(Error::denied(
-                "only administrators give agents to others; leave the owner out",
+                "only administrators can assign an agent to another user; omit the owner",
             ));
         }
         match self.has_key(|key| is_of_user(key, owner)) {

@@ -1,7 +1,7 @@
-//! Keys that the bearer of another key has made for an agent.
+//! Delegated keys, which the holder of another key creates for an agent.
 //!
-//! Such a key names the one that it was made with, and copies nothing of it: what it may do is worked
-//! out along that chain at each request.
+//! A delegated key refers to its parent key and copies nothing from it. Its effective rights are
+//! computed along the chain of parents on every request.
 
 use nexus_api::Delegate;
 use nexus_kernel::{Error, Result, Timestamp};
@@ -10,12 +10,13 @@ use nexus_service_api::{Delegation, KeyInfo, NewKey, Principal, PrincipalKind, R
 use super::store::{Stored, Table};
 use crate::prefix::{self, Place, place_for};
 
-/// How often a right is passed on at most.
+/// The maximum number of times that access can be delegated in a chain.
 const DEPTH_MAX: usize = 8;
-/// Most keys in force that stand on those of one bearer, so that nobody uses up those of the zone.
+/// The maximum number of valid keys delegated from one holder's keys, so that no holder can exhaust
+/// the zone's limit.
 const DELEGATIONS_MAX: usize = 200;
 
-/// A key, the one that it was made with, and so on.
+/// Iterates over a key, its parent key, and so on.
 pub(super) fn chain<'t>(table: &'t Table, key: &'t Stored) -> impl Iterator<Item = &'t Stored> {
     let above = |key: &&Stored| {
         table
@@ -25,7 +26,7 @@ pub(super) fn chain<'t>(table: &'t Table, key: &'t Stored) -> impl Iterator<Item
     std::iter::successors(Some(key), above).take(DEPTH_MAX + 1)
 }
 
-/// Whoever comes with a key, if every link of its chain is in force.
+/// Returns the principal of a key, if every key in its chain is valid.
 pub(super) fn bearer(table: &Table, key: &Stored, now: Timestamp) -> Option<Principal> {
     let mut bearer = key.record.principal(key.revocation.clone());
     for link in chain(table, key).take_while(|link| link.record.ended(now).is_none()) {
@@ -39,7 +40,8 @@ pub(super) fn bearer(table: &Table, key: &Stored, now: Timestamp) -> Option<Prin
     None
 }
 
-/// When a key or a link of its chain ended, if one has. A link that is forgotten ended long ago.
+/// Returns the earliest time at which a key in the chain was revoked or expired, if any was. A
+/// parent that has been purged counts as having ended at the epoch.
 pub(super) fn ended(table: &Table, key: &Stored, now: Timestamp) -> Option<Timestamp> {
     let end = chain(table, key)
         .filter_map(|link| link.record.ended(now))
@@ -68,14 +70,14 @@ pub(super) fn of(table: &Table, key: &Stored) -> Option<Delegation> {
     })
 }
 
-/// Whether a key stands on one of somebody's.
+/// Returns whether a key was delegated, directly or indirectly, from one of `who`'s keys.
 pub(super) fn is_from(table: &Table, key: &Stored, who: &Principal) -> bool {
     chain(table, key)
         .skip(1)
         .any(|link| link.record.info.kind == who.kind && link.record.info.id == who.id)
 }
 
-/// What is known of a key, with the end that its chain gives it.
+/// Describes a key, with the earliest revocation and expiry in its chain.
 pub(super) fn told(table: &Table, key: &Stored) -> KeyInfo {
     let links = || chain(table, key).map(|link| &link.record.info);
     KeyInfo {
@@ -85,7 +87,7 @@ pub(super) fn told(table: &Table, key: &Stored) -> KeyInfo {
     }
 }
 
-/// The key that somebody asks for, if it grants no more than their own.
+/// Builds the requested delegated key, checking that it grants no more than the caller's own key.
 pub(super) fn narrower(
     table: &Table,
     who: &Principal,
@@ -94,15 +96,18 @@ pub(super) fn narrower(
 ) -> Result<NewKey> {
     let own = who.key_id.as_ref().and_then(|id| table.get(id));
     let own = own.ok_or_else(|| {
-        Error::denied("only the bearer of a key of this zone can delegate; sign in, or make one")
+        Error::denied("delegating requires a key of this zone; sign in, or create a key")
     })?;
     let path = prefix::parse(&ask.path)?;
     if ask.rights > who.rights.min(Rights::ReadWrite)
         || place_for(who, path.as_deref().unwrap_or("/")) != Place::Within
     {
-        return Err(Error::denied("a delegation gives no more than your own key has, and never administration; ask for less")
-            .with("rights", who.rights.as_str())
-            .with("prefix", prefix::shown(who).as_deref().unwrap_or("/")));
+        return Err(Error::denied(
+            "a delegated key cannot exceed your own key's rights and prefix, or have admin \
+             rights; request less",
+        )
+        .with("rights", who.rights.as_str())
+        .with("prefix", prefix::shown(who).as_deref().unwrap_or("/")));
     }
     let first = |key| {
         chain(table, key)
@@ -114,7 +119,8 @@ pub(super) fn narrower(
         .filter(|key| first(key) == first(own) && bearer(table, key, now).is_some());
     if chain(table, own).count() > DEPTH_MAX || siblings.count() > DELEGATIONS_MAX {
         return Err(Error::limit(
-            "too many delegations stand on the keys of one user, or on each other; revoke some",
+            "too many keys are delegated from one user's keys, or the chain of \
+             delegations is too long; revoke some",
         )
         .with("most", DELEGATIONS_MAX)
         .with("depth_max", DEPTH_MAX));

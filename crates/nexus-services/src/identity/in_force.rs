@@ -12,7 +12,8 @@ use super::store::read_all;
 use crate::links::Link;
 use crate::register::Register;
 
-/// The ids of a zone's keys and public links that are not revoked. Sessions and delegations are keys too.
+/// The ids of a zone's keys and public links that are not revoked. Logins and delegations are keys
+/// too.
 pub struct InForce {
     keys: BTreeSet<String>,
     links: BTreeSet<String>,
@@ -20,11 +21,11 @@ pub struct InForce {
 
 #[compile_once]
 impl InForce {
-    /// Reads them from the settings of a zone.
+    /// Reads the ids from the settings of a zone.
     ///
     /// # Errors
     ///
-    /// Whatever the zone answers.
+    /// Any error from the zone's storage.
     pub async fn read(settings: &Arc<dyn Settings>) -> Result<Self> {
         let mut keys = read_all(&Shelf::open(settings).await?).await?;
         keys.retain(|_, key| key.record.info.revoked.is_none());
@@ -35,11 +36,12 @@ impl InForce {
         })
     }
 
-    /// Revokes all other keys and links in a zone that is not served yet, even its last admin key.
+    /// Revokes all other keys and links in a zone that is not being served yet, including its last
+    /// admin key.
     ///
     /// # Errors
     ///
-    /// Whatever the zone answers.
+    /// Any error from the zone's storage.
     pub async fn revoke_others(&self, settings: &Arc<dyn Settings>, now: Timestamp) -> Result<()> {
         let (system, shelf) = (Context::system(), Shelf::open(settings).await?);
         for (id, key) in read_all(&shelf).await? {

@@ -1,4 +1,5 @@
-//! Passwords: Argon2id with the crate's defaults, which are OWASP's (19 MiB, two passes).
+//! Password hashing and verification. It uses Argon2id with the `argon2` crate's defaults, which
+//! follow OWASP's advice (19 MiB, two passes).
 
 use argon2::{Argon2, PasswordHash, PasswordHasher, PasswordVerifier};
 use nexus_kernel::{Error, Result};
@@ -9,13 +10,14 @@ use super::People;
 
 const LETTERS_MIN: usize = 8;
 const BYTES_MAX: usize = 1_024;
-/// How often one password is guessed at.
+/// The rate limit on attempts at one password.
 const GUESSES: Rate = Rate {
     per_second: 1,
     burst: 10,
 };
 
-/// Strangers can ask for hashes, so all of the process together get one processor and a short queue.
+/// Anonymous callers can trigger hashing, so the whole process computes one hash at a time and
+/// keeps a short queue.
 static HASHING: Semaphore = Semaphore::const_new(1);
 static QUEUE: Semaphore = Semaphore::const_new(64);
 
@@ -23,14 +25,15 @@ impl People {
     pub(crate) async fn hash_password(&self, password: String) -> Result<String> {
         if password.chars().count() < LETTERS_MIN || password.len() > BYTES_MAX {
             return Err(Error::invalid(
-                "a password has at least 8 characters, and at most 1,024 bytes",
+                "a password must have at least 8 characters and at most 1,024 bytes",
             ));
         }
         let salt = self.parts().entropy.id().to_be_bytes();
         in_turn(move || hash(&password, &salt)).await
     }
 
-    /// Whether this is the password of a hash. Without one it takes as long, and it is not.
+    /// Returns whether `password` matches the stored hash. If there is no hash, it takes equally
+    /// long and returns `false`.
     pub(crate) async fn is_password(
         &self,
         of: &str,
@@ -83,5 +86,6 @@ async fn in_turn<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -
 }
 
 fn too_many() -> Error {
-    Error::limit("too many passwords were tried; wait a second").with(RETRY_AFTER_MS, 1_000)
+    Error::limit("too many password attempts; wait a second and try again")
+        .with(RETRY_AFTER_MS, 1_000)
 }

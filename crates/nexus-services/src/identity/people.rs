@@ -1,4 +1,4 @@
-//! What users, agents and sessions stand on.
+//! [`People`], the service that manages the users, agents and logins of a zone.
 
 use std::sync::Arc;
 
@@ -10,16 +10,16 @@ use super::roster::{Account, Roster};
 use super::sessions::is_session;
 use super::{KeyParts, Keys};
 
-/// What stands for the id of a key, of a user who has come without one.
+/// Returns the identifier that replaces the key id for a user who authenticated without a key.
 pub(super) fn account_id(zone: &str, name: &str) -> String {
     format!("account:{zone}:{name}")
 }
 
-/// The users of a zone, their agents and their sessions. Cheap to clone.
+/// The users of a zone, with their agents and logins. Cheap to clone.
 ///
 /// # Cancel safety
 ///
-/// A change that has begun goes on to its end when its future is dropped.
+/// A change that has started runs to completion even if its future is dropped.
 #[derive(Clone, nexus_macros::SendSync)]
 pub struct People {
     pub(super) keys: Keys,
@@ -27,31 +27,34 @@ pub struct People {
     pub(super) provider: Option<Arc<dyn IdentityProvider>>,
 }
 
-/// Whose rights something goes by that outlasts the request which made it.
+/// A stored reference to the credential whose rights apply to something that outlives its request,
+/// such as a public link.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Voucher {
-    /// By its public id.
+    /// An API key, identified by its public id.
     Key(String),
-    /// Of who was signed in: it does not end with the session.
+    /// The account of a user who was signed in. The reference stays valid after the login ends.
     User {
-        /// Of the account.
+        /// The name of the account.
         name: String,
-        /// Tells it from a later account of that name.
+        /// How often the account had been deleted, which distinguishes it from a later account with
+        /// the same name.
         deletions: u32,
     },
 }
 
 impl People {
-    /// Those whose keys these are. With a provider they can sign in by OpenID Connect.
+    /// Creates the service for the holders of these keys. With a `provider`, users can sign in
+    /// through OpenID Connect.
     ///
     /// # Errors
     ///
-    /// `Unsupported` for keys that are not kept in a zone.
+    /// `Unsupported` if the keys are not stored in a zone.
     pub fn new(keys: Keys, provider: Option<Arc<dyn IdentityProvider>>) -> Result<Self> {
         let roster = keys.store.roster.clone();
-        let roster =
-            roster.ok_or_else(|| Error::unsupported("users take the settings of a zone"))?;
+        let roster = roster
+            .ok_or_else(|| Error::unsupported("user accounts require a zone's settings store"))?;
         Ok(Self {
             keys,
             roster,
@@ -67,7 +70,8 @@ impl People {
         self.parts().clock.now()
     }
 
-    /// None for who has neither a key nor an account of this zone.
+    /// Returns a storable reference to the caller's credential, or `None` if the caller has neither
+    /// a key nor an account in this zone.
     #[must_use]
     pub fn voucher(&self, who: &Principal) -> Option<Voucher> {
         let key_id = who.key_id.as_deref()?;
@@ -82,7 +86,8 @@ impl People {
         Some(Voucher::Key(key_id.to_owned()))
     }
 
-    /// Who that is now; none if they are kept out.
+    /// Returns the current principal for a voucher, or `None` if its key or account is no longer
+    /// valid.
     #[must_use]
     pub fn bearer(&self, voucher: &Voucher) -> Option<Principal> {
         match voucher {

@@ -1,4 +1,4 @@
-//! A key as it is stored.
+//! The stored form of an API key, and its Protocol Buffers encoding.
 
 use bytes::Bytes;
 use nexus_kernel::{Error, Result, Timestamp};
@@ -14,7 +14,7 @@ pub(super) struct Record {
     pub(super) hash: blake3::Hash,
 }
 
-/// The layout this build reads and writes.
+/// The record format version that this build reads and writes.
 const VERSION: u32 = 1;
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -58,19 +58,19 @@ struct RateMessage {
 }
 
 impl Record {
-    /// When the key ended, if it has by `now`.
+    /// Returns when the key was revoked or expired, if that has happened by `now`.
     pub(super) fn ended(&self, now: Timestamp) -> Option<Timestamp> {
         let expired = self.info.expires.filter(|end| *end <= now);
         [self.info.revoked, expired].into_iter().flatten().min()
     }
 
-    /// Whether it is in force, manages the zone, and will for as long as nobody changes it.
+    /// Returns whether this is an admin key that is not revoked and never expires.
     pub(super) fn is_lasting_admin(&self) -> bool {
         let info = &self.info;
         info.rights == Rights::Admin && info.revoked.is_none() && info.expires.is_none()
     }
 
-    /// Whoever comes with it.
+    /// Returns the principal that this key authenticates.
     pub(super) fn principal(&self, revocation: Revocation) -> Principal {
         let info = &self.info;
         Principal {
@@ -109,17 +109,18 @@ impl Record {
         message.encode_to_vec().into()
     }
 
-    /// Reads a record back.
+    /// Decodes a stored record.
     ///
     /// # Errors
     ///
-    /// `Unsupported` for the record of a newer version, `Corrupt` for anything else that is
-    /// not what [`encode`](Self::encode) wrote.
+    /// `Unsupported` for a record of a newer version. `Corrupt` for anything else that
+    /// [`encode`](Self::encode) did not write.
     pub(super) fn decode(key_id: &str, bytes: &[u8]) -> Result<Self> {
         let message = Message::decode(bytes).map_err(|error| corrupt(key_id).because(error))?;
         if message.version > VERSION {
             return Err(Error::unsupported(
-                "a key was written by a newer Nexus; run that version on this data",
+                "a key was written by a newer version of Nexus; run that version on this \
+                 data",
             )
             .with("key", key_id)
             .with("version", message.version));
@@ -158,6 +159,6 @@ fn kind(name: &str) -> Option<PrincipalKind> {
 }
 
 fn corrupt(key_id: &str) -> Error {
-    Error::corrupt("a stored key cannot be read; restore the metastore from a copy")
+    Error::corrupt("a stored key cannot be read; restore the metastore from a backup")
         .with("key", key_id.escape_debug())
 }

@@ -1,6 +1,6 @@
-//! Users and agents as they are stored, and the bounds that they set to keys.
+//! The stored records of users and agents, and the limits that they place on the rights of keys.
 //!
-//! A key whose bearer is in neither register is bound by nothing else.
+//! A key whose holder is neither a registered user nor a registered agent has no such limit.
 
 use std::sync::Arc;
 
@@ -18,22 +18,23 @@ pub(super) struct Roster {
     pub agents: Register<Enrolled>,
 }
 
-/// A user. Times are nanoseconds.
+/// A user account. Times are in nanoseconds.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Account {
     pub email: Option<String>,
-    /// What a provider calls them, and which provider, once it has vouched for them.
+    /// The user's subject at the identity provider, and that provider's issuer once it has
+    /// authenticated the user.
     pub subject: Option<String>,
     pub issuer: Option<String>,
     pub rights: Rights,
-    /// A hash, as a string of the Password Hashing Competition.
+    /// The password hash, in PHC string format.
     pub password: Option<String>,
     pub disabled: bool,
     pub created: i64,
     pub deleted: Option<i64>,
-    /// How often they were deleted. Their links from before stay dead.
+    /// How often the account has been deleted. Links created before a deletion stay invalid.
     pub deletions: u32,
-    /// Ends what they do without a key.
+    /// Cancels the user's in-flight requests that were authenticated without a key.
     #[serde(skip)]
     pub revocation: Revocation,
 }
@@ -47,23 +48,25 @@ impl Registered for Account {
 }
 
 impl Account {
-    /// The most that they may do; none if they are kept out.
+    /// Returns the user's maximum rights, or `None` if the account is disabled or deleted.
     pub(super) fn ceiling(&self) -> Option<Rights> {
         (!self.disabled && self.deleted.is_none()).then_some(self.rights)
     }
 }
 
-/// An agent.
+/// A registered agent.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Enrolled {
     pub owner: String,
     pub title: String,
     pub description: String,
     pub capabilities: Vec<String>,
-    /// The rights of who suspended it: nobody with less changes it then.
+    /// The rights of the caller that suspended the agent. While it is suspended, callers with lower
+    /// rights cannot change it.
     pub suspended_by: Option<Rights>,
     pub created: i64,
-    /// Its last heartbeat, and whether it was busy. Not worth a commit.
+    /// The time of the last heartbeat, and whether the agent was busy. Held only in memory, because
+    /// it does not justify a commit.
     #[serde(skip)]
     pub pulse: Arc<Mutex<Option<(Timestamp, bool)>>>,
 }
@@ -84,7 +87,8 @@ impl Roster {
         })
     }
 
-    /// The most that all who have a part in a key's chain may do; none if one is kept out.
+    /// Returns the lowest maximum rights among the users and agents in a key's chain, or `None` if
+    /// any of them is disabled, deleted or suspended.
     pub(super) fn ceiling(&self, table: &Table, key: &Stored) -> Option<Rights> {
         let of_link = |link: &Stored| match link.record.info.kind {
             PrincipalKind::Agent => {
@@ -108,8 +112,8 @@ impl Roster {
         })
     }
 
-    /// The registered agent that bears a key. Anybody can delegate to any name, so of delegated keys only
-    /// those of its owner count.
+    /// Returns the registered agent that holds a key. Anyone can delegate to any name, so a
+    /// delegated key counts only if it comes from the agent's owner.
     pub(super) fn agent_of<'k>(
         &self,
         table: &'k Table,

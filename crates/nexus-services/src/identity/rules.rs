@@ -1,4 +1,4 @@
-//! What a key may be.
+//! Validation of API keys: names, ids, rights, expiry and rate limits.
 
 use nexus_api::ROOT_ZONE;
 use nexus_api::path::shown;
@@ -8,24 +8,24 @@ use nexus_service_api::{KeyInfo, KeyUpdate, NewKey, PrincipalKind, Rate, Rights}
 use super::secret;
 use crate::prefix;
 
-/// Most bytes in a name or in an id.
+/// The maximum length of a name or an id, in bytes.
 const TEXT_BYTES_MAX: usize = 200;
 
-/// Checks a key to be made; its prefix comes back normalised.
+/// Validates a new key, and returns it with its prefix normalised.
 pub(super) fn check_new(mut new: NewKey, zone: &str, now: Timestamp) -> Result<NewKey> {
     check_name(&new.name)?;
     check_bearer(&new.id, zone)?;
     if new.kind == PrincipalKind::System {
         return Err(Error::invalid(
-            "a key is for a user or an agent; the system has none",
+            "a key must belong to a user or an agent, not to the system",
         ));
     }
     if new.zone != zone {
-        return Err(
-            Error::invalid("a key is made in the zone it is for; leave the zone out")
-                .with("zone", shown(&new.zone))
-                .with("this zone", zone),
-        );
+        return Err(Error::invalid(
+            "a key must be created in the zone that it is for; omit the zone",
+        )
+        .with("zone", shown(&new.zone))
+        .with("this zone", zone));
     }
     new.prefix = prefix::parse_all(new.prefix.as_deref())?;
     check_rights(new.rights, new.prefix.as_deref())?;
@@ -33,7 +33,7 @@ pub(super) fn check_new(mut new: NewKey, zone: &str, now: Timestamp) -> Result<N
     Ok(new)
 }
 
-/// What a key becomes.
+/// Validates an update and returns the updated key.
 pub(super) fn updated(mut info: KeyInfo, update: KeyUpdate, now: Timestamp) -> Result<KeyInfo> {
     check_lives(&info)?;
     if let Some(name) = update.name {
@@ -54,13 +54,13 @@ pub(super) fn updated(mut info: KeyInfo, update: KeyUpdate, now: Timestamp) -> R
     Ok(info)
 }
 
-/// Checks how often a key is to be let ask.
+/// Validates a key's new rate limit.
 pub(super) fn check_rate(info: &KeyInfo, rate: Option<Rate>) -> Result<()> {
     const MOST: u32 = 1_000_000;
     let fits = |count| (1..=MOST).contains(&count);
     match rate {
         Some(rate) if !fits(rate.per_second) || !fits(rate.burst) => Err(Error::invalid(
-            "a key may make 1 to 1,000,000 requests a second, and as many at once",
+            "a key's rate and burst must each be between 1 and 1,000,000 requests",
         )
         .with("requests_per_second", rate.per_second)
         .with("burst", rate.burst)),
@@ -71,24 +71,26 @@ pub(super) fn check_rate(info: &KeyInfo, rate: Option<Rate>) -> Result<()> {
 fn check_lives(info: &KeyInfo) -> Result<()> {
     match info.revoked {
         Some(_) => Err(
-            Error::invalid("a revoked key cannot be changed; make a new one")
+            Error::invalid("a revoked key cannot be changed; create a new key")
                 .with("key", &info.key_id),
         ),
-        None if info.delegated_by.is_some() => Err(Error::invalid("a delegated key goes by the one that it was made with; change that one, or revoke this").with("key", &info.key_id)),
+        None if info.delegated_by.is_some() => Err(Error::invalid(
+            "a delegated key cannot be changed; change the key that it was delegated from, or \
+             revoke it",
+        )
+        .with("key", &info.key_id)),
         None => Ok(()),
     }
 }
 
-/// Checks what a listing asks for.
+/// Validates the limit and cursor of a key listing.
 pub(super) fn check_page(limit: usize, cursor: Option<&str>) -> Result<()> {
     if limit == 0 {
-        return Err(Error::invalid(
-            "a page has at least one key; ask for a limit of 1 or more",
-        ));
+        return Err(Error::invalid("the page limit must be at least 1"));
     }
     match cursor {
         Some(cursor) if !secret::is_key_id(cursor) => Err(Error::invalid(
-            "this is not the cursor of a page of keys; begin again without one",
+            "invalid cursor for listing keys; start again without a cursor",
         )
         .with("cursor", shown(cursor))),
         _ => Ok(()),
@@ -101,7 +103,8 @@ fn check_name(name: &str) -> Result<()> {
         return Ok(());
     }
     Err(Error::invalid(
-        "a key's name has 1 to 200 bytes, not only spaces, and no control characters",
+        "a key's name must have 1 to 200 bytes, not be blank, and contain no control \
+         characters",
     )
     .with("name", shown(name)))
 }
@@ -109,7 +112,8 @@ fn check_name(name: &str) -> Result<()> {
 pub(super) fn check_bearer(id: &str, zone: &str) -> Result<()> {
     if zone != ROOT_ZONE && id.rsplit_once('@').is_some_and(|(_, end)| end == ROOT_ZONE) {
         return Err(Error::invalid(
-            "the log calls the administrators of the root zone so; choose another name",
+            "this id is reserved for root administrators in the operation log; choose \
+             another name",
         )
         .with("id", shown(id)));
     }
@@ -122,16 +126,18 @@ pub(super) fn check_id(id: &str) -> Result<()> {
         return Ok(());
     }
     Err(
-        Error::invalid("an id has 1 to 200 bytes, without spaces and control characters")
+        Error::invalid("an id must have 1 to 200 bytes, without spaces or control characters")
             .with("id", shown(id)),
     )
 }
 
-/// Managing keys reaches the whole zone, so a prefix would be no bound.
+/// Rejects an admin key with a prefix. Such a key could create a key for the whole zone, so the
+/// prefix would not limit it.
 fn check_rights(rights: Rights, prefix: Option<&str>) -> Result<()> {
     match prefix {
         Some(prefix) if rights == Rights::Admin => Err(Error::invalid(
-            "an admin key reaches the whole zone; leave the prefix out, or grant read-write",
+            "an admin key cannot be limited to a prefix; omit the prefix, or grant \
+             read-write",
         )
         .with("prefix", prefix.escape_debug())),
         _ => Ok(()),
@@ -141,7 +147,7 @@ fn check_rights(rights: Rights, prefix: Option<&str>) -> Result<()> {
 fn check_expiry(expires: Option<Timestamp>, now: Timestamp) -> Result<()> {
     match expires {
         Some(end) if end <= now => Err(Error::invalid(
-            "an expiry lies in the future; to end a key now, revoke it",
+            "the expiry must be in the future; to end a key now, revoke it",
         )),
         _ => Ok(()),
     }

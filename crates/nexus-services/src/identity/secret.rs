@@ -1,9 +1,10 @@
-//! Secrets: `sk-<public id>-<256 random bits>`, both in hexadecimal. Those of other zones than the root zone end
-//! with a dot and its name, which only says where to look.
+//! The secrets of API keys, which have the form `sk-<public id>-<256 random bits>`, both parts in
+//! hexadecimal. A secret for any zone but the root zone ends with a dot and the zone's name, which
+//! only selects the zone to search.
 //!
-//! Only a BLAKE3 hash of a secret is kept. A slow hash such as argon2 protects passwords,
-//! which can be guessed; 256 random bits cannot, and a slow hash would cost every request
-//! milliseconds.
+//! Only a BLAKE3 hash of a secret is stored. Slow hashes such as Argon2 protect passwords, which
+//! can be guessed. 256 random bits cannot be guessed, and a slow hash would add milliseconds to
+//! every request.
 
 use nexus_api::ROOT_ZONE;
 use nexus_service_api::Entropy;
@@ -14,11 +15,11 @@ const RANDOM_BYTES: usize = 32;
 const ID_END: usize = MARK.len() + 2 * ID_BYTES;
 const LENGTH: usize = ID_END + 1 + 2 * RANDOM_BYTES;
 
-/// The text of a secret, of the right form.
+/// The text of a well-formed secret.
 pub(super) struct Secret<T = String>(T);
 
 impl Secret {
-    /// A new one.
+    /// Generates a secret.
     pub(super) fn random(entropy: &dyn Entropy) -> Self {
         let (mut id, mut random) = ([0; ID_BYTES], [0; RANDOM_BYTES]);
         entropy.fill(&mut id);
@@ -32,7 +33,7 @@ impl Secret {
 }
 
 impl<'a> Secret<&'a str> {
-    /// The secret in `text`, if it has the form of one.
+    /// Parses a secret, or returns `None` if `text` is malformed.
     pub(super) fn parse(text: &'a str) -> Option<Self> {
         let text = text.split_once('.').map_or(text, |(secret, _)| secret);
         let bytes = text.as_bytes();
@@ -42,18 +43,18 @@ impl<'a> Secret<&'a str> {
 }
 
 impl<T: AsRef<str>> Secret<T> {
-    /// The public part.
+    /// Returns the public id.
     pub(super) fn key_id(&self) -> &str {
         &self.0.as_ref()[MARK.len()..ID_END]
     }
 
-    /// What is kept of it.
+    /// Returns the hash that is stored in place of the secret.
     pub(super) fn hash(&self) -> blake3::Hash {
         blake3::hash(self.0.as_ref().as_bytes())
     }
 }
 
-/// Whether a text has the form of a public id.
+/// Returns whether `text` is a well-formed public id.
 pub(super) fn is_key_id(text: &str) -> bool {
     text.len() == 2 * ID_BYTES && text.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f'))
 }
@@ -65,14 +66,15 @@ pub(super) fn with_zone(secret: String, zone: &str) -> String {
     }
 }
 
-/// The zone that the secret of a key says that it is of; none if it is no such secret.
+/// Returns the zone that a key's secret names, or `None` if the text does not start like a secret.
+/// The secret is not verified.
 #[must_use]
 pub fn zone_of_key(secret: &str) -> Option<&str> {
     let rest = secret.strip_prefix(MARK)?;
     Some(rest.split_once('.').map_or(ROOT_ZONE, |(_, zone)| zone))
 }
 
-/// 256 random bits in hexadecimal.
+/// Generates 256 random bits in hexadecimal.
 pub(crate) fn random_text(entropy: &dyn Entropy) -> String {
     let mut random = [0; RANDOM_BYTES];
     entropy.fill(&mut random);

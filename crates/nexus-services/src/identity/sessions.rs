@@ -1,4 +1,5 @@
-//! Signing in, by a password or by a provider. A session is a key that ends by itself.
+//! Signing in with a password or through an identity provider. A login is an API key that expires
+//! automatically.
 
 use std::sync::Arc;
 
@@ -16,28 +17,28 @@ use super::secret::{random_text, with_zone};
 use super::users::bare;
 use crate::task::to_the_end;
 
-/// The name of the keys that are sessions.
+/// The key name that marks a key as a login.
 const SESSION: &str = "signed in";
 const SESSION_NANOS: i64 = 12 * 3_600 * 1_000_000_000;
-/// Of one user; the oldest makes way.
+/// The maximum number of logins for one user. A further login revokes the oldest.
 const SESSIONS_MAX: usize = 20;
 
 pub(super) fn is_session(key: &KeyInfo) -> bool {
     key.name == SESSION && key.expires.is_some() && key.prefix.is_none()
 }
 
-/// What a page sends beside the cookie with this secret, to show that it could read the node's answers. Two of
-/// them are compared in constant time.
+/// Derives the CSRF token for the login cookie with this secret. A web page sends the token with
+/// the cookie to prove that it can read the node's responses. Tokens compare in constant time.
 #[must_use]
 pub fn csrf_token(secret: &str) -> blake3::Hash {
     blake3::derive_key("nexus csrf token", secret.as_bytes()).into()
 }
 
-/// All of these answer `Unauthenticated` to whom they do not let in, and those that ask the provider
-/// `Unsupported` where there is none.
+/// All of these methods return `Unauthenticated` when they reject a caller. Those that need an
+/// identity provider return `Unsupported` if none is configured.
 #[compile_once]
 impl People {
-    /// Begins a session for who knows a password; `LimitExceeded` while too many are tried.
+    /// Verifies a password and creates a login. Returns `LimitExceeded` after too many attempts.
     pub async fn sign_in(&self, ask: SignIn) -> Result<CreatedKey> {
         let named = bare(ask.user.trim());
         let found = self
@@ -56,8 +57,9 @@ impl People {
         self.begin_session(name, account).await
     }
 
-    /// Where a browser goes to sign in at the provider, and a secret that it keeps meanwhile. The node keeps
-    /// nothing. Beside the root zone the secret ends with a dot and the zone's name.
+    /// Returns the provider's sign-in URL, and a secret that the browser keeps until it returns.
+    /// The node stores nothing. For any zone but the root zone, the secret ends with a dot and the
+    /// zone's name.
     pub async fn send_to_provider(&self) -> Result<(String, String)> {
         let kept = with_zone(random_text(&*self.parts().entropy), &self.parts().zone);
         Ok((
@@ -66,7 +68,7 @@ impl People {
         ))
     }
 
-    /// Begins a session for a browser that comes back from there.
+    /// Creates a login for a browser that returns from the identity provider.
     pub async fn back_from_provider(
         &self,
         kept: &str,
@@ -76,7 +78,8 @@ impl People {
         let attempt = attempt(kept);
         if attempt.state != state {
             return Err(Error::unauthenticated(
-                "this answer is not to the sign-in that this browser began last; begin again",
+                "the provider's response does not belong to this browser's latest sign-in \
+                 attempt; sign in again",
             ));
         }
         let vouched = self.provider()?.redeem(&attempt, code).await?;
@@ -84,13 +87,13 @@ impl People {
         self.begin_session(name, account).await
     }
 
-    /// Whether there is a provider, whose tokens are taken.
+    /// Returns whether an identity provider is configured, in which case its tokens are accepted.
     #[must_use]
     pub fn has_provider(&self) -> bool {
         self.provider.is_some()
     }
 
-    /// Whose token of the provider this is.
+    /// Verifies a token from the identity provider and returns its principal.
     pub async fn authenticate(&self, token: &str) -> Result<Principal> {
         let vouched = self.provider()?.verify(token).await?;
         self.replace_login_subject(token, &vouched).await?;
@@ -100,15 +103,22 @@ impl People {
             .keyless(&name, &account)
             .ok_or_else(|| not_let_in(&name))?;
         let user = Principal { expires, ..user };
-        // The leeway for clocks is for signing in: a request would end half-way.
+        // The allowance for clock skew applies only to signing in. A request with an expired token
+        // would be cancelled partway.
         user.check_in_force(|| self.now()).map(|()| user)
     }
 
     fn provider(&self) -> Result<&dyn IdentityProvider> {
-        self.provider.as_deref().ok_or_else(|| Error::unsupported("this node has no provider of OpenID Connect; set oidc.issuer, or sign in by a password"))
+        self.provider.as_deref().ok_or_else(|| {
+            Error::unsupported(
+                "this node has no OpenID Connect provider; set oidc.issuer, or sign in with a \
+             password",
+            )
+        })
     }
 
-    /// Moves an account whose subject is the token's login name to the permanent subject, because logins change hands.
+    /// Moves an account whose subject is the token's login name to the permanent subject, because
+    /// login names can be reassigned.
     async fn replace_login_subject(&self, token: &str, vouched: &Vouched) -> Result<()> {
         let has = |user: &Account, subject: &str| {
             user.subject.as_deref() == Some(subject)
@@ -132,8 +142,9 @@ impl People {
         moved.await.map(drop)
     }
 
-    /// An address finds an account once. From then on the subject does, since addresses change hands (OpenID
-    /// Connect Core 1.0, 5.7).
+    /// Finds the account for a verified identity. An email address is used only for the first
+    /// match. After that the subject is used, because addresses can be reassigned (OpenID Connect
+    /// Core 1.0, 5.7).
     async fn account_of(&self, vouched: Vouched) -> Result<(String, Arc<Account>)> {
         let (subject, issuer) = (Some(vouched.subject), Some(vouched.issuer));
         let known = self.user_with(|user| {
@@ -147,9 +158,15 @@ impl People {
             .or_else(by_email)
             .filter(|(_, user)| user.ceiling().is_some());
         let (name, account) = found.ok_or_else(|| {
-            Error::unauthenticated("the provider knows you, but you have no account in force here; ask an administrator for one with this address or subject")
-                .with("email", shown(vouched.email.as_deref().unwrap_or("none that is verified")))
-                .with("subject", shown(subject.as_deref().unwrap_or_default()))
+            Error::unauthenticated(
+                "the identity provider authenticated you, but you have no active account \
+                 here; ask an administrator for an account with this email address or subject",
+            )
+            .with(
+                "email",
+                shown(vouched.email.as_deref().unwrap_or("none verified")),
+            )
+            .with("subject", shown(subject.as_deref().unwrap_or_default()))
         })?;
         if account.issuer.is_some() {
             return Ok((name, account));
@@ -172,7 +189,8 @@ impl People {
     }
 
     fn by_email(&self, email: &str) -> Option<(String, Arc<Account>)> {
-        // Beyond ASCII two addresses can have one lower case, as with the sign for Kelvin.
+        // Lower-case only ASCII. In Unicode, different addresses can have the same lower case, as
+        // with the Kelvin sign and K.
         let email = Some(email.to_ascii_lowercase());
         self.user_with(|user| user.email == email)
     }
@@ -200,7 +218,7 @@ impl People {
         to_the_end(async move {
             let (store, who) = (&people.keys.store, Context::new(Arc::new(user)));
             let changing = store.changing(&who).await?;
-            // It may have been changed while the old one was checked.
+            // The password may have changed while the old one was being verified.
             if people.roster.users.find(&name)?.password != proven.password {
                 return Err(not_let_in(&name));
             }
@@ -224,5 +242,9 @@ fn attempt(kept: &str) -> SignInAttempt {
 }
 
 fn not_let_in(name: &str) -> Error {
-    Error::unauthenticated("the name, the password or the zone is wrong, or the account is disabled; try again, or ask an administrator").with("user", shown(name))
+    Error::unauthenticated(
+        "the user name, password or zone is wrong, or the account is disabled; try again, or \
+         ask an administrator",
+    )
+    .with("user", shown(name))
 }

@@ -1,4 +1,5 @@
-//! Where keys are kept, by their ids.
+//! The durable storage of API keys, indexed by key id: either a zone's service rows or a settings
+//! store.
 
 use std::sync::Arc;
 
@@ -10,18 +11,19 @@ const KEYS: Service = Service {
     name: "keys",
     secret: true,
 };
-/// What the names of keys begin with among settings.
+/// The prefix of a key's name in a settings store.
 const FOLDER: &str = "key/";
 
 pub(super) enum Shelf {
-    /// In a zone.
+    /// The service rows of a zone.
     Rows(Arc<dyn ServiceRows>),
-    /// In the settings of a program that embeds the service, and has no rows for it.
+    /// The settings store of a program that embeds the service and provides no service rows.
     Settings(Arc<dyn Settings>),
 }
 
 impl Shelf {
-    /// Zones up to format 5 have their keys in settings: they move.
+    /// Opens the storage. Zones up to format 5 store their keys as settings, which this migrates to
+    /// rows.
     pub(super) async fn open(settings: &Arc<dyn Settings>) -> Result<Self> {
         let Some(rows) = settings.rows(KEYS) else {
             return Ok(Self::Settings(Arc::clone(settings)));
@@ -58,7 +60,8 @@ impl Shelf {
         match self {
             Self::Rows(rows) => {
                 let name = key_id.to_owned();
-                // Keys are no files: a lease that has run out keeps nobody from revoking one.
+                // Keys are not files, so drop the fences: an expired lease must not prevent a
+                // revocation.
                 let who = Context {
                     fences: Vec::new(),
                     ..who.clone()
@@ -78,7 +81,7 @@ impl Shelf {
     }
 }
 
-/// The setting that holds a key.
+/// Returns the name of the setting that holds a key.
 pub(super) fn setting(key_id: &str) -> String {
     format!("{FOLDER}{key_id}")
 }

@@ -1,4 +1,4 @@
-//! The keys of a zone: durable on their shelf, and all of them in memory.
+//! The key store of a zone, which persists API keys and keeps all of them in memory.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,37 +18,37 @@ use super::secret::Secret;
 use super::shelf::Shelf;
 use super::{KEYS_MAX, KeyParts, delegation, rules};
 
-/// How many keys are read at once when starting.
+/// The number of keys that are read at a time on start-up.
 pub(super) const PAGE: usize = 1_000;
-/// How often a fresh id is drawn before giving up: one clash of 48 random bits among 10,000
-/// keys is as good as impossible.
+/// The number of attempts to generate an unused id. Even one collision of 48 random bits among
+/// 10,000 keys is extremely unlikely.
 const DRAWS_MAX: usize = 4;
 
-/// Every key by id.
+/// All keys, by id.
 pub(super) type Table = BTreeMap<String, Arc<Stored>>;
 
 /// A key and the revision that wrote it.
 pub(super) struct Stored {
     pub(super) record: Record,
-    /// Ends what came with this record, once it is replaced.
+    /// Cancels the requests that were authenticated with this record, once the record is replaced.
     pub(super) revocation: Revocation,
     revision: Revision,
 }
 
-/// The table and what it stands on.
+/// The in-memory key table and its dependencies.
 #[derive(nexus_macros::SendSync)]
 pub(super) struct KeyStore {
     pub(super) parts: KeyParts,
     shelf: Shelf,
-    /// None beside settings that have no rows for it.
+    /// `None` if the settings store provides no service rows.
     pub(super) roster: Option<Arc<Roster>>,
     pub(super) table: ArcSwap<Table>,
-    /// Held through every change, so that limits and the last admin key are judged on what
-    /// is there.
+    /// Held during every change, so that limits and the last-admin-key rule are checked against
+    /// current state.
     changes: Mutex<()>,
 }
 
-/// Who holds `changes`.
+/// Proof that a caller holds the `changes` lock.
 pub(super) struct Changing<'a> {
     who: &'a Context,
     _turn: MutexGuard<'a, ()>,
@@ -73,28 +73,29 @@ impl KeyStore {
 
     pub(super) fn find(&self, key_id: &str) -> Result<Arc<Stored>> {
         self.table.load().get(key_id).cloned().ok_or_else(|| {
-            Error::not_found("there is no key of that id; list the keys to see which there are")
-                .with(
-                    "key",
-                    key_id.chars().take(64).collect::<String>().escape_debug(),
-                )
+            Error::not_found("no key has this id; see `nexus keys list`").with(
+                "key",
+                key_id.chars().take(64).collect::<String>().escape_debug(),
+            )
         })
     }
 
-    /// The most that the users and agents behind a key may do; none if one of them is kept out.
+    /// Returns the maximum rights of the users and agents behind a key, or `None` if any of them is
+    /// disabled, deleted or suspended.
     pub(super) fn ceiling(&self, table: &Table, key: &Stored) -> Option<Rights> {
         let roster = self.roster.as_ref();
         roster.map_or(Some(Rights::Admin), |roster| roster.ceiling(table, key))
     }
 
-    /// Whoever comes with a key now: key, user, agent, delegation and time together.
+    /// Returns the current principal of a key, taking into account its user, agent, delegation
+    /// chain and expiry.
     pub(super) fn bearer(&self, table: &Table, key: &Stored) -> Option<Principal> {
         let mut bearer = delegation::bearer(table, key, self.parts.clock.now())?;
         bearer.rights = bearer.rights.min(self.ceiling(table, key)?);
         Some(bearer)
     }
 
-    /// What is known of a key, with no more rights than its user has.
+    /// Describes a key, with its rights capped at those of its user.
     pub(super) fn told(&self, table: &Table, key: &Stored) -> KeyInfo {
         let mut told = delegation::told(table, key);
         told.rights = told
@@ -103,7 +104,8 @@ impl KeyStore {
         told
     }
 
-    /// Changes the roster, and ends what is under way with the keys that may do less afterwards.
+    /// Applies a change to users or agents, and cancels the in-flight requests of keys whose rights
+    /// it lowers.
     pub(super) async fn rebound<T>(&self, _: &Changing<'_>, change: impl Future<Output = T>) -> T {
         let old = self.table.load_full();
         let before: Vec<_> = old.values().map(|key| self.ceiling(&old, key)).collect();
@@ -120,7 +122,7 @@ impl KeyStore {
         changed
     }
 
-    /// Revokes some keys, but for the `spared` newest.
+    /// Revokes the keys that match `is_meant`, except for the `spared` newest.
     pub(super) async fn revoke_all(
         &self,
         changing: &Changing<'_>,
@@ -142,12 +144,13 @@ impl KeyStore {
         Ok(())
     }
 
-    /// Refuses whoever's own key has ended since it was read.
+    /// Fails if the caller's own key has been revoked or has expired since authentication.
     pub(super) fn check_in_force(&self, who: &Principal) -> Result<()> {
         who.check_in_force(|| self.parts.clock.now())
     }
 
-    /// Waits for its turn to change keys; the end of the caller's own may have come before.
+    /// Takes the change lock, then checks the caller's key again, because it may have ended during
+    /// the wait.
     pub(super) async fn changing<'a>(&'a self, who: &'a Context) -> Result<Changing<'a>> {
         let _turn = self.changes.lock().await;
         self.check_in_force(&who.principal)?;
@@ -171,7 +174,7 @@ impl KeyStore {
             .await
     }
 
-    /// Makes a key if there is no admin key that lasts.
+    /// Creates a key unless a non-expiring admin key exists.
     pub(super) async fn create_first(&self, new: NewKey) -> Result<Option<CreatedKey>> {
         let system = Context::system();
         let changing = self.changing(&system).await?;
@@ -240,7 +243,8 @@ impl KeyStore {
             key_id: secret.key_id().to_owned(),
             name: new.name,
             kind: new.kind,
-            // Nobody gets the name of another's agent by delegating.
+            // The suffix prevents a caller from impersonating another user's agent by delegating to
+            // its name.
             id: match delegated_by {
                 Some(_) => format!("{}~{}", new.id, secret.key_id()),
                 None => new.id,
@@ -266,24 +270,27 @@ impl KeyStore {
         })
     }
 
-    /// A secret whose public id is free.
+    /// Generates a secret whose public id is unused.
     fn draw(&self) -> Result<Secret> {
         let table = self.table.load();
         let mut drawn = (0..DRAWS_MAX).map(|_| Secret::random(&*self.parts.entropy));
-        drawn.find(|secret| !table.contains_key(secret.key_id())).ok_or_else(|| {
-            Error::unavailable(
-                "the source of randomness repeats itself; check the operating system's generator",
-            )
-        })
+        drawn
+            .find(|secret| !table.contains_key(secret.key_id()))
+            .ok_or_else(|| {
+                Error::unavailable(
+                    "the random number generator returns repeated values; check the operating \
+                 system's generator",
+                )
+            })
     }
 
-    /// Forgets the key that ended longest ago, if there is room for no other.
+    /// If the table is full, purges the key that was revoked or expired earliest.
     async fn make_room(&self, changing: &Changing<'_>) -> Result<()> {
         if self.table.load().len() < KEYS_MAX {
             return Ok(());
         }
         let oldest = self.ended_first().ok_or_else(|| {
-            Error::limit("there are too many keys in force; revoke some first")
+            Error::limit("the zone has too many active keys; revoke some first")
                 .with("most", KEYS_MAX)
         })?;
         self.forget(changing, &oldest).await
@@ -308,7 +315,7 @@ impl KeyStore {
         Ok(())
     }
 
-    /// Changes a key unless that leaves the zone without an admin key that lasts.
+    /// Changes a key, unless that would leave the zone without a non-expiring admin key.
     async fn change(
         &self,
         changing: &Changing<'_>,
@@ -331,7 +338,7 @@ impl KeyStore {
             && self.ceiling(&self.table.load(), key) == Some(Rights::Admin)
     }
 
-    /// Refuses to weaken some keys unless another manages the zone.
+    /// Fails unless a non-expiring admin key remains besides the keys that are being weakened.
     pub(super) fn check_other_admin(&self, is_weakened: impl Fn(&KeyInfo) -> bool) -> Result<()> {
         let table = self.table.load();
         let mut others = table.values().filter(|key| !is_weakened(&key.record.info));
@@ -339,12 +346,14 @@ impl KeyStore {
             return Ok(());
         }
         Err(Error::conflict(
-            "this is the last admin key that does not expire, and without one nobody could manage the zone; make another first",
+            "this is the last admin key that does not expire, and nobody could manage the \
+             zone without it; create another admin key first",
         ))
     }
 
-    /// Writes a record durably, then puts it into memory. Where it is unknown whether it was
-    /// written, memory takes what can be read back, or drops the key: no doubt lets a caller in.
+    /// Writes a record durably, then updates memory. If the outcome of the write is unknown, memory
+    /// takes the record that can be read back or else drops the key, so that uncertainty never
+    /// admits a caller.
     async fn write(&self, changing: &Changing<'_>, record: Record, expect: Expect) -> Result<()> {
         let key_id = record.info.key_id.clone();
         let error = match self
@@ -368,7 +377,7 @@ impl KeyStore {
     fn replace(&self, key_id: &str, stored: Option<Stored>) {
         let old = self.table.load_full();
         let mut table = Table::clone(&old);
-        // What agents are doing with rights from this key ends with it.
+        // Also cancel the in-flight requests of keys that were delegated from this key.
         let stands_on_it = |key: &&Arc<Stored>| {
             delegation::chain(&old, key)
                 .skip(1)

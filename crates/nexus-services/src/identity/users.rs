@@ -1,4 +1,4 @@
-//! The accounts of users.
+//! User accounts: creating, changing and deleting them, and setting passwords.
 
 use std::sync::Arc;
 
@@ -13,11 +13,13 @@ use super::sessions::is_session;
 use super::{FIRST_ADMIN, People, rules};
 use crate::task::to_the_end;
 
-/// All of these answer `PermissionDenied` to who may not administer the zone, unless they say otherwise, and
-/// `Conflict` where nobody could manage the zone afterwards.
+/// Unless stated otherwise, these methods return `PermissionDenied` if the caller may not
+/// administer the zone. They return `Conflict` if the change would leave the zone without an
+/// administrator.
 #[compile_once]
 impl People {
-    /// Makes an account; `AlreadyExists` for a name or an address that one has or had.
+    /// Creates an account. Returns `AlreadyExists` if an existing or deleted account has the same
+    /// name or email address.
     pub async fn create_user(&self, who: &Context, ask: CreateUser) -> Result<User> {
         self.keys.permit(who).await?;
         let name = bare(&ask.name);
@@ -25,7 +27,8 @@ impl People {
         let is_alike = |other: &str| other != name && other.eq_ignore_ascii_case(name);
         if name == "everyone" || self.roster.users.all().keys().any(|other| is_alike(other)) {
             return Err(Error::invalid(
-                "this name would be taken for everyone, or for another user; choose another",
+                "this name could be confused with `everyone` or with another user; choose \
+                 another name",
             )
             .with("user", shown(name)));
         }
@@ -37,13 +40,16 @@ impl People {
             ..Account::default()
         };
         let made = self.change_user(who, name, |found| match found {
-            Ok(_) => Err(Error::already_exists("there is such a user, or was; choose another name, or bring them back with `nexus users enable`")),
+            Ok(_) => Err(Error::already_exists(
+                "a user with this name exists or was deleted; choose another name, or restore \
+                 the user with `nexus users enable`",
+            )),
             Err(_) => Ok(account),
         });
         Ok(told(name, &*made.await?))
     }
 
-    /// All accounts.
+    /// Returns all accounts.
     pub async fn users(&self, who: &Context) -> Result<Vec<User>> {
         self.keys.permit(who).await?;
         let all = self.roster.users.all();
@@ -87,8 +93,8 @@ impl People {
         Ok(told(name, &*changed.await?))
     }
 
-    /// Sets a password; also for a user who knows their own. A key is not enough: it may allow less than a
-    /// session would.
+    /// Sets a password. A user who is not an administrator can change their own by giving the
+    /// current one. A key alone is not enough, because it may allow less than a login would.
     pub async fn set_password(&self, who: &Context, ask: SetPassword) -> Result<User> {
         let (name, caller) = (bare(&ask.name), &who.principal);
         let mut proven = None;
@@ -100,7 +106,8 @@ impl People {
                 .await?
             {
                 return Err(Error::denied(
-                    "that is not your current password; an administrator can set one without it",
+                    "the current password is wrong; an administrator can set a new \
+                     password without it",
                 ));
             }
         } else {
@@ -110,13 +117,15 @@ impl People {
         let changed = self.change_user(who, name, move |found| match found? {
             user if proven.is_none() || proven == user.password => Ok(Account { password, ..user }),
             _ => Err(Error::conflict(
-                "the password was changed meanwhile; try again with the new one",
+                "the password was changed by another request; try again with the new \
+                 password",
             )),
         });
         Ok(told(name, &*changed.await?))
     }
 
-    /// Stores an account, and ends what it no longer allows.
+    /// Stores an account, and revokes the keys, logins and in-flight requests that it no longer
+    /// allows.
     pub(super) async fn change_user(
         &self,
         who: &Context,
@@ -166,7 +175,8 @@ impl People {
             let same = |one: &Option<String>, other| one.is_some() && one == other;
             if same(&account.email, &theirs.email) || same(&account.subject, &theirs.subject) {
                 return Err(Error::already_exists(
-                    "another user has this e-mail address or subject; take it from them first",
+                    "another user has this email address or subject; remove it from that \
+                     user first",
                 )
                 .with("user", shown(other)));
             }
@@ -176,7 +186,8 @@ impl People {
         }
         if name == FIRST_ADMIN {
             return Err(Error::conflict(
-                "the user `admin` stays an administrator, as the way back in; give it admin rights, and revoke its keys to keep it out",
+                "the user `admin` must remain an administrator so that access can be \
+                 recovered; give it admin rights, and revoke its keys to lock it out",
             ));
         }
         self.keys.store.check_other_admin(|key| match key.kind {
@@ -194,7 +205,7 @@ pub(super) fn bare(name: &str) -> &str {
     name.strip_prefix("user:").unwrap_or(name)
 }
 
-/// An address as it is compared; none for an empty one.
+/// Validates and normalises an email address. Returns `None` for an empty one.
 fn email(text: Option<String>) -> Result<Option<String>> {
     let text = text.unwrap_or_default().trim().to_ascii_lowercase();
     let has_parts = text
@@ -203,10 +214,10 @@ fn email(text: Option<String>) -> Result<Option<String>> {
     match text.is_empty() {
         true => Ok(None),
         false if has_parts && rules::check_id(&text).is_ok() => Ok(Some(text)),
-        false => Err(
-            Error::invalid("write an e-mail address like ann@example.org")
-                .with("email", shown(&text)),
-        ),
+        false => Err(Error::invalid(
+            "invalid email address; expected, for example, ann@example.org",
+        )
+        .with("email", shown(&text))),
     }
 }
 

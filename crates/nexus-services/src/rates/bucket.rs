@@ -1,4 +1,4 @@
-//! The bucket of one key on one node.
+//! The token bucket that rate-limits one API key on one node.
 
 use std::time::Duration;
 
@@ -7,16 +7,19 @@ use tokio::time::Instant;
 
 pub(super) struct Bucket {
     rate: Rate,
-    /// What was in it at `at`. Less than nothing, if other nodes took more than there was.
+    /// The number of tokens at the time `at`. It is negative if other nodes used more than the
+    /// bucket held.
     tokens: f64,
     at: Instant,
-    /// What ran over since the others were last heard of: theirs, if they took something.
+    /// The tokens that overflowed since the shared counter was last read. Other nodes' usage is
+    /// charged to these first.
     spilled: f64,
-    /// Taken here, and not told yet.
+    /// The tokens used on this node and not yet reported.
     untold: u64,
-    /// What the common counter said last; none if it is not known what it has of this node.
+    /// The last value of the shared counter, or `None` if it is unknown how much of this node's
+    /// usage the counter includes.
     counted: Option<u64>,
-    /// When the next may be told at the earliest, and whether a task goes on telling.
+    /// The earliest time of the next report, and whether a reporting task is running.
     pub(super) next_telling: Instant,
     telling: bool,
 }
@@ -35,7 +38,7 @@ impl Bucket {
         }
     }
 
-    /// Takes a token, or answers when there will be one.
+    /// Takes a token, or returns how long it is until one is available.
     pub(super) fn take(&mut self, rate: Rate, now: Instant) -> Result<(), Duration> {
         self.fill(now);
         if self.rate != rate {
@@ -61,20 +64,21 @@ impl Bucket {
         self.at = now;
     }
 
-    /// Whether a new one would be the same.
+    /// Returns whether the bucket is full and idle, and therefore equivalent to a new one.
     pub(super) fn says_nothing(&mut self, now: Instant) -> bool {
         self.fill(now);
         !self.telling && self.tokens >= f64::from(self.rate.burst)
     }
 
-    /// Whether somebody has to begin to tell what was taken.
+    /// Returns whether the caller must start a task to report usage.
     pub(super) fn begins_to_tell(&mut self) -> bool {
         let begins = self.untold > 0 && !self.telling;
         self.telling |= begins;
         begins
     }
 
-    /// What there is to tell, before `next`; if nothing, telling ends.
+    /// Takes the usage to report, and schedules the following report for `next`. Returns `None`,
+    /// and ends reporting, if there is no usage.
     pub(super) fn tells(&mut self, next: Instant) -> Option<u64> {
         self.telling = self.untold > 0;
         self.telling.then(|| {
@@ -83,18 +87,20 @@ impl Bucket {
         })
     }
 
-    /// The counter is `sum` after `taken` was added to it, or did not answer.
+    /// Deducts other nodes' usage. `sum` is the shared counter after `taken` was added, or `None`
+    /// if the store did not respond.
     pub(super) fn learns(&mut self, taken: u64, sum: Option<u64>) {
         let before = std::mem::replace(&mut self.counted, sum);
         let (Some(sum), Some(before)) = (sum, before) else {
             return;
         };
-        // A counter that was forgotten began anew.
+        // If the store lost the counter, it restarted from zero.
         let others = sum.checked_sub(before + taken);
         let others = others.unwrap_or_else(|| sum.saturating_sub(taken));
         let theirs = (others as f64 - self.spilled).max(0.0);
         self.spilled = 0.0;
-        // Whatever a store makes up, nobody is kept out for longer than it takes to fill a bucket.
+        // Limit the debt, so that a wrong value from the store cannot block a key for longer than
+        // it takes to fill a bucket.
         let least = -f64::from(self.rate.burst);
         self.tokens = (self.tokens - theirs).max(least.min(self.tokens));
     }

@@ -1,4 +1,4 @@
-//! The metrics of the tables, and how a node closes them.
+//! Implements `Managed` for the SQL service, so that a node can collect its metrics and close it.
 
 use std::sync::Arc;
 
@@ -14,9 +14,9 @@ impl Managed for Records {
         let figures = self.figures();
         let lag = u64::try_from(figures.lag.as_millis()).unwrap_or(u64::MAX);
         metrics! {
-            "records_revision" = Now(figures.revision.0), "Up to which revision the tables for SQL know of every change";
-            "records_lag_milliseconds" = Now(lag), "For how long they have been behind the zone";
-            "records_failures" = Total(figures.failures), "Attempts to bring them further that failed";
+            "records_revision" = Now(figures.revision.0), "The revision up to which the SQL tables include every change";
+            "records_lag_milliseconds" = Now(lag), "How long the SQL tables have been behind the zone";
+            "records_failures" = Total(figures.failures), "Failed attempts to update the SQL tables";
         }
     }
 

@@ -1,4 +1,5 @@
-//! Makes way for writers: a burst of them gets the machine, and the tables catch up afterwards.
+//! Throttles the projector during bursts of writes, so that writers get the CPU and the SQL tables
+//! catch up afterwards.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,13 +10,14 @@ use tokio::time::Instant;
 
 use super::progress::Progress;
 
-/// Changes gather so long before they are taken together; and so often writers are looked at.
+/// How long changes accumulate before they are projected as a batch, and how often the write rate
+/// is sampled.
 pub(super) const TICK: Duration = Duration::from_millis(20);
-/// From so many commits a second on, writers are busy.
+/// The number of commits per second above which writers count as busy.
 const BUSY: f64 = 2_500.0;
-/// While they are, the projector rests so many times as long as it has worked.
+/// While writers are busy, the projector pauses for this multiple of the time that it has worked.
 const REST: u32 = 40;
-/// A lease and an open transaction outlast this.
+/// The longest pause. It is short enough for the lease and an open transaction to survive.
 const REST_MAX: Duration = Duration::from_secs(2);
 
 pub(super) struct Pace {
@@ -37,7 +39,7 @@ impl Pace {
         }
     }
 
-    /// Between two pieces of work: rests if it is time to.
+    /// Pauses if a pause is due. Called between two units of work.
     pub(super) async fn go_on(&mut self) -> Result<()> {
         if self.looked.0.elapsed() >= TICK {
             self.make_way().await?;
@@ -45,7 +47,7 @@ impl Pace {
         Ok(())
     }
 
-    /// Rests while writers are busy and nobody waits for the tables.
+    /// Pauses while writers are busy and no caller is waiting for the tables.
     pub(super) async fn make_way(&mut self) -> Result<()> {
         let until = Instant::now() + (self.looked.0.elapsed() * REST).min(REST_MAX);
         while self.are_writers_busy().await?

@@ -1,4 +1,5 @@
-//! What the projector and those who ask know of each other.
+//! The state that the SQL projector shares with callers: how far the tables have got, recent
+//! failures, and requests to hurry or rebuild.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -8,23 +9,23 @@ use nexus_kernel::{Error, Kind, Result, Revision};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 
-/// Figures for metrics.
+/// The metrics of the SQL projector.
 #[derive(Clone, Copy, Debug, Default)]
 #[non_exhaustive]
 pub struct RecordsFigures {
-    /// The tables know of every change up to this one.
+    /// The revision up to which the tables include every change.
     pub revision: Revision,
-    /// For how long they have been behind.
+    /// How long the tables have been behind the zone.
     pub lag: Duration,
-    /// Attempts to bring them further that failed.
+    /// The number of failed attempts to update the tables.
     pub failures: u64,
-    /// Changes that were handed to the database.
+    /// The number of changes that were sent to the database.
     pub edits: u64,
 }
 
 #[derive(Default)]
 pub(super) struct Progress {
-    /// Has a receiver for each who waits.
+    /// Each waiting caller holds one receiver.
     state: watch::Sender<State>,
     hurry: Notify,
     edits: AtomicU64,
@@ -46,7 +47,7 @@ pub(super) enum Phase {
     Starting,
     Projecting,
     Rebuilding,
-    /// Another node has the lease.
+    /// Another node holds the lease on the tables.
     StandingBy,
 }
 
@@ -56,7 +57,7 @@ struct Failure {
     text: String,
 }
 
-/// What one who waits does when the projector fails.
+/// How a waiting caller reacts when the projector fails.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum OnFailure {
     GiveUp,
@@ -64,7 +65,7 @@ pub(super) enum OnFailure {
 }
 
 impl Progress {
-    /// Waits until the tables know of a revision; answers how far they are.
+    /// Waits until the tables include `wanted`, and returns the revision that they have reached.
     pub(super) async fn reach(
         &self,
         wanted: Revision,
@@ -96,7 +97,8 @@ impl Progress {
     pub(super) fn ask_for_rebuild(&self) -> Result<()> {
         if self.state.borrow().phase == Phase::StandingBy {
             return Err(Error::conflict(
-                "another node writes these tables; ask that one, or stop it first",
+                "another node writes the SQL tables; send the request to that node, or \
+                 stop it first",
             ));
         }
         self.state.send_modify(|state| state.rebuild = true);
@@ -138,12 +140,13 @@ impl Progress {
         self.state.borrow().rebuild
     }
 
-    /// Rests so long, or until somebody begins to wait.
+    /// Sleeps for `time`, or until a caller starts waiting for the tables.
     pub(super) async fn rest(&self, time: Duration) {
         _ = timeout(time, self.hurry.notified()).await;
     }
 
-    /// The tables were found so far, or of no use.
+    /// Records the phase, and the revision that the tables have reached, which is `None` if they
+    /// are unusable.
     pub(super) fn found(&self, phase: Phase, reached: Option<Revision>) {
         self.state
             .send_modify(|state| (state.phase, state.reached) = (phase, reached));
@@ -158,11 +161,12 @@ impl Progress {
             .send_modify(|state| _ = state.behind_since.get_or_insert_with(Instant::now));
     }
 
-    /// An attempt went well, and may have taken all there was when it began.
+    /// Records a successful attempt. `caught_up` is whether it applied every change that existed
+    /// when it began.
     pub(super) fn succeeded(&self, caught_up: bool) {
         self.state.send_modify(|state| {
             if state.failure.take().is_some() {
-                tracing::info!("the tables for SQL follow the zone again");
+                tracing::info!("the SQL tables are being updated again");
             }
             state.behind_since = state.behind_since.filter(|_| !caught_up);
         });
@@ -176,7 +180,8 @@ impl Progress {
                 .as_ref()
                 .is_none_or(|before| before.kind != kind)
             {
-                tracing::warn!(%error, "the tables for SQL fall behind; files go on working");
+                tracing::warn!(%error, "cannot update the SQL tables; they will fall behind, but files are not \
+                     affected");
             }
             state.behind_since.get_or_insert(attempted);
             state.failure = Some(Failure {
@@ -210,10 +215,13 @@ impl State {
     }
 
     fn not_in_time(&self, wanted: Revision) -> Error {
-        let error = Error::unavailable("the tables for SQL have not caught up in time; allow more time, or see `nexus records status`")
-            .with("state", self.name())
-            .with("revision", self.reached().unwrap_or_default())
-            .with("wanted", wanted);
+        let error = Error::unavailable(
+            "the SQL tables did not catch up with the zone in time; allow more time, or see \
+             `nexus records status`",
+        )
+        .with("state", self.name())
+        .with("revision", self.reached().unwrap_or_default())
+        .with("wanted", wanted);
         match &self.failure {
             Some(failure) => error.with("problem", &failure.text),
             None => error,

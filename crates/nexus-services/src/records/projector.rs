@@ -1,4 +1,4 @@
-//! Brings the tables up to the zone, again and again.
+//! The projector: a background loop that applies the zone's changes to the SQL tables.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,10 +11,10 @@ use tokio::time::Instant;
 use super::pace::{Pace, TICK};
 use super::progress::{Phase, Progress};
 
-/// When what failed is tried again: doubled each time, up to the longest.
+/// The delay before a retry. It doubles after each failure, up to the maximum.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(5);
-/// How often one that stands by looks how far the other has come.
+/// How often a standby projector polls the progress of the active one.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 #[derive(Clone)]
@@ -33,7 +33,8 @@ impl Projector {
                 pause = RETRY_AFTER;
                 continue;
             };
-            // A race with another node, or with the collector of history, is lost once.
+            // Losing one race with another node or with garbage collection is normal, so report
+            // only a repeated failure.
             let is_race = matches!(error.kind(), Kind::Conflict | Kind::NotFound);
             if !is_race || pause > RETRY_AFTER {
                 self.progress.failed(attempted, &error);
@@ -47,8 +48,9 @@ impl Projector {
         self.source.changed(Revision::ZERO).await
     }
 
-    /// Goes by what the database says, never by memory: it may have been restored or emptied, and an
-    /// update that failed may have been applied.
+    /// Runs one round of projection. The position always comes from the database, never from
+    /// memory: the database may have been restored or emptied, and a failed update may have been
+    /// applied.
     async fn round(&self) -> Result<()> {
         let claim = self.store.claim().await?;
         let newest = self.newest().await?;
@@ -71,7 +73,8 @@ impl Projector {
         Ok(())
     }
 
-    /// The mark that the tables can go on from.
+    /// Returns the position from which projection can resume, or `None` if the tables must be
+    /// rebuilt.
     async fn usable(&self, claim: Claim) -> Result<Option<Mark>> {
         let fit = match claim.mark.filter(|_| !self.progress.wants_rebuild()) {
             Some(mark) => self.source.fit(mark).await?,
@@ -87,7 +90,8 @@ impl Projector {
         if fit == Fit::Foreign {
             self.store.release().await;
             return Err(Error::conflict(
-                "the database has the tables of another zone; give this node a database of its own, or replace them with `nexus records rebuild`",
+                "the database contains another zone's tables; give this node its own \
+                 database, or replace the tables with `nexus records rebuild`",
             ));
         }
         Ok(usable)
@@ -123,7 +127,7 @@ impl Projector {
         Ok(mark.revision)
     }
 
-    /// Waits for changes, and a little for more.
+    /// Waits for a change, then briefly for more changes to accumulate.
     async fn gather(&self, reached: Revision) -> Result<()> {
         let newest = tokio::select! {
             newest = self.source.changed(reached) => newest?,

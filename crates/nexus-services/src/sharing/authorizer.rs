@@ -1,4 +1,4 @@
-//! Decides by key and role.
+//! The authorizer that enforces both API keys and sharing roles.
 
 use std::collections::HashSet;
 use std::sync::{Arc, OnceLock, Weak};
@@ -21,26 +21,29 @@ use super::standing::Standing;
 use super::ways::Ways;
 use crate::authorizer::KeyAuthorizer;
 
-/// Allows what both the key, as the [`KeyAuthorizer`] judges it, and the caller's role allow.
+/// Allows a request only if both the key, as checked by [`KeyAuthorizer`], and the caller's role
+/// allow it.
 ///
-/// * No role binds an administrator.
-/// * What the caller may not view is [hidden](HIDDEN), but for the root and the directories on the way to
-///   something shared with them, which may be stat-ed.
-/// * Removing or moving something takes an editor of its directory too, or its owner.
-/// * A [run fork](nexus_api::run_forks) is hidden from all but its maker, who has the roles of the originals in it.
+/// * Roles do not limit administrators.
+/// * Anything that the caller may not view is [hidden](HIDDEN). The root and the ancestors of
+///   anything shared with the caller are exceptions, and may be stat-ed.
+/// * To remove or move a file, the caller must also be an editor of its directory, or must own the
+///   file.
+/// * A [run fork](nexus_api::run_forks) is hidden from everyone but its creator, who has the same
+///   roles in it as on the original files.
 ///
-/// A zone is opened with it, and then it is [opened](Self::open) on the zone. Until then, and once the
-/// [`Shares`] are dropped, it serves administrators only.
+/// Open the zone with this authorizer first, then call [`open`](Self::open) on that zone. Before
+/// then, and after the [`Shares`] are dropped, it allows only administrators.
 pub struct SharingAuthorizer {
     by_key: KeyAuthorizer,
-    /// Not kept alive: they hold the zone, and that holds this.
+    /// A weak reference, because `Shares` holds the zone and the zone holds this authorizer.
     shares: OnceLock<Weak<Shares>>,
     guards_personal: bool,
 }
 
 #[compile_once]
 impl SharingAuthorizer {
-    /// Guards the zone of this name.
+    /// Creates the authorizer for the named zone.
     #[must_use]
     pub fn new(zone: impl Into<String>) -> Self {
         Self {
@@ -50,18 +53,20 @@ impl SharingAuthorizer {
         }
     }
 
-    /// Whether new personal directories are private and `/skills/system` is for administrators, as they are by default.
+    /// Sets whether new personal directories are private and only administrators may change
+    /// `/skills/system`. The default is `true`.
     #[must_use]
     pub fn with_private_directories(mut self, are_private: bool) -> Self {
         self.guards_personal = are_private;
         self
     }
 
-    /// Reads the relationships of its zone.
+    /// Loads the zone's relationships and returns the sharing service.
     ///
     /// # Errors
     ///
-    /// `Corrupt` for one that cannot be read, `Conflict` the second time, and whatever the zone answers.
+    /// `Corrupt` for an unreadable relationship, `Conflict` if called twice, and any error from the
+    /// zone's storage.
     pub async fn open(
         &self,
         settings: &dyn Settings,
@@ -81,11 +86,16 @@ impl SharingAuthorizer {
             links: OnceLock::new(),
         });
         let set = self.shares.set(Arc::downgrade(&shares));
-        set.map_err(|_| Error::conflict("an authorizer guards one zone; make another"))?;
+        set.map_err(|_| {
+            Error::conflict(
+                "this authorizer is already open on a zone; create one authorizer for each zone",
+            )
+        })?;
         Ok(shares)
     }
 
-    /// None where the key alone decides.
+    /// Returns the sharing service if roles apply to the caller, or `None` if the key alone
+    /// decides.
     fn binding(&self, who: &Context) -> Result<Option<Arc<Shares>>> {
         if who.principal.rights == Rights::Admin {
             return Ok(None);
@@ -98,7 +108,9 @@ impl SharingAuthorizer {
     fn shares(&self) -> Result<Arc<Shares>> {
         let shares = self.shares.get().and_then(Weak::upgrade);
         shares.ok_or_else(|| {
-            Error::unavailable("the zone's permissions are not open; ask again when the node runs")
+            Error::unavailable(
+                "the zone's permissions are not loaded; try again when the node is running",
+            )
         })
     }
 }
@@ -122,7 +134,8 @@ impl Authorizer for SharingAuthorizer {
         let Some(is_allowed) = by_role else {
             return self.by_key.judge(who, action, target.path);
         };
-        // A key's refusal names the action, and that would tell whether something hidden is there.
+        // Check `Create` as `Write`. The key's error names the action, which would reveal whether a
+        // hidden file exists.
         let as_told = if action == Action::Create {
             Action::Write
         } else {
@@ -169,8 +182,8 @@ impl Authorizer for SharingAuthorizer {
         Ok(seen)
     }
 
-    /// The target may be of the past, when directories were elsewhere: so any barrier may be below it,
-    /// and so may any run fork.
+    /// The target may come from an earlier revision, when directories were elsewhere. Any barrier
+    /// and any run fork is therefore assumed to be below it.
     async fn sees_all_below(&self, who: &Context, target: Target<'_>) -> bool {
         let is_clear = |standing: &Standing<'_>| {
             standing.access(target.inodes) >= Access::View
@@ -222,7 +235,8 @@ impl Authorizer for SharingAuthorizer {
             .is_empty()
         {
             return Err(denied(
-                "this takes a role on all that is in the directory, and some of it is restricted; do it with the parts that are yours",
+                "this request needs access to everything in the directory, and part of it \
+                 is restricted; repeat it on the parts that you can access",
                 target,
             ));
         }
@@ -237,12 +251,17 @@ impl Authorizer for SharingAuthorizer {
             .await?
             .is_empty()
         {
-            return Err(Error::conflict("a mounted store keeps no restriction or denial, and this has some; lift them first, or copy it").with("path", target.path.escape_debug()));
+            return Err(Error::conflict(
+                "the directory contains restrictions or denials, which an attached store \
+                 cannot keep; lift them first, or copy the directory",
+            )
+            .with("path", target.path.escape_debug()));
         }
         Ok(())
     }
 
-    /// An owner needs a role on all that is below the directory, as its history is at stake.
+    /// An owner also needs a role on everything below the directory, because its history is
+    /// affected.
     async fn may_override(&self, who: &Context, directory: &Place, maker: &str) -> Result<bool> {
         let shares = self.shares()?;
         if shares.behind(maker) == who.principal.actor() {
@@ -283,7 +302,8 @@ impl Authorizer for SharingAuthorizer {
 
     async fn admit(&self, who: &Context, changes: &[PendingChange<'_>]) -> Result<()> {
         match self.shares() {
-            // While it opens, the zone finishes moves that a crash interrupted.
+            // A zone that is being opened finishes moves that a crash interrupted, before `Shares`
+            // exists.
             Err(_) if who.principal.rights == Rights::Admin => Ok(()),
             shares => shares?.admit(who, changes).await,
         }
@@ -322,7 +342,8 @@ const fn needed(action: Action) -> Access {
 
 fn allows(standing: &Standing<'_>, action: Action, target: Target<'_>) -> bool {
     let Some((_, above)) = target.inodes.split_last() else {
-        // Of the zone as a whole, like the free name of a lock: the key decides.
+        // The target is the zone as a whole, such as a lock name that is not a path, so the key
+        // decides.
         return target.path == "/";
     };
     match (action, standing.access(target.inodes)) {
@@ -332,7 +353,8 @@ fn allows(standing: &Standing<'_>, action: Action, target: Target<'_>) -> bool {
     }
 }
 
-/// Which targets no role shows. A listing has many of one directory, whose chain is gone through once.
+/// Returns the indices of the targets that no role makes visible. A listing has many targets in one
+/// directory, whose chain is walked only once.
 fn without_view(standing: &Standing<'_>, targets: &[Target<'_>]) -> Vec<usize> {
     let mut closed = Vec::new();
     let mut entered: Option<(&[u64], _)> = None;
@@ -351,7 +373,8 @@ fn without_view(standing: &Standing<'_>, targets: &[Target<'_>]) -> Vec<usize> {
     closed
 }
 
-/// The inodes of what is missing end with those of its nearest directory.
+/// Returns whether the target exists. The inodes of a missing path end at its nearest existing
+/// ancestor.
 fn exists(target: Target<'_>) -> bool {
     target.inodes.len()
         > target
@@ -361,7 +384,8 @@ fn exists(target: Target<'_>) -> bool {
             .count()
 }
 
-/// What somebody is told who lacks the role: the same as if what they do not know of were not there.
+/// Returns the result for a caller that lacks the required role. It is the same as if the files
+/// hidden from the caller did not exist.
 fn without_role(
     standing: &Standing<'_>,
     ways: &HashSet<u64>,
@@ -378,16 +402,16 @@ fn without_role(
     }
     let unknown = target.inodes.len() - known.len();
     let is_known = unknown == 0 && exists(target);
-    let hidden = || denied("this is not shared with you", target).with(HIDDEN, true);
+    let hidden = || denied("this path is not shared with you", target).with(HIDDEN, true);
     Err(match action {
         Action::Stat if is_known => return Ok(()),
-        Action::Read if is_known => denied(
-            "only some of what is in this directory is shared with you",
-            target,
-        ),
+        Action::Read if is_known => {
+            denied("only part of this directory is shared with you", target)
+        }
         Action::Stat | Action::Read => hidden(),
         _ if is_known || standing.access(known) < Access::Edit => denied(
-            "your role does not let you change this; `nexus who` tells the owners, who can share it with you",
+            "your role does not allow changing this path; `nexus who` lists the owners, \
+             who can share it with you",
             target,
         ),
         Action::Create if unknown == 1 && exists(target) => denied(

@@ -1,4 +1,5 @@
-//! Finds the restricted and denied directories below a directory, and those that a symbolic link leads into.
+//! Finds barriers, which are directories that are restricted or have a denial, below a directory or
+//! on the way to a symbolic link's target.
 
 use nexus_api::Role;
 use nexus_kernel::Result;
@@ -7,7 +8,7 @@ use nexus_relations::{Filter, Paging};
 use super::shares::Shares;
 
 impl Shares {
-    /// The directories that are restricted, or at which somebody is denied.
+    /// Returns the inodes of all directories that are restricted or have a denial.
     pub(super) fn all_barriers(&self) -> Result<Vec<u64>> {
         let index = self.ledger.index()?;
         let filter = Filter {
@@ -19,8 +20,9 @@ impl Shares {
         Ok(index.stops().chain(denied).collect())
     }
 
-    /// See [`Authorizer::link_crosses_roles`](nexus_service_api::Authorizer::link_crosses_roles). Below the directory that
-    /// both have in common, no role may be given on the way to the link, and none taken on the way to the target.
+    /// See [`Authorizer::link_crosses_roles`](nexus_service_api::Authorizer::link_crosses_roles).
+    /// Below their common ancestor, the path to the link must have no grant, and the path to the
+    /// target must have no restriction or denial.
     pub(super) async fn link_crosses_roles(
         &self,
         link: &[u64],
@@ -42,14 +44,16 @@ impl Shares {
         Ok(below.iter().any(|(_, way)| !from.starts_with(way)))
     }
 
-    /// The inodes that the roles on a path go by.
+    /// Returns the inodes that determine the roles on a path. In a run fork, these are the inodes
+    /// of the originals.
     async fn originals(&self, inodes: &[u64]) -> Result<Vec<u64>> {
         let fork = self.run_forks_on(inodes).await?;
         Ok(fork.map_or_else(|| inodes.to_vec(), |fork| fork.originals))
     }
 
-    /// Those of the `barriers` that are the last of these inodes or below it, by path. In a run fork their copies
-    /// count. Each comes with its path and the inodes that its roles go by.
+    /// Returns the `barriers` that are at or below the last inode of `directory`, sorted by path.
+    /// In a run fork, their copies count. Each is returned with its path and the inodes that
+    /// determine its roles.
     pub(super) async fn barriers_below(
         &self,
         directory: &[u64],

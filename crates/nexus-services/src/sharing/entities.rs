@@ -1,4 +1,5 @@
-//! Files and a program's own things alike, each as a type and an id: so JSON-RPC and AuthZEN ask.
+//! Permission operations on entities, which identify files and an application's own objects alike
+//! by type and id. JSON-RPC and AuthZEN use this form.
 
 use nexus_api::{
     CheckRelations, ExplainAccess, LookUpRelations, Role, Share, Verdict, WriteRelations, ask,
@@ -16,7 +17,7 @@ use super::relations::paging;
 use super::shares::Shares;
 
 const FILE: &str = "file";
-/// Most relationships that one question goes through.
+/// The maximum number of relationships that one request reads.
 const LISTED_MAX: usize = 10_000;
 
 /// Converts between entities and the engine's objects and subjects.
@@ -50,11 +51,11 @@ impl InEngine for Entity {
     }
 }
 
-/// What is about a file takes what [`share`](Self::share), [`who`](Self::who) and [`why`](Self::why) take. All
-/// else takes an administrator.
+/// Operations on a file need the same permissions as [`share`](Self::share), [`who`](Self::who) and
+/// [`why`](Self::why). All others require an administrator.
 #[compile_once]
 impl Shares {
-    /// Writes a relationship; answers its id and the commit.
+    /// Writes a relationship, and returns its id and the revision of the commit.
     pub async fn relate(
         &self,
         who: &Context,
@@ -70,12 +71,14 @@ impl Shares {
             let (path, with, role) = (object.id.clone(), shown(&subject.object()), role(relation)?);
             if subject.subject() != Entity::new(&subject.kind, &subject.id).subject() {
                 return Err(Error::invalid(
-                    "files are shared with users, agents and the members of groups; leave the subject's relation out",
+                    "files can be shared only with users, agents and the members of \
+                     groups; omit the subject's relation",
                 ));
             }
             if subject.id == EVERYONE && subject.kind != EVERYONE {
                 return Err(Error::invalid(
-                    "a file is shared with everyone, users and agents alike, as [\"*\", \"*\"]; for fewer use a group",
+                    "a wildcard on a file must cover both users and agents; write [\"*\", \
+                     \"*\"], or use a group for fewer subjects",
                 ));
             }
             role.as_str().clone_into(&mut tuple.relation);
@@ -103,7 +106,7 @@ impl Shares {
         Ok((name_of(&tuple), revision))
     }
 
-    /// Deletes the relationship of an id; says whether there was one.
+    /// Deletes the relationship with this id, and returns whether it existed.
     pub async fn unrelate(&self, who: &Context, id: &str) -> Result<bool> {
         let turn = self.ledger.turn(who).await;
         let Ok(tuple) = id.parse::<Tuple>() else {
@@ -116,7 +119,7 @@ impl Shares {
             }
             _ => self.administer(who).await?,
         }
-        // To a file, everyone is all users and all agents.
+        // On a file, "everyone" is stored as two tuples: all users and all agents.
         let is_all = |subject: &Subject| path.is_some() && subject.object.id == EVERYONE;
         let mut found = self.tuples(Some(&tuple.object), None)?;
         found.retain(|one| {
@@ -129,8 +132,8 @@ impl Shares {
         Ok(was_there)
     }
 
-    /// The relationships in force that the caller may know of: of files that they may read, and for
-    /// administrators all.
+    /// Returns the unexpired relationships that the caller may see: those on files that the caller
+    /// may read and, for administrators, all others too.
     pub async fn relationships(
         &self,
         who: &Context,
@@ -170,7 +173,8 @@ impl Shares {
         Ok(told)
     }
 
-    /// Whether a subject has a permission. Nobody has one on a file that is not there, nor has who is not known.
+    /// Checks whether a subject has a permission. The result is a denial if the file does not exist
+    /// or the subject is unknown.
     pub async fn decide(
         &self,
         who: &Context,
@@ -212,8 +216,8 @@ impl Shares {
         }
     }
 
-    /// A page of those that can stand where the id is empty, and the cursor of the next. Of a file only
-    /// its owners are told.
+    /// Searches for the subjects or objects that can fill the side whose id is empty. Returns one
+    /// page and the next cursor. Only a file's owners may search for its subjects.
     pub async fn search(
         &self,
         who: &Context,
@@ -223,7 +227,8 @@ impl Shares {
         if object.kind == FILE {
             if object.id.is_empty() {
                 return Err(Error::unsupported(
-                    "the files that somebody may use are not searched for; list the tree with their key, or ask the table `grants`",
+                    "searching for the files that a subject can access is not supported; \
+                     list the tree with the subject's key, or query the SQL table `grants`",
                 ));
             }
             let place = self.owned(who, &object.id).await?;
@@ -313,25 +318,34 @@ impl Shares {
             },
         )?;
         if page.next.is_some() {
-            return Err(Error::limit("there are too many relationships for one answer; name a subject or an object, or use `nexus relations list`").with("most", LISTED_MAX));
+            return Err(Error::limit(
+                "too many relationships for one response; name a subject or an object, or use \
+                 `nexus relations list`",
+            )
+            .with("most", LISTED_MAX));
         }
         Ok(page.items.into_iter().map(|(tuple, _)| tuple).collect())
     }
 }
 
-/// The role that a relation or a permission on a file stands for.
+/// Returns the role that a relation or permission on a file corresponds to.
 fn role(word: &str) -> Result<Role> {
     match word {
         "viewer" | "view" | "read" => Ok(Role::Viewer),
         "editor" | "edit" | "write" => Ok(Role::Editor),
         "owner" | "own" | "share" | "execute" => Ok(Role::Owner),
         "denied" => Ok(Role::Denied),
-        _ => Err(Error::invalid("a file has viewers, editors and owners, who read, write and share; a role on a directory holds for all below it").with("asked", nexus_api::path::shown(word))),
+        _ => Err(Error::invalid(
+            "unknown role or permission for a file; use viewer (read), editor (write) or \
+             owner (share); a role on a directory applies to everything below it",
+        )
+        .with("asked", nexus_api::path::shown(word))),
     }
 }
 
 fn all_but_some() -> Error {
     Error::unsupported(
-        "the answer is everyone but some, which this protocol cannot say; use `nexus who` or `nexus relations lookup`",
+        "the result is everyone except some subjects, which this protocol cannot express; \
+         use `nexus who` or `nexus relations lookup`",
     )
 }

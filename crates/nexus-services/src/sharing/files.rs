@@ -1,4 +1,4 @@
-//! Roles on files and directories.
+//! Granting, revoking, listing and explaining roles on files and directories.
 
 use nexus_api::{
     ExplainAccess, GetSharing, Grant, Restrict, Role, Share, Sharing, Unshare, Verdict,
@@ -16,16 +16,17 @@ use super::standing::UNRESTRICTED;
 
 pub(super) const STOP: &str = "stop";
 
-/// All of these answer `NotFound` for a path or a name that means nothing to the caller, and those that
-/// change something `PermissionDenied` to who is no owner.
+/// These methods return `NotFound` for an unknown name, or for a path that is missing or hidden
+/// from the caller. Those that change roles return `PermissionDenied` if the caller is not an
+/// owner.
 #[compile_once]
 impl Shares {
-    /// Gives somebody a role.
+    /// Gives a user, an agent, a group or everyone a role on a path.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for oneself, an end in the past, or more than viewing for everyone; `WrongType` for
-    /// denying a file.
+    /// `InvalidArgument` for the caller's own role, an expiry in the past, or a role other than
+    /// viewer for everyone. `WrongType` for a denial on a file.
     pub async fn share(&self, who: &Context, ask: Share) -> Result<Sharing> {
         let turn = self.ledger.turn(who).await;
         let place = self.owned(who, &ask.path).await?;
@@ -35,12 +36,14 @@ impl Shares {
         }
         if ask.role != Role::Viewer && subjects[0].object.id == EVERYONE {
             return Err(Error::invalid(
-                "everyone can only be a viewer; share with a group, or restrict the directory",
+                "`everyone` can only be given the viewer role; share with a group, or \
+                 restrict the directory",
             ));
         }
         if ask.until.is_some_and(|end| end <= self.clock.now()) {
             return Err(Error::invalid(
-                "the end of a role lies in the future; to end one now, unshare",
+                "a role's expiry must be in the future; to end a role now, use `nexus \
+                 unshare`",
             ));
         }
         let before = self.roles_of(&place, &subjects)?.into_iter();
@@ -59,26 +62,30 @@ impl Shares {
         self.sharing(&place)
     }
 
-    /// Takes a role away.
+    /// Removes a role.
     ///
     /// # Errors
     ///
-    /// `NotFound` when none was given there, so that nobody believes that access has ended.
+    /// `NotFound` if no role was given on that path itself, so that the caller does not assume that
+    /// access has ended.
     pub async fn unshare(&self, who: &Context, ask: Unshare) -> Result<Sharing> {
         let turn = self.ledger.turn(who).await;
         let place = self.owned(who, &ask.path).await?;
         let before = self.roles_of(&place, &self.others(who, &ask.with).await?)?;
         if before.is_empty() {
-            return Err(Error::not_found("they were given no role on this itself; `nexus why` tells where their access comes from")
-                .with("path", place.path.escape_debug())
-                .with("name", ask.with.escape_debug()));
+            return Err(Error::not_found(
+                "this subject has no role directly on this path; `nexus why` shows where its \
+                 access comes from",
+            )
+            .with("path", place.path.escape_debug())
+            .with("name", ask.with.escape_debug()));
         }
         turn.change(before.into_iter().map(Change::Delete).collect())
             .await?;
         self.sharing(&place)
     }
 
-    /// Makes a directory private, or no longer.
+    /// Restricts a directory, which makes it private, or lifts the restriction.
     ///
     /// # Errors
     ///
@@ -105,11 +112,11 @@ impl Shares {
         self.sharing(&place)
     }
 
-    /// Who has which role, for those who may read it.
+    /// Lists the roles on a path. Any caller that may read the path may call this.
     ///
     /// # Errors
     ///
-    /// As a read.
+    /// The same errors as reading the path.
     pub async fn who(&self, who: &Context, ask: GetSharing) -> Result<Sharing> {
         let place = self.places.find(who, Action::Read, &ask.path).await?;
         Ok(Sharing {
@@ -118,11 +125,12 @@ impl Shares {
         })
     }
 
-    /// Why somebody has a role, or why not.
+    /// Explains why a subject does or does not have a role.
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` to who asks about others and is no owner; `InvalidArgument` for a group.
+    /// `PermissionDenied` if a caller that is not an owner asks about another subject.
+    /// `InvalidArgument` for a group.
     pub async fn why(&self, who: &Context, ask: ExplainAccess) -> Result<Verdict> {
         let place = self.places.find(who, Action::Stat, &ask.path).await?;
         let known = self.known().await?;
@@ -140,7 +148,8 @@ impl Shares {
                 Verdict {
                     allowed: is_for_them && self.verdict(&original, &asked, ask.role)?.allowed,
                     reasons: vec![format!(
-                        "{fork} is the fork of a run: only {maker} uses it, with the roles of the original"
+                        "{fork} is the fork of a run: only {maker} can use it, with the \
+                         same roles as on the original"
                     )],
                 }
             }
@@ -150,12 +159,12 @@ impl Shares {
             .keys_of(&asked)
             .filter(|key| key.revoked.is_none() && key.expires.is_none_or(|end| end > now));
         if keys.any(|key| key.rights == Rights::Admin) {
-            verdict = allowed("they have an administrator's key, which no role binds");
+            verdict = allowed("they have an admin key, which roles do not limit");
         }
         Ok(self.barred(&asked, ask.role).unwrap_or(verdict))
     }
 
-    /// Why an account does not let somebody use a role, if it does not.
+    /// Returns a negative verdict if the subject's account prevents it from using the role.
     pub(super) fn barred(&self, subject: &Object, role: Role) -> Option<Verdict> {
         let reason = match self.rights_max(subject) {
             None => "they are disabled, deleted or suspended",
@@ -183,13 +192,13 @@ impl Shares {
             ));
         }
         if found.decision != Decision::Yes && access == UNRESTRICTED && is_maker {
-            return Ok(allowed("they made it, and nothing is restricted here"));
+            return Ok(allowed("they created it, and nothing is restricted here"));
         }
         let said = |tuple| sentence(place, tuple);
         let obstacles = found.obstacles.iter().map(|obstacle| match obstacle {
             Obstacle::Expired(tuple) => format!("expired: {}", said(tuple)),
             Obstacle::Excluded(tuples) => tuples.iter().map(said).collect::<Vec<_>>().join("; "),
-            _ => format!("no role that counts here makes them {}", role.as_str()),
+            _ => format!("no role that applies here makes them {}", role.as_str()),
         });
         Ok(Verdict {
             allowed: found.decision == Decision::Yes,
@@ -197,7 +206,7 @@ impl Shares {
         })
     }
 
-    /// What a path leads to, if the caller may say who uses it.
+    /// Resolves a path, and checks that the caller may change who has access to it.
     pub(crate) async fn owned(&self, who: &Context, path: &str) -> Result<Place> {
         let place = self.places.find(who, Action::Write, path).await?;
         self.check_outside_run_forks(&place).await?;
@@ -205,7 +214,8 @@ impl Shares {
             return Ok(place);
         }
         Err(Error::denied(
-            "only its owners and administrators say who uses this; `nexus who` tells the owners",
+            "only owners and administrators can manage access to this path; `nexus who` \
+             lists the owners",
         )
         .with("path", place.path.escape_debug()))
     }
@@ -215,8 +225,9 @@ impl Shares {
         Ok(access == Access::Own || self.is_makers(place, &who.principal.actor())?)
     }
 
-    /// Where nothing is restricted, people own what they made. In the restricted directory of another they
-    /// do not, or an editor could keep a part of it. Agents own only what they are given.
+    /// Returns whether `actor` owns a file by having created it. Where nothing is restricted, users
+    /// own what they create. In another user's restricted directory they do not, or an editor could
+    /// take over part of it. Agents own only what they are given.
     fn is_makers(&self, place: &Place, actor: &str) -> Result<bool> {
         let is_person = actor.starts_with(PrincipalKind::User.as_str());
         Ok(is_person
@@ -230,12 +241,13 @@ impl Shares {
         Ok(tuples.iter().any(|tuple| tuple.relation == STOP))
     }
 
-    /// What an agent makes under a delegation, as when it saves a file anew, is made by who delegated.
+    /// Returns the creator of a file. A file that an agent creates under a delegation, for example
+    /// by saving over an old one, counts as created by the delegator.
     pub(crate) fn maker_of(&self, place: &Place) -> String {
         self.behind(&place.maker)
     }
 
-    /// Who delegated to this actor; the actor itself if nobody did.
+    /// Returns the actor that delegated to `actor`, or `actor` itself if there is no delegation.
     pub(super) fn behind(&self, actor: &str) -> String {
         let agent = actor.strip_prefix("agent:").and_then(|id| {
             Some(nexus_service_api::Principal {
@@ -253,13 +265,13 @@ impl Shares {
         let subjects = self.known().await?.some(name)?;
         if subjects == [caller(who)] && who.principal.rights != Rights::Admin {
             return Err(Error::invalid(
-                "nobody changes their own role; ask another owner, or an administrator",
+                "you cannot change your own role; ask another owner or an administrator",
             ));
         }
         Ok(subjects)
     }
 
-    /// What they were given on this itself, also if it has expired.
+    /// Returns the roles that these subjects were given directly on a file, including expired ones.
     fn roles_of(&self, place: &Place, subjects: &[Subject]) -> Result<Vec<Tuple>> {
         let Object { kind, id } = &file(place);
         let filter = Filter {
@@ -289,7 +301,7 @@ impl Shares {
                 .into_iter()
                 .find(|role| role.as_str() == tuple.relation)
             {
-                // Everyone is all users and all agents, and is told once.
+                // "Everyone" is stored for both users and agents, but is listed once.
                 Some(_)
                     if bearer.id == EVERYONE && bearer.kind == PrincipalKind::Agent.as_str() => {}
                 Some(role) => grants.push(Grant {
@@ -310,7 +322,7 @@ impl Shares {
         })
     }
 
-    /// The roles at a path with these inodes, and the public links that show it.
+    /// Returns the roles on the path with these inodes, and the public links that expose it.
     pub(super) fn sharing_with_links(&self, path: &str, inodes: &[u64]) -> Result<Sharing> {
         let mut sharing = self.sharing(&Place {
             path: path.to_owned(),
@@ -324,18 +336,24 @@ impl Shares {
     }
 }
 
-/// Programs save a file by putting another in its place, and what kept people out of the first would be gone.
+/// Checks that a path can be restricted or denied. A file cannot, because programs save a file by
+/// replacing it, which would drop the restriction.
 fn check_directory(place: &Place) -> Result<()> {
     if place.is_in_store {
-        return Err(Error::unsupported("a folder of a mounted store can be renamed or made anew by others, and would be open then; restrict the whole mount and share folders of it").with("path", place.path.escape_debug()));
+        return Err(Error::unsupported(
+            "a directory inside an attached store cannot be restricted or denied, because \
+             renaming or recreating it outside Nexus would remove the protection; restrict \
+             the whole store and share directories in it",
+        )
+        .with("path", place.path.escape_debug()));
     }
     if place.is_directory {
         return Ok(());
     }
-    Err(
-        Error::wrong_type("only a directory can be restricted or denied; move the file into one")
-            .with("path", place.path.escape_debug()),
+    Err(Error::wrong_type(
+        "only a directory can be restricted or denied; move the file into a directory",
     )
+    .with("path", place.path.escape_debug()))
 }
 
 fn caller(who: &Context) -> Subject {
@@ -347,15 +365,20 @@ pub(super) fn access_of(role: Role) -> Result<Access> {
         Role::Viewer => Ok(Access::View),
         Role::Editor => Ok(Access::Edit),
         Role::Owner => Ok(Access::Own),
-        Role::Denied => Err(Error::invalid("ask about viewer, editor or owner")),
+        Role::Denied => Err(Error::invalid("the role must be viewer, editor or owner")),
     }
 }
 
 pub(super) fn file(place: &Place) -> Object {
-    Object::file(*place.inodes.last().expect("they begin with the root's"))
+    Object::file(
+        *place
+            .inodes
+            .last()
+            .expect("a path's inodes include the root"),
+    )
 }
 
-/// The path of something on the way to a place.
+/// Returns the path of an object that is `place` or one of its ancestors.
 fn path_of(place: &Place, object: &Object) -> String {
     let depth = place
         .inodes
@@ -370,7 +393,7 @@ fn sentence(place: &Place, tuple: &Tuple) -> String {
     let (bearer, path) = (shown(&tuple.subject.object), path_of(place, &tuple.object));
     match tuple.relation.as_str() {
         MEMBER => format!("{bearer} is in {}", shown(&tuple.object)),
-        STOP => format!("{path} is restricted, so this does not count"),
+        STOP => format!("{path} is restricted, so this does not apply"),
         role => format!("{bearer} is {role} at {path}"),
     }
 }

@@ -1,4 +1,4 @@
-//! Groups.
+//! Groups of users, agents and other groups, with which files can be shared.
 
 use std::collections::BTreeMap;
 
@@ -17,8 +17,8 @@ impl Shares {
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` to who may not administer the zone; `NotFound` for a name that means nobody, or
-    /// one to be removed that is no member.
+    /// `PermissionDenied` if the caller may not administer the zone. `NotFound` for an unknown
+    /// name, or for removing a subject that is not a member.
     pub async fn change_group(&self, who: &Context, ask: ChangeGroup) -> Result<Group> {
         let turn = self.ledger.turn(who).await;
         self.administer(who).await?;
@@ -45,7 +45,7 @@ impl Shares {
             let tuple = membership(leaving)?;
             if !before.contains(&shown(&tuple.subject.object)) {
                 return Err(Error::not_found(
-                    "they are no member of this group itself; list the groups",
+                    "this subject is not a direct member of the group; see `nexus groups`",
                 )
                 .with("group", name.escape_debug())
                 .with("name", leaving.escape_debug()));
@@ -62,11 +62,11 @@ impl Shares {
         })
     }
 
-    /// All groups.
+    /// Returns all groups with their members.
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` to who may not administer the zone.
+    /// `PermissionDenied` if the caller may not administer the zone.
     pub async fn groups(&self, who: &Context) -> Result<Vec<Group>> {
         self.administer(who).await?;
         Ok(self

@@ -1,4 +1,4 @@
-//! Who may use a file through its other names.
+//! Reports who can access a file through its other hard links.
 
 use nexus_api::{Grant, HardLinkAccess};
 use nexus_kernel::{Kind, Result};
@@ -6,7 +6,7 @@ use nexus_service_api::{Action, Context, Place};
 
 use super::shares::Shares;
 
-/// Other names that one answer lists.
+/// The maximum number of other hard links that one response lists.
 const LISTED_MAX: usize = 100;
 
 impl Shares {

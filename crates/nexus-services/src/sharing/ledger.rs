@@ -1,7 +1,8 @@
-//! Relationships: durable as rows of the zone, and all of them in memory.
+//! The relationship store, which persists relationships as rows of the zone and keeps all of them
+//! in memory.
 //!
-//! A row is named by its relationship, and holds what is said of it in brackets. This process is the only
-//! one that writes them, and it changes memory before a change returns.
+//! A row's name is the relationship, and its value is the bracketed caveat and expiry. This process
+//! is the only writer, and it updates memory before a change returns.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,25 +19,27 @@ pub(super) const RELATIONS: Service = Service {
     name: "relations",
     secret: false,
 };
-/// The row of the zone's own definitions; no relationship is called so.
+/// The name of the row that holds the zone's own schema definitions. No relationship can have this
+/// name.
 const SCHEMA: &str = "schema";
-/// Rows read at a time.
+/// The number of rows that are read at a time.
 const PAGE: usize = 1_000;
-/// About a gigabyte of memory.
+/// The maximum number of relationships, which takes about a gigabyte of memory.
 const RELATIONSHIPS_MAX: usize = 10_000_000;
 
 #[derive(nexus_macros::SendSync)]
 pub(super) struct Ledger {
     rows: Arc<dyn ServiceRows>,
     index: RwLock<Files>,
-    /// Memory may not be what is stored.
+    /// Set when the outcome of a commit is unknown, so that memory may differ from storage.
     in_doubt: AtomicBool,
     turns: Arc<Mutex<()>>,
-    /// The last commit since the start.
+    /// The revision of the last commit since the store was opened.
     pub(super) changed: watch::Sender<Revision>,
 }
 
-/// The right to make the next change: what is checked while it is held still holds at the commit.
+/// The exclusive lock for making a change. Anything that is checked while it is held is still true
+/// at the commit.
 pub(super) struct Turn {
     ledger: Arc<Ledger>,
     who: Context,
@@ -47,7 +50,7 @@ impl Ledger {
     pub(super) async fn open(settings: &dyn Settings) -> Result<Self> {
         let rows = settings.rows(RELATIONS);
         let rows =
-            rows.ok_or_else(|| Error::unsupported("sharing takes the settings of a zone"))?;
+            rows.ok_or_else(|| Error::unsupported("sharing requires a zone's settings store"))?;
         let schema = rows
             .get(SCHEMA)
             .await?
@@ -80,7 +83,8 @@ impl Ledger {
     pub(super) fn index(&self) -> Result<RwLockReadGuard<'_, Files>> {
         if self.in_doubt.load(Ordering::Acquire) {
             return Err(Error::unavailable(
-                "it is not known whether a change of permissions was stored, so only administrators are served; start the node again",
+                "a permission change may not have been stored, so only administrators are \
+                 served; restart the node",
             ));
         }
         Ok(self.index.read())
@@ -134,7 +138,7 @@ impl Turn {
             let Self { ledger, who, _held } = self;
             let done = ledger.rows.commit(&who, &rows).await.and_then(|revision| {
                 let mut index = ledger.index.write();
-                // Where nothing was to be done there was no commit.
+                // If nothing changed, no commit was made.
                 if revision > index.engine().revision() {
                     apply(&mut index, revision).map_err(Error::outcome_unknown)?;
                     ledger.changed.send_replace(revision);
@@ -157,7 +161,7 @@ pub(super) fn tuple_of(name: &str, value: &[u8]) -> Result<Tuple> {
     format!("{name}{}", String::from_utf8_lossy(value)).parse()
 }
 
-/// A relationship without what is said of it in brackets.
+/// Formats a relationship without its caveat and expiry.
 pub(super) fn name_of(tuple: &Tuple) -> String {
     format!("{}#{}@{}", tuple.object, tuple.relation, tuple.subject)
 }
@@ -174,5 +178,9 @@ fn row(change: &Change) -> RowChange {
 }
 
 fn unreadable(why: Error) -> Error {
-    Error::corrupt("stored permissions cannot be read; run the version that wrote them, or restore the metastore from a copy").with("cause", why)
+    Error::corrupt(
+        "stored permissions cannot be read; run the version that wrote them, or restore the \
+         metastore from a backup",
+    )
+    .with("cause", why)
 }

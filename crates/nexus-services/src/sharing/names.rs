@@ -1,4 +1,5 @@
-//! Subjects as people name them, and as relationships do.
+//! Converts between the names that users type for users, agents and groups, and the subjects of
+//! relationships.
 
 use std::borrow::Cow;
 
@@ -12,8 +13,8 @@ pub(super) const GROUP: &str = "group";
 pub(super) const MEMBER: &str = "member";
 const KINDS: [&str; 3] = ["user", "agent", GROUP];
 pub(super) const ALL: &str = "everyone";
-/// What the id of a key may have, and a relationship would take for its own notation. The percent sign
-/// comes first.
+/// The characters that a key's id may contain but that the tuple syntax reserves. The percent sign
+/// must be escaped first.
 const ESCAPES: [(char, &str); 6] = [
     ('%', "%25"),
     (':', "%3A"),
@@ -53,7 +54,7 @@ pub(super) fn shown(object: &Object) -> String {
     }
 }
 
-/// Who there is.
+/// Resolves names to the users, agents and groups that exist in the zone.
 pub(super) struct Known<'a> {
     pub keys: Vec<KeyInfo>,
     pub people: &'a dyn KeyService,
@@ -61,7 +62,7 @@ pub(super) struct Known<'a> {
 }
 
 impl Known<'_> {
-    /// Whom a name means, which may be everyone.
+    /// Resolves a name to its subjects. The name may be `everyone`.
     pub(super) fn some(&self, name: &str) -> Result<Vec<Subject>> {
         match name {
             ALL => Ok(["user", "agent"]
@@ -71,7 +72,8 @@ impl Known<'_> {
         }
     }
 
-    /// The user, agent or group that a name means. A slip of the pen grants nothing to whoever is called so later.
+    /// Resolves a name to an existing user, agent or group. Unknown names are rejected, so that a
+    /// typo cannot grant access to a subject that later takes that name.
     pub(super) fn one(&self, name: &str) -> Result<Subject> {
         let meant = match name
             .split_once(':')
@@ -88,17 +90,18 @@ impl Known<'_> {
         }
         let error = match (found.pop(), found.is_empty()) {
             (Some(subject), true) => return Ok(subject),
-            (Some(_), false) => Error::invalid(
-                "several are called so; write user:, agent: or group: before the name",
-            ),
+            (Some(_), false) => {
+                Error::invalid("the name is ambiguous; prefix it with user:, agent: or group:")
+            }
             (None, _) => Error::not_found(
-                "no user, agent or group is called so; check the name, or make an account or a key for them first",
+                "no user, agent or group has this name; check the name, or create an \
+                 account or a key for it first",
             ),
         };
         Err(error.with("name", nexus_api::path::shown(name)))
     }
 
-    /// The keys that somebody has or had.
+    /// Returns a subject's current and former keys.
     pub(super) fn keys_of<'s>(&'s self, bearer: &'s Object) -> impl Iterator<Item = &'s KeyInfo> {
         self.keys.iter().filter(|key| {
             let id = if key.delegated_by.is_some() {

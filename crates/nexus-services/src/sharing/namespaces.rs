@@ -1,7 +1,9 @@
-//! Types of things as clients of the Python Nexus describe them: *namespaces*, in JSON.
+//! Namespaces, which are the JSON descriptions of object types that clients of the Python Nexus
+//! use.
 //!
-//! Each is a definition in the zone's schema, under a comment with the JSON that it was made of. One that
-//! somebody has edited since is a definition like any other, and no namespace.
+//! Each namespace is stored as a definition in the zone's schema, below a comment that holds its
+//! original JSON. If the definition is edited later, it becomes an ordinary definition and is no
+//! longer a namespace.
 
 use std::fmt::Write;
 
@@ -16,12 +18,12 @@ use super::shares::Shares;
 
 const MARK: &str = "// namespace ";
 const BUILT_IN: [&str; 4] = ["agent", "file", "group", "user"];
-/// These clients give relations no types.
+/// The subject types that every relation allows, because these clients do not specify any.
 const SUBJECTS: &str = "user | agent | group#member | user:* | agent:* |
         user with expiration | agent with expiration | group#member with expiration |
         user:* with expiration | agent:* with expiration";
 
-/// A namespace as the schema has it.
+/// Converts a namespace to schema text.
 fn text_of(namespace: &Namespace) -> Result<String> {
     let kind = name(&namespace.object_type)?;
     let mut text = format!("use expiration\n{MARK}{}\n", json!(namespace));
@@ -31,7 +33,8 @@ fn text_of(namespace: &Namespace) -> Result<String> {
         let members = members.filter(|_| ["relations", "permissions"].contains(&&**part));
         let members = members.ok_or_else(|| {
             Error::invalid(
-                "a namespace has `relations` and `permissions`, each an object; leave the rest out",
+                "a namespace may contain only `relations` and `permissions`, and each \
+                 must be an object",
             )
             .with("found", shown(part))
         })?;
@@ -46,10 +49,10 @@ fn text_of(namespace: &Namespace) -> Result<String> {
     Ok(text + "}\n")
 }
 
-/// Both answer `PermissionDenied` to who may not administer the zone.
+/// Both methods return `PermissionDenied` if the caller may not administer the zone.
 #[compile_once]
 impl Shares {
-    /// Files and groups, and the namespaces that were set.
+    /// Returns the built-in namespaces for files and groups, and the namespaces that were set.
     pub async fn namespaces(&self, who: &Context) -> Result<Vec<Namespace>> {
         self.administer(who).await?;
         let index = self.ledger.index()?;
@@ -57,12 +60,14 @@ impl Shares {
         Ok(built_in().chain(own).collect())
     }
 
-    /// Makes, replaces or, without a config, removes a namespace; says whether there was one.
+    /// Creates or replaces a namespace, or removes it if `config` is `None`. Returns whether it
+    /// existed.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for what is malformed or built in, `Unsupported` for rules that only a schema can
-    /// state; as [`set_schema`](Self::set_schema) if relationships would not fit any more.
+    /// `InvalidArgument` for a malformed or built-in namespace. `Unsupported` for rules that only a
+    /// schema can express. The errors of [`set_schema`](Self::set_schema) if stored relationships
+    /// would become invalid.
     pub async fn set_namespace(
         &self,
         who: &Context,
@@ -73,7 +78,8 @@ impl Shares {
         self.administer(who).await?;
         let of_it = |error: Error| error.with("namespace", shown(object_type));
         if BUILT_IN.contains(&object_type) {
-            let message = "this type is built in and can't be changed; give yours another name";
+            let message =
+                "this type is built in and cannot be changed; give your type another name";
             return Err(of_it(Error::invalid(message)));
         }
         let namespace = config.map(|config| Namespace {
@@ -89,7 +95,8 @@ impl Shares {
             None if text.is_empty() => return Ok(false),
             None if is_of_openfga(&before) => {
                 return Err(of_it(Error::unsupported(
-                    "the zone's definitions are a model of OpenFGA; add the type there, with `nexus relations schema`",
+                    "the zone's schema is an OpenFGA model; add the type to that model \
+                     with `nexus relations schema`",
                 )));
             }
             None => format!("{}\n\n{text}", before.trim_end()),
@@ -101,7 +108,7 @@ impl Shares {
     }
 }
 
-/// The namespaces of a schema, each with its text.
+/// Returns the namespaces in a schema, each with its schema text.
 fn found_in(definitions: &str) -> impl Iterator<Item = (Namespace, String)> {
     definitions.lines().filter_map(|line| {
         let namespace: Namespace = serde_json::from_str(line.strip_prefix(MARK)?).ok()?;
@@ -116,7 +123,7 @@ fn is_of_openfga(definitions: &str) -> bool {
     first.is_some_and(|line| line.starts_with("model"))
 }
 
-/// In the words of these clients.
+/// Returns the built-in types, in the vocabulary of the Python clients.
 fn built_in() -> impl Iterator<Item = Namespace> {
     let file = json!({
         "relations": { "direct_owner": {}, "direct_editor": {}, "direct_viewer": {}, "denied": {} },
@@ -134,11 +141,12 @@ fn built_in() -> impl Iterator<Item = Namespace> {
     })
 }
 
-/// What a rule computes; none for a relation that is written.
+/// Converts a rule to a schema expression. Returns `None` for a stored relation.
 fn expression(rule: &Value) -> Result<Option<String>> {
     let unknown = || {
         Error::unsupported(
-            "a rule of a namespace is {}, a list of names, or a `union` or `intersection` of names; write others with `nexus relations schema`",
+            "a namespace rule must be {}, a list of names, or a `union` or `intersection` \
+             of names; define other rules with `nexus relations schema`",
         )
     };
     let (parts, sign) = match rule {
@@ -159,7 +167,7 @@ fn expression(rule: &Value) -> Result<Option<String>> {
     }))
 }
 
-/// A word that a schema takes for a name and nothing else.
+/// Validates a name, so that the schema parser cannot read it as anything else.
 fn name(word: &str) -> Result<&str> {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
     if word.starts_with(|letter: char| letter.is_ascii_alphabetic())
@@ -168,6 +176,7 @@ fn name(word: &str) -> Result<&str> {
     {
         return Ok(word);
     }
-    let message = "a name in a namespace begins with a letter, has letters, digits and `_`, and is not `nil` or `self`; choose another";
+    let message = "a name in a namespace must begin with a letter, contain only letters, digits and \
+         `_`, and not be `nil` or `self`";
     Err(Error::invalid(message).with("found", shown(word)))
 }

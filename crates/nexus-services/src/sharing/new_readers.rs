@@ -10,7 +10,7 @@ use nexus_service_api::{Context, Place, Target};
 use super::names::ALL;
 use super::shares::Shares;
 
-/// Directories that one answer names.
+/// The maximum number of directories that one response warns about by name.
 const NAMED_MAX: usize = 10;
 
 impl Shares {
@@ -49,14 +49,14 @@ impl Shares {
             if !new.is_empty() {
                 let new = Vec::from_iter(new).join(", ");
                 warnings.push(format!(
-                    "{new_path} can now be read by {new}; `nexus undo` takes this back"
+                    "{new_path} can now be read by {new}; use `nexus undo` to revert this"
                 ));
             }
         }
         Ok(shortened(warnings))
     }
 
-    /// Warnings about the restricted directories that a public link to a place shows.
+    /// Returns warnings about the restricted directories that a public link to `place` exposes.
     pub(crate) async fn shown_by_link(&self, who: &Context, place: &Place) -> Result<Vec<String>> {
         let mut shown = vec![(place.path.clone(), place.inodes.clone())];
         if place.is_directory {
@@ -74,7 +74,8 @@ impl Shares {
                 && self.standing(who, |standing| standing.access(&inodes) >= Access::View)?
             {
                 warnings.push(format!(
-                    "{path} is restricted, and can now be read by whoever has the link; `nexus links revoke` ends that"
+                    "{path} is restricted, but can now be read by anyone who has the \
+                     link; use `nexus links revoke` to end this"
                 ));
             }
         }
@@ -82,7 +83,7 @@ impl Shares {
     }
 }
 
-/// Who can read `after` and could not read `before`.
+/// Returns the subjects that can read `after` but could not read `before`.
 fn gained(before: &Sharing, after: &Sharing) -> BTreeSet<String> {
     let named = |sharing: &Sharing, denied: bool| -> BTreeSet<String> {
         let grants = sharing.grants.iter();
@@ -107,6 +108,6 @@ fn gained(before: &Sharing, after: &Sharing) -> BTreeSet<String> {
 fn shortened(mut warnings: Vec<String>) -> Vec<String> {
     let more = warnings.len().saturating_sub(NAMED_MAX);
     warnings.truncate(NAMED_MAX);
-    warnings.extend((more > 0).then(|| format!("the same holds for {more} more directories")));
+    warnings.extend((more > 0).then(|| format!("the same applies to {more} more directories")));
     warnings
 }

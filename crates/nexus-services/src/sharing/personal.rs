@@ -1,9 +1,11 @@
-//! Personal directories of memories and trajectories, and the tier of skills that belongs to administrators.
+//! Protects the personal directories for memories and trajectories, and the system skills, which
+//! only administrators may change.
 //!
-//! A personal directory is `users/ID` or `agents/ID` below a *root*: a directory called `memories` or `trajectories`,
-//! or a registered directory of memories. Only its owner or an administrator can create it. Its restriction and its
-//! owner's role are committed before the directory is, so it is never open, and from then on ordinary roles decide.
-//! Directories that exist already are not touched.
+//! A personal directory is `users/ID` or `agents/ID` below a *root*, which is a directory called
+//! `memories` or `trajectories`, or a registered memory directory. Only its owner or an
+//! administrator can create it. Its restriction and its owner's role are committed before the
+//! directory itself, so it is never open to others. After that, ordinary roles apply. Existing
+//! directories are not changed.
 
 use std::sync::Arc;
 
@@ -24,7 +26,7 @@ use super::standing::CLOSED;
 const ROOT_NAMES: [&str; 2] = ["memories", "trajectories"];
 const SKILLS: &str = "/skills";
 const SYSTEM_SKILLS: &str = "/skills/system";
-/// Everybody uses these, so whoever happens to create one does not own it.
+/// All users share these directories, so the user who happens to create one does not own it.
 const COMMON: [&str; 8] = [
     "/memories/zone",
     "/memories/global",
@@ -35,13 +37,13 @@ const COMMON: [&str; 8] = [
     "/.agents",
     "/.agents/skills",
 ];
-/// Its rows are the registered directories of memories, by path.
+/// The service whose rows are the registered memory directories, by path.
 const REGISTERED: Service = Service {
     name: "memories",
     secret: false,
 };
 
-/// What a zone needs to keep personal directories private.
+/// The state that a zone needs to keep personal directories private.
 pub(super) struct Personal {
     registered: Option<Arc<dyn ServiceRows>>,
 }
@@ -74,23 +76,25 @@ fn has_root_name(path: &str) -> bool {
     ROOT_NAMES.contains(&split(path).1)
 }
 
-/// `/memories` or `/trajectories`.
+/// Returns whether the path is `/memories` or `/trajectories`.
 fn is_top_root(path: &str) -> bool {
     has_root_name(path) && split(path).0.is_empty()
 }
 
-/// What is above a directory called `users` or `agents`.
+/// Returns the parent of the path, if the path's last component is `users` or `agents`.
 fn above_group(path: &str) -> Option<&str> {
     let (root, name) = split(path);
     [USERS, AGENTS].contains(&name).then_some(root)
 }
 
-/// `/memories`, `/trajectories`, or their `users` and `agents`.
+/// Returns whether the path is `/memories`, `/trajectories`, or `users` or `agents` directly below
+/// them.
 fn is_top_parent(path: &str) -> bool {
     is_top_root(above_group(path).unwrap_or(path))
 }
 
-/// Whether only a new, empty directory may take this path, and only an administrator may move it away.
+/// Returns whether only a new, empty directory may take this path, and only an administrator may
+/// move it away.
 fn is_fixed(path: &str) -> bool {
     is_top_parent(path) || path == SKILLS
 }
@@ -114,7 +118,7 @@ impl<'p> Directory<'p> {
         Some(Self { root, kind, id })
     }
 
-    /// The personal directory that a path is in, with its index among the inodes of the path.
+    /// Returns the personal directory that contains a path, with its index among the path's inodes.
     fn around(path: &'p str) -> Option<(Self, usize)> {
         let ends = path.match_indices('/').map(|(end, _)| end);
         let mut each = ends.chain([path.len()]).enumerate();
@@ -129,7 +133,8 @@ impl<'p> Directory<'p> {
     }
 }
 
-/// Whether [`Shares::admit`] has to see a change. Every change is asked, so this only looks at names.
+/// Returns whether [`Shares::admit`] must check a change. This is called for every change, so it
+/// looks only at names.
 pub(super) fn guards(change: &PendingChange<'_>) -> bool {
     let path = change.path;
     match change.effect {
@@ -146,20 +151,22 @@ pub(super) fn guards(change: &PendingChange<'_>) -> bool {
 
 fn only_administrators(path: &str) -> Error {
     Error::denied(
-        "only administrators change /skills/system; publish the skill instead, and have it approved",
+        "only administrators can change /skills/system; publish the skill for approval \
+         instead",
     )
     .with("path", path.escape_debug())
 }
 
 fn not_replaceable(path: &str) -> Error {
     Error::denied(
-        "this path is reserved for directories that others rely on, so only an administrator can move it or put something in its place; use mkdir, or choose another name",
+        "this path is reserved, so only an administrator can move or replace it; use \
+         mkdir, or choose another name",
     )
     .with("path", path.escape_debug())
 }
 
 impl Shares {
-    /// Refuses a change of the system's skills. The caller is no administrator.
+    /// Refuses a change to the system skills. Called only for callers that are not administrators.
     pub(super) fn check_system_skills(&self, action: Action, path: &str) -> Result<()> {
         let changes = !matches!(action, Action::Stat | Action::Read);
         match changes && self.personal.is_some() && is_system_skill(path) {
@@ -168,7 +175,7 @@ impl Shares {
         }
     }
 
-    /// Whether a directory has no owner unless an administrator names one.
+    /// Returns whether a directory has no owner unless an administrator assigns one.
     pub(super) fn is_common(&self, path: &str) -> bool {
         self.personal.is_some()
             && (is_fixed(path)
@@ -176,8 +183,9 @@ impl Shares {
                 || above_group(path).is_some_and(has_root_name))
     }
 
-    /// Whether the caller may do this without a role: create their own directory in `/memories` or `/trajectories`,
-    /// or, as a registered agent, use the directory of their user.
+    /// Returns whether the caller may do this without a role. Callers may create their own
+    /// directory in `/memories` or `/trajectories`, and a registered agent may use its user's
+    /// directory.
     pub(super) async fn opens_personal(
         &self,
         who: &Context,
@@ -210,7 +218,8 @@ impl Shares {
         }
     }
 
-    /// Whether the caller is a registered agent whose user may do this in their own personal directory.
+    /// Returns whether the caller is a registered agent whose user may do this in the user's
+    /// personal directory.
     pub(super) fn is_for_agent(
         &self,
         who: &Context,
@@ -239,7 +248,8 @@ impl Shares {
         Ok((is_listed || is_users && access >= needed) && !self.is_denied(who, target.inodes)?)
     }
 
-    /// Whose roles the caller has.
+    /// Returns the principal whose roles apply to the caller: its delegator, or else the caller
+    /// itself.
     fn holder(&self, who: &Context) -> Principal {
         let delegation = self.keys.delegation(&who.principal);
         delegation.map_or_else(|| (*who.principal).clone(), |chain| chain.from)
@@ -275,7 +285,8 @@ impl Shares {
         }))
     }
 
-    /// Refuses a commit that would take somebody else's place, and restricts the personal directories that it creates.
+    /// Refuses a commit that would take another principal's personal directory, and restricts the
+    /// personal directories that the commit creates.
     pub(super) async fn admit(&self, who: &Context, changes: &[PendingChange<'_>]) -> Result<()> {
         let Some(personal) = &self.personal else {
             return Ok(());
@@ -298,7 +309,7 @@ impl Shares {
                 .with("path", change.path.escape_debug())
                 .with("owner", format!("{}:{}", directory.kind.as_str(), directory.id.escape_debug())));
             }
-            // A restored directory has the roles that it had.
+            // A restored directory keeps its previous roles.
             if is_directory && change.effect != Effect::RestoresDirectory {
                 tuples.extend(self.roles_for(&directory, change.inode).map(Change::Write));
             }
@@ -310,7 +321,7 @@ impl Shares {
         Ok(())
     }
 
-    /// The personal directory whose path a change takes.
+    /// Returns the personal directory whose path a change would occupy, if any.
     async fn arriving<'p>(
         &self,
         personal: &Personal,
@@ -324,7 +335,8 @@ impl Shares {
         if !personal.is_root(directory.root).await? {
             return Ok(None);
         }
-        // Elsewhere than at the top, a source tree may have such names. There only real principals count.
+        // Below the top level, a source tree may contain such names by chance, so only existing
+        // principals count there.
         let name = format!("{}:{}", directory.kind.as_str(), directory.id);
         let counts = is_top_root(directory.root)
             || self.is_own(who, &directory)
@@ -332,7 +344,8 @@ impl Shares {
         Ok(counts.then_some(directory))
     }
 
-    /// A user owns the directory. An agent edits it, and the user who registered the agent owns it.
+    /// Returns the initial roles of a personal directory. A user owns their directory. An agent is
+    /// an editor of its directory, and the user who registered the agent owns it.
     fn roles_for(&self, directory: &Directory<'_>, inode: u64) -> impl Iterator<Item = Tuple> {
         let (user, agent) = match directory.kind {
             PrincipalKind::Agent => (self.keys.user_of_agent(&directory.id), Some(&directory.id)),
@@ -353,7 +366,7 @@ impl Shares {
         tuples.into_iter().flatten()
     }
 
-    /// Guards `/memories`, `/trajectories` and `/skills`.
+    /// Protects `/memories`, `/trajectories` and `/skills` from being moved or replaced.
     async fn check_top(&self, change: &PendingChange<'_>) -> Result<()> {
         let path = change.path;
         match change.effect {
@@ -363,14 +376,16 @@ impl Shares {
                 Err(only_administrators(path))
             }
             Effect::CreatesDirectory | Effect::Removes | Effect::Modifies => Ok(()),
-            // Only a directory that was admitted here can come back here. Removed system skills would come with it.
+            // Only a directory that passed this check can be restored here. Restoring `/skills` is
+            // refused because it would bring back removed system skills.
             Effect::RestoresDirectory if path != SKILLS => Ok(()),
             _ if is_fixed(path) => Err(not_replaceable(path)),
             _ => Ok(()),
         }
     }
 
-    /// Refuses to bring personal directories into any other root inside their parent, where nobody has checked them.
+    /// Refuses to move, copy or restore a directory that would bring personal directories into any
+    /// other root, because they would bypass the ownership check.
     async fn check_nested(
         &self,
         personal: &Personal,
@@ -409,7 +424,7 @@ impl Shares {
         }
     }
 
-    /// Whether one of these directories is restricted, or denies somebody.
+    /// Returns whether any of these directories is restricted or has a denial.
     pub(super) fn restricts(&self, inodes: &[u64]) -> Result<bool> {
         let tuples = self.ledger.index()?.grants(inodes, self.clock.now());
         let keeps_out = |tuple: &Tuple| [STOP, Role::Denied.as_str()].contains(&&*tuple.relation);

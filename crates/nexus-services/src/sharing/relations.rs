@@ -1,4 +1,5 @@
-//! Relationships as tuples, for programs that keep the permissions of their own things here.
+//! The tuple API for relationships, for applications that store the permissions of their own
+//! objects in Nexus.
 
 use nexus_api::{
     CheckRelations, ExpandRelation, LookUpRelations, ReadRelations, RelationExpansion,
@@ -16,11 +17,12 @@ use super::shares::Shares;
 
 const QUESTIONS_MAX: usize = 100;
 
-/// All of these answer `PermissionDenied` to who may not administer the zone, `InvalidArgument` for what is
-/// malformed or does not fit the schema, and `LimitExceeded` for an answer that takes too many steps.
+/// These methods return `PermissionDenied` if the caller may not administer the zone,
+/// `InvalidArgument` for input that is malformed or that the schema does not allow, and
+/// `LimitExceeded` for a query that takes too many steps.
 #[compile_once]
 impl Shares {
-    /// The types of things.
+    /// Returns the built-in schema and the zone's own definitions.
     pub async fn schema(&self, who: &Context) -> Result<RelationSchema> {
         self.administer(who).await?;
         Ok(RelationSchema {
@@ -43,7 +45,7 @@ impl Shares {
         self.administer(who).await?;
         let written = ask.write.iter().map(|text| match text.parse::<Tuple>()? {
             tuple if tuple.object.kind == "file" => Err(Error::invalid(
-                "roles on files are given by path; use `nexus share`",
+                "roles on files must be given by path; use `nexus share`",
             )),
             tuple => Ok(Change::Write(tuple)),
         });
@@ -55,7 +57,7 @@ impl Shares {
         turn.change(changes).await
     }
 
-    /// Relationships as they were written.
+    /// Returns stored relationships, without evaluating permissions.
     pub async fn read(&self, who: &Context, ask: ReadRelations) -> Result<RelationPage> {
         self.administer(who).await?;
         let [(object_kind, object_id), (subject_kind, subject_id)] = [&ask.object, &ask.subject]
@@ -86,12 +88,14 @@ impl Shares {
         })
     }
 
-    /// Answers questions, all by the same state.
+    /// Evaluates permission checks, all against the same state.
     pub async fn check(&self, who: &Context, ask: CheckRelations) -> Result<Vec<Verdict>> {
         self.administer(who).await?;
         if ask.questions.len() > QUESTIONS_MAX {
-            return Err(Error::limit("too many questions at once; ask in parts")
-                .with("most", QUESTIONS_MAX));
+            return Err(
+                Error::limit("too many checks in one request; split the request")
+                    .with("most", QUESTIONS_MAX),
+            );
         }
         let (facts, now, index) = (facts(ask.facts)?, self.clock.now(), self.ledger.index()?);
         let verdicts = ask.questions.iter().map(|text| {
@@ -119,12 +123,13 @@ impl Shares {
         verdicts.collect()
     }
 
-    /// What a permission on an object consists of.
+    /// Expands a permission on an object into the subjects and subject sets that it consists of.
     pub async fn expand(&self, who: &Context, ask: ExpandRelation) -> Result<RelationExpansion> {
         self.administer(who).await?;
         let parts = ask.question.split_once('#');
-        let (object, permission) =
-            parts.ok_or_else(|| Error::invalid("ask like report:plan#read"))?;
+        let (object, permission) = parts.ok_or_else(|| {
+            Error::invalid("expected an object and a permission, such as report:plan#read")
+        })?;
         let tree =
             self.ledger
                 .index()?
@@ -137,7 +142,7 @@ impl Shares {
 
     /// Waits until this process has changed a relationship after a revision.
     pub async fn changed(&self, after: Revision) {
-        // The sender is in the ledger, which outlives this.
+        // This cannot fail, because the relationship store holds the sender and outlives this call.
         _ = self
             .ledger
             .changed
@@ -146,7 +151,7 @@ impl Shares {
             .await;
     }
 
-    /// The objects or the subjects for which a check does not say no.
+    /// Lists the objects or the subjects for which a check succeeds or is conditional.
     pub async fn look_up(&self, who: &Context, ask: LookUpRelations) -> Result<RelationPage> {
         self.administer(who).await?;
         let parts = ask
@@ -157,7 +162,8 @@ impl Shares {
             .filter(|(object, (_, subject))| object.contains(':') != subject.contains(':'))
             .ok_or_else(|| {
                 Error::invalid(
-                    "leave out the id on one side: report#read@user:ann, or report:plan#read@user",
+                    "omit the id on exactly one side, as in report#read@user:ann or \
+                     report:plan#read@user",
                 )
             })?;
         let (facts, now, index) = (&facts(ask.facts)?, self.clock.now(), self.ledger.index()?);
@@ -231,6 +237,7 @@ pub(super) fn paging(limit: Option<usize>, after: Option<&str>) -> Paging<'_> {
 fn facts(text: Option<String>) -> Result<Facts> {
     let facts = text.map_or_else(|| Ok(Facts::new()), |text| text.parse());
     facts.map_err(|why| {
-        Error::invalid("facts are a JSON object, like {\"day\":\"friday\"}").with("problem", why)
+        Error::invalid("facts must be a JSON object, such as {\"day\":\"friday\"}")
+            .with("problem", why)
     })
 }

@@ -1,8 +1,10 @@
-//! Run forks: the forks that Nexus makes for a run, a sandbox or a workflow's command.
+//! Access control for run forks, which are the forks that Nexus creates for a run, a sandbox or a
+//! workflow's command.
 //!
-//! No relationship is stored for them. A run fork is hidden from all but its maker, and for the maker each file
-//! in it has today's roles of its original. Both follow from the fork's own record, so they hold from its first
-//! commit, in history, and for the forks of earlier releases.
+//! No relationships are stored for run forks. A run fork is hidden from everyone but its creator,
+//! who has on each file the roles that they currently have on its original. Both rules follow from
+//! the fork's own record, so they apply from its first commit, in history, and to forks created by
+//! earlier releases.
 
 use nexus_api::{Grant, Role, Sharing};
 use nexus_kernel::{Error, Result};
@@ -12,16 +14,17 @@ use nexus_service_api::{Action, Context, Place, Rights, RunForkPath, Target};
 use super::shares::Shares;
 use super::standing::{CLOSED, Standing};
 
-/// A path into a run fork, as one caller's roles are asked about it.
+/// A path inside a run fork, translated for checking one caller's roles.
 pub(super) struct InRunFork {
-    /// Those of the originals; [`CLOSED`] from the top of somebody else's fork on.
+    /// The inodes of the originals, replaced by [`CLOSED`] from the top of another caller's fork
+    /// downwards.
     pub inodes: Vec<u64>,
     /// The index of the innermost fork's top directory.
     top: usize,
 }
 
 impl InRunFork {
-    /// The target to ask roles about.
+    /// Returns the target on which to check roles.
     pub(super) fn target<'a>(fork: Option<&'a Self>, target: Target<'a>) -> Target<'a> {
         Target {
             path: target.path,
@@ -29,13 +32,14 @@ impl InRunFork {
         }
     }
 
-    /// Whether the path ends at the top of a fork of the caller's own.
+    /// Returns whether the path is the top directory of the caller's own fork.
     pub(super) fn is_own_top(&self) -> bool {
         self.top + 1 == self.inodes.len() && !self.inodes.contains(&CLOSED)
     }
 
-    /// What the maker may do beyond the roles of the originals: remove the fork, and change a fork of a directory
-    /// that they can only view. Such a fork cannot be merged.
+    /// Returns whether the creator may do this beyond the roles on the originals. The creator may
+    /// remove the fork, and may change a fork of a directory that they can only view. Such a fork
+    /// cannot be merged.
     pub(super) fn allows(&self, standing: &Standing<'_>, action: Action, exists: bool) -> bool {
         let is_scratch = standing.access(&self.inodes[..=self.top]) == Access::View
             && standing.access(&self.inodes) >= Access::View;
@@ -55,7 +59,7 @@ impl Shares {
         }
     }
 
-    /// None for a path that leads through no run fork.
+    /// Translates a path for role checks. Returns `None` if the path is not in a run fork.
     pub(super) async fn in_run_fork(
         &self,
         who: &Context,
@@ -79,7 +83,8 @@ impl Shares {
         Ok(Some(fork))
     }
 
-    /// The path of the run fork that a path is in, its maker, and the inodes of the originals.
+    /// Returns the path of the run fork that contains a path, the fork's creator, and the inodes of
+    /// the originals.
     pub(super) async fn run_fork_of(
         &self,
         path: &str,
@@ -93,7 +98,8 @@ impl Shares {
         }))
     }
 
-    /// Who may use a path: by roles and public links or, in a run fork, as its maker.
+    /// Returns who can access a path: its roles and public links or, in a run fork, only the fork's
+    /// creator.
     pub(super) async fn users_of(&self, path: &str, inodes: &[u64]) -> Result<Sharing> {
         let mut sharing = self.sharing_with_links(path, inodes)?;
         if let Some((fork, maker, _)) = self.run_fork_of(path, inodes).await? {
@@ -108,12 +114,13 @@ impl Shares {
         Ok(sharing)
     }
 
-    /// Roles that were given in a run fork would have no effect, so giving them is refused.
+    /// Refuses to give roles inside a run fork, where they would have no effect.
     pub(super) async fn check_outside_run_forks(&self, place: &Place) -> Result<()> {
         match self.run_forks_on(&place.inodes).await? {
             None => Ok(()),
             Some(_) => Err(Error::denied(
-                "the fork of a run is private to its maker and cannot be shared; keep the run, or copy the files out of it",
+                "the fork of a run is private to its creator and cannot be shared; keep \
+                 the run, or copy the files out of it",
             )
             .with("path", place.path.escape_debug())),
         }

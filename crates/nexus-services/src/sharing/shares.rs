@@ -1,4 +1,4 @@
-//! What the service stands on.
+//! [`Shares`], the sharing service of a zone, with its dependencies and common helpers.
 
 use std::sync::{Arc, OnceLock};
 
@@ -15,16 +15,16 @@ use super::standing::Standing;
 use super::ways::Ways;
 use crate::authorizer::{KeyAuthorizer, administer};
 
-/// The roles, groups and relationships of a zone; [`SharingAuthorizer::open`](super::SharingAuthorizer::open)
-/// makes it.
+/// The roles, groups and relationships of a zone.
+/// [`SharingAuthorizer::open`](super::SharingAuthorizer::open) creates it.
 ///
 /// # Cancel safety
 ///
-/// A change that has begun goes on to its end when its future is dropped.
+/// A change that has started runs to completion even if its future is dropped.
 #[derive(nexus_macros::SendSync)]
 pub struct Shares {
     pub(super) ledger: Arc<Ledger>,
-    /// None where personal directories are open.
+    /// `None` if personal directories are not private.
     pub(super) personal: Option<Personal>,
     pub(super) places: Arc<dyn Places>,
     pub(super) keys: Arc<dyn KeyService>,
@@ -34,12 +34,12 @@ pub struct Shares {
     pub(crate) links: OnceLock<LinksTo>,
 }
 
-/// Finds the public links that show a path, as roles.
+/// Finds the public links that expose a path, as viewer grants.
 pub(crate) type LinksTo = Box<dyn Fn(&str) -> Vec<Grant> + Send + Sync>;
 
 #[compile_once]
 impl Shares {
-    /// Answers `PermissionDenied` to who may not administer the zone.
+    /// Returns `PermissionDenied` unless the caller may administer the zone.
     pub async fn administer(&self, who: &Context) -> Result<()> {
         who.principal.check_in_force(|| self.clock.now())?;
         administer(&self.by_key, who).await
@@ -49,7 +49,7 @@ impl Shares {
         self.links.get().map_or_else(Vec::new, |links| links(path))
     }
 
-    /// Asks about a caller's roles, as they are at one moment.
+    /// Calls `ask` with a consistent view of the caller's effective access.
     pub(super) fn standing<T>(
         &self,
         who: &Context,
@@ -59,7 +59,8 @@ impl Shares {
         Ok(ask(&self.standing_in(&index, who)))
     }
 
-    /// The same; none in a zone without relationships, where keys alone decide.
+    /// Like `with_access`, but returns `None` in a zone without relationships, where keys alone
+    /// decide.
     pub(super) fn standing_if_any<T>(
         &self,
         who: &Context,
@@ -74,7 +75,8 @@ impl Shares {
         Standing::new(index, &who.principal, delegation.as_ref(), self.clock.now())
     }
 
-    /// The most that their account lets a subject do; none if they are kept out.
+    /// Returns the maximum rights that a subject's account allows, or `None` if the subject is
+    /// disabled, deleted or suspended.
     pub(super) fn rights_max(&self, subject: &Object) -> Option<Rights> {
         let mut kinds = [PrincipalKind::User, PrincipalKind::Agent].into_iter();
         let kind = kinds.find(|kind| kind.as_str() == subject.kind);

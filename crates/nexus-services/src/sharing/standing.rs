@@ -1,4 +1,4 @@
-//! The roles of one caller at one moment.
+//! The effective access of one caller at one time, combining its roles with any delegation.
 
 use nexus_kernel::Timestamp;
 use nexus_relations::{self as relations, Access, Files};
@@ -6,16 +6,18 @@ use nexus_service_api::{Delegation, Principal, PrincipalKind, Rights};
 
 use super::names::escaped;
 
-/// What everybody has where nothing is restricted: there keys alone decide.
+/// The access that every caller has where nothing is restricted. There, keys alone decide.
 pub(super) const UNRESTRICTED: Access = Access::Edit;
 
-/// Stands for the inodes of somebody else's run fork, to which no role gives access. No inode has this number.
+/// A placeholder for the inodes of another caller's run fork, to which no role gives access. No
+/// real inode has this number.
 pub(super) const CLOSED: u64 = u64::MAX;
 
 pub(super) struct Standing<'a> {
-    /// Of the caller, or of whoever delegated to it; none for an administrator, whom no role binds.
+    /// The roles of the caller or its delegator. `None` for an administrator, whom roles do not
+    /// limit.
     roles: Option<relations::Rights<'a>>,
-    /// The agents that a delegation went through. They add nothing, but each may be denied.
+    /// The agents in the delegation chain. They add no access, but each of them may be denied.
     agents: Vec<relations::Rights<'a>>,
 }
 
@@ -42,7 +44,7 @@ impl<'a> Standing<'a> {
         }
     }
 
-    /// What they may do with the last of these inodes.
+    /// Returns the caller's access to the last of these inodes.
     pub(super) fn access(&self, inodes: &[u64]) -> Access {
         if inodes.last() == Some(&CLOSED) {
             return Access::None;
@@ -63,7 +65,8 @@ impl<'a> Standing<'a> {
         }
     }
 
-    /// Whether they may view the entries of a directory, by their inodes.
+    /// Returns a function that checks, by inode, whether the caller may view an entry of a
+    /// directory.
     pub(super) fn views_in(&self, directory: &[u64]) -> impl Fn(u64) -> bool + use<'a> {
         let own = self
             .roles
@@ -78,7 +81,8 @@ impl<'a> Standing<'a> {
         }
     }
 
-    /// The directories in which they lack `wanted` even if they have it above.
+    /// Returns the directories in which the caller lacks `wanted` even with that access to the
+    /// parent.
     pub(super) fn barriers(&self, wanted: Access) -> impl Iterator<Item = u64> {
         let own = self
             .roles
@@ -87,12 +91,12 @@ impl<'a> Standing<'a> {
         own.chain(self.denials_of_agents())
     }
 
-    /// Whether roles bind them, or whoever delegated to them.
+    /// Returns whether roles limit the caller or its delegator.
     pub(super) fn has_roles(&self) -> bool {
         self.roles.is_some()
     }
 
-    /// The inodes on which they were given a role.
+    /// Returns the inodes on which the caller was given a role.
     pub(super) fn granted(&self) -> impl Iterator<Item = u64> {
         self.roles
             .iter()

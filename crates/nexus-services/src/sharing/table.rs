@@ -1,18 +1,18 @@
-//! Relationships as a table for SQL.
+//! Exposes the zone's relationships as an SQL table.
 
 use nexus_kernel::Revision;
 use nexus_store_api::{Cell, ServiceTable, tables};
 
 use super::ledger::{RELATIONS, tuple_of};
 
-/// How a projection makes the table `relationships`.
+/// The definition from which the projector builds the SQL table `relationships`.
 pub const TABLE: ServiceTable = ServiceTable {
     service: RELATIONS.name,
     table: tables::RELATIONSHIPS,
     cells,
 };
 
-/// None for the row of the schema.
+/// Converts a stored row to SQL cells. Returns `None` for the row that holds the schema.
 fn cells(name: &str, value: &[u8], revision: Revision) -> Option<Vec<Cell>> {
     let tuple = tuple_of(name, value).ok()?;
     let inode = tuple.object.inode();

@@ -1,7 +1,9 @@
-//! The directories that lead to what is shared with somebody.
+//! Finds the ancestors of the files that are shared with a caller. Those directories must be
+//! visible so that the caller can navigate to the files.
 //!
-//! Where their grants lie is remembered until something moves or a relationship changes. That only says where
-//! to look: a directory counts once the tree and the roles of now show something below it.
+//! The locations of a caller's grants are cached until a move or a relationship change. The cache
+//! is only a hint: a directory counts as an ancestor only if the current tree and roles show
+//! something visible below it.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -13,13 +15,14 @@ use parking_lot::Mutex;
 
 use super::shares::Shares;
 
-/// Beyond so many callers and inodes in all, those remembered before are forgotten.
+/// The cache is cleared when it would exceed this many callers and inodes in total.
 const REMEMBERED_MAX: usize = 1_000_000;
 
-/// The inodes with a grant for one caller, under each directory above them.
+/// Maps each ancestor directory to the inodes below it that have a grant for one caller.
 type Below = HashMap<u64, Vec<u64>>;
 
-/// The revision of the relationships, and the moves of the tree.
+/// The version that a cache entry is valid for: the revision of the relationships, and the tree's
+/// count of moves.
 type Stamp = (Revision, u64);
 
 #[derive(Default)]
@@ -54,7 +57,8 @@ impl Ways {
 }
 
 impl Shares {
-    /// Those of these inodes that lead to something shared with the caller, and maybe others that do.
+    /// Returns those of `inodes` that are ancestors of something shared with the caller. The result
+    /// may include other such ancestors too.
     pub(super) async fn ways_among(&self, who: &Context, inodes: &[u64]) -> Result<HashSet<u64>> {
         let below = self.grants_below(who).await?;
         let mut ways = HashSet::new();
@@ -84,7 +88,7 @@ impl Shares {
         if !has_roles {
             return Ok(Arc::default());
         }
-        // Taken first, so that what changes during the walk voids it.
+        // Read the stamp first, so that a change during the walk invalidates the cached result.
         let revision = self.ledger.index()?.engine().revision();
         let stamp = self.places.moves().map(|moves| (revision, moves));
         let caller = who.principal.actor();

@@ -1,27 +1,29 @@
-//! Short secrets that other services store in their own rows, sealed with the master key.
+//! Encrypts short secrets with the master key, so that other services can store them in their own
+//! rows.
 
 use nexus_kernel::{Error, Result};
 use serde::{Deserialize, Serialize};
 
 use super::{Vault, fingerprint, unseal};
 
-/// A secret that only a master key opens.
+/// A secret that is encrypted with a master key.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct SealedText {
-    /// The fingerprint of that key.
+    /// The fingerprint of the master key.
     master: String,
     /// A nonce and a ciphertext, in hexadecimal.
     sealed: String,
 }
 
 impl Vault {
-    /// Whether the node has a master key.
+    /// Returns whether the node has a master key.
     #[must_use]
     pub fn can_seal(&self) -> bool {
         !self.masters.0.is_empty()
     }
 
-    /// Seals a text so that it opens only for the same `purpose`. None without a master key.
+    /// Encrypts a text so that it can be decrypted only for the same `purpose`. Returns `None` if
+    /// there is no master key.
     #[must_use]
     pub fn seal_text(&self, purpose: &str, text: &str) -> Option<SealedText> {
         let master = self.masters.0.first()?;
@@ -31,20 +33,23 @@ impl Vault {
         })
     }
 
-    /// Whether the first master key sealed it, and not an older one.
+    /// Returns whether the text was encrypted with the first master key rather than an older one.
     #[must_use]
     pub fn is_current(&self, text: &SealedText) -> bool {
         let first = self.masters.0.first();
         first.is_some_and(|first| fingerprint(first) == text.master)
     }
 
-    /// Opens one. `Unavailable` without its master key.
+    /// Decrypts a text. Returns `Unavailable` if its master key is missing.
     pub fn open_text(&self, purpose: &str, text: &SealedText) -> Result<String> {
         let mut masters = self.masters.0.iter();
         let master = masters.find(|key| fingerprint(key) == text.master);
         let master = master.ok_or_else(|| {
-            Error::unavailable("the node lacks the key that this secret is encrypted with; add it to `master_key`, or replace the secret")
-                .with("sealed_by", &text.master)
+            Error::unavailable(
+                "the node lacks the master key that this secret is encrypted with; add it to \
+                 `master_key`, or replace the secret",
+            )
+            .with("sealed_by", &text.master)
         })?;
         // The purpose may itself be confidential, so the error does not name it.
         unseal(master, purpose, &text.sealed)

@@ -1,4 +1,4 @@
-//! The entries of zones that are restored.
+//! The changes to the zone list that restore a zone from a backup.
 //!
 //! A running node restores a zone into new stores, which are listed under a staging name. One commit then swaps
 //! that entry with the zone's own. Whatever is left under the staging name is erased, also after a crash.
@@ -15,7 +15,8 @@ use super::{ListedZone, ZoneList, changed, check_name};
 const STAGING: &str = "~";
 
 impl ListedZone {
-    /// Whether this entry holds the stores of a restore, or those that a restore has replaced.
+    /// Returns whether this entry holds the stores of a restore in progress, or those that a
+    /// restore has replaced.
     #[must_use]
     pub fn is_staged(&self) -> bool {
         self.name.starts_with(STAGING)
@@ -23,11 +24,11 @@ impl ListedZone {
 }
 
 impl ZoneList {
-    /// Lists new stores for a restore.
+    /// Adds a staging entry for the new stores of a restore.
     ///
     /// # Errors
     ///
-    /// `AlreadyExists` for a zone that exists and is not to be replaced.
+    /// `AlreadyExists` if the zone exists and the request does not ask to replace it.
     pub async fn stage(
         &self,
         who: &Context,
@@ -56,7 +57,7 @@ impl ZoneList {
         Ok(())
     }
 
-    /// Makes the staged stores those of the zone. The zone's previous stores take the staging name.
+    /// Switches the zone to the staged stores. The zone's previous stores take the staging name.
     pub async fn swap(&self, who: &Context, staged: &ListedZone, ask: &ImportZone) -> Result<()> {
         let swapped = || {
             let old = self.replaced_by(ask)?;
@@ -81,7 +82,8 @@ impl ZoneList {
         self.zones.change_all(who, swapped).await
     }
 
-    /// For a node that does not run: applies `change` to the entry of a zone, or to a new entry.
+    /// Applies `change` to a zone's entry, creating the entry if necessary. Use this only while the
+    /// node is not running.
     pub async fn relist(
         &self,
         name: &str,
