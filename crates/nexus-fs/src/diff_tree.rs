@@ -1,15 +1,16 @@
-//! What changed in a directory between two points, or between two directories.
+//! Tree comparison: lists the differences in a directory between two points in history, or between
+//! two directories.
 //!
-//! Two trees are compared by what their names point to. A directory is the same as long as it
-//! has its inode, whatever it is called and wherever it lies; so one that moved is one change,
-//! and what is in it is compared and not listed. A file is the same under a name that still
-//! points to its inode; names that went and names that came are brought together, first by
-//! inode (it moved), then by path (it was replaced), and what is left was added or removed.
+//! Two trees are compared by the inodes that their names point to. A directory is identified by its
+//! inode, whatever its name and location. A moved directory is therefore a single change, and its
+//! contents are compared instead of being listed as moved. A file is unchanged in place if its name
+//! still points to the same inode. Removed names are paired with added names, first by inode (the
+//! file moved) and then by path (the file was replaced). The remaining names were added or removed.
 //!
-//! Where to look is found in one of two ways that give the same answer. The log names what was
-//! touched between two revisions, which takes time in proportion to what happened. A walk
-//! compares the listings of both trees, which takes time in proportion to their size; it is for
-//! small trees with a long log between, and for trees that have no log in common.
+//! There are two methods of finding the candidate names, and both give the same result. Reading the
+//! operation log between the two revisions takes time proportional to the number of changes.
+//! Walking the listings of both trees takes time proportional to their size. The walk is used for
+//! small trees with a long log between the two points, and for trees that the log does not connect.
 
 use nexus_kernel::{Error, Result, Revision};
 use nexus_macros::compile_once;
@@ -34,82 +35,85 @@ use side::{NEW, OLD, Side};
 
 pub use nexus_api::TreeChangeKind;
 
-/// Most names that a comparison holds in memory: those that differ and those that may.
+/// The maximum number of names that a comparison holds in memory, counting those that differ and
+/// those that may differ.
 pub const DIFF_TREE_NAMES_MAX: usize = 250_000;
 
-/// How two trees are compared.
+/// Options for comparing two trees.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiffTreeOptions {
-    /// Lists everything below a directory that came or went, not just the directory.
+    /// Lists everything below an added or removed directory, not just the directory itself.
     pub expand: bool,
 }
 
-/// How two trees differ.
+/// The differences between two trees.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TreeDiff {
     /// The revision of the old tree.
     pub from: Revision,
-    /// The revision of the new one.
+    /// The revision of the new tree.
     pub to: Revision,
-    /// What differs, by path in the order of a recursive listing.
+    /// The differences, sorted by path in the order of a recursive listing.
     pub changes: Vec<TreeChange>,
 }
 
 /// One difference between two trees.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TreeChange {
-    /// What happened.
+    /// The kind of change.
     pub kind: TreeChangeKind,
-    /// Where: in the new tree, but in the old one for what was removed.
+    /// The path in the new tree or, for a removed entry, in the old tree.
     pub path: String,
-    /// Where it was in the old tree, if elsewhere.
+    /// The path in the old tree, if it differs from `path`.
     pub old_path: Option<String>,
-    /// What it was; none for what was added.
+    /// The entry's attributes in the old tree, or `None` if it was added.
     pub old: Option<Stat>,
-    /// What it is; none for what was removed.
+    /// The entry's attributes in the new tree, or `None` if it was removed.
     pub new: Option<Stat>,
-    /// Whether its content, or where a symbolic link points, differs.
+    /// Whether the content, or the target of a symbolic link, differs.
     pub content: bool,
-    /// Whether its mode or POSIX owner or group differs.
+    /// Whether the mode, POSIX owner or POSIX group differs.
     pub attributes: bool,
-    /// Whether its custom metadata or tags differ.
+    /// Whether the custom metadata or tags differ.
     pub metadata: bool,
-    /// Of a directory that came or went as a whole: how much came or went below it that the
-    /// caller may see and that is not listed.
+    /// For a directory that was added or removed as a whole, the number of entries below it that
+    /// are visible to the caller and are not listed separately.
     pub below: u64,
 }
 
 impl TreeChange {
-    /// Whether both trees have it and it differs in more than its place.
+    /// Returns whether the entry is in both trees and differs in more than its path.
     #[must_use]
     pub fn is_modified(&self) -> bool {
         self.content || self.attributes || self.metadata
     }
 
-    /// What it is, or was.
+    /// Returns the entry's attributes in the new tree or, if it was removed, in the old tree.
     ///
     /// # Panics
     ///
-    /// If it is in neither tree, which no change is.
+    /// Panics if `old` and `new` are both `None`, which is never true of a change that a comparison
+    /// returns.
     #[must_use]
     pub fn stat(&self) -> &Stat {
         let stat = self.new.as_ref().or(self.old.as_ref());
-        stat.expect("a change is about something in one of the trees")
+        stat.expect("a change has an entry in at least one of the trees")
     }
 }
 
 #[compile_once]
 impl Session {
-    /// How what a path names differs between two points: a directory with all below it, or a
-    /// file by itself. Where the path names nothing at one of the points, everything at the
-    /// other was added or removed. The points may come in either order.
+    /// Compares a file, or a directory and everything below it, between two points in history. If
+    /// the path does not exist at one point, everything at the other point is reported as added or
+    /// removed. The points may be given in either order.
     ///
-    /// Shows what the caller may see: of a move out of its sight, that something went.
+    /// The result covers only what is visible to the caller. A move to a path that the caller
+    /// cannot see is reported as a removal.
     ///
     /// # Errors
     ///
-    /// `NotFound` when the path names nothing at either point, `LimitExceeded` for more than
-    /// [`DIFF_TREE_NAMES_MAX`] names that differ; as [`stat`](Self::stat).
+    /// Returns `NotFound` if the path exists at neither point, and `LimitExceeded` if more than
+    /// [`DIFF_TREE_NAMES_MAX`] names differ. Otherwise fails as [`stat`](Self::stat) does.
     pub async fn diff_tree(
         &self,
         path: &str,
@@ -120,13 +124,13 @@ impl Session {
         self.diff_trees((path, from), (path, to), options).await
     }
 
-    /// How a directory at one point differs from another, or the same, at another point. Files
-    /// of different inodes are brought together by their paths below the two, as far as no
-    /// move tells more.
+    /// Compares a directory at one point in history with the same or another directory at a second
+    /// point. Files with different inodes are paired by their paths relative to the two
+    /// directories, unless a move accounts for them.
     ///
     /// # Errors
     ///
-    /// As [`diff_tree`](Self::diff_tree).
+    /// Fails as [`diff_tree`](Self::diff_tree) does.
     pub async fn diff_trees(
         &self,
         old: (&str, At),
@@ -160,8 +164,8 @@ impl Session {
         })
     }
 
-    /// How a directory changed between two revisions, wherever it was at the first of them: paths
-    /// are told as if it had been where it is. What the caller may see goes by that, too.
+    /// Compares a directory, identified by its inode, between two revisions. Paths are reported and
+    /// visibility is decided as if the directory had been at `path` in both revisions.
     pub(crate) async fn diff_directory(
         &self,
         (path, chain): (&str, &[u64]),

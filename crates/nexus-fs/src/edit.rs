@@ -1,8 +1,9 @@
-//! Search and replace in a text, as people and language models quote it: exactly, or in another
-//! form that says the same. What says anything else is never taken for the passage: another agent
-//! may have just written it.
+//! Search and replace in text, tolerant of the ways in which people and language models quote a
+//! passage. A quote matches exactly, or in another form with the same meaning. A passage with a
+//! different meaning never matches, because another agent may have just written it.
 //!
-//! Nothing here does I/O. Each edit applies to the result of the one before; all apply or none.
+//! This module does no I/O. Each edit applies to the result of the previous one, and either all
+//! edits apply or none does.
 
 mod diff;
 mod explain;
@@ -30,32 +31,33 @@ pub use nexus_api::{Edit, EditDifference as Difference};
 pub(crate) use diff::LineDiff;
 pub use diff::{unified_diff, unified_diff_around};
 
-/// Most edits in one call.
+/// The maximum number of edits in one call.
 pub const EDITS_MAX: usize = 1_000;
-/// Largest text, before, between and after edits.
+/// The maximum size of the text before, between and after the edits.
 pub const TEXT_BYTES_MAX: usize = 64 << 20;
-/// Largest text in which anything but an exact match is looked for.
+/// The maximum size of a text that is searched for inexact matches.
 pub const TOLERANT_TEXT_BYTES_MAX: usize = 4 << 20;
-/// Most matches of one edit.
+/// The maximum number of matches of one edit.
 pub const MATCHES_MAX: usize = 1_000_000;
 
 /// How a match was found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Strategy {
-    /// Byte for byte.
+    /// The texts are equal byte for byte.
     Exact,
-    /// Equal once indentation, trailing blanks, inner runs of blanks and line ends are.
+    /// The texts are equal after normalising indentation, trailing white space, repeated spaces and
+    /// line endings.
     Whitespace,
-    /// Equal but for white space, the forms that typesetting has for quotes, dashes and ellipses,
-    /// typing errors in running text, and line numbers copied along; and at least as similar as
-    /// the threshold.
+    /// The texts differ only in white space, typographic quotes, dashes and ellipses, typing errors
+    /// in prose, and line numbers copied with the quote. Their similarity is at least the
+    /// threshold.
     Fuzzy,
-    /// Not found.
+    /// No match was found.
     None,
 }
 
 impl Strategy {
-    /// The name as doors print it.
+    /// Returns the name that the front ends print.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -67,73 +69,76 @@ impl Strategy {
     }
 }
 
-/// What one edit matched.
+/// The result of matching one edit.
 #[derive(Clone, Debug, PartialEq)]
 pub struct EditMatch {
-    /// Which edit, from 0.
+    /// The index of the edit, counted from 0.
     pub edit_index: usize,
-    /// How it was found; [`Strategy::None`] if it was not.
+    /// How the match was found, or [`Strategy::None`] if there is no match.
     pub strategy: Strategy,
-    /// Of the old text and the text found, 0 to 1, white space and the forms of signs aside. If
-    /// nothing was found, of the most similar place, if there is one worth naming.
+    /// The similarity of the old text and the matched text, from 0 to 1, ignoring white space and
+    /// typographic forms. If nothing matched, this is the similarity of the closest passage, if any
+    /// is close enough to report.
     pub similarity: f64,
-    /// First line of the (first) place, from 1, in the text as the edits before left it; 0 if
-    /// there is none.
+    /// The first line of the (first) match, counted from 1, in the text as the preceding edits left
+    /// it. It is 0 if there is no match and no close passage.
     pub line_start: u64,
-    /// Last line of it.
+    /// The last line of the match.
     pub line_end: u64,
-    /// What stands there.
+    /// The text at that position.
     pub original_text: String,
-    /// How many places match.
+    /// The number of matches.
     pub match_count: usize,
-    /// The first lines of the first 20 of them.
+    /// The starting lines of the first 20 matches.
     pub lines: Vec<u64>,
-    /// Whether the edit took effect on the text.
+    /// Whether the edit was applied to the text.
     pub applied: bool,
-    /// What the text found has where the old text has something else: forgiven if the edit was
-    /// applied, else in its way. The first 20; of white space each kind once.
+    /// The differences between the text that was found and the edit's old text. They were tolerated
+    /// if the edit was applied, and prevented the match otherwise. At most 20 are listed, and each
+    /// kind of white space difference appears once.
     pub differences: Vec<Difference>,
-    /// If nothing was found, the line where the new text stands already, if it does: the edit
-    /// seems to have been applied before.
+    /// If nothing matched but the new text is already present, the line where it starts. This
+    /// suggests that the edit was applied before.
     pub already_at: Option<u64>,
     problem: Option<String>,
 }
 
 impl EditMatch {
-    /// Why the edit was not applied and what to do about it; none if it was.
+    /// Returns why the edit was not applied and what to do about it, or `None` if it was applied.
     #[must_use]
     pub fn problem(&self) -> Option<String> {
         self.problem.clone()
     }
 }
 
-/// How a list of edits went.
+/// The result of applying a list of edits.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Attempt {
-    /// The text with every edit applied; none if one of them had no place, or no single one.
+    /// The text with every edit applied, or `None` if an edit had no match or was ambiguous.
     pub text: Option<String>,
-    /// One for each edit, up to the first that failed.
+    /// One entry for each edit, up to and including the first that failed.
     pub matches: Vec<EditMatch>,
 }
 
 impl Attempt {
-    /// Why there is no text, and what to do about it.
+    /// Returns why the edits failed and what to do about it, or `None` if they succeeded.
     #[must_use]
     pub fn problem(&self) -> Option<String> {
         self.matches.last().and_then(EditMatch::problem)
     }
 }
 
-/// Applies `edits` in order to `text`. For each, the first strategy that finds a place counts:
-/// exact, whitespace, and if `fuzzy_threshold` is below 1, fuzzy.
+/// Applies `edits` to `text` in order. Each edit uses the first strategy that finds a match: exact,
+/// then whitespace, then fuzzy if `fuzzy_threshold` is below 1.
 ///
-/// Works for up to a few seconds: call it where computing for long does no harm.
+/// This can compute for a few seconds, so call it on a thread that may block.
 ///
 /// # Errors
 ///
-/// `InvalidArgument` for an empty `old` or a threshold outside of 0 to 1; `LimitExceeded` for
-/// too many edits or matches, too large a text, or too much work. An edit that matches nothing
-/// is no error but an [`Attempt`] without a text.
+/// Returns `InvalidArgument` if an edit's `old` is empty or the threshold is not between 0 and 1.
+/// Returns `LimitExceeded` if there are too many edits or matches, the text is too large, or the
+/// search needs too much computation. An edit that matches nothing is not an error: the result is
+/// an [`Attempt`] without a text.
 pub fn apply(text: &str, edits: &[Edit], fuzzy_threshold: f64) -> Result<Attempt> {
     check(text, edits, fuzzy_threshold)?;
     apply_within(Work::up_to(WORK_MAX), text, edits, fuzzy_threshold)
@@ -182,7 +187,7 @@ fn check(text: &str, edits: &[Edit], fuzzy_threshold: f64) -> Result<()> {
     }
     if !(0.0..=1.0).contains(&fuzzy_threshold) {
         return Err(
-            Error::invalid("the fuzzy threshold is between 0 and 1; 0.85 is usual")
+            Error::invalid("the fuzzy threshold must be between 0 and 1; 0.85 is typical")
                 .with("fuzzy_threshold", fuzzy_threshold),
         );
     }
@@ -200,7 +205,8 @@ fn check_size(bytes: usize) -> Result<()> {
     )
 }
 
-/// The places to replace: none if there are none, or several and no way to choose.
+/// Returns the matches to replace. The result is empty if there are no matches, or several with no
+/// way to choose.
 fn choose<'a>(candidates: &'a Candidates<'_>, edit: &Edit) -> &'a [Place] {
     let places = candidates.places.as_slice();
     if places.len() < 2 || edit.all {
@@ -211,7 +217,8 @@ fn choose<'a>(candidates: &'a Candidates<'_>, edit: &Edit) -> &'a [Place] {
     index.map_or(&[], |index| &places[index..=index])
 }
 
-/// `text` with each place (in order, apart) replaced by the edit's new text.
+/// Returns `text` with each match replaced by the edit's new text. The matches must be in order and
+/// must not overlap.
 fn replace(text: &str, candidates: &Candidates<'_>, places: &[Place]) -> Result<String> {
     let edit = candidates.edit.as_ref();
     let is_exact = candidates.strategy == Strategy::Exact;
@@ -238,8 +245,8 @@ fn replace(text: &str, candidates: &Candidates<'_>, places: &[Place]) -> Result<
     Ok(result)
 }
 
-/// Whether the new text may end its lines in another way than the text does. An edit that changes
-/// nothing but line ends means what it says.
+/// Returns whether the new text may use different line endings from the text. An edit that changes
+/// only line endings is applied literally.
 fn has_other_line_ends(text: &str, edit: &Edit) -> bool {
     let unified = |text: &str| text.replace("\r\n", "\n");
     edit.new.contains('\n')

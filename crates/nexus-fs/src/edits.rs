@@ -1,4 +1,5 @@
-//! Editing text files in place.
+//! Edits a text file in place: reads it, applies the search and replace of [`crate::edit`], and
+//! writes the result if the file is unchanged.
 
 use nexus_kernel::{Durability, Error, Kind, Result, Revision};
 use nexus_macros::compile_once;
@@ -12,18 +13,18 @@ use crate::session::Session;
 use crate::types::{Precondition, Stat, WriteOptions};
 use crate::writes::{Extra, REWRITES_MAX, busy};
 
-/// How an edit is done.
+/// Options for editing a file.
 #[derive(Clone, Copy, Debug)]
 pub struct EditOptions {
-    /// The content the edit was made for; another one is a `Conflict`.
+    /// The etag that the file must have. The edit fails with `Conflict` if it has another.
     pub if_match: Option<Etag>,
-    /// How alike, 0 to 1, a passage must be at least to stand for the text that is sought; 1
-    /// forgives nothing but white space. However alike, another number, name or sign is never
-    /// forgiven.
+    /// The minimum similarity, from 0 to 1, at which a passage matches the old text. A value of 1
+    /// tolerates only differences in white space. A different number, name or symbol is never
+    /// tolerated, whatever the threshold.
     pub fuzzy_threshold: f64,
-    /// Show what would happen and change nothing.
+    /// Reports what would happen without changing anything.
     pub preview: bool,
-    /// When it is acknowledged.
+    /// How durable the change must be before it is acknowledged.
     pub durability: Durability,
 }
 
@@ -38,35 +39,36 @@ impl Default for EditOptions {
     }
 }
 
-/// What an edit did, or would do.
+/// The result of an edit, or of its preview.
 #[derive(Clone, Debug)]
 pub struct Edited {
-    /// Whether every edit has its place; if not, nothing changed, and not either in a preview.
+    /// Whether every edit matched. If not, the file is unchanged. A preview never changes the file.
     pub applied: bool,
-    /// What each edit matched, up to the first that failed.
+    /// What each edit matched, up to and including the first that failed.
     pub matches: Vec<EditMatch>,
-    /// Why not, and what to do about it.
+    /// Why the edits were not applied, and what to do about it.
     pub problem: Option<String>,
-    /// The change as a unified diff; empty if there is none.
+    /// The change as a unified diff, which is empty if nothing changed.
     pub diff: String,
     /// The file's attributes, after the change if there was one.
     pub stat: Stat,
-    /// The commit, if there was one.
+    /// The revision of the commit, if there was one.
     pub revision: Option<Revision>,
 }
 
 #[compile_once]
 impl Session {
-    /// Searches and replaces in a text file: every edit in order, all or none. If others
-    /// write the file meanwhile, the edits are applied again to what they wrote, unless
-    /// `if_match` names a content.
+    /// Searches and replaces in a text file. The edits apply in order, and either all apply or none
+    /// does. If another writer changes the file in the meantime, the edits are applied again to the
+    /// new content, unless `if_match` is set.
     ///
     /// # Errors
     ///
-    /// An edit without a place is no error but an answer that is not `applied`. `Conflict`
-    /// for another content than `if_match`, `InvalidArgument` for a malformed edit or a file that
-    /// is neither UTF-8 text nor UTF-16 text with a byte order mark, `LimitExceeded` for too many
-    /// edits or too large a text; as [`write`](Self::write).
+    /// An edit without a match is not an error: the result has `applied` set to `false`. Returns
+    /// `Conflict` if the file's etag differs from `if_match`. Returns `InvalidArgument` for a
+    /// malformed edit, or for a file that is neither UTF-8 text nor UTF-16 text with a byte order
+    /// mark. Returns `LimitExceeded` if there are too many edits or the text is too large.
+    /// Otherwise fails as [`write`](Self::write) does.
     pub async fn edit(&self, path: &str, edits: &[Edit], options: EditOptions) -> Result<Edited> {
         for _ in 0..REWRITES_MAX {
             match self.try_edit(path, edits, &options).await {

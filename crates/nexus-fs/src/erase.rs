@@ -1,8 +1,9 @@
-//! Removing a file together with all that it ever held.
+//! Erasure: removes a file together with every content that it has ever had.
 //!
-//! Its states stay in history as those of an empty file. So the log, undo, snapshots and forks keep their shape, and none
-//! of them has anything to show. [`Session::erase`] does this to one file, for whoever may delete it; [`trees`] does it to all
-//! that ever was at a path, for administrators.
+//! The file's states stay in history as states of an empty file. The operation log, undo, snapshots
+//! and forks therefore keep their structure, but none of them can reveal the content.
+//! [`Session::erase`] erases one file for a caller who may delete it. [`trees`] lets an
+//! administrator erase everything that has ever been at a path.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -32,34 +33,37 @@ mod trees;
 
 pub use trees::TreeErasure;
 
-/// Rows read at a time.
+/// The number of rows read at a time.
 const PAGE: usize = 500;
-/// What the log calls it.
+/// The name of this operation in the operation log.
 const OPERATION: &str = "forget";
 
-/// What an erasure did.
+/// The result of an erasure.
 #[derive(Clone, Debug)]
 pub struct Erased {
-    /// Its commit.
+    /// The revision of the erasure's commit.
     pub revision: Revision,
-    /// The file, those whose place it took, and what forks have of these.
+    /// The erased inodes: the file, the files that it replaced, and their counterparts in forks.
     pub inodes: Vec<Ino>,
-    /// What they held.
+    /// The etags of the erased contents.
     pub contents: Vec<Etag>,
 }
 
 impl Session {
-    /// Removes a file, and in the same commit empties every state of it: in history, snapshots and forks, whatever is
-    /// pinned. So it does to those that had its name before and are gone, also where there is none now. Then their contents
-    /// leave the store, unless a copy has them.
+    /// Removes a file and, in the same commit, empties all its states in history, snapshots and
+    /// forks, even pinned ones. Deleted files that previously had the same name are erased too,
+    /// even if no file has the name now. The contents are then deleted from the store, unless a
+    /// copy still uses them.
     ///
-    /// This ends what history promises. So a file must have spent its whole life below `directories`, where the caller may
-    /// delete. Only an administrator may name none.
+    /// Erasure overrides the guarantees of history. The file must therefore always have been below
+    /// one of `directories`, at paths where the caller may delete. Only an administrator may pass
+    /// `None`.
     ///
     /// # Errors
     ///
-    /// As [`remove`](Self::remove); `PermissionDenied` for a file that has been elsewhere or that a fork has from its origin,
-    /// `Unsupported` in a mounted store, `Conflict` while it is open or for another content than `if_match`.
+    /// Returns `PermissionDenied` if the file has been elsewhere or is inherited by a fork from its
+    /// origin, `Unsupported` in an attached store, and `Conflict` if the file is open or its etag
+    /// differs from `if_match`. Otherwise fails as [`remove`](Self::remove) does.
     pub fn erase<'a>(
         &'a self,
         path: &'a str,
@@ -71,7 +75,8 @@ impl Session {
                 self.caller.administer().await?;
             }
             for attempt in 0..ATTEMPTS_MAX {
-                // Past the cache: a state that is out of date would count its content off twice.
+                // Bypass the cache, because a stale state would decrement its content's reference
+                // count twice.
                 let mut tx = Tx::begin(&self.caller, attempt + 1);
                 let erasure = match self
                     .prepare_erasure(&mut tx, path, directories, if_match)
@@ -82,7 +87,8 @@ impl Session {
                 };
                 if let Some(committed) = tx.commit(Durability::Sync).await? {
                     if let Err(error) = self.drop_contents(&erasure.stored).await {
-                        tracing::warn!(%error, "erased contents stay in the store until the next gc");
+                        tracing::warn!(%error, "could not delete erased contents; they stay in the store until \
+                             the next gc");
                     }
                     let inodes = erasure.inodes.into_iter().map(Ino).collect();
                     return Ok(Erased {
@@ -93,7 +99,7 @@ impl Session {
                 }
             }
             Err(
-                Error::conflict("others kept changing the same file first; try again")
+                Error::conflict("the file kept being changed by other writers; try again")
                     .with("path", path),
             )
         })
@@ -112,7 +118,7 @@ impl Session {
         let (mut erasure, mut seen) = (Erasure::default(), HashSet::new());
         let refused = |error: Error| error.with("path", path);
         while let Some((file, is_named)) = files.pop() {
-            // An undo or a move has given it a life of its own.
+            // An undo or a move has made this a separate, live file.
             if !seen.insert(file) || !is_named && tx.inode(file).await?.is_some() {
                 continue;
             }
@@ -121,10 +127,11 @@ impl Session {
                     return Err(refused(is_open()));
                 }
                 let (states, earlier) = erasure.empty(tx, ino).await?;
-                // A fork's part has a greater number than those that it is made from.
+                // A fork's part has a higher number than the parts that it was created from.
                 if part_of(ino) < part_of(file) && !states.is_empty() {
                     return Err(refused(Error::denied(
-                        "this fork has the file from elsewhere; forget it there, which reaches its forks",
+                        "this fork inherits the file from its origin; forget the file \
+                         there, which also erases it in the forks",
                     )));
                 }
                 if ino == file {
@@ -139,14 +146,16 @@ impl Session {
             .into_ops()
             .for_each(|op| tx.also(op));
         tx.before_collection_goes_on(collecting);
-        // Who has read a state and not committed yet, as an undo or a writer in a fork, reads again.
+        // Force a retry of any transaction that has read a state but not yet committed, such as an
+        // undo or a write in a fork.
         tx.moves_directory();
         tx.as_operation(OPERATION, Vec::new());
         tx.makes_room();
         Ok(erasure)
     }
 
-    /// Answers the files that have had the name, and last, with `true`, the one that has it now.
+    /// Removes the file at `path`. Returns the files that previously had the name, followed by the
+    /// current file, which is marked with `true`.
     async fn remove_for_good(
         &self,
         tx: &mut Tx<'_>,
@@ -156,9 +165,9 @@ impl Session {
         let place = tx.resolve(path, false).await?;
         tx.permit(Action::Delete, &place).await?;
         if place.kind().is_some_and(|kind| kind != FileKind::File) {
-            return Err(Error::wrong_type("only a file is forgotten; name each").with("path", path));
+            return Err(Error::wrong_type("only files can be forgotten; name each file separately").with("path", path));
         }
-        // The inodes of what is missing end with its nearest directory.
+        // For a missing path, the chain of inodes ends at the nearest existing directory.
         let parent = path::names(&place.path)
             .count()
             .checked_sub(1)
@@ -204,7 +213,8 @@ impl Session {
         Ok(files)
     }
 
-    /// What stays for now, because a writer has it in hand, goes with the next `gc`.
+    /// Deletes the erased contents from the object store. A content that a writer is using stays
+    /// until the next `gc`.
     async fn drop_contents(&self, stored: &HashSet<(Etag, u32)>) -> Result<()> {
         let view = self.zone.view(At::Latest).await?;
         let mut blobs = Vec::new();
@@ -229,20 +239,21 @@ impl Session {
     }
 }
 
-/// From which revision a state held, and up to which.
+/// The first and the last revision in which a state was current.
 type Held = (Revision, Revision);
 
 #[derive(Default)]
 struct Erasure {
     inodes: BTreeSet<u64>,
     contents: HashSet<Etag>,
-    /// Those of them that lie in the object store, and how.
+    /// The erased contents that are in the object store, each with its storage layout.
     stored: HashSet<(Etag, u32)>,
     released: Released,
 }
 
 impl Erasure {
-    /// Answers the states that were stored, and the files whose place it took.
+    /// Empties every state of an inode. Returns the states as they were stored, and the files that
+    /// the inode replaced.
     async fn empty(
         &mut self,
         tx: &mut Tx<'_>,
@@ -253,7 +264,7 @@ impl Erasure {
         if !self.inodes.insert(ino) {
             return Ok((states, earlier));
         }
-        // Before its history: a change in between fails the guard of this row.
+        // Read the live row before the history, so that a change in between fails this row's guard.
         let live = tx.erase(ino).await?;
         for row in all(tx.view(), keys::inode_history_of(ino)).await? {
             let ended: Ended = records::decode(row.value.bytes)?;
@@ -277,7 +288,7 @@ impl Erasure {
         if states.iter().any(|(state, _)| state.external.is_some()) {
             return Err(is_mounted());
         }
-        // A content is counted once for each version that has it.
+        // A content has one reference for each version that uses it.
         for version in states.chunk_by(|(a, _), (b, _)| a.version == b.version) {
             let state = &version[0].0;
             self.released.version(state)?;
@@ -296,11 +307,12 @@ fn is_open() -> Error {
 
 fn is_mounted() -> Error {
     Error::unsupported(
-        "a mounted store keeps what it likes of a file, so nothing can be erased there; remove it with `rm`",
+        "files in an attached store cannot be erased, because the store may keep its own \
+         copies; remove the file with `rm`",
     )
 }
 
-/// The parts that an inode can have a counterpart in: 0, and those of all forks.
+/// Returns the parts in which an inode can have a counterpart: part 0, and the parts of all forks.
 async fn parts(view: View<'_>) -> Result<BTreeSet<u64>> {
     let forks = all(view, keys::all_parts()).await?;
     let forks = forks.iter().map(|part| keys::last_number(&part.key));

@@ -1,10 +1,12 @@
-//! Forks: a directory as of a revision at another place, where it changes by itself.
+//! Forks: writable copy-on-write copies of a directory as of a revision, which change independently
+//! of their origin.
 //!
-//! Making one writes a handful of rows, whatever the size of the directory. A name or an inode
-//! of a fork without a row of its own is what the origin has there as of the fork's base
-//! ([`shown`]); its number tells which that is ([`parts`]). The first change of one writes its
-//! row, as copying on the first write does in ZFS clones, Btrfs snapshots and overlayfs, from
-//! which the whiteouts are, too.
+//! Creating a fork writes a few rows, whatever the size of the directory. A name or inode of a fork
+//! that has no row of its own is inherited: it is read from the origin as of the fork's base
+//! revision ([`shown`]). The high bits of an inode number, called its *part*, identify the fork,
+//! and the low bits identify the inode of the origin ([`parts`]). The first change to an inherited
+//! name or inode writes its row, like copy-on-write in ZFS clones, Btrfs snapshots and overlayfs.
+//! As in overlayfs, a removal leaves a whiteout.
 
 mod create;
 mod merge;

@@ -1,4 +1,4 @@
-//! Versions of a file.
+//! Lists, reads and rolls back the versions of a file.
 
 use nexus_kernel::{Durability, Error, Kind, Result};
 use nexus_macros::compile_once;
@@ -21,27 +21,27 @@ mod states;
 pub(crate) use states::State;
 use states::States;
 
-/// Most versions of a file in one answer.
+/// The maximum number of versions returned by one call.
 pub const VERSIONS_LIMIT_MAX: usize = 10_000;
 
 /// One side of a comparison.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum VersionAt {
-    /// A version of the file that the path names today.
+    /// A version of the file that is at the path now.
     Version(u64),
-    /// What the path named then.
+    /// The file that was at the path at this point in history.
     At(At),
 }
 
 #[compile_once]
 impl Session {
-    /// The versions of a file, newest first; at most `limit` of those before the version
-    /// number `before`.
+    /// Returns at most `limit` versions of a file, newest first. If `before` is given, returns only
+    /// versions with a lower number.
     ///
     /// # Errors
     ///
-    /// As [`stat`](Self::stat); `WrongType` for a directory, `LimitExceeded` for more than
-    /// [`VERSIONS_LIMIT_MAX`].
+    /// Returns `WrongType` for a directory, and `LimitExceeded` if `limit` exceeds
+    /// [`VERSIONS_LIMIT_MAX`]. Otherwise fails as [`stat`](Self::stat) does.
     pub async fn versions(
         &self,
         path: &str,
@@ -56,12 +56,13 @@ impl Session {
         states.versions(limit).await
     }
 
-    /// The versions of a file by its inode, newest first; at most `limit` of them.
+    /// Returns at most `limit` versions of the file with this inode number, newest first.
     ///
     /// # Errors
     ///
-    /// `NotFound`, `WrongType` for a directory, `PermissionDenied`, `LimitExceeded` for more than
-    /// [`VERSIONS_LIMIT_MAX`].
+    /// Returns `NotFound` if the inode does not exist, `WrongType` for a directory,
+    /// `PermissionDenied` if the caller may not read the file, and `LimitExceeded` if `limit`
+    /// exceeds [`VERSIONS_LIMIT_MAX`].
     pub async fn versions_of(&self, ino: Ino, limit: usize) -> Result<Vec<Version>> {
         let (path, _) = self.caller.permit_inode(Action::Read, ino).await?;
         let view = self.zone.view(At::Latest).await?;
@@ -69,7 +70,7 @@ impl Session {
         self.versions_down_from(ino, &inode, &path, limit).await
     }
 
-    /// The versions of an inode from a state of it on.
+    /// Returns the versions of an inode, starting at the given state and going back.
     pub(crate) async fn versions_down_from(
         &self,
         ino: Ino,
@@ -88,7 +89,8 @@ impl Session {
     ///
     /// # Errors
     ///
-    /// `NotFound` when there is no such version; as [`open`](Self::open).
+    /// Returns `NotFound` if there is no such version. Otherwise fails as [`open`](Self::open)
+    /// does.
     pub async fn open_version(&self, path: &str, version: u64) -> Result<Content> {
         let (ino, state) = self.version_state(path, version).await?;
         let stat = state.record.stat(ino, state.since)?;
@@ -103,18 +105,19 @@ impl Session {
         Ok(Content { stat, range, body })
     }
 
-    /// Reads a past version of a file whole.
+    /// Reads a past version of a file into memory.
     ///
     /// # Errors
     ///
-    /// As [`open_version`](Self::open_version); `LimitExceeded` above
-    /// [`READ_WHOLE_BYTES_MAX`](crate::READ_WHOLE_BYTES_MAX).
+    /// Returns `LimitExceeded` if the version is larger than
+    /// [`READ_WHOLE_BYTES_MAX`](crate::READ_WHOLE_BYTES_MAX). Otherwise fails as
+    /// [`open_version`](Self::open_version) does.
     pub async fn read_version(&self, path: &str, version: u64) -> Result<FileBytes> {
         let (ino, state) = self.version_state(path, version).await?;
         let stat = state.record.stat(ino, state.since)?;
         if stat.size > crate::READ_WHOLE_BYTES_MAX {
             return Err(
-                Error::limit("more than 64 MiB cannot be read in one piece; stream it")
+                Error::limit("a version larger than 64 MiB cannot be read in one piece; stream it")
                     .with("size", stat.size),
             );
         }
@@ -127,12 +130,12 @@ impl Session {
         Ok(FileBytes { stat, bytes })
     }
 
-    /// Makes a past version of a file its newest one again.
+    /// Writes the content of a past version as the newest version of the file. The content is
+    /// shared, not copied.
     ///
     /// # Errors
     ///
-    /// As [`open_version`](Self::open_version) and [`write`](Self::write). The content is shared,
-    /// not copied.
+    /// Fails as [`open_version`](Self::open_version) and [`write`](Self::write) do.
     pub async fn rollback(
         &self,
         path: &str,
@@ -167,7 +170,8 @@ impl Session {
         Err(busy(path))
     }
 
-    /// A version of the file that a path names today, and the file that it was a version of.
+    /// Returns a version of the file that is at `path` now, and the inode that the version belonged
+    /// to.
     pub(crate) async fn version_state(&self, path: &str, version: u64) -> Result<(Ino, State)> {
         let mut states = self.states(path).await?;
         let newer = states.skip_to(version).await?;
@@ -188,7 +192,7 @@ impl Session {
         }
     }
 
-    /// The states of the file a path names today, from the newest down.
+    /// Returns the states of the file that is at `path` now, newest first.
     pub(crate) async fn states(&self, path: &str) -> Result<States<'_>> {
         let view = self.zone.view(At::Latest).await?;
         let found = self.seek(&view, Action::Read, path, true).await?;
@@ -204,7 +208,8 @@ fn check_limit(limit: usize) -> Result<()> {
         return Ok(());
     }
     Err(
-        Error::limit("at most 10000 versions are told at a time; go on before the last of them")
+        Error::limit("at most 10000 versions can be listed at a time; lower the limit, and continue \
+             with the versions before the last one returned")
             .with("limit", limit)
             .with("limit_max", VERSIONS_LIMIT_MAX),
     )

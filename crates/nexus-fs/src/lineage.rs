@@ -1,13 +1,15 @@
-//! Where contents come from, and what came of them.
+//! Lineage: which files a content was derived from, and which files were derived from it.
 //!
-//! A commit that makes a content from another writes down what from, at the inode that it makes
-//! (`a` rows) and at the one that it comes from (`A` rows): copies, edits, rollbacks, restores,
-//! merges, imports. Inodes do not change when files move, so lineage follows a file through its
-//! names. Going up, a source counts in the state that it had then, so the way up ends; going
-//! down, what was made of a copy counts from the copy on.
+//! A commit that derives one content from another (a copy, edit, rollback, restore, merge or
+//! import) records the derivation twice: at the inode that it writes (`a` rows) and at the source
+//! inode (`A` rows). Inodes do not change when files move, so lineage follows a file across
+//! renames. The walk to ancestors uses each source in the state that it had at the time, so it
+//! always terminates. The walk to descendants includes only what was derived from a copy after the
+//! copy was made.
 //!
-//! A fork writes no row for what it shows: going up, a file of a fork leads to that of the origin
-//! which it was when the fork was made (`forked`). Going down, only the fork itself is found.
+//! A fork writes no rows for the files that it inherits. The walk to ancestors leads from a file in
+//! a fork to the origin's file as of the fork's creation (see `forked`). The walk to descendants
+//! finds only the fork itself.
 
 use nexus_kernel::{Error, Result, Revision, Timestamp};
 use nexus_macros::compile_once;
@@ -28,43 +30,45 @@ pub(crate) use nexus_tree::source::{DerivedRecord, Origin, Source, SourceRecord}
 pub use nexus_tree::source::{SOURCE_BYTES_MAX, SourceKind};
 use trace::Trace;
 
-/// Most steps from a file to an ancestor or a descendant.
+/// The maximum number of steps from a file to an ancestor or a descendant.
 pub const LINEAGE_DEPTH_MAX: usize = 64;
-/// Largest page of a lineage.
+/// The maximum number of entries in one page of a lineage.
 pub const LINEAGE_LIMIT_MAX: usize = 10_000;
 const DEPTH: usize = 16;
 const LIMIT: usize = 1_000;
 
-/// Whose lineage to tell, and how much of it.
+/// Selects which part of a file's lineage to return.
 #[derive(Clone, Debug, Default)]
 pub struct LineageQuery {
-    /// As of when; later derivations are left out.
+    /// The point in history to query. Later derivations are omitted.
     pub at: At,
-    /// Which way.
+    /// The direction to follow.
     pub direction: LineageDirection,
-    /// Most steps away from the file, up to [`LINEAGE_DEPTH_MAX`]; 0 stands for 16.
+    /// The maximum number of steps from the file, up to [`LINEAGE_DEPTH_MAX`]. 0 selects the
+    /// default of 16.
     pub depth: usize,
-    /// Most entries in the page, up to [`LINEAGE_LIMIT_MAX`]; 0 stands for 1,000.
+    /// The maximum number of entries in the page, up to [`LINEAGE_LIMIT_MAX`]. 0 selects the
+    /// default of 1,000.
     pub limit: usize,
-    /// Continue after the page that gave this cursor, with what there was when the first page was
-    /// read.
+    /// Continues after the page that returned this cursor, as of the revision at which the first
+    /// page was read.
     pub cursor: Option<String>,
 }
 
-/// Which way to go from a file.
+/// The direction in which to follow the lineage of a file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum LineageDirection {
-    /// Up, and then down.
+    /// Ancestors first, and then descendants.
     #[default]
     Both,
-    /// To what it comes from.
+    /// The sources that the file was derived from.
     Ancestors,
-    /// To what was made of it.
+    /// The files that were derived from the file.
     Descendants,
 }
 
 impl LineageDirection {
-    /// The name as doors print it.
+    /// Returns the name that the front ends print.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -82,82 +86,82 @@ impl std::str::FromStr for LineageDirection {
         let all = [Self::Both, Self::Ancestors, Self::Descendants];
         let found = all.into_iter().find(|direction| direction.as_str() == text);
         found.ok_or_else(|| {
-            Error::invalid("lineage goes to ancestors, to descendants, or both ways")
+            Error::invalid("unknown lineage direction; expected ancestors, descendants or both")
                 .with("direction", path::shown(text))
         })
     }
 }
 
-/// Where a file comes from and what was made of it.
+/// One page of the ancestors and descendants of a file.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Lineage {
-    /// The file that was asked about.
+    /// The file that was queried.
     pub file: LineageFile,
-    /// The steps, each before those that lead on from it: to ancestors the newest first, to
-    /// descendants by inode.
+    /// The steps, in depth-first order. Ancestors are listed newest first, and descendants by inode
+    /// number.
     pub entries: Vec<LineageEntry>,
-    /// How many steps on the way of this page the caller may not see; nothing beyond them is
-    /// told.
+    /// The number of steps within this page that the caller may not see. Steps beyond a hidden step
+    /// are not reported.
     pub hidden: u64,
-    /// Where the next page begins; none after the last.
+    /// The cursor for the next page, or `None` on the last page.
     pub next: Option<String>,
 }
 
 /// A version of a file, in a lineage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LineageFile {
-    /// Its inode.
+    /// The inode number.
     pub ino: Ino,
-    /// Its version; 0 for a directory.
+    /// The version, or 0 for a directory.
     pub version: u64,
-    /// A path that it had then, if the caller may see that.
+    /// A path that the file had at the time, if the caller may see it.
     pub path: Option<String>,
-    /// A path that it has now, if it has one and the caller may see that.
+    /// A path that the file has now, if it has one and the caller may see it.
     pub path_now: Option<String>,
 }
 
-/// One step of a lineage: that one content came from another.
+/// One step of a lineage: the derivation of one content from another.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LineageEntry {
-    /// Whether it leads to an ancestor or to a descendant.
+    /// Whether the step leads to an ancestor or to a descendant.
     pub direction: LineageDirection,
-    /// How many steps away from the file that was asked about, from 1.
+    /// The distance in steps from the queried file, counted from 1.
     pub depth: usize,
-    /// How it came from it.
+    /// How the content was derived.
     pub kind: SourceKind,
-    /// What it came from.
+    /// The source of the content.
     pub source: LineageSource,
-    /// What came from it.
+    /// The derived file.
     pub file: LineageFile,
-    /// The commit that made it.
+    /// The revision of the commit that made the derivation.
     pub revision: Revision,
-    /// When.
+    /// The time of that commit.
     pub time: Timestamp,
-    /// Who, as `kind:id`.
+    /// The actor of that commit, as `kind:id`.
     pub actor: String,
 }
 
-/// What a content came from.
+/// The source that a content was derived from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LineageSource {
     /// A file of this zone.
     File(LineageFile),
-    /// Something outside of it, as whoever brought it in named it.
+    /// A source outside the zone, under the name that the importer gave it.
     External(String),
 }
 
 #[compile_once]
 impl Session {
-    /// Where a file comes from and what was made of it, through all its names: copies, edits,
-    /// rollbacks, restores, merges and imports. Links in the path are followed. Tells of files
-    /// that the caller may read where they are now or where they were then, and counts those
-    /// that it may not.
+    /// Returns the ancestors and descendants of a file through copies, edits, rollbacks, restores,
+    /// merges and imports, across renames. Symbolic links in the path are followed. A file is
+    /// reported if the caller may read it at its current path or at the path that it had at the
+    /// time. Other files are only counted.
     ///
     /// # Errors
     ///
-    /// As [`stat`](Self::stat); `InvalidArgument` for an unknown cursor, `Conflict` for one of a
-    /// step that is told no more; `LimitExceeded` for too large a page, too many steps away, or a
-    /// lineage too large to go through.
+    /// Returns `InvalidArgument` for an unknown cursor, and `Conflict` if the cursor's step is no
+    /// longer in the lineage. Returns `LimitExceeded` if the page size or depth is too large, or if
+    /// the lineage is too large to traverse. Otherwise fails as [`stat`](Self::stat) does.
     pub async fn lineage(&self, path: &str, query: LineageQuery) -> Result<Lineage> {
         let depth = within(query.depth, DEPTH, LINEAGE_DEPTH_MAX, "depth")?;
         let limit = within(query.limit, LIMIT, LINEAGE_LIMIT_MAX, "limit")?;
@@ -205,6 +209,6 @@ fn within(asked: usize, usual: usize, max: usize, what: &'static str) -> Result<
     if asked <= max {
         return Ok(if asked == 0 { usual } else { asked });
     }
-    let error = Error::limit("a lineage is told for at most 64 steps and 10000 entries a page");
+    let error = Error::limit("a lineage query is limited to a depth of 64 steps and 10000 entries per page");
     Err(error.with(what, asked).with("max", max))
 }

@@ -1,9 +1,9 @@
-//! Clearing away trees that a recursive delete has detached.
+//! Purges the trees that a recursive delete has detached.
 //!
-//! A recursive delete is one commit: it takes the top of the tree out of the namespace and
-//! queues the tree here. The rows below are removed afterwards, a bounded number at a time,
-//! each step a commit of its own that keeps history as any delete does. A stop in between
-//! loses nothing: the queue is in the metastore.
+//! A recursive delete is one commit, which removes the root of the tree from the namespace and adds
+//! the tree to the purge queue. The rows below the root are removed afterwards in bounded batches.
+//! Each batch is a separate commit that keeps history like any other delete. The queue is in the
+//! metastore, so stopping between batches loses nothing.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,24 +25,26 @@ use crate::tx::Tx;
 use crate::types::FileKind;
 use crate::view::{Child, View, next_key};
 
-/// Names removed in one commit.
+/// The number of names removed in one commit.
 const STEP: usize = 256;
-/// What the entry of a tree in the queue holds once something of it is gone.
+/// The value of a tree's queue entry once purging has removed part of the tree.
 pub(crate) const BEGUN: Bytes = Bytes::from_static(b"begun");
 
-/// What it holds when all was brought back that history still has, which was not all.
+/// The value of a tree's queue entry after an undo has rebuilt all that history still has, but some
+/// of the tree was already collected.
 pub(crate) const PART: Bytes = Bytes::from_static(b"part");
 
-/// When what failed is tried again: doubled each time, up to the longest.
+/// The delay before a failed purge is retried. It doubles each time, up to the maximum.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
 
-/// Clears the queue whenever there is something in it, for as long as the zone is served.
+/// Purges the queue whenever it is not empty, for as long as the zone is served.
 pub(crate) async fn run(zone: Arc<Shared>) {
     let session = Session::new(&zone, Context::system());
     let mut wait = RETRY_AFTER;
     loop {
-        // The tree is out of the namespace: what a mounted store has under its names is not part of it.
+        // The tree is out of the namespace, so files that an attached store has under the same
+        // names are not part of it.
         match quietly(session.clear_queue()).await {
             Ok(()) => {
                 wait = RETRY_AFTER;
@@ -51,9 +53,9 @@ pub(crate) async fn run(zone: Arc<Shared>) {
             Err(error) => {
                 tracing::warn!(
                     ?error,
-                    "clearing a deleted tree away failed; it stays queued"
+                    "failed to purge a deleted tree; it stays queued and will be retried"
                 );
-                // Whichever comes first, time or another tree: then all are tried.
+                // Retry the whole queue after the delay, or sooner if another tree is queued.
                 _ = timeout(wait, session.zone.detached.notified()).await;
                 wait = (wait * 2).min(RETRY_AFTER_MAX);
             }
@@ -62,7 +64,7 @@ pub(crate) async fn run(zone: Arc<Shared>) {
 }
 
 impl Session {
-    /// Clears every queued tree away that can be; answers the first failure.
+    /// Tries to purge every queued tree, and returns the first error.
     async fn clear_queue(&self) -> Result<()> {
         let view = self.zone.view(crate::At::Latest).await?;
         let mut range = keys::purge_queue();
@@ -87,17 +89,17 @@ impl Session {
         .map(drop)
     }
 
-    /// Removes everything below a detached directory, deepest first. What a fork shows without a
-    /// row has none to remove.
+    /// Removes everything below a detached directory, deepest first. Entries that a fork only
+    /// inherits have no rows to remove.
     async fn clear_tree(&self, top: u64, queued: &Bytes) -> Result<Cleared> {
         let mut stack = vec![Level::new(top, String::new(), top)];
         while let Some(level) = stack.last_mut() {
             if self.zone.held_trees.contain(top) {
-                // It is queued for when that is over.
+                // The tree stays queued until the hold on it is released.
                 return Ok(Cleared::TakenBack);
             }
             if level.is_read {
-                let level = stack.pop().expect("just looked at");
+                let level = stack.pop().expect("the stack is not empty");
                 if self.clear_directory(&level, top, queued).await? == Cleared::TakenBack {
                     return Ok(Cleared::TakenBack);
                 }
@@ -109,7 +111,7 @@ impl Session {
             let is_dir =
                 |child: &Child| kind_of(child.dentry.kind).ok() == Some(FileKind::Directory);
             let (dirs, files): (Vec<_>, Vec<_>) = children.into_iter().partition(is_dir);
-            // What was removed is not met again, but what a fork shows is.
+            // Removed entries do not reappear in the listing, but entries that a fork inherits do.
             level.is_read = last.is_none() && (dirs.is_empty() || is_forked(dir));
             level.after = last.filter(|_| is_forked(dir));
             let files = self.to_remove(&view, dir, files).await?;
@@ -122,7 +124,7 @@ impl Session {
         Ok(Cleared::Yes)
     }
 
-    /// Removes files, as many at once as one commit holds.
+    /// Removes files in batches that are as large as one commit allows.
     async fn clear_files(&self, dir: u64, files: &[Child], queued: &Bytes) -> Result<Cleared> {
         let mut rest = Parts::new(files);
         while let Some(files) = rest.next() {
@@ -139,7 +141,8 @@ impl Session {
         Ok(Cleared::Yes)
     }
 
-    /// The files among these that have rows, or names or handles elsewhere that have to hear of it.
+    /// Returns the files that need an explicit removal: those that have their own rows, other hard
+    /// links or open handles.
     async fn to_remove(&self, view: &View<'_>, dir: u64, files: Vec<Child>) -> Result<Vec<Child>> {
         if !is_forked(dir) {
             return Ok(files);
@@ -158,7 +161,7 @@ impl Session {
         Ok(kept)
     }
 
-    /// Removes a directory below which nothing is left.
+    /// Removes a directory whose contents have been purged.
     async fn clear_directory(&self, level: &Level, top: u64, queued: &Bytes) -> Result<Cleared> {
         let Level {
             parent, dir, name, ..
@@ -176,7 +179,8 @@ impl Session {
         Ok(Cleared::Yes)
     }
 
-    /// Whether a directory or its name is more than what a fork shows.
+    /// Returns whether a directory or its name has rows of its own, as opposed to being only
+    /// inherited by a fork.
     async fn has_rows(&self, parent: u64, dir: u64) -> Result<bool> {
         if !is_forked(parent) || part_of(parent) != part_of(dir) {
             return Ok(true);
@@ -188,7 +192,7 @@ impl Session {
         Ok(!view.is_shown(dir, inode.revision).await?)
     }
 
-    /// Clears some of a tree, as long as that is queued.
+    /// Commits one batch of the purge, provided that the tree is still queued.
     async fn commit_clear(&self, queued: &Bytes, work: impl Fn() -> Work) -> Result<Cleared> {
         for attempt in 0..ATTEMPTS_MAX {
             let mut tx = Tx::begin(&self.caller, attempt);
@@ -202,19 +206,20 @@ impl Session {
             }
         }
         Err(Error::conflict(
-            "others kept changing files of a deleted tree first; it is tried again later",
+            "files of a deleted tree kept being changed by other writers; the purge will \
+             be retried later",
         ))
     }
 }
 
-/// A directory that is being cleared.
+/// A directory that is being purged.
 struct Level {
     parent: u64,
     name: String,
     dir: u64,
-    /// Where its next page begins.
+    /// The name after which the next page starts.
     after: Option<String>,
-    /// All in it has been looked at.
+    /// Whether all entries have been examined.
     is_read: bool,
 }
 
@@ -239,7 +244,7 @@ enum Work {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Cleared {
     Yes,
-    /// Somebody undoes the delete.
+    /// The delete is being undone.
     TakenBack,
 }
 
@@ -278,8 +283,8 @@ async fn clear(tx: &mut Tx<'_>, work: Work, queued: &Bytes) -> Result<()> {
     Ok(())
 }
 
-/// Insists that nothing is left in a directory. What a fork shows of one that is out of the tree
-/// stays, and nobody gets there.
+/// Guards the commit on the directory being empty. This is skipped in a fork, where a detached
+/// directory keeps its inherited entries but they are unreachable.
 fn must_be_clear(tx: &mut Tx<'_>, dir: u64) {
     if !is_forked(dir) {
         tx.must_be_empty(dir);

@@ -1,12 +1,13 @@
-//! Contents that something outside the zone still needs, such as a backup of its metadata.
+//! Lets a component outside the zone, such as a backup of its metadata, prevent the deletion of
+//! contents that it still needs.
 
 use async_trait::async_trait;
 use nexus_archive::BlobName;
 use nexus_kernel::Result;
 
-/// Asked before a blob that the zone no longer uses is deleted.
+/// A check that garbage collection makes before it deletes a blob that the zone no longer uses.
 #[async_trait]
 pub trait RetainedContents: Send + Sync + 'static {
-    /// Whether the blob has to stay. A later collection asks again.
+    /// Returns whether the blob must be kept. If so, a later collection checks again.
     async fn is_needed(&self, blob: BlobName, dry_run: bool) -> Result<bool>;
 }

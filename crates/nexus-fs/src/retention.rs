@@ -1,21 +1,22 @@
-//! Retention: how much of history is kept, and where.
+//! Retention: the policies that decide how much history is kept for each path.
 //!
-//! A [`RetentionPolicy`] holds for the paths that match its pattern; the most specific one does,
-//! and where none does everything is kept. What a policy lets go is a state of a file that has
-//! ended: because it ended longer ago than `max_age`, or because its version is not among the
-//! newest `max_versions`. Today's state never goes, nor what a snapshot or a fork needs.
+//! A [`RetentionPolicy`] applies to the paths that match its pattern. The most specific policy
+//! wins, and a path without a policy keeps all its history. Retention deletes only superseded
+//! states of a file, either because they ended more than `max_age` ago or because their version is
+//! not among the newest `max_versions`. It never deletes the current state, or a state that a
+//! snapshot or fork needs.
 //!
-//! The *floor* is the oldest readable revision: the point that every policy lets go by its age.
-//! Before it there is nothing but what is pinned, and it alone lets names, directories and the log
-//! go. Above it a policy makes holes: a file's states are gone while its directory and name are
-//! still known. A marker row takes the place of the states of a hole, so that whoever reads there
-//! learns that it was collected and is never told that there was no such file.
+//! The *floor* is the oldest readable revision. Every policy's age limit allows the history before
+//! it to be deleted, and only pinned states remain there. Names, directories and the operation log
+//! are deleted only below the floor. Above the floor a policy leaves gaps, in which a file's states
+//! are deleted while its directory and name remain. A marker row replaces the states of each gap,
+//! so that a reader learns that they were collected and is never told that the file did not exist.
 //!
-//! The collector (`collector`) goes over the rows of history in the order of their keys, a bounded
-//! page at a time, each page one transaction of the metastore that removes rows, leaves markers,
-//! and lowers the counts of contents: what etcd calls compaction.
+//! The collector (`collector`) scans the history rows in key order, one bounded page at a time.
+//! Each page is one metastore transaction that removes rows, writes markers and decrements the
+//! reference counts of contents. etcd calls this compaction.
 //!
-//! What a file was derived from is history as well: it goes with the version that it tells of.
+//! Lineage is part of history too: a derivation is deleted with the version that it describes.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -57,13 +58,13 @@ pub(crate) use collector::{Manner, run, run_once};
 pub use nexus_api::{CompactReport, RetentionLimits, RetentionPolicy};
 pub(crate) use nexus_tree::floor::collected;
 
-/// Most policies of a zone.
+/// The maximum number of retention policies in a zone.
 pub const RETENTION_POLICIES_MAX: usize = 1_000;
-/// The shortest and the longest age that a policy can let states go at.
+/// The smallest `max_age` that a policy can have.
 pub const RETENTION_AGE_MIN: Duration = Duration::from_secs(1);
-/// A hundred years of 365 days.
+/// The largest `max_age` that a policy can have: a hundred years of 365 days.
 pub const RETENTION_AGE_MAX: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
-/// The pattern of the policy that holds where no other does.
+/// The pattern of the default policy, which applies where no other policy does.
 pub const RETENTION_DEFAULT: &str = "/**";
 
 /// A policy as it is stored.
@@ -81,19 +82,20 @@ pub(crate) struct PolicyRecord {
 
 #[compile_once]
 impl Session {
-    /// Sets how much history the paths that match a glob keep, in place of what was set for the
-    /// same glob. Takes effect with the next collection. The path of a directory stands for all below
-    /// it: the policy is then one for `/path/**`, and the answer says so.
+    /// Sets how much history is kept for the paths that match a glob, replacing any policy for the
+    /// same glob. The policy takes effect at the next collection. The path of a directory means
+    /// everything below it, so the policy is stored and returned as `/path/**`.
     ///
-    /// Of all globs that match a path the most specific one holds: one without wildcards, else the
-    /// one whose fixed leading directories are most, else the longest, else the first in byte
-    /// order.
+    /// If several globs match a path, the most specific one applies. A glob without wildcards wins,
+    /// then the glob with the most fixed leading directories, then the longest, then the first in
+    /// byte order.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for a glob that is malformed or relative, an age below
-    /// [`RETENTION_AGE_MIN`] or above [`RETENTION_AGE_MAX`], or zero versions; `LimitExceeded`
-    /// beyond [`RETENTION_POLICIES_MAX`]; `PermissionDenied` without the right to administer.
+    /// Returns `InvalidArgument` for a malformed or relative glob, an age below
+    /// [`RETENTION_AGE_MIN`] or above [`RETENTION_AGE_MAX`], or zero versions. Returns
+    /// `LimitExceeded` for more than [`RETENTION_POLICIES_MAX`] policies, and `PermissionDenied` if
+    /// the caller is not an administrator.
     pub async fn set_retention(
         &self,
         pattern: &str,
@@ -107,7 +109,7 @@ impl Session {
         if known.len() >= RETENTION_POLICIES_MAX
             && known.iter().all(|policy| policy.pattern != pattern)
         {
-            return Err(Error::limit("these are too many policies; remove some")
+            return Err(Error::limit("the zone has too many retention policies; remove some")
                 .with("policies_max", RETENTION_POLICIES_MAX));
         }
         let policy = RetentionPolicy {
@@ -122,17 +124,18 @@ impl Session {
         self.commit_policy(set, pattern, put).await.map(|()| policy)
     }
 
-    /// How much history is kept where, by pattern.
+    /// Returns the zone's retention policies, sorted by pattern.
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` without the right to administer.
+    /// Returns `PermissionDenied` if the caller is not an administrator.
     pub async fn retention(&self) -> Result<Vec<RetentionPolicy>> {
         self.caller.administer().await?;
         self.zone.policies().await
     }
 
-    /// A pattern as it is or, of a directory, the one for all below it.
+    /// Expands the path of a directory to the glob for everything below it. Returns any other
+    /// pattern unchanged.
     async fn with_all_below<'a>(&self, pattern: &'a str) -> Cow<'a, str> {
         if pattern.contains(['*', '?', '\\']) {
             return pattern.into();
@@ -143,13 +146,14 @@ impl Session {
         }
     }
 
-    /// Removes a policy. What was collected stays collected. The path of a directory removes that for
-    /// all below it, where it has none of its own.
+    /// Removes a retention policy. History that was already collected is not restored. If `pattern`
+    /// is the path of a directory and has no policy of its own, this removes the policy for
+    /// everything below the directory.
     ///
     /// # Errors
     ///
-    /// `NotFound` when there is none for this very pattern, `PermissionDenied` without the right to
-    /// administer.
+    /// Returns `NotFound` if no policy has exactly this pattern, and `PermissionDenied` if the
+    /// caller is not an administrator.
     pub async fn remove_retention(&self, pattern: &str) -> Result<()> {
         self.caller.administer().await?;
         let removed = self.remove_policy(pattern).await;
@@ -169,9 +173,9 @@ impl Session {
         self.commit_policy(remove, pattern, delete).await
     }
 
-    /// Commits with a record in the log. It is told of the root: who may read only a part of the
-    /// tree is not told of patterns for the rest. A collection under way goes by it from its next
-    /// step on.
+    /// Commits a policy change with a record in the operation log. The record is attached to the
+    /// root directory, so a caller who may read only part of the tree does not learn the patterns
+    /// for the rest. A running collection uses the new policies from its next step.
     async fn commit_policy(&self, kind: ChangeKind, pattern: &str, op: Op) -> Result<()> {
         for attempt in 0..ATTEMPTS_MAX {
             let mut tx = Tx::begin(&self.caller, attempt);
@@ -194,7 +198,7 @@ impl Session {
             tokio::task::yield_now().await;
         }
         Err(
-            Error::conflict("others kept changing policies first; try again")
+            Error::conflict("the retention policies kept being changed by other writers; try again")
                 .with("attempts", ATTEMPTS_MAX),
         )
     }
@@ -203,7 +207,7 @@ impl Session {
 impl Shared {
     async fn policies(&self) -> Result<Vec<RetentionPolicy>> {
         let view = self.view(At::Latest).await?;
-        // One more than there can be, but for those that two set at once.
+        // Read more than the limit, because concurrent callers can exceed it.
         let page = view
             .scan(keys::all_retention(), 2 * RETENTION_POLICIES_MAX)
             .await?;
@@ -216,28 +220,31 @@ impl Shared {
     }
 }
 
-/// Whether a row, with what follows the tag of its key, is a policy; if not, why.
+/// Checks that a row is a valid policy, and returns the reason if it is not. `pattern` is the row
+/// key without its tag.
 pub(crate) fn check_row(pattern: &[u8], value: &Bytes) -> Result<(), &'static str> {
     let pattern = std::str::from_utf8(pattern).map_err(|_| "a pattern that is not UTF-8")?;
-    check_pattern(pattern).map_err(|_| "a pattern that no policy can have")?;
+    check_pattern(pattern).map_err(|_| "an invalid retention pattern")?;
     let record = PolicyRecord::decode(value.clone());
     let record = record.map_err(|_| "a record that cannot be read")?;
     let policy = record.into_policy(pattern.to_owned());
     let checked = check_limits(policy.limits);
-    checked.map_err(|_| "limits that no policy can have")
+    checked.map_err(|_| "invalid retention limits")
 }
 
 fn check_limits(limits: RetentionLimits) -> Result<()> {
     let ages = RETENTION_AGE_MIN..=RETENTION_AGE_MAX;
     if let Some(age) = limits.max_age.filter(|age| !ages.contains(age)) {
         return Err(
-            Error::invalid("history is kept for a second at least and 100 years at most; set no age to keep it for ever")
+            Error::invalid("the maximum age must be between 1 second and 100 years; set no age to keep \
+                 history for ever")
                 .with("max_age_ms", age.as_millis()),
         );
     }
     if limits.max_versions == Some(0) {
         return Err(Error::invalid(
-            "at least one version of a file is kept; set 1 to keep no other",
+            "a policy must keep at least one version; set 1 to keep only the current \
+             version",
         ));
     }
     Ok(())
@@ -270,7 +277,7 @@ impl PolicyRecord {
     }
 }
 
-/// The pattern for all that is in a directory.
+/// Returns the glob for everything below a directory.
 fn all_below(dir: &str) -> String {
     format!("{}/**", dir.trim_end_matches('/'))
 }
@@ -280,17 +287,17 @@ fn no_such_policy(pattern: &str) -> Error {
         .with("pattern", path::shown(pattern))
 }
 
-/// Longest pattern of a policy: it is a key.
+/// The maximum length of a policy's pattern, which is part of a row key.
 const PATTERN_BYTES_MAX: usize = 512;
 
 fn check_pattern(pattern: &str) -> Result<()> {
     let refused =
         |why: &'static str| Err(Error::invalid(why).with("pattern", path::shown(pattern)));
     if !pattern.starts_with('/') || pattern.contains('\0') {
-        return refused("the pattern of a policy is an absolute glob, like /logs/**");
+        return refused("the pattern of a policy must be an absolute glob, such as /logs/**");
     }
     if pattern.len() > PATTERN_BYTES_MAX {
-        return refused("the pattern of a policy has at most 512 bytes; shorten it");
+        return refused("the pattern of a policy is limited to 512 bytes; shorten it");
     }
     PathPattern::new(pattern, "/").map(drop)
 }

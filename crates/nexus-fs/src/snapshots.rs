@@ -1,10 +1,11 @@
 //! Snapshots: named revisions of a directory.
 //!
-//! History is kept anyway, so a snapshot copies nothing, as in WAFL (Hitz et al. 1994): it is a
-//! row that names a revision, and a pin that keeps the collection of history off it. Its revision
-//! is that of the commit that makes it. So what was acknowledged before it was asked for is in it,
-//! and what is acknowledged after it is not, whatever else is on its way meanwhile; and making or
-//! removing one costs the same for any number of files.
+//! A snapshot copies nothing, because history is kept anyway, as in WAFL (Hitz et al. 1994). It
+//! consists of a row that names a revision, and a pin that stops retention from collecting that
+//! revision. The revision is that of the commit that creates the snapshot. The snapshot therefore
+//! includes every write acknowledged before it was requested and no write committed after it,
+//! whatever else is in flight. Creating or deleting a snapshot costs the same for any number of
+//! files.
 
 use nexus_api::convert;
 use nexus_kernel::{Durability, Error, Kind, Result, Revision, Timestamp};
@@ -27,141 +28,150 @@ use change::SnapshotChange;
 pub use nexus_api::NewSnapshot;
 pub(crate) use nexus_tree::snapshot_record::{SnapshotRecord, no_such_snapshot};
 
-/// Longest description of a snapshot, in bytes.
+/// The maximum length of a snapshot's description, in bytes.
 pub const SNAPSHOT_DESCRIPTION_BYTES_MAX: usize = 4_096;
-/// Most tags of a snapshot.
+/// The maximum number of tags on a snapshot.
 pub const SNAPSHOT_TAGS_MAX: usize = 64;
-/// Longest tag of a snapshot, in bytes.
+/// The maximum length of a snapshot's tag, in bytes.
 pub const SNAPSHOT_TAG_BYTES_MAX: usize = 128;
-/// Largest page of snapshots.
+/// The maximum number of snapshots in one page.
 pub const SNAPSHOTS_LIMIT_MAX: usize = 10_000;
-/// Rows read at a time.
+/// The number of rows read at a time.
 const PAGE: usize = 500;
-/// Most snapshots that one page looks at; past that it returns what it has and a cursor.
+/// The maximum number of snapshots examined for one page. After that, the page is returned as it
+/// is, with a cursor.
 const LOOK_MAX: usize = 10_000;
 const CURSOR: &str = "g:";
 
 /// A named revision of a directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Snapshot {
-    /// Its name, the only one of its kind in the zone.
+    /// The name, which is unique among the zone's snapshots.
     pub name: String,
-    /// Counts the snapshots of the directory, from 1; never used twice.
+    /// The number of the snapshot among those of its directory, counted from 1. Numbers are never
+    /// reused.
     pub number: u64,
-    /// The directory.
+    /// The inode of the directory.
     pub directory: Ino,
-    /// Where the directory was when it was made.
+    /// The path of the directory when the snapshot was created.
     pub path: String,
-    /// The state that it names.
+    /// The revision that the snapshot names.
     pub revision: Revision,
-    /// What it is for.
+    /// A description of the snapshot's purpose.
     pub description: String,
-    /// In byte order, each once.
+    /// The tags, in byte order and without duplicates.
     pub tags: Vec<String>,
-    /// Who made it, as `kind:id`.
+    /// The actor who created the snapshot, as `kind:id`.
     pub actor: String,
-    /// When.
+    /// The time at which the snapshot was created.
     pub time: Timestamp,
-    /// It can neither be deleted nor expire.
+    /// Whether the snapshot is protected against deletion and expiry.
     pub pinned: bool,
-    /// When it may be deleted by itself, if ever.
+    /// The time from which the snapshot may be deleted automatically, if any.
     pub expires: Option<Timestamp>,
 }
 
-/// What to change of a snapshot; what is `None` stays.
+/// The changes to make to a snapshot. A field that is `None` is left unchanged.
 #[derive(Clone, Debug, Default)]
 pub struct SnapshotUpdate {
-    /// What it is for.
+    /// The new description.
     pub description: Option<String>,
-    /// All its tags.
+    /// The new tags, which replace all existing tags.
     pub tags: Option<Vec<String>>,
-    /// Whether it is held against deletion and expiry.
+    /// Whether the snapshot is protected against deletion and expiry.
     pub pinned: Option<bool>,
-    /// When it may be deleted by itself.
+    /// When the snapshot may be deleted automatically.
     pub expires: Option<Expiry>,
 }
 
-/// When a snapshot may be deleted by itself.
+/// When a snapshot may be deleted automatically.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expiry {
-    /// Never.
+    /// The snapshot never expires.
     Never,
-    /// From this time on, at the next collection of history.
+    /// The snapshot is deleted by the first history collection at or after this time.
     At(Timestamp),
 }
 
 /// Which snapshots to list.
 #[derive(Clone, Debug, Default)]
 pub struct SnapshotQuery {
-    /// Of the directory at this path, now or when they were made.
+    /// Lists only snapshots of the directory that is at this path now, or was when the snapshot was
+    /// created.
     pub path: Option<String>,
-    /// With this tag.
+    /// Lists only snapshots with this tag.
     pub tag: Option<String>,
-    /// Most snapshots in the page, 1 to [`SNAPSHOTS_LIMIT_MAX`]; 0 stands for 100.
+    /// The maximum number of snapshots in the page, from 1 to [`SNAPSHOTS_LIMIT_MAX`]. 0 selects
+    /// the default of 100.
     pub limit: usize,
-    /// Continue after the page that gave this cursor.
+    /// Continues after the page that returned this cursor.
     pub cursor: Option<String>,
 }
 
 /// A page of snapshots.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotPage {
-    /// By name, in byte order.
+    /// The snapshots, sorted by name in byte order.
     pub snapshots: Vec<Snapshot>,
-    /// Where the next page begins; none after the last.
+    /// The cursor for the next page, or `None` on the last page.
     pub next: Option<String>,
 }
 
 #[compile_once]
 impl Session {
-    /// Makes a snapshot of a directory, durably. Its cost does not depend on what the directory
-    /// holds.
+    /// Creates a snapshot of a directory, durably. The cost does not depend on the directory's
+    /// contents.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for a name that is none or an expiry that has passed, `AlreadyExists` for
-    /// one that is taken, `LimitExceeded` for too much of a description or too many tags,
-    /// `WrongType` for a file, `PermissionDenied` without the right to write to the directory.
+    /// Returns `InvalidArgument` for an invalid name or an expiry time in the past, `AlreadyExists`
+    /// if the name is taken, and `LimitExceeded` if the description is too long or there are too
+    /// many tags. Returns `WrongType` for a file, and `PermissionDenied` if the caller may not
+    /// write to the directory.
     pub async fn create_snapshot(&self, path: &str, new: NewSnapshot) -> Result<Snapshot> {
         self.change_snapshot(&SnapshotChange::Create { path, new })
             .await
     }
 
-    /// Changes what is said of a snapshot; the state it names stays.
+    /// Updates the description, tags, pin or expiry of a snapshot. Its revision does not change.
     ///
     /// # Errors
     ///
-    /// As [`snapshot`](Self::snapshot) and [`create_snapshot`](Self::create_snapshot);
-    /// `PermissionDenied` for all but its maker, the directory's owners and administrators.
+    /// Returns `PermissionDenied` unless the caller created the snapshot, owns the directory or is
+    /// an administrator. Otherwise fails as [`snapshot`](Self::snapshot) and
+    /// [`create_snapshot`](Self::create_snapshot) do.
     pub async fn update_snapshot(&self, name: &str, update: SnapshotUpdate) -> Result<Snapshot> {
         self.change_snapshot(&SnapshotChange::Update { name, update })
             .await
     }
 
-    /// Deletes a snapshot; what it held of history goes as retention has it. Answers what it was.
+    /// Deletes a snapshot and returns it. The history that it pinned becomes subject to retention
+    /// again.
     ///
     /// # Errors
     ///
-    /// `Conflict` while it is pinned; as [`update_snapshot`](Self::update_snapshot).
+    /// Returns `Conflict` if the snapshot is pinned. Otherwise fails as
+    /// [`update_snapshot`](Self::update_snapshot) does.
     pub async fn delete_snapshot(&self, name: &str) -> Result<Snapshot> {
         self.change_snapshot(&SnapshotChange::Delete { name }).await
     }
 
-    /// A snapshot.
+    /// Returns the snapshot with this name.
     ///
     /// # Errors
     ///
-    /// `NotFound`, also for one of a directory that the caller may not read.
+    /// Returns `NotFound` if the snapshot does not exist or the caller may not read its directory.
     pub async fn snapshot(&self, name: &str) -> Result<Snapshot> {
         let (record, _) = self.seen_snapshot(name).await?;
         Ok(snapshot(name, record))
     }
 
-    /// The snapshot of a directory with this number.
+    /// Returns the snapshot of a directory that has this number.
     ///
     /// # Errors
     ///
-    /// `NotFound`; as [`stat`](Self::stat).
+    /// Returns `NotFound` if there is no such snapshot. Otherwise fails as [`stat`](Self::stat)
+    /// does.
     pub async fn numbered_snapshot(&self, path: &str, number: u64) -> Result<Snapshot> {
         let directory = self.stat(path, At::Latest).await?.ino;
         let view = self.zone.view(At::Latest).await?;
@@ -178,17 +188,17 @@ impl Session {
         }
     }
 
-    /// A page of the snapshots whose directories the caller may read. It can have fewer than asked
-    /// for, even none, and yet a cursor.
+    /// Returns a page of the snapshots whose directories the caller may read. A page can have fewer
+    /// snapshots than requested, or none, and still have a cursor.
     ///
     /// # Errors
     ///
-    /// `LimitExceeded` for too large a page, `InvalidArgument` for an unknown cursor or a malformed
-    /// path.
+    /// Returns `LimitExceeded` if the page is too large, and `InvalidArgument` for an unknown
+    /// cursor or a malformed path.
     pub async fn snapshots(&self, query: SnapshotQuery) -> Result<SnapshotPage> {
         let limit = if query.limit == 0 { 100 } else { query.limit };
         if limit > SNAPSHOTS_LIMIT_MAX {
-            return Err(Error::limit("a page has at most 10000 snapshots").with("limit", limit));
+            return Err(Error::limit("a page can hold at most 10000 snapshots; lower the limit").with("limit", limit));
         }
         let wanted = self.wanted(&query).await?;
         let view = self.zone.view(At::Latest).await?;
@@ -239,14 +249,15 @@ impl Session {
         is_permitted(self.permit_snapshot(Action::Read, record).await)
     }
 
-    /// Asks about the directory of a snapshot, where it was when that was made.
+    /// Checks a permission on a snapshot's directory, at the path that it had when the snapshot was
+    /// created.
     async fn permit_snapshot(&self, action: Action, record: &SnapshotRecord) -> Result<()> {
         self.caller
             .permit_on_record(action, (&record.path, record.directory), record.revision())
             .await
     }
 
-    /// The record of a snapshot that the caller may know of, and the revision of its row.
+    /// Returns the record of a snapshot that is visible to the caller, and the revision of its row.
     #[compile_once]
     pub(crate) async fn seen_snapshot(&self, name: &str) -> Result<(SnapshotRecord, Revision)> {
         let view = self.zone.view(At::Latest).await?;
@@ -260,7 +271,7 @@ impl Session {
         }
     }
 
-    /// The snapshots that may be deleted by now, and the revisions that they hold.
+    /// Returns the names and pinned revisions of the snapshots that have expired by `now`.
     pub(crate) async fn expired_snapshots(
         &self,
         now: Timestamp,
@@ -278,7 +289,7 @@ impl Session {
         Ok(expired)
     }
 
-    /// Deletes a snapshot if it still may be.
+    /// Deletes a snapshot if it is still expired.
     pub(crate) async fn expire_snapshot(&self, name: &str, now: Timestamp) -> Result<()> {
         let change = SnapshotChange::Expire { name, now };
         self.change_snapshot(&change).await.map(drop)
@@ -302,17 +313,17 @@ impl Session {
             tokio::task::yield_now().await;
         }
         Err(
-            Error::conflict("others kept changing the same snapshot first; try again")
+            Error::conflict("the snapshot kept being changed by other writers; try again")
                 .with("attempts", ATTEMPTS_MAX),
         )
     }
 }
 
-/// Which snapshots a query is about.
+/// The filter of a snapshot query.
 #[derive(Default)]
 struct Wanted {
     path: Option<String>,
-    /// What `path` names today.
+    /// The inode that `path` resolves to now.
     directory: Option<u64>,
     tag: Option<String>,
 }
@@ -327,7 +338,7 @@ impl Wanted {
 
 fn parse_cursor(cursor: &str) -> Result<&str> {
     cursor.strip_prefix(CURSOR).ok_or_else(|| {
-        Error::invalid("unknown cursor; use one that a page of snapshots gave")
+        Error::invalid("unknown cursor; use one returned by a previous page of snapshots")
             .with("cursor", path::shown(cursor))
     })
 }
@@ -349,5 +360,5 @@ fn no_such_number(path: &str, number: u64) -> Error {
         .with("number", number)
 }
 
-/// What a change of a snapshot says in the log.
+/// The file type that the operation log records for a change to a snapshot.
 pub(crate) const FILE_KIND: u32 = records::kind_code(FileKind::Directory);

@@ -1,12 +1,15 @@
-//! Undo: one operation, a range of them, or all that a run or an actor did, taken back by
-//! a new operation.
+//! Undo: reverts one operation, a range of operations, or all operations of a session or an actor,
+//! by committing a new operation.
 //!
-//! An undo goes by rows, not by operations: it gives each name, content, attribute and metadata
-//! value that the operations changed the value it had before them ([`timeline`]), in one commit
-//! like any other, which is history again and can be undone itself. What others have done
-//! since with the same rows stands on what would be undone: that is a conflict, and the caller
-//! says whether such files stay as they are. This is the selective undo of Berlage (1994) on
-//! rows in place of objects.
+//! An undo works on rows and does not apply inverse operations. It gives each name, content,
+//! attribute and metadata value that the selected operations changed the value that it had before
+//! them ([`timeline`]). The result is an ordinary commit, which becomes part of history and can
+//! itself be undone. If another operation has since written one of the same rows, its write depends
+//! on what would be undone. That is a conflict, and the caller chooses whether such files are left
+//! unchanged. This is the selective undo of Berlage (1994), applied to rows instead of objects.
+//!
+//! In the submodules, *our* writes are those of the selected operations, and a *foreign* write is
+//! any other write. A file is *ours* if the selected operations created it.
 
 use std::fmt;
 
@@ -49,51 +52,51 @@ pub use given_up::UNDO_DISCARD_MAX;
 pub use nexus_api::{OnConflict, UndoConflict, UndoLines, UndoMerged};
 pub use restore::RestoreOptions;
 
-/// Most operations that one undo takes back.
+/// The maximum number of operations that one undo reverts.
 pub const UNDO_OPERATIONS_MAX: usize = 100_000;
 
 /// Which operations to undo.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UndoWhat {
-    /// One, by its revision.
+    /// One operation, identified by its revision.
     Operation(Revision),
-    /// All from one revision up to and with another.
+    /// All operations in an inclusive range of revisions.
     Range {
-        /// The first.
+        /// The first revision.
         from: Revision,
-        /// The last.
+        /// The last revision.
         to: Revision,
     },
-    /// All of one run of an agent.
+    /// All operations of one session.
     OfSession(String),
-    /// All of an actor, as `kind:id`.
+    /// All operations of one actor.
     OfActor {
-        /// Who.
+        /// The actor, as `kind:id`.
         actor: String,
-        /// After this point; from the beginning if not given.
+        /// Selects only operations after this point. The default is the start of history.
         since: Option<At>,
-        /// Up to this point; until now if not given.
+        /// Selects only operations up to this point. The default is now.
         until: Option<At>,
     },
 }
 
-/// How operations are undone.
+/// Options for an undo.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UndoOptions {
-    /// Which.
+    /// The operations to undo.
     pub what: UndoWhat,
-    /// Only tell what would happen.
+    /// Reports what would happen without changing anything.
     pub dry_run: bool,
-    /// What becomes of files that others have changed since.
+    /// How to treat files that other operations have changed since.
     pub on_conflict: OnConflict,
-    /// Only what the operations did at this path or below it.
+    /// Undoes only the changes at or below this path.
     pub path_prefix: Option<String>,
-    /// When it is acknowledged.
+    /// How durable the undo must be before it is acknowledged.
     pub durability: Durability,
 }
 
 impl UndoOptions {
-    /// Undoes all of it or nothing, durably.
+    /// Returns options that undo the operations durably, and either completely or not at all.
     #[must_use]
     pub fn new(what: UndoWhat) -> Self {
         Self {
@@ -106,56 +109,59 @@ impl UndoOptions {
     }
 }
 
-/// What an undo or a restore did, or would do.
+/// The result of an undo or a restore, or of its dry run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UndoReport {
-    /// The commits that did it, oldest first: one, but for what is too large for one. None of a
-    /// dry run, or if there was nothing to do.
+    /// The revisions of the commits that made the changes. This is empty for a dry run, or if there
+    /// was nothing to do.
     pub revisions: Vec<Revision>,
-    /// The operations that were undone, oldest first; none of a restore.
+    /// The operations that were undone, oldest first. This is empty for a restore.
     pub operations: Vec<Revision>,
-    /// What became of each file, by path.
+    /// The effect on each file, sorted by path.
     pub effects: Vec<UndoEffect>,
-    /// The files that stay as they are, or that were overruled, each with what stands on it.
+    /// The conflicts, each with the later operation that caused it. The files were either left
+    /// unchanged or reverted by force.
     pub conflicts: Vec<UndoConflict>,
-    /// The texts that others have changed too, by path: if they do not stay as they are, they lose our
-    /// lines and keep those of others.
+    /// The text files that other operations have also changed, sorted by path. Unless such a file
+    /// is left unchanged, the undone lines are removed from it and the other operations' lines are
+    /// kept.
     pub merged: Vec<UndoMerged>,
-    /// The paths at which others have made something that stands in the way and stays. Named to
-    /// [`undo_discarding`](crate::Session::undo_discarding) it does not.
+    /// The paths at which work by other operations blocks the undo and is kept. Pass them to
+    /// [`undo_discarding`](crate::Session::undo_discarding) to discard that work.
     pub kept: Vec<String>,
 }
 
-/// What becomes of one file or directory.
+/// The effect of an undo on one file or directory.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct UndoEffect {
-    /// Where it is afterwards; of what is removed, where it was.
+    /// The path after the undo or, for a removal, before it.
     pub path: String,
-    /// What becomes of it.
+    /// The kind of effect.
     pub kind: UndoKind,
-    /// Of what is renamed back, where it was.
+    /// For a reverted rename, the path before the undo.
     pub from: Option<String>,
 }
 
 /// What an undo does to a file or directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum UndoKind {
-    /// A name, and the file with its last one, goes; a directory with all that it holds.
+    /// A name is removed, along with the file if it was the last name. A directory is removed with
+    /// all its contents.
     Remove,
-    /// What was deleted comes back; a directory with all that it held.
+    /// A deleted entry is restored. A directory is restored with all its contents.
     BringBack,
-    /// It gets the name back that it had.
+    /// The entry is renamed to its previous name.
     RenameBack,
-    /// It gets the content back that it had, as a new version.
+    /// The file's previous content is restored as a new version.
     RestoreContent,
-    /// Mode, owner or times become what they were.
+    /// The previous mode, owner or times are restored.
     Attributes,
-    /// Custom metadata or tags become what they were.
+    /// The previous custom metadata or tags are restored.
     Metadata,
 }
 
 impl UndoKind {
-    /// The name as doors print it.
+    /// Returns the name that the front ends print.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -176,6 +182,6 @@ impl fmt::Display for UndoKind {
 }
 
 fn busy() -> Error {
-    Error::conflict("others kept changing the same files first; try again")
+    Error::conflict("the files kept being changed by other writers; try again")
         .with("attempts", ATTEMPTS_MAX)
 }

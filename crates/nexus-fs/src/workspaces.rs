@@ -1,8 +1,8 @@
-//! Workspaces: directories that are registered under a name, with what somebody wants to know of
-//! them; and the forks that were made of a directory.
+//! Workspaces, which are directories registered with a name, description, tags and metadata. This
+//! module also lists the forks of a directory.
 //!
-//! A registration is of the directory, not of its path, and follows it where it moves. It gives
-//! nobody any right, and takes none.
+//! A registration belongs to the directory's inode, so it follows the directory when it moves. It
+//! neither grants nor removes any permission.
 
 use nexus_api::convert;
 pub use nexus_api::page::Page as WorkspacePage;
@@ -32,67 +32,68 @@ use crate::view::{View, next_key};
 
 pub use nexus_api::NewWorkspace;
 
-/// Longest name of a workspace, in bytes.
+/// The maximum length of a workspace's name, in bytes.
 pub const WORKSPACE_NAME_BYTES_MAX: usize = 255;
-/// Longest description of a workspace, in bytes.
+/// The maximum length of a workspace's description, in bytes.
 pub const WORKSPACE_DESCRIPTION_BYTES_MAX: usize = 4_096;
-/// Most tags of a workspace.
+/// The maximum number of tags on a workspace.
 pub const WORKSPACE_TAGS_MAX: usize = 64;
-/// Most that all tags and metadata of a workspace take together, in bytes.
+/// The maximum combined size of a workspace's tags and metadata, in bytes.
 pub const WORKSPACE_FACTS_BYTES_MAX: usize = 64 << 10;
-/// Largest page of workspaces, or of forks.
+/// The maximum number of workspaces or forks in one page.
 pub const WORKSPACES_LIMIT_MAX: usize = 10_000;
-/// Longest a registration holds that ends by itself.
+/// The maximum time to live of a registration.
 const TTL_MAX: Duration = Duration::from_secs(366 * 24 * 60 * 60);
-/// Rows read at a time.
+/// The number of rows read at a time.
 const PAGE: usize = 500;
-/// Most rows that one page looks at; past that it returns what it has and a cursor.
+/// The maximum number of rows examined for one page. After that, the page is returned as it is,
+/// with a cursor.
 const LOOK_MAX: usize = 10_000;
 const CURSOR: &str = "w:";
 
 /// A registered directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Workspace {
-    /// Where it is.
+    /// The current path of the directory.
     pub path: String,
-    /// The directory.
+    /// The inode of the directory.
     pub directory: Ino,
-    /// What it is called, if anything.
+    /// The name of the workspace, if any.
     pub name: Option<String>,
-    /// What it is for.
+    /// A description of the workspace's purpose.
     pub description: Option<String>,
-    /// To find it by.
+    /// Tags for finding the workspace.
     pub tags: Vec<String>,
-    /// Whatever else there is to say.
+    /// Arbitrary key-value metadata.
     pub metadata: BTreeMap<String, String>,
-    /// The run of an agent that it is for.
+    /// The agent session that the workspace is for.
     pub session: Option<String>,
-    /// Who registered it, as `kind:id`.
+    /// The actor who registered the workspace, as `kind:id`.
     pub created_by: String,
-    /// When.
+    /// The time of the registration.
     pub created: Timestamp,
-    /// When the registration ends by itself, if ever.
+    /// The time at which the registration expires, if any.
     pub expires: Option<Timestamp>,
 }
 
-/// A fork that is in the tree.
+/// A fork that currently exists in the tree.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fork {
-    /// Where it is.
+    /// The current path of the fork.
     pub path: String,
-    /// The directory at its top.
+    /// The inode of the fork's root directory.
     pub directory: Ino,
-    /// The directory that it is of.
+    /// The inode of the directory that was forked.
     pub origin: Ino,
-    /// Where that is; none if it has gone, or is out of the caller's sight.
+    /// The current path of the origin, or `None` if it was deleted or is hidden from the caller.
     pub origin_path: Option<String>,
-    /// The state of the origin that it is of.
+    /// The revision of the origin that was forked.
     pub base: Revision,
-    /// The commit that made it.
+    /// The revision of the commit that created the fork.
     pub revision: Revision,
-    /// Who made it, as `kind:id`.
+    /// The actor who created the fork, as `kind:id`.
     pub created_by: String,
-    /// When.
+    /// The time at which the fork was created.
     pub created: Timestamp,
 }
 
@@ -116,7 +117,7 @@ struct WorkspaceRecord {
     expires: Option<i64>,
 }
 
-/// Whether the value of a row is a workspace; if not, why.
+/// Checks that the value of a row is a valid workspace, and returns the reason if it is not.
 pub(crate) fn check_row(value: &Bytes) -> Result<(), &'static str> {
     let record = WorkspaceRecord::decode(value.clone());
     record.map(drop).map_err(|_| "a record that cannot be read")
@@ -145,21 +146,22 @@ impl Session {
     ///
     /// # Errors
     ///
-    /// `AlreadyExists` for one that is registered, `LimitExceeded` for too much to say of it,
-    /// `InvalidArgument` for a time to live of zero or beyond 366 days, `WrongType` for a file,
-    /// `NotFound`, `PermissionDenied` without the right to write to the directory.
+    /// Returns `AlreadyExists` if the directory is already registered, `LimitExceeded` if the name,
+    /// description, tags or metadata are too large, and `InvalidArgument` for a time to live of
+    /// zero or more than 366 days. Returns `WrongType` for a file, `NotFound` for a missing path,
+    /// and `PermissionDenied` if the caller may not write to the directory.
     pub async fn register_workspace(&self, path: &str, new: NewWorkspace) -> Result<Workspace> {
         check(&new)?;
         self.change_workspace(Some(&new), path).await
     }
 
-    /// Ends the registration of a workspace; the directory stays. Answers what it was.
+    /// Removes the registration of a workspace and returns it. The directory is not deleted.
     ///
     /// # Errors
     ///
-    /// `NotFound` for a directory that is not registered; `PermissionDenied` for all but whoever
-    /// registered it, its owners and administrators; as
-    /// [`register_workspace`](Self::register_workspace).
+    /// Returns `NotFound` if the directory is not registered. Returns `PermissionDenied` unless the
+    /// caller registered it, owns it or is an administrator. Otherwise fails as
+    /// [`register_workspace`](Self::register_workspace) does.
     pub async fn unregister_workspace(&self, path: &str) -> Result<Workspace> {
         self.change_workspace(None, path).await
     }
@@ -186,16 +188,17 @@ impl Session {
                 tokio::task::yield_now().await;
             }
             Err(Error::conflict(
-                "others kept changing the same directory first; try again",
+                "the directory kept being changed by other writers; try again",
             ))
         })
     }
 
-    /// What is registered of a directory.
+    /// Returns the workspace registration of a directory.
     ///
     /// # Errors
     ///
-    /// `NotFound` for a directory that is not registered; as [`stat`](Self::stat).
+    /// Returns `NotFound` if the directory is not registered. Otherwise fails as
+    /// [`stat`](Self::stat) does.
     pub async fn workspace(&self, path: &str) -> Result<Workspace> {
         let view = self.zone.view(At::Latest).await?;
         let place = resolve(&view, path, true).await?;
@@ -206,11 +209,12 @@ impl Session {
         Ok(record.workspace(place.path.into_owned(), directory))
     }
 
-    /// The workspaces that the caller may see; those whose time has come are left out.
+    /// Returns a page of the workspaces that the caller may see, omitting expired ones.
     ///
     /// # Errors
     ///
-    /// `LimitExceeded` for too large a page, `InvalidArgument` for an unknown cursor.
+    /// Returns `LimitExceeded` if `limit` is out of range, and `InvalidArgument` for an unknown
+    /// cursor.
     pub async fn workspaces(
         &self,
         limit: usize,
@@ -233,11 +237,12 @@ impl Session {
         Ok(rows.page(items))
     }
 
-    /// The forks that the caller may see: of the directory that `of` names, or all.
+    /// Returns a page of the forks that the caller may see. If `of` is given, returns only the
+    /// forks of that directory.
     ///
     /// # Errors
     ///
-    /// As [`workspaces`](Self::workspaces), and as [`stat`](Self::stat) of `of`.
+    /// Fails as [`workspaces`](Self::workspaces) does, or as [`stat`](Self::stat) does for `of`.
     pub async fn forks(
         &self,
         of: Option<&str>,
@@ -254,7 +259,7 @@ impl Session {
         while let Some(row) = rows.next(self, items.len()).await? {
             let number = keys::last_number(&row.key);
             let record: PartRecord = records::decode(row.value.bytes)?;
-            // A fork has a row for each of its parts; the first is its own.
+            // A fork has a row for each of its parts. Only the first represents the fork itself.
             let first = record.pairs.first().map(|pair| pair.part);
             if first == Some(number) && origin.is_none_or(|origin| origin == record.origin) {
                 items.extend(self.fork_of(&view, record, row.value.revision).await?);
@@ -285,7 +290,7 @@ impl Session {
         }))
     }
 
-    /// Where a directory is, if that is in the tree and in the caller's sight.
+    /// Returns the path of a directory, if it is in the tree and visible to the caller.
     async fn visible_path(&self, view: &View<'_>, directory: u64) -> Result<Option<String>> {
         let Some((path, chain)) = view.path_of(directory).await? else {
             return Ok(None);
@@ -303,7 +308,8 @@ impl Session {
         Ok(is_permitted(checked)?.then_some(path))
     }
 
-    /// The registration of a directory, unless its time has come, and that it is as it was read.
+    /// Returns the registration of a directory unless it has expired, and a guard that its row is
+    /// unchanged.
     async fn registered(
         &self,
         view: &View<'_>,
@@ -320,7 +326,7 @@ impl Session {
     }
 }
 
-/// The rows of a list from a cursor on, as far as one page goes.
+/// Reads the rows for one page of a listing, starting at a cursor.
 struct Rows<'v> {
     rows: Scanner<'v>,
     limit: usize,
@@ -336,7 +342,7 @@ impl<'v> Rows<'v> {
         cursor: Option<&str>,
     ) -> Result<Self> {
         if !(1..=WORKSPACES_LIMIT_MAX).contains(&limit) {
-            return Err(Error::limit("a page has 1 to 10000 entries").with("limit", limit));
+            return Err(Error::limit("the page limit must be between 1 and 10000").with("limit", limit));
         }
         if let Some(cursor) = cursor {
             let mut after = range.start.to_vec();
@@ -351,7 +357,8 @@ impl<'v> Rows<'v> {
         })
     }
 
-    /// The next row; none at the end, or when the page, which has so many by now, is full.
+    /// Returns the next row, or `None` at the end or when the page is full. `found` is the number
+    /// of items in the page so far.
     async fn next(&mut self, session: &Session, found: usize) -> Result<Option<Entry>> {
         if found == self.limit || self.looked == LOOK_MAX {
             return Ok(None);
@@ -380,7 +387,7 @@ async fn register(
     tx.insist(guard);
     if standing.is_some() {
         return Err(Error::already_exists(
-            "the directory is a workspace already; unregister it first",
+            "the directory is already a workspace; unregister it first",
         )
         .with("path", path));
     }
@@ -418,19 +425,19 @@ async fn unregister(session: &Session, tx: &mut Tx<'_>, path: &str) -> Result<Wo
 }
 
 fn not_registered(path: &str) -> Error {
-    Error::not_found("the directory is no workspace; register it first").with("path", path)
+    Error::not_found("the directory is not a workspace; register it first").with("path", path)
 }
 
 fn check(new: &NewWorkspace) -> Result<()> {
     let bytes = |text: &Option<String>| text.as_deref().map_or(0, str::len);
     if bytes(&new.name) > WORKSPACE_NAME_BYTES_MAX {
         return Err(Error::limit(
-            "the name of a workspace has at most 255 bytes",
+            "the name of a workspace is limited to 255 bytes",
         ));
     }
     if bytes(&new.description) > WORKSPACE_DESCRIPTION_BYTES_MAX {
         return Err(Error::limit(
-            "the description of a workspace has at most 4096 bytes",
+            "the description of a workspace is limited to 4096 bytes",
         ));
     }
     let tags: usize = new.tags.iter().map(String::len).sum();
@@ -439,12 +446,14 @@ fn check(new: &NewWorkspace) -> Result<()> {
     let facts = tags + metadata + bytes(&new.session);
     if new.tags.len() > WORKSPACE_TAGS_MAX || facts > WORKSPACE_FACTS_BYTES_MAX {
         return Err(Error::limit(
-            "a workspace has at most 64 tags, and they and its metadata 64 KiB; put more into a file",
+            "a workspace is limited to 64 tags, and to 64 KiB of tags and metadata \
+             together; put larger data in a file",
         ));
     }
     match new.ttl {
         Some(ttl) if ttl.is_zero() || ttl > TTL_MAX => Err(Error::invalid(
-            "a registration holds for more than no time and at most 366 days; leave it out to hold for ever",
+            "the time to live of a workspace must be more than zero and at most 366 days; \
+             omit it to register the workspace for ever",
         )),
         _ => Ok(()),
     }
@@ -455,7 +464,7 @@ fn parse_cursor(cursor: &str) -> Result<u64> {
         .strip_prefix(CURSOR)
         .and_then(|digits| digits.parse().ok());
     number.ok_or_else(|| {
-        Error::invalid("unknown cursor; use one that a page of this list gave")
+        Error::invalid("unknown cursor; use one returned by a previous page of this list")
             .with("cursor", path::shown(cursor))
     })
 }

@@ -1,4 +1,5 @@
-//! From pairs to changes: what differs, in which order, and what is told as a whole.
+//! Turns pairs of tree entries into a sorted list of changes, and collapses each directory that was
+//! added or removed as a whole into one change.
 
 use std::cmp::Ordering;
 use std::collections::{HashMap, HashSet};
@@ -15,10 +16,10 @@ use crate::records::unreadable;
 use crate::session::Session;
 use crate::types::Ino;
 
-/// Inodes read between two looks at the deadline.
+/// The number of pairs processed between two checks of the deadline.
 const LOOK_EVERY: usize = 1_000;
 
-/// A change, and the directories that hold it.
+/// A change, and its parent directory in each tree.
 struct Row {
     change: TreeChange,
     directories: [Option<Arc<Located>>; 2],
@@ -48,7 +49,8 @@ pub(super) async fn changes(
     Ok(changes)
 }
 
-/// By path as a recursive listing has it; of one path, what went before what came.
+/// Orders changes by path, as a recursive listing does. At the same path, a removal comes before an
+/// addition.
 fn order(one: &TreeChange, other: &TreeChange) -> Ordering {
     let paths = one.path.split('/').cmp(other.path.split('/'));
     paths.then_with(|| one.kind.cmp(&other.kind))
@@ -155,7 +157,7 @@ async fn differences(
     })
 }
 
-/// The directories of either tree below which something is also in the other tree.
+/// Returns, for each tree, the directories that contain an entry that is also in the other tree.
 fn mixed(pairs: &[Pair]) -> [HashSet<u64>; 2] {
     let mut mixed = [HashSet::new(), HashSet::new()];
     for pair in pairs {
@@ -170,7 +172,7 @@ fn mixed(pairs: &[Pair]) -> [HashSet<u64>; 2] {
     mixed
 }
 
-/// Tells a directory that came or went as a whole as one change.
+/// Collapses each directory that was added or removed as a whole into one change.
 fn fold(rows: &mut Vec<Row>, mixed: &[HashSet<u64>; 2]) {
     for (side, kind) in [(OLD, TreeChangeKind::Removed), (NEW, TreeChangeKind::Added)] {
         let of_kind = rows.iter().filter(|row| row.change.kind == kind);

@@ -1,4 +1,5 @@
-//! Finding the names that differ between two trees.
+//! Collects the names that differ between two trees, and chooses between reading the operation log
+//! and walking the listings.
 
 use std::collections::{HashMap, HashSet};
 
@@ -9,36 +10,38 @@ use super::side::{NEW, Name, OLD, Side, is_directory};
 use crate::records::DentryRecord;
 use crate::session::Session;
 
-/// Revisions between two points whose log is read without a second thought.
+/// The operation log is read without first trying a walk if the two points are at most this many
+/// revisions apart.
 const LOG_SHORT: u64 = 4_096;
-/// Most names that a walk may read in the hope of being shorter than the log.
+/// The maximum number of names that a trial walk reads before falling back to the operation log.
 const TRIAL_NAMES_MAX: u64 = 100_000;
-/// Names read at a time.
+/// The number of names read at a time.
 pub(super) const PAGE: usize = 1_000;
 
-/// How to find where to look.
+/// The method used to find the names that may differ.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(
     not(test),
-    expect(dead_code, reason = "tests ask for either way, to compare them")
+    expect(dead_code, reason = "tests select each method in order to compare them")
 )]
 pub(super) enum Way {
-    /// Whatever is likely to read less.
+    /// Use the method that is likely to read less.
     Shorter,
-    /// By the log, where that tells everything.
+    /// Read the operation log, if it accounts for every difference.
     Log,
-    /// By both listings.
+    /// Walk the listings of both trees.
     Walk,
 }
 
-/// What was found.
+/// The names collected by a comparison.
 #[derive(Default)]
 pub(super) struct Found {
-    /// Names of each tree that point to something else in the other, or to nothing there.
+    /// For each tree, the names that are missing from the other tree or point to a different inode
+    /// there.
     pub differ: [HashMap<Name, DentryRecord>; 2],
-    /// Names that both trees have for the same thing, which may have changed: by that of the new
-    /// tree, that of the old one, with what each points to. They are not the same where two
-    /// directories are compared, one of which may be a fork of the other.
+    /// Names that refer to the same file in both trees, which may have been modified. Maps the name
+    /// in the new tree to the name in the old tree and both directory entries. The two names differ
+    /// when two directories are compared, one of which may be a fork of the other.
     pub kept: HashMap<Name, (Name, [DentryRecord; 2])>,
 }
 
@@ -52,23 +55,23 @@ impl Found {
             return Ok(());
         }
         Err(Error::limit(
-            "more differs than one comparison can hold; compare the directories below one by one, or points closer together",
+            "too many differences for one comparison; compare the subdirectories one by \
+             one, or choose points that are closer together",
         )
         .with("names_max", DIFF_TREE_NAMES_MAX))
     }
 }
 
-/// Two trees, and what was found so far of how they differ.
+/// Two trees, and the differences found so far.
 pub(super) struct Gather<'a> {
     pub session: &'a Session,
     pub sides: [Side<'a>; 2],
     pub found: Found,
-    /// Directories among the names that differ, still to be looked into.
+    /// Directories among the differing names that have not been examined yet.
     pending: Vec<(usize, u64)>,
-    /// Directories whose listings were compared, with all below that both have: the topmost of
-    /// those.
+    /// The roots of the subtrees whose listings have already been compared.
     pub(super) walked: HashSet<u64>,
-    /// Names that may still be read before this takes too long.
+    /// The number of names that may still be read before the walk is abandoned.
     pub names_left: u64,
 }
 
@@ -108,13 +111,13 @@ impl<'a> Gather<'a> {
         (old.at.min(new.at), old.at.max(new.at))
     }
 
-    /// The side of the later of the two points.
+    /// Returns the index of the side that has the later revision.
     pub(super) fn later(&self) -> usize {
         usize::from(self.sides[NEW].at >= self.sides[OLD].at)
     }
 
-    /// Whether the log tells how one tree became the other: not of what was once another
-    /// directory, and not where it is compacted.
+    /// Returns whether the operation log can explain how one tree became the other. It cannot if
+    /// the roots are different directories, or if the log has been compacted.
     async fn log_may_tell(&self) -> Result<bool> {
         let [old, new] = &self.sides;
         if old.top_directory().is_none() || old.top_ino() != new.top_ino() {
@@ -124,7 +127,8 @@ impl<'a> Gather<'a> {
         Ok(self.session.zone.oldest_readable() <= from)
     }
 
-    /// Walks as far as is surely less than to read the log.
+    /// Tries a walk with a budget small enough to be cheaper than reading the log. Returns whether
+    /// the walk finished.
     async fn try_walk(&mut self) -> Result<bool> {
         let (from, to) = self.span();
         let revisions = to.0 - from.0;
@@ -142,7 +146,8 @@ impl<'a> Gather<'a> {
         self.walked.clear();
     }
 
-    /// Notes a name of one tree that means something else in the other.
+    /// Records a name of one tree that is missing from the other or points to a different inode
+    /// there.
     pub(super) fn differs(&mut self, side: usize, name: Name, dentry: DentryRecord) -> Result<()> {
         let before = self.found.differ[side].insert(name, dentry);
         if before.is_none() && is_directory(&dentry) {
@@ -151,8 +156,8 @@ impl<'a> Gather<'a> {
         self.found.check_size()
     }
 
-    /// Notes that the tops are not the same inode. Two directories are compared all the same;
-    /// below any other, everything differs.
+    /// Records that the roots are different inodes. Two directories are still compared with each
+    /// other. Otherwise everything below the roots differs.
     pub(super) fn differ_at_top(&mut self) {
         let both = self.sides.iter().all(|side| side.top_directory().is_some());
         for side in [OLD, NEW] {
@@ -166,7 +171,7 @@ impl<'a> Gather<'a> {
         }
     }
 
-    /// Notes what has the same name in both trees and may have changed.
+    /// Records a file that has the same name in both trees and may have been modified.
     pub(super) fn kept(
         &mut self,
         [old, new]: [Name; 2],
@@ -176,8 +181,9 @@ impl<'a> Gather<'a> {
         self.found.check_size()
     }
 
-    /// Looks into the directories whose names differ: into one that is in one tree only, all
-    /// below it differs too; one that is in both has moved. Says whether there was time.
+    /// Examines the directories whose names differ. If a directory is in only one tree, everything
+    /// below it differs too. If it is in both, it has moved. Returns `false` if the budget of names
+    /// ran out.
     pub(super) async fn look_below(&mut self, walks: bool) -> Result<bool> {
         while let Some((side, ino)) = self.pending.pop() {
             if !self.is_in_both(ino).await? {
@@ -191,8 +197,8 @@ impl<'a> Gather<'a> {
         Ok(true)
     }
 
-    /// Whether a directory below the tops is in both trees. A top is compared with the other top,
-    /// also when it is in that tree itself.
+    /// Returns whether a directory is below the root in both trees. A root is always compared with
+    /// the other root, even if it also occurs inside the other tree.
     pub(super) async fn is_in_both(&mut self, ino: u64) -> Result<bool> {
         for side in &mut self.sides {
             if side.top_ino() == Some(ino) || side.directory(ino).await?.is_none() {
@@ -216,7 +222,7 @@ impl<'a> Gather<'a> {
         Ok(true)
     }
 
-    /// Takes names that were read off those that may be; says whether there were so many left.
+    /// Subtracts `names` from the budget. Returns `false` if the budget was too small.
     pub(super) fn spend(&mut self, names: usize) -> bool {
         let left = self.names_left.checked_sub(names as u64);
         self.names_left = left.unwrap_or(0);

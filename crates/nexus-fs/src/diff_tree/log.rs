@@ -1,9 +1,9 @@
-//! Finding what differs between two points from the operation log.
+//! Uses the operation log to find the names that differ between two revisions of a tree.
 //!
-//! Each change of the log names an inode and the names it is about. What a name points to, and
-//! what an inode is, is looked up as of both points; the log only says where to look. A removal
-//! or a copy of a whole directory is one change; what was below it is found by listing that
-//! directory in the tree that has it.
+//! Each change in the log identifies an inode and the names involved. The log only shows where to
+//! look: each name and inode is then read as of both revisions. Removing or copying a whole
+//! directory is a single change, so its contents are found by listing the directory in the tree
+//! that contains it.
 
 use std::collections::{HashMap, HashSet};
 
@@ -18,15 +18,15 @@ use crate::path;
 use crate::records::{DentryRecord, InodeRecord, unreadable};
 use crate::session::Session;
 
-/// Records read at a time.
+/// The number of log records read at a time.
 const PAGE: usize = 128;
 
-/// What the log says was changed.
+/// The names and inodes that the operation log records as changed.
 #[derive(Default)]
 struct Touched {
     names: HashSet<Name>,
     inodes: HashSet<u64>,
-    /// Directories that were made, or came or went with all below them.
+    /// Directories that were created, or were copied or deleted with all their contents.
     trees: HashSet<u64>,
 }
 
@@ -62,7 +62,8 @@ impl Touched {
 }
 
 impl Gather<'_> {
-    /// Finds what differs by the log between the two points; says whether that tells all.
+    /// Finds the differences from the operation log between the two points. Returns `false` if the
+    /// log is not sufficient.
     pub(super) async fn by_log(&mut self) -> Result<bool> {
         let (after, until) = self.span();
         let Some(touched) = read_log(self.session, after, until).await? else {
@@ -80,7 +81,8 @@ impl Gather<'_> {
                 return Ok(false);
             }
         }
-        // What went as a whole and came back is listed: not all of it need have come back.
+        // A directory that was deleted as a whole and then restored is listed, because it may have
+        // been restored only in part.
         let mut came_back = false;
         for ino in &touched.trees {
             if self.is_in_both(*ino).await? {
@@ -93,7 +95,8 @@ impl Gather<'_> {
         self.look_below(came_back).await
     }
 
-    /// Whether a directory is below another of these that both trees have, and is found from there.
+    /// Returns whether a directory is below another directory of `trees` that is in both trees, so
+    /// that walking the outer directory covers it.
     async fn is_within_another(&mut self, ino: u64, trees: &HashSet<u64>) -> Result<bool> {
         let Some(located) = self.sides[NEW].directory(ino).await? else {
             return Ok(false);
@@ -106,7 +109,7 @@ impl Gather<'_> {
         Ok(false)
     }
 
-    /// Whether the top, or a directory that holds it, is among these.
+    /// Returns whether the root or one of its ancestors is in `directories`.
     fn is_below_any(&self, directories: &HashSet<u64>) -> bool {
         let mut above = self.sides.iter().flat_map(|side| &side.place().chain);
         above.any(|ino| directories.contains(ino))
@@ -134,7 +137,8 @@ impl Gather<'_> {
         Ok(())
     }
 
-    /// Notes the names that an inode has in both trees; says whether they could be told.
+    /// Records the names that an inode has in both trees. Returns `false` if they could not be
+    /// determined.
     async fn look_at_inode(&mut self, ino: u64, later_names: &LaterNames) -> Result<bool> {
         let old = self.sides[OLD].view.inode(ino).await?;
         let new = self.sides[NEW].view.inode(ino).await?;
@@ -168,7 +172,7 @@ impl Gather<'_> {
         Ok(true)
     }
 
-    /// Whether a name is in both trees and points to this inode there.
+    /// Returns whether a name points to this inode in both trees.
     async fn have_both(&mut self, name: &Name, ino: u64) -> Result<bool> {
         for side in &mut self.sides {
             let points = side.look_up(name).await?;
@@ -179,8 +183,9 @@ impl Gather<'_> {
         Ok(true)
     }
 
-    /// All names that a file had at the later point; none if they cannot be told. Those beyond
-    /// its first are on record as they are today, and some may have gone since.
+    /// Returns all names that a file had at the later point, or `None` if they cannot be
+    /// determined. Additional hard links are indexed only as they are now, and some may have been
+    /// removed since.
     async fn names_of(
         &self,
         ino: u64,
@@ -216,14 +221,15 @@ impl Gather<'_> {
     }
 }
 
-/// The touched names that point to an inode at the later point.
+/// For each inode, the changed names that point to it at the later point.
 type LaterNames = HashMap<u64, Vec<Name>>;
 
 fn name_in(record: &InodeRecord) -> Name {
     Name::new(record.parent, record.name.clone())
 }
 
-/// What was touched after one revision and up to another; none if it is too much to hold.
+/// Returns the names and inodes changed after `after` and up to `until`, or `None` if there are too
+/// many to hold in memory.
 async fn read_log(session: &Session, after: Revision, until: Revision) -> Result<Option<Touched>> {
     let mut touched = Touched::default();
     let store = &session.zone.metastore;

@@ -1,4 +1,4 @@
-//! Comparisons a page at a time, for doors without a stream.
+//! Paginated tree comparison, for front ends that cannot stream a result.
 
 use nexus_kernel::{Error, Result, Revision};
 use nexus_macros::compile_once;
@@ -8,42 +8,43 @@ use crate::path;
 use crate::session::Session;
 use crate::types::At;
 
-/// Largest page of a comparison.
+/// The maximum number of changes in one page of a comparison.
 pub const DIFF_TREE_LIMIT_MAX: usize = 10_000;
 const LIMIT: usize = 1_000;
 const CURSOR: char = 't';
 
-/// What to compare.
+/// A request for one page of a tree comparison.
 #[derive(Clone, Debug, Default)]
 pub struct TreeDiffQuery {
-    /// The directory, or file.
+    /// The directory or file to compare.
     pub path: String,
-    /// The old tree's point.
+    /// The point in history of the old tree.
     pub from: At,
-    /// The new tree's point.
+    /// The point in history of the new tree.
     pub to: At,
-    /// The new tree's path, if it is another.
+    /// The path of the new tree, if it differs from `path`.
     pub to_path: Option<String>,
-    /// How.
+    /// The options of the comparison.
     pub options: DiffTreeOptions,
-    /// Most changes in the page; 0 stands for 1,000.
+    /// The maximum number of changes in the page. 0 selects the default of 1,000.
     pub limit: usize,
-    /// Continue after the page that gave this cursor, between the points of that page.
+    /// Continues after the page that returned this cursor, using the same two revisions as that
+    /// page.
     pub cursor: Option<String>,
 }
 
 /// One page of a comparison.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TreeDiffPage {
-    /// The changes of the page, and between which revisions.
+    /// The changes in this page, and the revisions that were compared.
     pub diff: TreeDiff,
-    /// How many changes there are in all.
+    /// The total number of changes in all pages.
     pub total: usize,
-    /// Where the next page begins; none after the last.
+    /// The cursor for the next page, or `None` on the last page.
     pub next: Option<String>,
 }
 
-/// Where a page begins, and between which revisions.
+/// The offset of a page, and the two revisions being compared.
 struct Cursor {
     from: Revision,
     to: Revision,
@@ -52,18 +53,18 @@ struct Cursor {
 
 #[compile_once]
 impl Session {
-    /// A page of what [`diff_trees`](Self::diff_trees) answers. Each page compares anew, at the
-    /// revisions that the points of the first one named.
+    /// Returns one page of the result of [`diff_trees`](Self::diff_trees). Each page repeats the
+    /// comparison, at the revisions that were resolved for the first page.
     ///
     /// # Errors
     ///
-    /// As [`diff_trees`](Self::diff_trees); `InvalidArgument` for an unknown cursor,
-    /// `LimitExceeded` for too large a page.
+    /// Returns `InvalidArgument` for an unknown cursor and `LimitExceeded` if the page is too
+    /// large. Otherwise fails as [`diff_trees`](Self::diff_trees) does.
     pub async fn diff_tree_page(&self, query: TreeDiffQuery) -> Result<TreeDiffPage> {
         let limit = if query.limit == 0 { LIMIT } else { query.limit };
         if limit > DIFF_TREE_LIMIT_MAX {
             return Err(
-                Error::limit("a page of a comparison has at most 10000 changes")
+                Error::limit("a page of a comparison can hold at most 10000 changes; lower the limit")
                     .with("limit", limit),
             );
         }
@@ -108,7 +109,7 @@ impl Cursor {
             numbers.next().is_none().then_some(cursor)
         });
         parsed.ok_or_else(|| {
-            Error::invalid("unknown cursor; use one that a page of this comparison gave")
+            Error::invalid("unknown cursor; use one returned by a previous page of this comparison")
                 .with("cursor", path::shown(text))
         })
     }

@@ -1,5 +1,5 @@
-//! Bringing together what went and what came: the same in another place, or another in the
-//! same place.
+//! Pairs the removed names of a tree comparison with the added names, to detect moves (the same
+//! inode at another path) and replacements (another inode at the same path).
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,19 +12,19 @@ use super::side::{Located, NEW, Name, OLD, Side};
 use crate::records::DentryRecord;
 use crate::session::Session;
 
-/// A name in one of the trees, and where it is.
+/// An entry in one of the trees, with its path.
 #[derive(Clone)]
 pub(super) struct Leaf {
     pub path: String,
     pub dentry: DentryRecord,
-    /// The directory that holds it; none of the top.
+    /// The parent directory, or `None` for the root.
     pub directory: Option<Arc<Located>>,
 }
 
-/// What is compared with what.
+/// An entry of the old tree and the corresponding entry of the new tree. Either may be missing.
 pub(super) struct Pair {
     pub sides: [Option<Leaf>; 2],
-    /// Whether it is one thing in two places.
+    /// Whether both entries are the same inode at different paths.
     pub moved: bool,
 }
 
@@ -37,7 +37,7 @@ impl Pair {
     }
 }
 
-/// Pairs what was found.
+/// Pairs the collected names.
 pub(super) async fn pairs(sides: &mut [Side<'_>; 2], found: Found) -> Result<Vec<Pair>> {
     let [old, new] = found.differ;
     let mut pairing = Pairing {
@@ -86,14 +86,14 @@ async fn leaf(side: &mut Side<'_>, name: &Name, dentry: DentryRecord) -> Result<
 }
 
 struct Pairing {
-    /// The paths of the tops, below which paths are compared.
+    /// The paths of the two roots. Entries are compared by their paths relative to these.
     tops: [String; 2],
     pairs: Vec<Pair>,
 }
 
 impl Pairing {
-    /// Pairs names of the same inode: those in the same place, then the rest in order. Answers
-    /// the names that are left.
+    /// Pairs names of the same inode, first those with the same relative path and then the rest in
+    /// order. Returns the unpaired names.
     fn by_inode(&mut self, [old, new]: [Vec<Leaf>; 2]) -> [Vec<Leaf>; 2] {
         let mut came: HashMap<u64, Vec<Leaf>> = HashMap::new();
         for leaf in new {
@@ -130,7 +130,7 @@ impl Pairing {
         [gone, came.into_values().flatten().collect()]
     }
 
-    /// Pairs names that are left in the same place, if both are of one kind.
+    /// Pairs the remaining names that have the same relative path and the same file type.
     fn by_path(&mut self, [old, new]: [Vec<Leaf>; 2]) -> [Vec<Leaf>; 2] {
         let mut came: HashMap<String, Leaf> = HashMap::with_capacity(new.len());
         for leaf in new {
@@ -154,14 +154,15 @@ impl Pairing {
         self.below(OLD, old) == self.below(NEW, new)
     }
 
-    /// The path below the top, which for the whole zone is the path.
+    /// Returns the path relative to the root. When the whole zone is compared, this is the full
+    /// path.
     fn below<'l>(&self, side: usize, leaf: &'l Leaf) -> &'l str {
         let top = self.tops[side].trim_end_matches('/');
         leaf.path.strip_prefix(top).unwrap_or(&leaf.path)
     }
 }
 
-/// Takes out of pairs what the caller may not see.
+/// Removes the entries that are not visible to the caller from `pairs`.
 pub(super) async fn hide(
     session: &Session,
     sides: &[Side<'_>; 2],

@@ -1,4 +1,4 @@
-//! One of the two trees that are compared.
+//! One of the two trees in a comparison, with a cache of the paths of its directories.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,14 +10,14 @@ use crate::records::{DentryRecord, kind_of};
 use crate::types::FileKind;
 use crate::view::View;
 
-/// The tree that is compared from, and the one that is compared to.
+/// The indexes of the old and the new tree in two-element arrays.
 pub(super) const OLD: usize = 0;
 pub(super) const NEW: usize = 1;
 
-/// Directories kept in mind.
+/// The maximum number of directories whose location is cached.
 const DIRECTORIES_MAX: usize = 20_000;
 
-/// A name in a directory; in no directory, the top of the tree itself.
+/// A name in a directory. A parent of 0 denotes the root of the compared tree.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Name {
     pub parent: u64,
@@ -41,7 +41,7 @@ impl Name {
     }
 }
 
-/// Where a directory is: its path, and the inodes on it.
+/// The location of a directory: its path, and the inodes along that path.
 #[derive(Debug)]
 pub(super) struct Located {
     pub path: String,
@@ -50,12 +50,12 @@ pub(super) struct Located {
 
 pub(super) struct Side<'a> {
     pub view: View<'a>,
-    /// The revision that is viewed.
+    /// The revision being read.
     pub at: Revision,
-    /// What the tree consists of; none if there is nothing.
+    /// The root of the tree, or `None` if the path does not exist.
     pub top: Option<DentryRecord>,
     place: Arc<Located>,
-    /// The directories that were looked for; none for one that is not in the tree.
+    /// Cached directory locations. `None` marks a directory that is not in the tree.
     directories: HashMap<u64, Option<Arc<Located>>>,
 }
 
@@ -94,18 +94,18 @@ impl<'a> Side<'a> {
         self.top.filter(is_directory).map(|top| top.ino)
     }
 
-    /// Where the top is, or would be.
+    /// Returns the location of the root, whether or not it exists.
     pub(super) fn place(&self) -> &Located {
         &self.place
     }
 
-    /// What a name points to, whether it is in the tree or not.
+    /// Returns the directory entry of a name, whether or not the name is inside the tree.
     pub(super) async fn look_up(&self, name: &Name) -> Result<Option<DentryRecord>> {
         let found = self.view.dentry(name.parent, &name.name).await?;
         Ok(found.map(|(dentry, _)| dentry))
     }
 
-    /// Where a directory is, if it is in the tree.
+    /// Returns the location of a directory, or `None` if it is not in the tree.
     pub(super) async fn directory(&mut self, ino: u64) -> Result<Option<Arc<Located>>> {
         let mut below = Vec::new();
         let mut here = ino;
@@ -136,8 +136,8 @@ impl<'a> Side<'a> {
         Ok(found)
     }
 
-    /// The name of a directory, if it has one: not once it was deleted and is still to be
-    /// cleared away.
+    /// Returns the parent and name of a directory. A deleted directory that is waiting to be purged
+    /// has no name.
     async fn name_of_directory(&self, ino: u64) -> Result<Option<(u64, String)>> {
         let Some(inode) = self.view.inode(ino).await? else {
             return Ok(None);
@@ -148,7 +148,7 @@ impl<'a> Side<'a> {
         Ok(points_here.then_some((name.parent, name.name)))
     }
 
-    /// Whether the directory of a name is in the tree.
+    /// Returns whether the parent directory of a name is in the tree.
     pub(super) async fn has(&mut self, name: &Name) -> Result<bool> {
         if name.is_top() {
             return Ok(self.top.is_some());
@@ -156,7 +156,8 @@ impl<'a> Side<'a> {
         Ok(self.directory(name.parent).await?.is_some())
     }
 
-    /// The path of a name in the tree and the directory that holds it; the top's is none.
+    /// Returns the path of a name in the tree and its parent directory, which is `None` for the
+    /// root.
     pub(super) async fn locate(&mut self, name: &Name) -> Result<(String, Option<Arc<Located>>)> {
         if name.is_top() {
             return Ok((self.place.path.clone(), None));

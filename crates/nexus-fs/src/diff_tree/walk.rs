@@ -1,4 +1,4 @@
-//! Comparing two trees by their listings.
+//! Compares two trees by walking their directory listings side by side.
 
 use std::cmp::Ordering;
 use std::collections::VecDeque;
@@ -14,7 +14,7 @@ use crate::records::DentryRecord;
 use crate::view::{Child, View};
 
 impl Gather<'_> {
-    /// Compares the trees by listing both; says whether there was time.
+    /// Compares the trees by listing both. Returns `false` if the budget of names ran out.
     pub(super) async fn by_walk(&mut self) -> Result<bool> {
         let [old, new] = [OLD, NEW].map(|side| self.sides[side].top);
         match (old, new) {
@@ -31,9 +31,9 @@ impl Gather<'_> {
         self.look_below(true).await
     }
 
-    /// Compares a directory of the old tree with one of the new, and so on below where both
-    /// are the same; says whether there was time. Keeps a page of names in mind for each level,
-    /// however many directories there are.
+    /// Compares a directory of the old tree with a directory of the new tree, and descends into the
+    /// subdirectories that they share. Returns `false` if the budget of names ran out. Holds one
+    /// page of names in memory for each level, however many directories there are.
     pub(super) async fn walk(&mut self, old: u64, new: u64) -> Result<bool> {
         if !self.walked.insert(new) {
             return Ok(true);
@@ -64,7 +64,8 @@ impl Gather<'_> {
         Ok(true)
     }
 
-    /// Notes the names that do not mean the same in both directories; answers those that do.
+    /// Records the names that differ between the two directories, and returns those that refer to
+    /// the same file.
     fn compare_names(&mut self, dirs: [u64; 2], names: Vec<Both>) -> Result<Vec<Same>> {
         let mut same = Vec::new();
         for (name, children) in names {
@@ -85,7 +86,7 @@ impl Gather<'_> {
         Ok(same)
     }
 
-    /// Notes those of the inodes that both trees have under the same name that have changed
+    /// Takes the files that have the same name in both trees, and records those that have changed
     /// since the earlier of the two points.
     async fn keep_changed(&mut self, dirs: [u64; 2], same: Vec<Same>) -> Result<()> {
         if same.is_empty() {
@@ -102,7 +103,7 @@ impl Gather<'_> {
             let changed = match live {
                 _ if both[OLD].ino != both[NEW].ino => self.has_changed(both).await?,
                 Some(live) => live.revision > since,
-                // What a fork only shows has never changed.
+                // An inode that a fork inherits has no row of its own, so it has never changed.
                 None => !is_forked(both[NEW].ino),
             };
             if changed {
@@ -113,22 +114,24 @@ impl Gather<'_> {
         Ok(())
     }
 
-    /// Whether two names mean the same thing: the same inode or, of two directories, an inode
-    /// and what a fork has of it, which has the same low bits.
+    /// Returns whether two entries refer to the same file. They do if they have the same inode or,
+    /// when two different directories are compared, if one inode is a fork's counterpart of the
+    /// other and so has the same low bits.
     fn are_the_same(&self, old: &DentryRecord, new: &DentryRecord) -> bool {
         let apart = self.sides[OLD].top_ino() != self.sides[NEW].top_ino();
         old.ino == new.ino
             || (apart && old.kind == new.kind && in_part(0, old.ino) == in_part(0, new.ino))
     }
 
-    /// Whether an inode of a fork has changed, or that of its origin, since it was forked.
+    /// Returns whether an inode of a fork, or its counterpart in the origin, has changed since the
+    /// fork was created.
     async fn has_changed(&self, [old, new]: [DentryRecord; 2]) -> Result<bool> {
         let before = self.sides[OLD].view.inode(old.ino).await?;
         let after = self.sides[NEW].view.inode(new.ino).await?;
         let (Some(before), Some(after)) = (before, after) else {
             return Ok(true);
         };
-        // Whatever changes an inode changes this time.
+        // Every change to an inode updates its `changed` time.
         let (before, after) = (&before.record, &after.record);
         Ok((before.changed, &before.etag) != (after.changed, &after.etag))
     }
@@ -138,7 +141,7 @@ impl Gather<'_> {
 struct Level {
     dirs: [u64; 2],
     names: Merged,
-    /// Those of the last page that both have, still to be looked into.
+    /// The shared subdirectories from the last page that have not been examined yet.
     below: Vec<(u64, u64)>,
 }
 
@@ -152,13 +155,13 @@ impl Level {
     }
 }
 
-/// A name that means the same in two directories, and what it points to in either.
+/// A name that refers to the same file in two directories, with both directory entries.
 type Same = (String, [DentryRecord; 2]);
 
-/// A name with what it points to in either directory.
+/// A name with its entry, if any, in each of the two directories.
 type Both = (String, [Option<Child>; 2]);
 
-/// The names of two directories, side by side.
+/// The listings of two directories, merged in name order.
 struct Merged([Listing; 2]);
 
 impl Merged {
@@ -166,7 +169,7 @@ impl Merged {
         Self([Listing::new(old), Listing::new(new)])
     }
 
-    /// The next names in order; none at the end.
+    /// Returns the next names in order, or an empty list at the end.
     async fn next_page(&mut self, views: [View<'_>; 2]) -> Result<Vec<Both>> {
         let mut names = Vec::new();
         let [old, new] = &mut self.0;
@@ -192,7 +195,7 @@ impl Merged {
                 .as_ref()
                 .or(right.as_ref())
                 .map(|child| child.name.clone());
-            names.push((name.expect("one of the two is there"), [left, right]));
+            names.push((name.expect("at least one of the two listings has the name"), [left, right]));
         }
         Ok(names)
     }

@@ -1,4 +1,5 @@
-//! Unified diffs, in time that grows with the text and not with its square.
+//! Computes unified diffs, with a bound on the work so that the time does not grow quadratically
+//! with the text.
 
 use std::collections::HashMap;
 use std::fmt::Write as _;
@@ -8,31 +9,35 @@ use nexus_text::{Replacement, diff_tokens, equal_pairs};
 
 mod words;
 
-/// Lines around a change.
+/// The number of context lines around a change.
 const CONTEXT_LINES: usize = 3;
-/// Most pairs of lines to compare within one diff. What is beyond counts as replaced whole.
+/// The maximum number of line pairs compared in one diff. Ranges beyond this budget are reported as
+/// replaced in full.
 const PAIRS_MAX: usize = 64 << 20;
 
-/// Most pairs of words to compare when an edit is fitted in.
+/// The maximum number of token pairs compared when the new text of an edit is aligned with its old
+/// text.
 const KEPT_PAIRS_MAX: usize = 1 << 20;
 
-/// The difference between two texts as `diff -u` prints it; empty if there is none.
+/// Returns the difference between two texts in the format of `diff -u`, or an empty string if they
+/// are equal.
 ///
-/// The result always turns `old` into `new`, but need not be the shortest that does: lines that
-/// occur once in each text are matched first (patience diff), and where thousands of lines
-/// between them differ they are shown as replaced whole.
+/// The result always turns `old` into `new`, but it may not be the shortest such diff. Lines that
+/// occur once in each text are matched first (patience diff). If thousands of lines between two
+/// such lines differ, they are shown as replaced in full.
 #[must_use]
 pub fn unified_diff(old: &str, new: &str, old_name: &str, new_name: &str) -> String {
     LineDiff::new(old, new).unified([old_name, new_name])
 }
 
-/// The same without the names above it, and with so many lines around each change.
+/// Returns a diff like [`unified_diff`], without the file name header and with `context_lines`
+/// lines around each change.
 #[must_use]
 pub fn unified_diff_around(old: &str, new: &str, context_lines: usize) -> String {
     LineDiff::new(old, new).hunks(context_lines, write_lines)
 }
 
-/// How the lines of two texts differ.
+/// The line-by-line differences between two texts.
 pub(crate) struct LineDiff<'a> {
     old: Vec<&'a str>,
     new: Vec<&'a str>,
@@ -47,7 +52,7 @@ impl<'a> LineDiff<'a> {
         Self { old, new, changes }
     }
 
-    /// How many lines were added and removed.
+    /// Returns the numbers of added and removed lines.
     pub(crate) fn counts(&self) -> (u64, u64) {
         self.changes
             .iter()
@@ -56,13 +61,14 @@ impl<'a> LineDiff<'a> {
             })
     }
 
-    /// The difference as `diff -u` prints it.
+    /// Returns the diff in the format of `diff -u`.
     pub(crate) fn unified(&self, names: [&str; 2]) -> String {
         named(names, self.hunks(CONTEXT_LINES, write_lines))
     }
 
-    /// The difference by words, as `git diff --word-diff=porcelain` prints it: a line for each
-    /// run of words, begun with `+`, `-` or a space, and `~` where a line of the text ends.
+    /// Returns the diff in the format of `git diff --word-diff=porcelain`. Each sequence of words
+    /// is on its own line, prefixed with `+`, `-` or a space, and `~` marks the end of a line of
+    /// the text.
     pub(crate) fn by_words(&self, names: [&str; 2]) -> String {
         let mut pairs_left = PAIRS_MAX;
         let hunks = self.hunks(CONTEXT_LINES, |text, run| {
@@ -71,7 +77,7 @@ impl<'a> LineDiff<'a> {
         named(names, hunks)
     }
 
-    /// Changes share a hunk if their contexts touch.
+    /// Formats the hunks. Two changes share a hunk if their context lines touch.
     fn hunks(&self, context: usize, mut write: impl FnMut(&mut String, Run<'_>)) -> String {
         let mut text = String::new();
         let touch = |one: &Replacement, next: &Replacement| {
@@ -83,7 +89,7 @@ impl<'a> LineDiff<'a> {
             let after = context.min(self.old.len() - last.old.end);
             let old = hunk_range(first.old.start - before..last.old.end + after);
             let new = hunk_range(first.new.start - before..last.new.end + after);
-            writeln!(text, "@@ -{old} +{new} @@").expect("a string takes all text");
+            writeln!(text, "@@ -{old} +{new} @@").expect("writing to a string cannot fail");
             let mut at = first.old.start - before;
             for Replacement { old, new } in hunk {
                 write(&mut text, Run::Equal(&self.old[at..old.start]));
@@ -107,7 +113,8 @@ enum Run<'a> {
     Changed(&'a [&'a str], &'a [&'a str]),
 }
 
-/// Lines count from 1, but an empty range names the line before it.
+/// Formats the line range of a hunk. Lines count from 1, but an empty range gives the line before
+/// it.
 fn hunk_range(lines: Range<usize>) -> String {
     match lines.len() {
         0 => format!("{},0", lines.start),
@@ -116,7 +123,7 @@ fn hunk_range(lines: Range<usize>) -> String {
     }
 }
 
-/// Hunks below the names of the two texts, if there are any.
+/// Prepends the names of the two texts to the hunks, unless there are no hunks.
 fn named(names: [&str; 2], hunks: String) -> String {
     if hunks.is_empty() {
         return hunks;
@@ -127,14 +134,15 @@ fn named(names: [&str; 2], hunks: String) -> String {
     text + &hunks
 }
 
-/// A name that could pass for lines of the diff is escaped.
+/// Writes a header line. A name with control characters is escaped, so that it cannot be mistaken
+/// for lines of the diff.
 fn write_name(text: &mut String, mark: &str, name: &str) {
     let written = if name.contains(char::is_control) {
         writeln!(text, "{mark} {}", name.escape_debug())
     } else {
         writeln!(text, "{mark} {name}")
     };
-    written.expect("a string takes all text");
+    written.expect("writing to a string cannot fail");
 }
 
 fn write_lines(text: &mut String, run: Run<'_>) {
@@ -157,13 +165,13 @@ fn write_marked(text: &mut String, mark: char, lines: &[&str]) {
     }
 }
 
-/// How the parts of two texts differ, in the same bounded time.
+/// Returns the differences between two sequences of lines or tokens, within the same bound on work.
 pub(super) fn compared(old: &[&str], new: &[&str]) -> Vec<Replacement> {
     compare(old, new, PAIRS_MAX)
 }
 
-/// For each part of the new text, which one of the old text it repeats. Takes milliseconds, as
-/// there may be many edits in one call.
+/// Returns, for each token of the new text, the index of the old token that it repeats. This is
+/// limited to milliseconds, because one call may contain many edits.
 pub(super) fn kept(old: &[&str], new: &[&str]) -> Vec<Option<usize>> {
     let mut kept = vec![None; new.len()];
     for (old, new) in equal_pairs(&compare(old, new, KEPT_PAIRS_MAX), old.len()) {
@@ -172,7 +180,7 @@ pub(super) fn kept(old: &[&str], new: &[&str]) -> Vec<Option<usize>> {
     kept
 }
 
-/// Compares what lies between the anchors, without the equal parts at its ends.
+/// Compares the ranges between the anchors, skipping the common prefix and suffix of each.
 fn compare(old: &[&str], new: &[&str], mut pairs_left: usize) -> Vec<Replacement> {
     let same = |(a, b): &(&&str, &&str)| a == b;
     let (mut changes, mut start) = (Vec::new(), (0, 0));
@@ -201,7 +209,8 @@ fn compare(old: &[&str], new: &[&str], mut pairs_left: usize) -> Vec<Replacement
     changes
 }
 
-/// The changes, if so many pairs may still be compared. Otherwise all counts as replaced.
+/// Returns the changes if the budget `pairs_left` allows the comparison. Otherwise reports the
+/// whole range as replaced.
 fn diff_within(old: &[&str], new: &[&str], pairs_left: &mut usize) -> Vec<Replacement> {
     let pairs = (old.len() + new.len()).saturating_pow(2);
     if pairs == 0 {
@@ -215,7 +224,8 @@ fn diff_within(old: &[&str], new: &[&str], pairs_left: &mut usize) -> Vec<Replac
     diff_tokens(old, new)
 }
 
-/// Lines that occur exactly once in each text, the most of them that come in the same order.
+/// Returns the longest sequence of lines that occur exactly once in each text and in the same
+/// order.
 fn anchors(old: &[&str], new: &[&str]) -> Vec<(usize, usize)> {
     let (old_once, new_once) = (once(old), once(new));
     let mut pairs: Vec<(usize, usize)> = old_once
@@ -226,7 +236,7 @@ fn anchors(old: &[&str], new: &[&str]) -> Vec<(usize, usize)> {
     longest_increasing(&pairs)
 }
 
-/// Where each line is, or `None` if it occurs more than once.
+/// Maps each line to its index, or to `None` if it occurs more than once.
 fn once<'a>(lines: &[&'a str]) -> HashMap<&'a str, Option<usize>> {
     let mut places = HashMap::with_capacity(lines.len());
     for (i, line) in lines.iter().enumerate() {
@@ -238,8 +248,8 @@ fn once<'a>(lines: &[&'a str]) -> HashMap<&'a str, Option<usize>> {
     places
 }
 
-/// The longest subsequence of pairs, sorted by their first half, whose second half increases:
-/// patience sorting.
+/// Returns the longest subsequence of `pairs` whose second elements increase, using patience
+/// sorting. The pairs must be sorted by their first elements.
 fn longest_increasing(pairs: &[(usize, usize)]) -> Vec<(usize, usize)> {
     let mut piles: Vec<usize> = Vec::new();
     let mut previous: Vec<Option<usize>> = Vec::with_capacity(pairs.len());

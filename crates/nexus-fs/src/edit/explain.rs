@@ -1,4 +1,5 @@
-//! Says what an edit matched and what was forgiven; of one that matched nothing, why not.
+//! Describes what an edit matched and which differences were tolerated, or explains why the edit
+//! matched nothing.
 
 use std::fmt::Write as _;
 use std::ops::Range;
@@ -14,15 +15,17 @@ use super::work::{Work, cost};
 use super::{Difference, Edit, EditMatch, Strategy, TOLERANT_TEXT_BYTES_MAX};
 use nexus_api::quoting::shown;
 
-/// How many of several places a match names.
+/// The maximum number of matches whose lines are reported.
 const LINES_MAX: usize = 20;
-/// How many differences it names, and how many of them in its sentence.
+/// The maximum number of differences that are reported, and the number of them included in the
+/// message.
 const DIFFERENCES_MAX: usize = 20;
 const DIFFERENCES_TOLD_MAX: usize = 3;
-/// Fewer words and signs than these stand in a text by chance.
+/// A new text with fewer tokens than this could occur in the file by chance.
 const TOKENS_OF_NEW_MIN: usize = 3;
 
-/// What the edit matched: the places chosen, of several the first, or the closest.
+/// Describes the chosen match of an edit. If none was chosen, describes the first of several
+/// matches, or else the closest passage.
 pub(super) fn describe(
     text: &str,
     (index, edit): (usize, &Edit),
@@ -81,7 +84,8 @@ pub(super) fn describe(
     described
 }
 
-/// What resembles the old text most. To look for it isn't worth an error.
+/// Returns the passage most similar to the old text. Exhausting the work budget here yields `None`
+/// instead of an error.
 fn closest(text: &str, normal: &Normal, old: &str, work: &mut Work) -> Option<Place> {
     let window = nearest(&normal.text, &normal_quote(old), work).ok()??;
     let range = origin(text, normal, &window.range);
@@ -92,7 +96,7 @@ fn closest(text: &str, normal: &Normal, old: &str, work: &mut Work) -> Option<Pl
     })
 }
 
-/// The line where the edit's new text stands already.
+/// Returns the line at which the edit's new text is already present.
 fn already_at(text: &str, normal: &Normal, edit: &Edit, work: &mut Work) -> Option<u64> {
     let is_telling = Pieces::of(&edit.new).tokens.len() >= TOKENS_OF_NEW_MIN;
     if !is_telling {
@@ -107,19 +111,19 @@ fn already_at(text: &str, normal: &Normal, edit: &Edit, work: &mut Work) -> Opti
     Some(line_of(text, first.start, 1))
 }
 
-/// What a passage that begins on `line` has where the quote has something else; white space only if
-/// nothing else differs.
+/// Returns the differences that prevent a passage starting on `line` from matching the quote. White
+/// space is reported only if nothing else differs.
 fn in_the_way<'a>(found: &'a str, line: u64, quote: &'a str) -> Vec<Difference> {
     let (theirs, ours) = (Pieces::of(quote), Pieces::of(found));
     let mut differences = Vec::new();
-    // Forms that are forgiven are not in the way.
+    // Typographic variants are tolerated, so they do not prevent a match.
     let in_plain_form =
         |pieces: &Pieces<'a>| pieces.tokens.iter().map(|token| plain(token)).collect();
     let (theirs_plain, ours_plain): (Vec<_>, Vec<_>) =
         (in_plain_form(&theirs), in_plain_form(&ours));
     for change in compared(&theirs_plain, &ours_plain) {
         let (quoted, mut there) = (change.old, change.new);
-        // What stands before and after the passage is no difference.
+        // Text before and after the passage does not count as a difference.
         if quoted.start == 0 {
             there.start = there.start.max(there.end.saturating_sub(quoted.len()));
         }
@@ -142,8 +146,8 @@ fn in_the_way<'a>(found: &'a str, line: u64, quote: &'a str) -> Vec<Difference> 
     differences
 }
 
-/// The same for a passage that has a counterpart for each word and sign of the quote. What differs
-/// in the same way again isn't told again.
+/// Returns the tolerated differences of a passage that has a counterpart for each token of the
+/// quote. A repeated difference is reported once.
 fn forgiven(found: &str, line: u64, quote: &str) -> Vec<Difference> {
     let (theirs, ours) = (Pieces::of(quote), Pieces::of(found));
     let mut differences: Vec<Difference> = Vec::new();
@@ -152,7 +156,7 @@ fn forgiven(found: &str, line: u64, quote: &str) -> Vec<Difference> {
     }
     let tokens = theirs.tokens.iter().zip(&ours.tokens).enumerate();
     let gaps = theirs.gaps.iter().zip(&ours.gaps).enumerate();
-    // Blanks before a passage that begins within a line were not looked for.
+    // Leading white space is not part of a passage that starts in the middle of a line.
     let gaps = gaps.filter(|(i, (_, gap))| *i > 0 || !gap.is_empty());
     for (i, (quoted, there)) in tokens.chain(gaps) {
         let is_told = |told: &Difference| told.quoted == *quoted && told.found == *there;
@@ -172,7 +176,7 @@ fn forgiven(found: &str, line: u64, quote: &str) -> Vec<Difference> {
     differences
 }
 
-/// The first of the line numbers that were taken off the old text, if any were.
+/// Reports the first line number that was stripped from the old text, if any, as a difference.
 fn line_numbers(asked: &Edit, done: &Edit, line: u64) -> Option<Difference> {
     let first_line = |edit: &Edit| edit.old.split_inclusive('\n').next().map_or(0, str::len);
     let number = &asked.old[..first_line(asked) - first_line(done)];
@@ -185,8 +189,8 @@ fn line_numbers(asked: &Edit, done: &Edit, line: u64) -> Option<Difference> {
 
 fn several(found: &EditMatch) -> String {
     format!(
-        "edit {} matches {} places, at lines {:?}; quote more of the surroundings, give a line \
-         hint, or ask for all of them",
+        "edit {} matches {} places, at lines {:?}; quote more of the surrounding text, \
+         give a line hint, or replace all matches",
         found.edit_index, found.match_count, found.lines,
     )
 }
@@ -194,7 +198,7 @@ fn several(found: &EditMatch) -> String {
 fn nothing(text: &str, closest: &EditMatch, edit: &Edit) -> String {
     let mut problem = format!("edit {} matches nothing", closest.edit_index);
     let mut add =
-        |part: std::fmt::Arguments<'_>| problem.write_fmt(part).expect("a string takes all text");
+        |part: std::fmt::Arguments<'_>| problem.write_fmt(part).expect("writing to a string cannot fail");
     if let Some(line) = closest.already_at {
         add(format_args!(
             "; it seems to be applied already: its new text is at line {line}"
@@ -229,9 +233,10 @@ fn advice(text: &str, edit: &Edit) -> &'static str {
     if without_line_numbers(edit).is_some() {
         "quote the lines without their numbers"
     } else if edit.old.lines().any(is_left_out) {
-        "an ellipsis stands for no lines: quote them all, or send an edit for each part"
+        "an ellipsis cannot stand in for omitted lines: quote them all, or send an edit \
+         for each part"
     } else if text.contains('\0') {
-        "the file has zero bytes: it may be UTF-16 without a byte order mark, or no text"
+        "the file contains NUL bytes: it may be binary, or UTF-16 without a byte order mark"
     } else {
         "read the file again and quote it as it is"
     }

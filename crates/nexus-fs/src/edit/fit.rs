@@ -1,17 +1,17 @@
-//! Fits new text into the place of an old one that was quoted in another form.
+//! Adapts the new text of an edit to the file when the old text was not quoted exactly.
 //!
-//! What the new text repeats of the old one stays as the file has it: its white space, its quotes,
-//! its spelling. What is new takes the indentation and the line ends of the lines around.
+//! Where the new text repeats the old text, the file keeps its own white space, quotation marks and
+//! spelling. Added text takes the indentation and line endings of the surrounding lines.
 
 use super::Edit;
 use super::diff::kept;
 use super::pieces::Pieces;
 
-/// The new text of an edit, compared with the old one.
+/// The new text of an edit, aligned with its old text.
 pub(super) struct Fit<'a> {
     old: Pieces<'a>,
     new: Pieces<'a>,
-    /// For each token of the new text, which of the old one's it repeats.
+    /// For each token of the new text, the index of the old token that it repeats.
     kept: Vec<Option<usize>>,
 }
 
@@ -19,9 +19,9 @@ pub(super) struct Fit<'a> {
 pub(super) struct Passage<'a> {
     pub(super) text: &'a str,
     pub(super) begins_a_line: bool,
-    /// How lines end there, if that is known.
+    /// The line ending used at this position, if known.
     pub(super) line_end: Option<&'static str>,
-    /// Whether the edit quotes it byte for byte.
+    /// Whether the edit quotes the passage byte for byte.
     pub(super) is_exact: bool,
 }
 
@@ -32,7 +32,7 @@ impl<'a> Fit<'a> {
         Self { old, new, kept }
     }
 
-    /// The new text as it should stand in place of a passage that is alike the old one.
+    /// Returns the replacement for a passage that matches the old text.
     pub(super) fn replace(&self, passage: &Passage<'_>) -> String {
         let found = Pieces::of(passage.text);
         let shift = Shift::between(&self.old, &found, passage);
@@ -72,7 +72,8 @@ impl<'a> Fit<'a> {
         fitted
     }
 
-    /// The gaps of the old text that this one of the new text repeats, beside the same token.
+    /// Returns the gaps of the old text that equal this gap of the new text and are next to the
+    /// same token.
     fn same_gaps(&self, gap: usize) -> impl Iterator<Item = usize> {
         let after = match gap.checked_sub(1) {
             None => Some(0),
@@ -87,7 +88,7 @@ impl<'a> Fit<'a> {
     }
 }
 
-/// Which indentation stands where the quote has another.
+/// Maps each indentation in the quote to the corresponding indentation in the file.
 struct Shift<'a> {
     pairs: Vec<(&'a str, &'a str)>,
 }
@@ -110,7 +111,7 @@ impl<'a> Shift<'a> {
         Self { pairs }
     }
 
-    /// Adds white space of the new text.
+    /// Appends white space from the new text, adapting its indentation and line endings.
     fn push_gap(&self, fitted: &mut String, gap: &str, is_indented: bool, line_end: Option<&str>) {
         let begins_a_line = fitted.is_empty();
         let indent = last_line(gap);
@@ -143,8 +144,8 @@ impl<'a> Shift<'a> {
         }
     }
 
-    /// How long an indentation is in the text's blanks, where one of `old` of the quote's blanks
-    /// is one of `found`.
+    /// Converts an indentation of `len` characters from the quote's style (tabs or spaces) to the
+    /// file's, given that `old` characters in the quote correspond to `found` in the file.
     fn rescaled(&self, len: usize, old: usize, found: usize) -> usize {
         let (first, last) = (self.pairs[0], self.pairs[self.pairs.len() - 1]);
         let run = last.0.len() - first.0.len();
@@ -163,7 +164,7 @@ impl<'a> Shift<'a> {
     }
 }
 
-/// `indent` as it is where `old` is `found`.
+/// Returns `indent` adjusted for a file that has the indentation `found` where the quote has `old`.
 fn shifted(indent: &str, old: &str, found: &str) -> String {
     if let Some(deeper) = indent.strip_prefix(old) {
         return format!("{found}{deeper}");
@@ -172,13 +173,13 @@ fn shifted(indent: &str, old: &str, found: &str) -> String {
     found[..found.len().saturating_sub(missing)].to_owned()
 }
 
-/// The blank that an indentation consists of, if it is one.
+/// Returns the character that an indentation consists of, if it uses only one.
 fn kind(indent: &str) -> Option<char> {
     let first = indent.chars().next()?;
     indent.chars().all(|c| c == first).then_some(first)
 }
 
-/// What follows the last line end.
+/// Returns the text after the last line ending.
 fn last_line(gap: &str) -> &str {
     &gap[gap.rfind('\n').map_or(0, |end| end + 1)..]
 }
@@ -193,12 +194,13 @@ fn split_line_end(line: &str) -> (&str, &str) {
     line.split_at(content.len())
 }
 
-/// How the lines of a text end, asked for in the order of its places.
+/// Finds the line ending in use at positions of a text. The positions must be queried in ascending
+/// order.
 pub(super) struct LineEnds<'a> {
     text: &'a str,
-    /// The line end that was last found.
+    /// The offset of the line ending that was found last.
     known: Option<usize>,
-    /// None follows it.
+    /// Whether no further line ending follows it.
     is_last: bool,
 }
 
@@ -211,7 +213,8 @@ impl<'a> LineEnds<'a> {
         }
     }
 
-    /// How the line at `offset`, or the one before, ends; none if the text is a single line.
+    /// Returns the ending of the line at `offset`, or of the previous line if that line has none.
+    /// Returns `None` if the text is a single line.
     pub(super) fn near(&mut self, offset: usize) -> Option<&'static str> {
         if !self.is_last && self.known.is_none_or(|at| at < offset) {
             match self.text[offset..].find('\n') {

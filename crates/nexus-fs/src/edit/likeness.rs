@@ -1,8 +1,8 @@
-//! What may differ between a passage and a quote of it, and still be forgiven.
+//! Fuzzy matching: decides which differences between a passage and a quote of it are tolerated.
 //!
-//! Nothing that a program or a reader could take for something else. Word by word and sign by
-//! sign they have to be equal, but for white space, for the forms that typesetting has for quotes,
-//! dashes and ellipses, and for typing errors in running text ([`typing`]).
+//! No difference is tolerated that could change the meaning for a program or a reader. The texts
+//! must be equal token by token, except for white space, typographic quotes, dashes and ellipses,
+//! and typing errors in prose ([`typing`]).
 
 use std::ops::Range;
 
@@ -15,10 +15,10 @@ use super::pieces::{Pieces, is_wordy, plain};
 use super::typing;
 use super::work::{Work, cost};
 
-/// Signs beside which a blank more or less says nothing.
+/// Punctuation next to which the presence of a space is not significant.
 const LOOSE: [&str; 8] = [",", ";", "(", ")", "[", "]", "{", "}"];
 
-/// A text and what was found out about it.
+/// A text together with the positions of its string literals.
 pub(super) struct Read<'a> {
     pub(super) text: &'a str,
     literals: Literals,
@@ -32,7 +32,7 @@ impl<'a> Read<'a> {
         }
     }
 
-    /// Whether white space that begins there is part of a literal.
+    /// Returns whether white space that starts at `at` is part of a string literal.
     fn is_literal(&self, at: usize) -> bool {
         self.literals.hold(at)
             || at
@@ -41,8 +41,8 @@ impl<'a> Read<'a> {
     }
 }
 
-/// The passages that differ from the quote in nothing but what is forgiven, in order, and how
-/// similar they are.
+/// Returns, in order, the passages that differ from the quote only in tolerated ways, each with its
+/// similarity.
 pub(super) fn find(
     read: &Read<'_>,
     quote: &str,
@@ -57,7 +57,7 @@ pub(super) fn find(
         let Some(mut range) = with_line_ends(read.text, outlined.origin(range), quote.text) else {
             return Ok(None);
         };
-        // A line end between two passages belongs to the first.
+        // A line ending between two passages belongs to the first.
         range.start = range.start.max(free_from);
         let similarity = similarity(read, &range, &quote, work)?;
         if let Some(similarity) = similarity {
@@ -69,8 +69,8 @@ pub(super) fn find(
     Ok(ranges.into_iter().zip(similarities).collect())
 }
 
-/// A text in a form in which all that may be alike is equal: what is left of long words is how
-/// they begin and end.
+/// Returns a form of the text in which all passages that might match are equal. Long words are
+/// reduced to their first and last letters.
 fn outline(text: &str) -> Normal {
     let pieces = Pieces::of(text);
     let mut outline = Normal::with_capacity(text.len());
@@ -91,7 +91,7 @@ fn outline(text: &str) -> Normal {
     outline
 }
 
-/// What counts of the white space before a token.
+/// Returns the significant part of the white space before a token.
 fn what_counts_of_gap(pieces: &Pieces<'_>, before: usize) -> &'static str {
     let (left, right) = (
         plain(pieces.tokens[before - 1]),
@@ -108,13 +108,13 @@ fn what_counts_of_gap(pieces: &Pieces<'_>, before: usize) -> &'static str {
     }
 }
 
-/// `=` beside a name or a value, and not as part of `==` or `>=`.
+/// Returns whether `sign` is `=` next to a name or a value, as opposed to part of `==` or `>=`.
 fn is_assigned(sign: &str, other: &str) -> bool {
     sign == "=" && (other.starts_with(is_wordy) || matches!(other, "\"" | "'"))
 }
 
-/// The range with its indentation and with the line ends that the quote has around it; none if the
-/// text has no line ends there.
+/// Extends the range to include its indentation and the line endings that surround the quote.
+/// Returns `None` if the text has no line endings there.
 fn with_line_ends(text: &str, range: Range<usize>, quote: &str) -> Option<Range<usize>> {
     let leads = quote[..quote.len() - quote.trim_start().len()].contains('\n');
     let trails = quote[quote.trim_end().len()..].contains('\n');
@@ -137,13 +137,15 @@ fn with_line_ends(text: &str, range: Range<usize>, quote: &str) -> Option<Range<
     }
 }
 
-/// Whether what follows this text begins a line. A byte order mark is no part of the first one.
+/// Returns whether the position after `before` is the start of a line. A byte order mark is not
+/// part of the first line.
 pub(super) fn begins_a_line(before: &str) -> bool {
     matches!(before, "" | "\u{feff}") || before.ends_with('\n')
 }
 
-/// How similar, 0 to 1, a passage is that differs from the quote in nothing but what is forgiven;
-/// none for any other. White space and the forms of signs aside, as they say nothing.
+/// Returns the similarity, from 0 to 1, of a passage that differs from the quote only in tolerated
+/// ways, or `None` for any other passage. White space and typographic forms do not lower the
+/// similarity.
 pub(super) fn similarity(
     read: &Read<'_>,
     range: &Range<usize>,
@@ -180,7 +182,8 @@ pub(super) fn similarity(
     Ok(Some(1.0 - f64::from(distance) / length.max(1) as f64))
 }
 
-/// How many letters differ between two words, if that can only be a typing error.
+/// Returns the number of letters that differ between two words, if the difference can only be a
+/// typing error.
 fn typing_error(
     read: &Read<'_>,
     at: usize,

@@ -1,10 +1,11 @@
-//! Where a program's literals stand. In them every blank counts.
+//! Locates the string literals in source code. White space inside a literal is always significant
+//! when an edit is matched.
 
 use std::ops::Range;
 
 use memchr::memchr3;
 
-/// What stands between two quotes on one line.
+/// The ranges of text between pairs of quotation marks on the same line.
 pub(super) struct Literals(Vec<Range<usize>>);
 
 impl Literals {
@@ -18,7 +19,7 @@ impl Literals {
         Self(spans)
     }
 
-    /// Whether what is at this offset is part of one.
+    /// Returns whether the offset is inside a literal.
     pub(super) fn hold(&self, at: usize) -> bool {
         let next = self.0.partition_point(|span| span.end <= at);
         self.0.get(next).is_some_and(|span| span.start <= at)
@@ -27,7 +28,8 @@ impl Literals {
 
 fn in_line(line: &[u8]) -> impl Iterator<Item = Range<usize>> {
     let mut at = 0;
-    // Quotes of which no pair is left on the line, so that none is looked for twice.
+    // Quotation marks that have no partner in the rest of the line, remembered to avoid searching
+    // twice.
     let mut unpaired = Vec::new();
     std::iter::from_fn(move || {
         loop {
@@ -47,7 +49,7 @@ fn in_line(line: &[u8]) -> impl Iterator<Item = Range<usize>> {
     })
 }
 
-/// The next such quote that isn't escaped, nor an apostrophe.
+/// Returns the position of the next `quote` that is neither escaped nor an apostrophe.
 fn closing(line: &[u8], quote: u8, mut at: usize) -> Option<usize> {
     while at < line.len() {
         match line[at] {

@@ -1,9 +1,11 @@
-//! The part of a text that resembles a quote most.
+//! Finds the passage of a text that is most similar to a quote, so that a failed edit can report
+//! it.
 //!
-//! Similarity is 1 - (Levenshtein distance / longer length), over bytes. Distances come from
-//! Myers' bit-parallel algorithm in Hyyrö's form ("A bit-vector algorithm for computing
-//! Levenshtein and Damerau edit distances", 2003): one pass over the text finds the distance of
-//! the quote from the best part that ends at each byte, 64 bytes of the quote at a time.
+//! Similarity is 1 - (Levenshtein distance / longer length), computed over bytes. Distances come
+//! from Myers' bit-parallel algorithm in Hyyrö's form ("A bit-vector algorithm for computing
+//! Levenshtein and Damerau edit distances", 2003). One pass over the text finds, for each byte, the
+//! distance between the quote and the best passage that ends there. The algorithm processes 64
+//! bytes of the quote at a time.
 
 use std::ops::Range;
 
@@ -11,20 +13,20 @@ use nexus_kernel::Result;
 
 use super::work::{Work, cost};
 
-/// Longest quote.
+/// The maximum length of a quote.
 const QUOTE_BYTES_MAX: usize = 64 << 10;
-/// A place less similar than this is not worth naming.
+/// A passage less similar than this is not reported.
 const WORTH_NAMING: f64 = 0.5;
 
-/// A part of the text and its similarity to the quote.
+/// A passage of the text and its similarity to the quote.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Window {
     pub(super) range: Range<usize>,
     pub(super) similarity: f64,
 }
 
-/// The most similar part, if one is worth naming. It ends where a line ends unless the quote's
-/// first or last word stands there.
+/// Returns the most similar passage, if it is similar enough to report. The passage extends to line
+/// boundaries, except at an edge that has the quote's first or last word.
 pub(super) fn nearest(text: &str, quote: &str, work: &mut Work) -> Result<Option<Window>> {
     if quote.is_empty() || quote.len() > QUOTE_BYTES_MAX {
         return Ok(None);
@@ -38,7 +40,7 @@ pub(super) fn nearest(text: &str, quote: &str, work: &mut Work) -> Result<Option
     Ok((window.similarity >= WORTH_NAMING).then_some(window))
 }
 
-/// Where a part that resembles the quote may end.
+/// A position at which a passage similar to the quote may end.
 #[derive(Clone, Copy)]
 struct End {
     at: usize,
@@ -70,7 +72,7 @@ impl<'a> Search<'a> {
             .spend(bytes.saturating_mul(self.forward.blocks.len()), cost::FUZZY)
     }
 
-    /// The best end in each line.
+    /// Returns the best end position in each line.
     fn ends(&mut self) -> Result<Vec<End>> {
         self.spend(self.text.len())?;
         let with_line_end = self.quote.ends_with(b"\n");
@@ -103,8 +105,8 @@ impl<'a> Search<'a> {
         })
     }
 
-    /// Where the best part that ends there begins: of several, the one with the most fitting
-    /// number of lines, and of those the longest.
+    /// Returns the start of the best passage that ends at `end`. Ties go to the passage whose line
+    /// count is closest to the quote's, and then to the longest.
     fn start(&mut self, end: End) -> Result<usize> {
         let earliest = end.at.saturating_sub(self.quote.len() + end.distance);
         self.spend(end.at - earliest)?;
@@ -135,8 +137,8 @@ impl<'a> Search<'a> {
         Ok(distance)
     }
 
-    /// The range up to the ends of its lines, except where the quote's own first or last word
-    /// stands at the edge: there the quote ended within the line.
+    /// Extends the range to line boundaries. An edge that has the quote's own first or last word
+    /// stays as it is, because the quote starts or ends in the middle of that line.
     fn snapped(&self, range: Range<usize>) -> Range<usize> {
         let (before, after) = (&self.text[..range.start], &self.text[range.end..]);
         let mut snapped = range.clone();
@@ -178,14 +180,16 @@ fn ends_with_its_word(quote: &[u8], text: &[u8], after: &[u8]) -> bool {
     apart && text.ends_with(&quote[quote.len() - len.max(1)..])
 }
 
-/// Bytes beyond ASCII count as parts of words, so that no character is cut.
+/// Returns whether a byte is part of a word. Non-ASCII bytes count as such, so that no character is
+/// split.
 fn is_wordy(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'_' || !byte.is_ascii()
 }
 
 /// Compares one quote with texts, byte by byte.
 struct Automaton {
-    /// For each 64 bytes of the quote and each byte value, where the value stands.
+    /// For each 64-byte block of the quote and each byte value, a bit mask of the positions that
+    /// hold the value.
     positions: Vec<[u64; 256]>,
     blocks: Vec<Block>,
     /// The bit of the quote's last byte in its block.
@@ -194,7 +198,8 @@ struct Automaton {
     distance: usize,
 }
 
-/// Differences between neighbours in a column of the distance matrix: bits for +1 and -1.
+/// The differences between adjacent cells in a column of the distance matrix, as bit masks for +1
+/// and -1.
 #[derive(Clone, Copy)]
 struct Block {
     plus: u64,
@@ -227,8 +232,8 @@ impl Automaton {
         self.distance = self.len;
     }
 
-    /// Takes the next byte of the text and returns the distance so far. `first` is what skipping
-    /// this byte of the text before the quote begins costs: 0 to begin anywhere, else 1.
+    /// Consumes the next byte of the text and returns the distance so far. `first` is the cost of
+    /// skipping this byte before the quote starts: 0 if the quote may start anywhere, otherwise 1.
     fn step(&mut self, byte: u8, first: i8) -> usize {
         let mut carry = first;
         let count = self.blocks.len();
@@ -242,8 +247,8 @@ impl Automaton {
 }
 
 impl Block {
-    /// One column. `carry` is the difference along the row above the block; returns that along
-    /// the row of the bit `high`.
+    /// Advances by one column. `carry` is the horizontal difference in the row above the block.
+    /// Returns the horizontal difference in the row of the bit `high`.
     fn step(&mut self, equal: u64, carry: i8, high: u64) -> i8 {
         let vertical = equal | self.minus;
         let equal = equal | u64::from(carry < 0);

@@ -1,18 +1,18 @@
-//! A text with its whitespace made uniform, and the way back from there.
+//! Normalises the white space of a text, and maps positions in the result back to the original.
 
 use std::ops::Range;
 
-/// A text in another form: as [`new`](Self::new) makes it, one whose lines have neither
-/// indentation nor trailing blanks, whose runs of blanks are single spaces and whose lines end in
-/// `\n`, the last one too.
+/// A normalised text. In the form that [`new`](Self::new) produces, lines have no indentation or
+/// trailing white space, consecutive blanks become one space, and every line, including the last,
+/// ends in `\n`.
 pub(super) struct Normal {
     pub(super) text: String,
-    /// For each byte of `text`, where it came from. What lies between is indentation.
+    /// For each byte of `text`, its range in the original. The gaps between ranges are indentation.
     spans: Vec<(u32, u32)>,
 }
 
 impl Normal {
-    /// Of a text of at most 4 GiB.
+    /// Normalises a text of at most 4 GiB.
     pub(super) fn new(text: &str) -> Self {
         let mut normal = Self::with_capacity(text.len());
         let mut start = 0;
@@ -47,13 +47,13 @@ impl Normal {
         }
     }
 
-    /// Adds what stands for `len` bytes that begin at `start`.
+    /// Appends `part` as the normalised form of the `len` original bytes at `start`.
     pub(super) fn push(&mut self, part: &str, start: usize, len: usize) {
         self.text.push_str(part);
         self.spans.extend(part.bytes().map(|_| span(start, len)));
     }
 
-    /// Where a range of the normal text, not empty, came from.
+    /// Maps a non-empty range of the normalised text to its range in the original.
     pub(super) fn origin(&self, range: &Range<usize>) -> Range<usize> {
         self.spans[range.start].0 as usize..self.spans[range.end - 1].1 as usize
     }
@@ -64,7 +64,7 @@ fn span(start: usize, len: usize) -> (u32, u32) {
     (position(start), position(start + len))
 }
 
-/// The normal form of something quoted: it ends in a line end only if it did before.
+/// Normalises a quote. The result ends in a line ending only if the quote does.
 pub(super) fn normal_quote(quote: &str) -> String {
     let mut normal = Normal::new(quote).text;
     if !quote.ends_with('\n') {

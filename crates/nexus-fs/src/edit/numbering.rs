@@ -1,17 +1,17 @@
-//! Line numbers that were copied along with a passage.
+//! Strips line numbers that were copied into an edit together with the quoted passage.
 
 use super::Edit;
 
-/// An edit without the line numbers that its old text had, and the first of them.
+/// An edit with its line numbers stripped, and the first of those numbers.
 pub(super) struct Unnumbered {
     pub(super) edit: Edit,
     pub(super) first: u64,
-    /// How many lines had one.
+    /// The number of lines in the old text.
     pub(super) count: usize,
 }
 
-/// None unless each line of the old text has its number, counted up, and each of the new text or
-/// none has one.
+/// Strips the line numbers from an edit. Returns `None` unless all lines of the old text are
+/// numbered consecutively, and either all or none of the lines of the new text are numbered.
 pub(super) fn without_line_numbers(edit: &Edit) -> Option<Unnumbered> {
     let old: Vec<(u64, &str)> = edit
         .old
@@ -40,7 +40,8 @@ pub(super) fn without_line_numbers(edit: &Edit) -> Option<Unnumbered> {
     })
 }
 
-/// The number and the line, as `cat -n`, `grep -n`, compilers and editors write them.
+/// Splits a line into its number and its text, in the formats of `cat -n`, `grep -n`, compilers and
+/// editors.
 fn numbered(line: &str) -> Option<(u64, &str)> {
     let line = line.trim_start_matches([' ', '\t']);
     let digits = line.find(|c: char| !c.is_ascii_digit())?;

@@ -1,4 +1,4 @@
-//! Where one text stands in another.
+//! Finds the occurrences of one text in another, and checks whether they split a word or a number.
 
 use std::ops::Range;
 
@@ -8,8 +8,8 @@ use nexus_kernel::{Error, Result};
 use super::MATCHES_MAX;
 use super::pieces::is_wordy;
 
-/// The places where `sought` stands, in order, none overlapping another, as `accept` gives them
-/// back. What it rejects hides no other place.
+/// Returns the non-overlapping occurrences of `sought` in order, as adjusted by `accept`. An
+/// occurrence that `accept` rejects does not hide an overlapping one.
 pub(super) fn occurrences(
     text: &str,
     sought: &str,
@@ -30,7 +30,7 @@ pub(super) fn occurrences(
         }
         if places.len() > MATCHES_MAX {
             return Err(Error::limit(
-                "the old text occurs too often; quote more of the surroundings",
+                "the old text occurs too often; quote more of the surrounding text",
             )
             .with("matches_max", MATCHES_MAX));
         }
@@ -38,12 +38,12 @@ pub(super) fn occurrences(
     Ok(places)
 }
 
-/// Whether a range begins or ends within a word.
+/// Returns whether a range starts or ends inside a word.
 pub(super) fn cuts_a_word(text: &str, range: &Range<usize>) -> bool {
     cuts(text, range, is_wordy)
 }
 
-/// Whether a range begins or ends within a row of digits.
+/// Returns whether a range starts or ends inside a sequence of digits.
 pub(super) fn cuts_a_number(text: &str, range: &Range<usize>) -> bool {
     cuts(text, range, |c| c.is_ascii_digit())
 }

@@ -1,13 +1,13 @@
-//! A text as its words and signs, and the white space around them.
+//! Splits a text into tokens (words and punctuation) and the white space between them.
 
-/// Words and signs with what stands between them: `gaps[i]` before `tokens[i]`, and one more gap
-/// at the end.
+/// The tokens of a text and the white space between them. `gaps[i]` precedes `tokens[i]`, and there
+/// is one more gap at the end.
 #[derive(Debug)]
 pub(super) struct Pieces<'a> {
     pub(super) tokens: Vec<&'a str>,
-    /// Where each token begins.
+    /// The offset of each token.
     pub(super) starts: Vec<usize>,
-    /// White space; empty where tokens touch.
+    /// The white space, which is empty between adjacent tokens.
     pub(super) gaps: Vec<&'a str>,
 }
 
@@ -34,7 +34,8 @@ impl<'a> Pieces<'a> {
         }
     }
 
-    /// The part of the text that some of the tokens take up; empty for none.
+    /// Returns the part of the text that a range of tokens covers, which is empty for an empty
+    /// range.
     pub(super) fn span(&self, text: &'a str, tokens: std::ops::Range<usize>) -> &'a str {
         match tokens.clone().next_back() {
             Some(last) => {
@@ -45,7 +46,8 @@ impl<'a> Pieces<'a> {
     }
 }
 
-/// A word with its digits, a run of full stops, or one sign.
+/// Returns the length of the first token: a word including its digits, a sequence of full stops, or
+/// one other character.
 fn token_len(text: &str) -> usize {
     let Some(first) = text.chars().next() else {
         return 0;
@@ -58,13 +60,14 @@ fn token_len(text: &str) -> usize {
     }
 }
 
-/// Whether a character is part of a word. Marks that combine with letters are, so that a letter
-/// is never parted from its accent.
+/// Returns whether a character is part of a word. Combining marks are, so that a letter is never
+/// separated from its accent.
 pub(super) fn is_wordy(c: char) -> bool {
     c.is_alphanumeric() || matches!(c, '_' | '\u{300}'..='\u{36f}' | '\u{200c}' | '\u{200d}')
 }
 
-/// A sign in the form that keyboards have, where typesetting has others for the same one.
+/// Returns the ASCII form of a typographic quotation mark, dash or ellipsis, and any other token
+/// unchanged.
 pub(super) fn plain(token: &str) -> &str {
     match token {
         "\u{2018}" | "\u{2019}" | "\u{201a}" | "\u{201b}" => "'",

@@ -1,4 +1,4 @@
-//! Where an edit's old text stands.
+//! Locates the old text of an edit by trying each matching strategy in turn.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -13,21 +13,21 @@ use super::pieces::is_wordy;
 use super::work::{Work, cost};
 use super::{Edit, Strategy, TOLERANT_TEXT_BYTES_MAX};
 
-/// Part of a text that matches.
+/// A matching range of the text.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Place {
     pub(super) range: Range<usize>,
-    /// The line it begins on, from 1.
+    /// The line on which the range starts, counted from 1.
     pub(super) line: u64,
     pub(super) similarity: f64,
 }
 
-/// All places that the first successful strategy found.
+/// All matches that the first successful strategy found.
 pub(super) struct Candidates<'a> {
     pub(super) strategy: Strategy,
-    /// In order, none overlapping another.
+    /// The matches, in order and without overlaps.
     pub(super) places: Vec<Place>,
-    /// The edit that fits them: the one asked for, or without line numbers.
+    /// The edit that matched: either the requested edit, or that edit without its line numbers.
     pub(super) edit: Cow<'a, Edit>,
 }
 
@@ -58,7 +58,8 @@ pub(super) fn find<'a>(
     }
     if text.len() > TOLERANT_TEXT_BYTES_MAX {
         return Err(Error::limit(
-            "nothing matches exactly, and the text is too large to look for anything else; quote it exactly",
+            "nothing matches exactly, and the text is too large to search for an inexact \
+             match; quote it exactly",
         )
         .with("bytes", text.len())
         .with("bytes_max", TOLERANT_TEXT_BYTES_MAX));
@@ -81,8 +82,8 @@ pub(super) fn find<'a>(
     Ok(found(Strategy::Fuzzy, places(text, similar)))
 }
 
-/// Byte for byte. A line end is never parted, nor a number from its other digits unless nothing
-/// else is sought: `timeout = 3` isn't `timeout = 30`.
+/// Finds byte-for-byte matches. A match never splits a CRLF line ending. It also never splits a
+/// number, unless the old text is a single word, so `timeout = 3` does not match `timeout = 30`.
 fn exact(text: &str, old: &str, work: &mut Work) -> Result<Vec<Range<usize>>> {
     let is_part = old.chars().all(is_wordy);
     occurrences(text, old, |range| {
@@ -95,7 +96,8 @@ fn exact(text: &str, old: &str, work: &mut Work) -> Result<Vec<Range<usize>>> {
     })
 }
 
-/// Equal once indentation, trailing blanks, inner runs of blanks and line ends are.
+/// Finds matches after normalising indentation, trailing white space, repeated spaces and line
+/// endings.
 fn whatever_its_blanks(read: &Read<'_>, old: &str, work: &mut Work) -> Result<Vec<Range<usize>>> {
     work.spend(read.text.len(), cost::NORMAL)?;
     let normal = Normal::new(read.text);
@@ -107,7 +109,8 @@ fn whatever_its_blanks(read: &Read<'_>, old: &str, work: &mut Work) -> Result<Ve
     })
 }
 
-/// Whole lines that were quoted with their numbers. A single number has to be the right one.
+/// Finds whole lines that were quoted with their line numbers. If only one line was quoted, its
+/// number must be correct.
 fn numbered(read: &Read<'_>, edit: &Edit, work: &mut Work) -> Result<Option<Candidates<'static>>> {
     let Some(unnumbered) = without_line_numbers(edit) else {
         return Ok(None);
@@ -133,7 +136,7 @@ fn alike(text: &str, ranges: Vec<Range<usize>>) -> Vec<Place> {
     places(text, ranges.into_iter().map(|range| (range, 1.0)).collect())
 }
 
-/// Ranges in ascending order and their similarity, with the lines they begin on.
+/// Adds the starting line to each range. The ranges must be in ascending order.
 fn places(text: &str, ranges: Vec<(Range<usize>, f64)>) -> Vec<Place> {
     let (mut line, mut at) = (1, 0);
     let place = |(range, similarity): (Range<usize>, f64)| {
@@ -148,7 +151,7 @@ fn places(text: &str, ranges: Vec<(Range<usize>, f64)>) -> Vec<Place> {
     ranges.into_iter().map(place).collect()
 }
 
-/// Where a range of the normal text stands in the text, the indentation before it included.
+/// Maps a range of the normalised text to the original text, including the indentation before it.
 pub(super) fn origin(text: &str, normal: &Normal, range: &Range<usize>) -> Range<usize> {
     let mut origin = normal.origin(range);
     let before = text[..origin.start].trim_end_matches([' ', '\t']);
@@ -158,7 +161,7 @@ pub(super) fn origin(text: &str, normal: &Normal, range: &Range<usize>) -> Range
     origin
 }
 
-/// The line of the byte at `offset` in a text that begins on line `first`.
+/// Returns the line number of the byte at `offset` in a text that starts on line `first`.
 pub(super) fn line_of(text: &str, offset: usize, first: u64) -> u64 {
     let ends = text.as_bytes()[..offset]
         .iter()

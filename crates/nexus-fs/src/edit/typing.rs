@@ -1,8 +1,9 @@
-//! Typing errors in running text.
+//! Recognises typing errors in prose, so that a fuzzy match can tolerate them.
 //!
-//! Two words that differ by a letter are mostly two words: `contact` and `contract`, `user_id` and
-//! `user_ids`. A typing error is only what can be nothing else: one of the words that
-//! [`WORDS`] lists, with one slip inside.
+//! Two strings that differ by one letter are usually different words, such as `contact` and
+//! `contract`, or `user_id` and `user_ids`. A difference counts as a typing error only if it can be
+//! nothing else: one of the words in [`WORDS`], with a single mistake between its first and last
+//! letters.
 
 use std::sync::LazyLock;
 
@@ -12,29 +13,31 @@ use nexus_kernel::Result;
 use super::pieces::is_wordy;
 use super::work::{Work, cost};
 
-/// Common English words, sorted, from which no other English word differs by one slip.
+/// A sorted list of common English words that no single typing error turns into another English
+/// word.
 const WORDS: &str = include_str!("typing/words.txt");
-/// The shortest of them has six letters, of which one may be missing.
+/// The shortest listed word has six letters, and one of them may be missing.
 const LETTERS_MIN: usize = 5;
-/// Fewest words of running text around a typing error.
+/// The minimum length, in words, of the prose that contains a typing error.
 const WORDS_AROUND: usize = 5;
-/// How far to look for them, in bytes each way.
+/// How far to search for those words, in bytes in each direction.
 const AROUND_BYTES: usize = 300;
-/// Words that stand in sentences and are no keywords of programming languages.
+/// Words that are common in sentences and are not keywords of programming languages.
 const OF_SENTENCES: [&str; 20] = [
     "an", "are", "be", "because", "been", "has", "have", "its", "must", "of", "should", "that",
     "the", "these", "they", "was", "we", "which", "will", "would",
 ];
 
-/// Whether a word is long enough to have a typing error: letters, small but for the first.
+/// Returns whether a word could contain a typing error: it is long enough, consists of letters, and
+/// is lower case after the first letter.
 pub(super) fn may_slip(word: &str) -> bool {
     word.len() >= LETTERS_MIN
         && word.bytes().all(|byte| byte.is_ascii_alphabetic())
         && word.bytes().skip(1).all(|byte| byte.is_ascii_lowercase())
 }
 
-/// How many letters a slip changes that makes one of the words the other; none if they may be two
-/// words.
+/// Returns the number of letters changed by the typing error that turns one word into the other, or
+/// `None` if they may be different words.
 pub(super) fn slip(a: &str, b: &str) -> Option<u32> {
     let letters = slipped_letters(a.as_bytes(), b.as_bytes())?;
     (is_listed(a) || is_listed(b)).then_some(letters)
@@ -46,8 +49,8 @@ fn is_listed(word: &str) -> bool {
     LISTED.binary_search(&word.as_str()).is_ok()
 }
 
-/// Two neighbours swapped, a letter too many or too few, or another vowel, never the first or
-/// last letter.
+/// Returns the number of letters changed by one swap of adjacent letters, one extra or missing
+/// letter, or one wrong vowel. The first and last letters must be equal.
 fn slipped_letters(a: &[u8], b: &[u8]) -> Option<u32> {
     let (&[first, ref a @ .., last], &[other_first, ref b @ .., other_last]) = (a, b) else {
         return None;
@@ -71,7 +74,7 @@ fn is_vowel(letter: u8) -> bool {
     b"aeiouy".contains(&letter)
 }
 
-/// Whether a word that stands at `at` is one of a sentence.
+/// Returns whether the word at `at` is part of a sentence.
 pub(super) fn is_in_running_text(text: &str, at: usize) -> bool {
     let before = &text[text.floor_char_boundary(at.saturating_sub(AROUND_BYTES))..at];
     let after = &text[at..text.floor_char_boundary(at + AROUND_BYTES)];
@@ -90,7 +93,7 @@ pub(super) fn is_in_running_text(text: &str, at: usize) -> bool {
     words.len() >= WORDS_AROUND && words.iter().any(|word| OF_SENTENCES.contains(word))
 }
 
-/// A word without the punctuation around it, if it is one as sentences have.
+/// Returns a word without its surrounding punctuation, if it looks like a word of a sentence.
 fn sentence_word(written: &str) -> Option<&str> {
     let word = written
         .trim_start_matches(['(', '"', '\'', '\u{201c}', '\u{2018}'])
@@ -103,7 +106,8 @@ fn sentence_word(written: &str) -> Option<&str> {
     (begins && goes_on).then_some(word)
 }
 
-/// Whether a word stands anywhere in the text but in sentences, as names in a program do.
+/// Returns whether a word occurs anywhere in the text outside a sentence, as an identifier in a
+/// program does.
 pub(super) fn is_a_name(text: &str, word: &str, work: &mut Work) -> Result<bool> {
     work.spend(text.len(), cost::EXACT)?;
     for at in memmem::find_iter(text.as_bytes(), word) {

@@ -1,24 +1,25 @@
-//! How much one call may compute.
+//! The work budget, which limits how much computation one call may spend on matching edits.
 
 use nexus_kernel::{Error, Result};
 
-/// What is left of the work one call may do.
+/// The remaining work budget of one call.
 pub(super) struct Work(u64);
 
-/// What one call may do. A unit is about a third of a nanosecond, all of it a few seconds.
+/// The budget of one call. A unit is about a third of a nanosecond, so the whole budget is a few
+/// seconds.
 pub(super) const WORK_MAX: u64 = 8 << 30;
 
-/// What one byte of text costs.
+/// The cost of each kind of work, per byte of text unless stated otherwise.
 pub(super) mod cost {
-    /// To be searched for an exact match, and copied.
+    /// Searching for an exact match and copying the text.
     pub(in crate::edit) const EXACT: u64 = 1;
-    /// To be found where it is only part of something longer.
+    /// Finding an occurrence that turns out to be part of a longer token.
     pub(in crate::edit) const IN_VAIN: u64 = 4;
-    /// To have its whitespace made uniform.
+    /// Normalising white space.
     pub(in crate::edit) const NORMAL: u64 = 32;
-    /// To be looked at whether a word there is part of a sentence.
+    /// Checking whether a word is part of a sentence, per word.
     pub(in crate::edit) const SENTENCE: u64 = 4_000;
-    /// To be compared with 64 bytes of a quote.
+    /// Comparing with 64 bytes of a quote.
     pub(in crate::edit) const FUZZY: u64 = 8;
 }
 
@@ -27,13 +28,13 @@ impl Work {
         Self(units)
     }
 
-    /// Takes off what `bytes` of text will cost.
+    /// Subtracts the cost of `bytes` bytes of text from the budget.
     pub(super) fn spend(&mut self, bytes: usize, each: u64) -> Result<()> {
         let units = (bytes as u64).saturating_mul(each);
         self.0 = self.0.checked_sub(units).ok_or_else(|| {
             Error::limit(
-                "the edits take too long together on a text of this size; send fewer at a time, \
-                 and quote what is there exactly",
+                "the edits take too long on a text of this size; send fewer at a time, \
+                 and quote the text exactly",
             )
         })?;
         Ok(())

@@ -1,4 +1,4 @@
-//! Whose history may be erased by others than administrators.
+//! Checks whether a caller who is not an administrator may erase the history of a file.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,8 @@ use crate::view::View;
 use crate::{keys, path};
 
 impl Session {
-    /// Refuses a file that was not always below these directories, and the caller's to delete there. Without any, all pass.
+    /// Fails unless the file has always been below one of `directories`, at a path where the caller
+    /// may delete. Every file passes if `directories` is `None`.
     pub(super) async fn check_bounds(
         &self,
         view: View<'_>,
@@ -25,7 +26,9 @@ impl Session {
         };
         let refused = || {
             Error::denied(
-                "this file has not always been a memory of yours, so its history is for an administrator to erase; `rm` removes it and keeps that",
+                "this file has not always been one of your memories, so only an \
+                 administrator can erase its history; `rm` removes the file and keeps the \
+                 history",
             )
         };
         let floor = view.tree.oldest_readable();
@@ -33,7 +36,8 @@ impl Session {
             if state.links > 1 {
                 return Err(refused());
             }
-            // Its directory may have moved meanwhile: its ends, as far as history reaches, and whatever snapshots and forks show.
+            // The file's directory may have moved during this state. Check both ends of the state,
+            // as far as history reaches, and every revision that a snapshot or fork has pinned.
             let pins = all(view, keys::pins_between(*since, until.next())).await?;
             let moments: BTreeSet<_> = pins
                 .iter()
@@ -41,7 +45,7 @@ impl Session {
                 .chain([*since, *until].map(|end| end.max(floor)))
                 .collect();
             for at in moments {
-                // A tree that was deleted is nowhere while it is cleared away.
+                // A deleted tree has no path while it is being purged.
                 let Some((directory, mut inodes)) = view.as_of(at).path_of(state.parent).await?
                 else {
                     continue;

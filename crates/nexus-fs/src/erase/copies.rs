@@ -1,4 +1,5 @@
-//! Finds the files that keep an erased content, because they are copies or were made from one.
+//! Finds the files that still hold erased content, because they are copies of an erased file or
+//! were derived from one.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -11,17 +12,18 @@ use crate::keys;
 use crate::records::{self, Ended, InodeRecord};
 use crate::view::View;
 
-/// The tag and the inode number, with which the keys of present and past states begin.
+/// The length of the tag and inode number with which the row keys of current and past states start.
 const INODE_KEY_BYTES: usize = 9;
 
-/// Their paths, at most `most`. This reads every inode of the zone, present and past.
+/// Returns the paths of at most `most` such files. This reads every current and past inode of the
+/// zone.
 pub(super) async fn of(
     view: View<'_>,
     files: &BTreeMap<u64, String>,
     contents: &HashSet<Etag>,
     most: usize,
 ) -> Result<BTreeSet<String>> {
-    // Each with a revision in which it had a path.
+    // Maps each copy to a revision in which it had a path.
     let mut copies = BTreeMap::new();
     for (range, is_past) in [
         (keys::all_inodes(), false),

@@ -1,4 +1,4 @@
-//! Finds every inode that is or ever was at a path, or below it.
+//! Finds every inode that is, or has ever been, at or below a path that is being erased.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ops::Range;
@@ -13,7 +13,7 @@ use crate::types::FileKind;
 use crate::view::View;
 use crate::{keys, path};
 
-/// Most names that one erasure goes through.
+/// The maximum number of names that one erasure examines.
 const NAMES_MAX: usize = 1_000_000;
 
 /// An inode at a path.
@@ -22,24 +22,26 @@ pub(super) struct Named {
     pub path: String,
     pub parent: u64,
     pub dentry: DentryRecord,
-    /// The revisions in which the whole path led to it.
+    /// The revisions in which the whole path led to this inode.
     pub during: Range<u64>,
 }
 
 #[derive(Default)]
 pub(super) struct Found {
-    /// What had the path itself last.
+    /// The inode that most recently had the path itself.
     pub top: Option<Named>,
     /// The files to erase, each with a path that it had.
     pub files: BTreeMap<u64, String>,
-    /// Directories and symbolic links, of which only the metadata is erased.
+    /// Directories and symbolic links, for which only the metadata is erased.
     pub others: BTreeSet<u64>,
-    /// Where files are that stay: those that were moved away, and the origins of forks.
+    /// The paths of files that are not erased: those that were moved away, and the origins of
+    /// forks.
     pub elsewhere: BTreeSet<String>,
 }
 
 impl Found {
-    /// Looks at all revisions up to `until`. What had a name there at `until` counts even if it has other names too.
+    /// Searches all revisions up to `until`. A file that had a name below the path at `until` is
+    /// included even if it has other names too.
     pub(super) async fn at(view: View<'_>, path: &str, until: Revision) -> Result<Self> {
         let mut pending = vec![Named {
             path: "/".into(),
@@ -71,7 +73,8 @@ impl Found {
         Ok(found)
     }
 
-    /// Each candidate is an inode, a path that it had, and whether it had that to the end.
+    /// Selects the inodes to erase. Each candidate is an inode, a path that it had, and whether it
+    /// still had that path at the last revision searched.
     async fn choose(
         &mut self,
         view: View<'_>,
@@ -79,7 +82,7 @@ impl Found {
         top: &str,
     ) -> Result<()> {
         let (parts, mut seen) = (parts(view).await?, HashSet::new());
-        // Those that had their path to the end are taken first.
+        // Process the candidates that still had their path first.
         candidates.sort_by_key(|(.., is_current)| *is_current);
         while let Some((ino, path, is_current)) = candidates.pop() {
             if !seen.insert(ino) {
@@ -132,7 +135,7 @@ impl Found {
     }
 }
 
-/// What has or had a name in a directory while that had its path: all names, or only one.
+/// Returns the entries that a directory had while it was at its path, or only those named `only`.
 async fn entries(view: View<'_>, directory: &Named, only: Option<&str>) -> Result<Vec<Named>> {
     let (parent, mut entries) = (directory.dentry.ino, Vec::new());
     if kind_of(directory.dentry.kind)? != FileKind::Directory {
@@ -149,7 +152,8 @@ async fn entries(view: View<'_>, directory: &Named, only: Option<&str>) -> Resul
             });
         }
     };
-    // Present names first: one that is removed meanwhile is then found in history.
+    // Read the current names first, so that a name that is removed in the meantime is found in
+    // history.
     let (names, ended) = match only {
         Some(name) => (
             vec![name.to_owned()],
@@ -183,10 +187,10 @@ async fn names_in(view: View<'_>, directory: u64) -> Result<Vec<String>> {
     Ok(names)
 }
 
-/// An inode, and what shows it in the forks that were made from its tree, and in their forks.
+/// Returns an inode and its counterparts in the forks of its tree, including forks of those forks.
 async fn with_counterparts(view: View<'_>, ino: u64, parts: &BTreeSet<u64>) -> Result<Vec<u64>> {
     let mut inodes = vec![ino];
-    // A fork's part has a greater number than those that it is made from.
+    // A fork's part has a higher number than the parts that it was created from.
     for counterpart in parts.iter().map(|part| in_part(*part, ino)) {
         if let Some(part) = view.part(counterpart).await?
             && inodes.contains(&part.source_of(counterpart))
@@ -199,7 +203,8 @@ async fn with_counterparts(view: View<'_>, ino: u64, parts: &BTreeSet<u64>) -> R
     Ok(inodes)
 }
 
-/// The stored states of an inode, the oldest first, with what is known of collected ones.
+/// Returns the stored states of an inode, oldest first, including the information that remains of
+/// collected states.
 pub(super) async fn states(view: View<'_>, ino: u64) -> Result<Vec<InodeRecord>> {
     let live = view.get(&keys::inode(ino)).await?;
     let mut states = Vec::new();
@@ -213,12 +218,13 @@ pub(super) async fn states(view: View<'_>, ino: u64) -> Result<Vec<InodeRecord>>
     Ok(states)
 }
 
-/// A path of an inode in this view.
+/// Returns a path of an inode in this view.
 pub(super) async fn path_now(view: View<'_>, ino: u64) -> Result<Option<String>> {
     Ok(unless_collected(view.path_of(ino).await)?.map(|(path, _)| path))
 }
 
-/// Retention may have collected what a deleted fork showed.
+/// Treats `NotFound` as an empty result, because retention may have collected what a deleted fork
+/// inherited.
 fn unless_collected<T: Default>(read: Result<T>) -> Result<T> {
     match read {
         Err(error) if error.kind() == Kind::NotFound => Ok(T::default()),

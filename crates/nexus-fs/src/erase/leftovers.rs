@@ -1,4 +1,5 @@
-//! What is left of erased data outside the files' own rows: in the log, in the history of services, and in the stores.
+//! Removes the traces of erased data outside the files' own rows: in the operation log, in the
+//! history of service rows, and in the object store and metastore.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,16 +20,18 @@ use crate::records::{self, ChangeRecord, LogRecord};
 use crate::session::Session;
 use crate::types::At;
 
-/// How often, and after which pause, contents are tried again that a writer or an export holds.
+/// The number of attempts, and the pause between them, to delete contents that a writer or an
+/// export is using.
 const RELEASE_ATTEMPTS: u32 = 50;
 const RELEASE_PAUSE: Duration = Duration::from_millis(100);
 
-const IN_BACKUPS: &str = "the scheduled backups in the node's bucket hold small files until those backups expire; `nexus backup --keep 1` removes them now";
+const IN_BACKUPS: &str = "the scheduled backups in the node's bucket contain small files until those backups \
+     expire; `nexus backup --keep 1` removes them now";
 
 #[compile_once]
 impl Session {
-    /// Removes the sizes and hashes of these files from the log: a hash would confirm a guess of the content. Returns the
-    /// paths that the files have had.
+    /// Removes the sizes and hashes of these files from the operation log, because a hash could
+    /// confirm a guess of the content. Returns the paths that the files have had.
     pub(super) async fn erase_in_log(
         &self,
         files: &BTreeMap<u64, String>,
@@ -59,7 +62,7 @@ impl Session {
                     }
                 }
                 if is_changed && !dry_run {
-                    // If this fails, retention has collected the record.
+                    // If this guard fails, retention has already collected the record.
                     let guards = vec![Guard::RevisionIs(key.clone(), value.revision)];
                     let ops = vec![
                         Op::Put(key, records::encode(&record)),
@@ -75,12 +78,13 @@ impl Session {
         Ok(paths)
     }
 
-    /// Deletes the contents that no file refers to, and has both stores remove what their files still hold of deleted data.
-    /// Returns, for each of the three steps, a sentence for each place where data may remain, or why the step failed.
+    /// Deletes the contents that no file refers to, then scrubs deleted data from the files of the
+    /// object store and of the metastore. Returns one result for each of these three steps: either
+    /// a sentence for each place where data may remain, or the error that stopped the step.
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` for who is no administrator.
+    /// Returns `PermissionDenied` if the caller is not an administrator.
     pub fn scrub_stores(&self) -> Compiled<'_, [Result<Vec<String>>; 3]> {
         Box::pin(async move {
             self.caller.administer().await?;
@@ -95,7 +99,8 @@ impl Session {
     }
 
     async fn release_contents(&self) -> Result<()> {
-        // This also takes the versions that retention has let go, and blobs that nothing counts.
+        // This also deletes the versions that retention has released, and blobs without a reference
+        // count.
         self.gc(false).await?;
         for _ in 0..RELEASE_ATTEMPTS {
             let manifests = self.unused(keys::all_manifest_references()).await?;
@@ -114,17 +119,20 @@ impl Session {
                 let name = BlobName::new(&blob.to_bytes())?;
                 if retained.is_needed(name, true).await? {
                     return Err(Error::conflict(
-                        "a kept backup in the node's bucket still names the content; run `nexus backup --keep 1` with an admin key of the root zone, then erase again",
+                        "a backup in the node's bucket still refers to the content; run \
+                         `nexus backup --keep 1` with an admin key of the root zone, then \
+                         erase again",
                     ));
                 }
             }
         }
         Err(Error::conflict(
-            "an export, backup or upload is running, and keeps contents from being deleted; let it end",
+            "a running export, backup or upload prevents contents from being deleted; \
+             wait for it to finish",
         ))
     }
 
-    /// The contents whose reference count is zero.
+    /// Returns the contents whose reference count is zero.
     async fn unused(&self, counts: KeyRange) -> Result<Vec<Etag>> {
         let mut rows = self.zone.view(At::Latest).await?.scanner(counts, PAGE);
         let mut unused = Vec::new();
@@ -141,10 +149,12 @@ impl Session {
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` for who is no administrator; whatever the metastore answers.
+    /// Returns `PermissionDenied` if the caller is not an administrator, or any error from the
+    /// metastore.
     pub async fn erase_service_history(&self, service: Service, scrub: bool) -> Result<()> {
         self.caller.administer().await?;
-        // The key of an empty name, without the zero that ends the name.
+        // The prefix is the row key of an empty name, without the zero byte that terminates the
+        // name.
         let prefix = keys::service_history(service, "");
         let range = KeyRange::prefix(prefix.slice(..prefix.len() - 1));
         let view = self.zone.view(At::Latest).await?;
@@ -160,7 +170,8 @@ impl Session {
     }
 }
 
-/// Adds the paths that a change gives erased files: its own, or those below a directory that it moves.
+/// Adds the paths that a change gives to erased files: the path of the change itself, or the new
+/// paths below a directory that it moves.
 fn follow(paths: &mut BTreeSet<String>, change: &ChangeRecord, is_erased: bool) {
     if is_erased {
         paths.insert(change.path.clone());

@@ -1,7 +1,7 @@
-//! An administrator's erasure of all that is or ever was at a path.
+//! Lets an administrator erase everything that is, or has ever been, at a path.
 //!
-//! One commit removes the path, and further ones empty the files, a batch at a time. Names stay in history, so an erasure
-//! that was interrupted finds the same files again.
+//! One commit removes the path, and further commits empty the files in batches. Names stay in
+//! history, so repeating an interrupted erasure finds the same files.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -23,39 +23,41 @@ use crate::types::{At, FileKind, Ino, RemoveOptions};
 use crate::view::View;
 use crate::{keys, path};
 
-/// What the log calls it.
+/// The name of this operation in the operation log.
 const OPERATION: &str = "erase";
-/// Most inodes in one commit.
+/// The maximum number of inodes emptied in one commit.
 const BATCH: usize = 256;
 
 /// What [`Session::erase_tree`] erased, or would erase.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct TreeErasure {
-    /// For the caller.
+    /// The report for the caller.
     pub report: EraseReport,
-    /// For whoever keeps something that was made of these files.
+    /// The erased inodes and contents, for services that keep data derived from these files.
     pub erased: Erased,
-    /// The paths that the files have had, as far as history tells.
+    /// The paths that the files have had, as far as history records them.
     pub former_paths: BTreeSet<String>,
-    /// When the oldest of them was created, in nanoseconds.
+    /// The creation time of the oldest erased file, in nanoseconds.
     pub since: i64,
 }
 
 impl TreeErasure {
-    /// Most paths in each list of a report.
+    /// The maximum number of paths in each list of a report.
     pub const LISTED_MAX: usize = 1_000;
 }
 
 impl Session {
-    /// Removes a file or directory, and empties every state of every file that is or was there: in history, snapshots, forks
-    /// and the log. Their metadata goes too. A file that was moved away and still exists stays. Afterwards
-    /// [`scrub_stores`](Self::scrub_stores) takes the contents off the disk.
+    /// Removes a file or directory, and empties every state of every file that is or was there, in
+    /// history, snapshots, forks and the operation log. The files' metadata is erased too. A file
+    /// that was moved away and still exists is not erased. Call
+    /// [`scrub_stores`](Self::scrub_stores) afterwards to remove the contents from disk.
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` for who is no administrator, `NotFound` if history knows of nothing there, `Unsupported` in a
-    /// mounted store, `Conflict` while a file is open.
+    /// Returns `PermissionDenied` if the caller is not an administrator, `NotFound` if history has
+    /// no record of the path, `Unsupported` in an attached store, and `Conflict` if one of the
+    /// files is open.
     pub fn erase_tree<'a>(&'a self, path: &'a str, dry_run: bool) -> Compiled<'a, TreeErasure> {
         Box::pin(async move {
             self.caller.administer().await?;
@@ -65,7 +67,8 @@ impl Session {
             let mut found = Found::at(view, path, revision).await?;
             if found.top.is_none() {
                 return Err(Error::not_found(
-                    "nothing is at this path, and history knows of nothing that was; `nexus log` shows former paths",
+                    "this path does not exist, now or in history; `nexus log` shows \
+                     former paths",
                 )
                 .with("path", path));
             }
@@ -75,7 +78,7 @@ impl Session {
             }
             if !dry_run {
                 revision = self.remove_to_erase(path, &found).await?;
-                // Others may have added files until then.
+                // Other writers may have added files before the removal.
                 found = Found::at(view, path, Revision(revision.0 - 1)).await?;
             }
             let mut erasure = describe(view, &found, revision).await?;
@@ -88,7 +91,8 @@ impl Session {
         })
     }
 
-    /// Puts the erasure into the log, also where the path is gone already.
+    /// Removes the path and records the erasure in the operation log, even if the path no longer
+    /// exists.
     async fn remove_to_erase(&self, path: &str, found: &Found) -> Result<Revision> {
         for attempt in 0..ATTEMPTS_MAX {
             let mut tx = Tx::begin(&self.caller, attempt);
@@ -139,7 +143,8 @@ impl Session {
 
     async fn empty_together(&self, found: &Found, inodes: &[u64]) -> Result<()> {
         for attempt in 0..ATTEMPTS_MAX {
-            // Past the cache: a state that is out of date would count its content off twice.
+            // Bypass the cache, because a stale state would decrement its content's reference count
+            // twice.
             let mut tx = Tx::begin(&self.caller, attempt + 1);
             tx.explain_too_large(
                 "a file has too many versions to erase in one commit; let a retention policy remove the older ones, and erase it again",
@@ -156,7 +161,8 @@ impl Session {
             }
             erasure.released.into_ops().for_each(|op| tx.also(op));
             tx.before_collection_goes_on(collecting);
-            // Who has read a state and not committed yet, as an undo or a writer in a fork, reads again.
+            // Force a retry of any transaction that has read a state but not yet committed, such as
+            // an undo or a write in a fork.
             tx.moves_directory();
             tx.makes_room();
             if tx.commit(Durability::Sync).await?.is_some() {
@@ -168,13 +174,13 @@ impl Session {
 }
 
 fn contended() -> Error {
-    Error::conflict("others kept changing the same files first; erase the path again")
+    Error::conflict("the files kept being changed by other writers; erase the path again")
 }
 
 async fn check_path(view: View<'_>, path: &str) -> Result<()> {
     if path == "/" {
         return Err(Error::invalid(
-            "the root cannot be erased; erase what is in it, or destroy the zone",
+            "the root directory cannot be erased; erase its entries, or destroy the zone",
         ));
     }
     let place = resolve(&view, path, false).await?;
@@ -201,7 +207,7 @@ async fn drop_metadata(tx: &mut Tx<'_>, ino: u64) -> Result<()> {
     Ok(())
 }
 
-/// What the files hold, and which other files hold the same.
+/// Summarises the contents of the files, and lists the other files that hold the same contents.
 async fn describe(view: View<'_>, found: &Found, revision: Revision) -> Result<TreeErasure> {
     let (mut report, mut contents) = (EraseReport::default(), HashSet::<Etag>::new());
     let mut since = i64::MAX;

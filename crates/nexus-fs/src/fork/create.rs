@@ -1,4 +1,4 @@
-//! Making a fork: one commit of a few rows, whatever is below the directory.
+//! Creates a fork in one commit of a few rows, however much the directory contains.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -25,32 +25,34 @@ use crate::tx::Tx;
 use crate::types::{Changed, FileKind, ForkOptions, Ino};
 use crate::view::{View, next_key};
 
-/// Most parts of one fork: it has one for itself, and one for each fork, and each fork of a fork,
-/// within what is forked.
+/// The maximum number of parts in one fork. A fork has one part for itself, and one for each fork,
+/// or fork of a fork, inside the forked directory.
 const PARTS_MAX: usize = 1_000;
-/// How many forks can lie on each other. What nobody has changed is looked for in all of them.
+/// The maximum length of a chain of forks of forks. Reading an unchanged file looks through every
+/// fork in the chain.
 const DEPTH_MAX: u32 = 64;
-/// Names read at a time.
+/// The number of names read at a time.
 const PAGE: usize = 250;
-/// Directories kept in mind of which it is known where they are.
+/// The maximum number of directories whose ancestry is cached.
 const KNOWN_MAX: usize = 100_000;
 
 #[compile_once]
 impl Session {
-    /// Makes `to` a fork of the directory `from`: all that is below it now, to be changed without
-    /// the other hearing of it. What is in it is copied when it first changes, and content never:
-    /// making one takes one commit of a few rows, and as long for a million files as for ten.
+    /// Creates `to` as a fork of the directory `from`. The fork starts with everything that is
+    /// below `from` now, and later changes to either side do not affect the other. An entry is
+    /// copied when it first changes, and file contents are never copied. Creating a fork is one
+    /// commit of a few rows, and takes as long for a million files as for ten.
     ///
-    /// All attributes, links and metadata are as in `from`, and files keep their versions. What
-    /// open handles have not flushed is not in it. A file with names outside of `from` has only
-    /// those below it.
+    /// The fork has the same attributes, links and metadata as `from`, and files keep their
+    /// versions. Writes that open handles have not flushed are not included. A file that also has
+    /// hard links outside `from` keeps only those below it.
     ///
-    /// A name with `.run-` in it makes a [run fork](nexus_api::run_forks), which is private.
+    /// A name that contains `.run-` creates a [run fork](nexus_api::run_forks), which is private.
     ///
     /// # Errors
     ///
-    /// As [`copy`](Self::copy); `WrongType` for a file, `LimitExceeded` where more than 1000 forks
-    /// are below `from`.
+    /// Returns `WrongType` if `from` is a file, and `LimitExceeded` if more than 1000 forks are
+    /// below `from`. Otherwise fails as [`copy`](Self::copy) does.
     pub async fn fork(&self, from: &str, to: &str, options: ForkOptions) -> Result<Changed> {
         let durability = options.durability;
         let step = Fork {
@@ -61,7 +63,7 @@ impl Session {
         let step = Step::Custom(Box::new(step));
         let mut changed = self.caller.run(step, durability).await?;
         let at = crate::At::Revision(changed.revision);
-        // The fork is there, whether or not it can be looked at now.
+        // The fork has been created, even if reading its attributes fails now.
         changed.stat = self.lstat(path::normalize(to)?, at).await.ok();
         Ok(changed)
     }
@@ -97,10 +99,11 @@ async fn fork(tx: &mut Tx<'_>, from: &str, to: &str, options: &ForkOptions) -> R
         End::Found(_) => return Err(exists(&target.path)),
         End::Missing(_) => tx.slot(&target, options.parents).await?,
     };
-    // No directory moves between this and the commit, and nothing comes from one part to another.
+    // Guard against any directory moving, and any file crossing from one part to another, before
+    // the commit.
     tx.moves_directory();
     insist_on_files(tx).await?;
-    // Nor does the origin go.
+    // Guard against the origin being removed.
     tx.inode(origin).await?;
     let base = tx.tree().revision().await?;
     let sources = parts_below(tx, origin).await?;
@@ -131,7 +134,7 @@ async fn fork(tx: &mut Tx<'_>, from: &str, to: &str, options: &ForkOptions) -> R
         let further = PartRecord::further(number);
         tx.also(Op::Put(keys::part(pair.part), records::encode(&further)));
     }
-    // As it is made, merges go by it.
+    // Pin the fork's initial state, which merges use as their base.
     tx.also(Op::PutStamped(
         keys::own_pin(),
         records::encode(&Pin::default()),
@@ -158,21 +161,24 @@ fn names_run_fork(path: &str) -> bool {
     path::split(path).is_some_and(|(_, name)| run_forks::is_name(name))
 }
 
-/// Whoever starts a run did not choose the place of its fork, so the refusal says what a run needs.
+/// Adds advice to a permission error for a run fork, because the user who started the run did not
+/// choose the fork's location.
 fn with_advice(refusal: Error, target: &str) -> Error {
     if refusal.kind() != Kind::PermissionDenied || !names_run_fork(target) {
         return refusal;
     }
     let advised = Error::denied(format!(
-        "a run keeps its fork beside its directory or inside it, so you must be allowed to write to the directory or to its parent: {}",
+        "a run creates its fork next to or inside its directory, so you need permission \
+         to write to the directory or to its parent: {}",
         refusal.message()
     ));
     let facts = refusal.context().iter();
     facts.fold(advised, |advised, (fact, value)| advised.with(fact, value))
 }
 
-/// A run fork hides what its origin hides. Any other fork has the roles of its new place, so its maker must be
-/// able to read all of the origin.
+/// Checks that the caller may read the origin. A run fork hides the same files as its origin. Any
+/// other fork takes the roles of its new location, so its creator must be able to read all of the
+/// origin.
 async fn check_readers(
     tx: &mut Tx<'_>,
     source: &ResolvedPath<'_>,
@@ -190,7 +196,7 @@ async fn check_readers(
     Ok(())
 }
 
-/// Insists that no file comes from one part to another before the commit.
+/// Adds a guard that fails the commit if any file crosses from one part to another before it.
 async fn insist_on_files(tx: &mut Tx<'_>) -> Result<()> {
     let key = Bytes::from_static(keys::FILES_CROSSED);
     let crossed = tx.view().get(&key).await?;
@@ -201,7 +207,7 @@ async fn insist_on_files(tx: &mut Tx<'_>) -> Result<()> {
     Ok(())
 }
 
-/// What the fork shows stays readable.
+/// Pins the base revisions, so that everything the fork inherits stays readable.
 async fn pin_bases(tx: &mut Tx<'_>, record: &PartRecord) -> Result<()> {
     let mut bases = BTreeSet::from([record.base]);
     for pair in &record.pairs {
@@ -216,8 +222,9 @@ async fn pin_bases(tx: &mut Tx<'_>, record: &PartRecord) -> Result<()> {
     Ok(())
 }
 
-/// The parts that inodes at and below a directory can have, its own first: those that names lead
-/// into from directories below it, and with any part of a fork all of that fork.
+/// Returns the parts that inodes at or below a directory can belong to. The directory's own part
+/// comes first, followed by the parts that names below it lead into. If one part of a fork is
+/// included, so are all its other parts.
 async fn parts_below(tx: &Tx<'_>, dir: u64) -> Result<Vec<u64>> {
     let view = tx.view();
     let mut parts = vec![part_of(dir)];
@@ -231,7 +238,7 @@ async fn parts_below(tx: &Tx<'_>, dir: u64) -> Result<Vec<u64>> {
                 continue;
             }
             let (part, parent) =
-                keys::parse_border(&row.key).ok_or_else(|| unreadable("name in another part"))?;
+                keys::parse_border(&row.key).ok_or_else(|| unreadable("name that leads into another fork"))?;
             range.start = next_key(&row.key);
             if !parts.contains(&part) {
                 if !below.has(parent).await? {
@@ -240,7 +247,7 @@ async fn parts_below(tx: &Tx<'_>, dir: u64) -> Result<Vec<u64>> {
                 parts.push(part);
                 add_fork_of(tx, part, &mut parts).await?;
             }
-            // One name that leads into it is enough.
+            // One name that leads into the part is enough.
             range.start = keys::borders_into(part).end;
         }
         tx.caller.check_goes_on()?;
@@ -250,7 +257,7 @@ async fn parts_below(tx: &Tx<'_>, dir: u64) -> Result<Vec<u64>> {
     }
 }
 
-/// What is known of which directories are below another.
+/// A cache of which directories are below a given directory.
 struct Below<'v> {
     view: View<'v>,
     known: HashMap<u64, bool>,
@@ -294,12 +301,13 @@ async fn add_fork_of(tx: &Tx<'_>, part: u64, parts: &mut Vec<u64>) -> Result<()>
         return Ok(());
     }
     Err(Error::limit(
-        "there are too many forks below this directory; fork a part of it, or move forks out of it",
+        "there are too many forks below this directory; fork a subdirectory, or move \
+         forks out of it",
     )
     .with("forks_max", PARTS_MAX))
 }
 
-/// The depth of a fork of these parts.
+/// Returns the depth that a fork of these parts would have.
 async fn depth_over(tx: &Tx<'_>, sources: &[u64]) -> Result<u32> {
     let mut deepest = 0;
     for source in sources {
@@ -310,12 +318,13 @@ async fn depth_over(tx: &Tx<'_>, sources: &[u64]) -> Result<u32> {
         return Ok(deepest + 1);
     }
     Err(Error::limit(
-        "too many forks lie on each other; merge this one back and fork from there, or copy it",
+        "the chain of forks of forks is too long; merge this fork back and fork the \
+         result, or copy it",
     )
     .with("depth_max", DEPTH_MAX))
 }
 
-/// Gives each part of the origin one of the fork.
+/// Allocates a part in the fork for each part of the origin.
 async fn take_parts(tx: &mut Tx<'_>, sources: Vec<u64>) -> Result<Vec<PartPair>> {
     let counter = tx.view().get(keys::NEXT_PART).await?;
     let key = Bytes::from_static(keys::NEXT_PART);
@@ -325,7 +334,8 @@ async fn take_parts(tx: &mut Tx<'_>, sources: Vec<u64>) -> Result<Vec<PartPair>>
     let end = first + sources.len() as u64;
     if end > PARTS_END {
         return Err(Error::limit(
-            "all numbers for forks of this zone are used up; export it and import it into a new one",
+            "this zone has used up all its fork numbers; export it and import it into a \
+             new zone",
         ));
     }
     tx.insist(match counter {

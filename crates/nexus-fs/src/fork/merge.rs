@@ -1,10 +1,10 @@
-//! Bringing what was changed in a fork into the directory that it is of.
+//! Merges the changes made in a fork into its origin, or into another fork of that origin.
 //!
-//! A merge looks at what changed in the fork since it was made, or last merged, and for each
-//! change at three states of the file: as it was then, as the fork has it, and as the target has
-//! it. What only one side changed is taken; of a text that both did, the lines are merged. Files
-//! are found by inode, so a file that the target has moved meanwhile is found where it is. All of
-//! it is one commit, or nothing is.
+//! A merge lists the changes in the fork since it was created or last merged. For each change it
+//! compares three states of the file: the base, the fork's ("theirs") and the target's ("ours"). A
+//! change made on only one side is accepted. If both sides changed a text file, its lines are
+//! merged. Files are matched by inode, so a file that has since moved in the target is still found.
+//! The whole merge is one atomic commit.
 
 use nexus_kernel::{Error, Result, Revision};
 use nexus_tree::Compiled;
@@ -30,64 +30,65 @@ mod text;
 pub use text::{MERGE_LINE_STEPS_MAX, MERGE_TEXT_BYTES_MAX};
 pub(crate) use text::{Merged, as_text, merge as merge_texts, steps_to_compare};
 
-/// Most changes of one merge.
+/// The maximum number of changes in one merge.
 pub const MERGE_CHANGES_MAX: usize = 10_000;
 
-/// What a merge did, or would do.
+/// The result of a merge, or of its dry run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MergeReport {
-    /// The fork.
+    /// The path of the fork.
     pub fork: String,
-    /// The directory that it was merged into.
+    /// The path of the target directory.
     pub into: String,
-    /// The state of the fork that changes are counted from.
+    /// The revision of the fork from which changes were counted.
     pub base: Revision,
-    /// The state of the fork that was merged.
+    /// The revision of the fork that was merged.
     pub merged: Revision,
-    /// The commit; none if nothing was changed.
+    /// The revision of the commit, or `None` if nothing changed.
     pub revision: Option<Revision>,
-    /// Whether all is merged: not in a dry run, nor where a conflict stands in the way.
+    /// Whether the merge was applied. This is `false` for a dry run, and if a conflict is
+    /// unresolved.
     pub applied: bool,
-    /// What changes in the target, by path.
+    /// The changes to the target, sorted by path.
     pub changes: Vec<MergeChange>,
-    /// Where both sides changed the same.
+    /// The conflicts between the fork and the target.
     pub conflicts: Vec<MergeConflict>,
 }
 
 /// One change that a merge makes in the target.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MergeChange {
-    /// What is done.
+    /// The kind of change.
     pub kind: MergeChangeKind,
-    /// Where, in the target.
+    /// The path in the target.
     pub path: String,
-    /// Of a move, where from.
+    /// For a move, the previous path.
     pub old_path: Option<String>,
 }
 
 /// What a merge does to a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum MergeChangeKind {
-    /// It is new.
+    /// The file is added.
     Added,
-    /// It gets the fork's content.
+    /// The file gets the fork's content.
     Taken,
-    /// It gets a content made of both.
+    /// The file gets a content that combines the changes of both sides.
     Merged,
-    /// It gets both contents between conflict markers.
+    /// The file gets both contents, between conflict markers.
     Marked,
-    /// It moves.
+    /// The file is moved.
     Renamed,
-    /// It goes.
+    /// The file is removed.
     Removed,
-    /// Its mode or owner changes.
+    /// The file's mode or owner changes.
     Attributes,
-    /// Its custom metadata or tags change.
+    /// The file's custom metadata or tags change.
     Metadata,
 }
 
 impl MergeChangeKind {
-    /// The name as doors print it.
+    /// Returns the name that the front ends print.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -103,40 +104,40 @@ impl MergeChangeKind {
     }
 }
 
-/// Where both sides changed the same.
+/// A path at which the fork and the target made conflicting changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MergeConflict {
-    /// What is at odds.
+    /// The kind of conflict.
     pub kind: MergeConflictKind,
-    /// Where, in the target.
+    /// The path in the target.
     pub path: String,
-    /// Whether the strategy decided it.
+    /// Whether the merge strategy resolved the conflict.
     pub resolved: bool,
 }
 
-/// What two sides can be at odds about.
+/// The kinds of conflict between a fork and its target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum MergeConflictKind {
-    /// Both changed the content, and lines that both changed, or one that is no text.
+    /// Both sides changed the same lines, or both changed a content that cannot be merged as text.
     Content,
-    /// The fork changed what the target has removed.
+    /// The fork changed a file that the target has removed.
     Removed,
-    /// The fork removed what the target has changed.
+    /// The fork removed a file that the target has changed.
     Changed,
-    /// Both made something else under the same name.
+    /// The two sides created different files with the same name.
     Added,
-    /// They moved it to different places, or to where something else is.
+    /// The two sides moved a file to different paths, or the fork moved it to a path that is taken.
     Renamed,
-    /// One has a file where the other has a directory or a link.
+    /// One side has a file where the other has a directory or a symbolic link.
     Kind,
-    /// Both changed its mode or owner.
+    /// Both sides changed the mode or owner.
     Attributes,
-    /// Both changed a value of its custom metadata.
+    /// Both sides changed the same custom metadata value.
     Metadata,
 }
 
 impl MergeConflictKind {
-    /// The name as doors print it.
+    /// Returns the name that the front ends print.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -153,18 +154,18 @@ impl MergeConflictKind {
 }
 
 impl Session {
-    /// Merges a fork into the directory that it is of, or another fork of that: what changed in
-    /// the fork since it was made, or since it was last merged there. In one commit, or not at
-    /// all: with a conflict that the strategy does not decide, nothing is changed.
+    /// Merges a fork into its origin, or into another fork of the same origin. The merge covers the
+    /// changes since the fork was created or last merged into that target. It is one atomic commit:
+    /// if the strategy leaves a conflict unresolved, nothing changes.
     ///
-    /// The fork stays as it is. It can be merged again when it has changed again.
+    /// The fork itself is not modified, and it can be merged again after further changes.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for what is no fork, and for a target that it is no relative of,
-    /// `NotFound` when the directory that was forked is gone, `LimitExceeded` for more than
-    /// [`MERGE_CHANGES_MAX`] changes, `PermissionDenied` without the right to read the fork and to
-    /// make the changes.
+    /// Returns `InvalidArgument` if `fork` is not a fork or the target is unrelated to it,
+    /// `NotFound` if the origin no longer exists, and `LimitExceeded` for more than
+    /// [`MERGE_CHANGES_MAX`] changes. Returns `PermissionDenied` unless the caller may read the
+    /// fork and make the changes.
     pub fn merge<'a>(&'a self, fork: &'a str, options: MergeOptions) -> Compiled<'a, MergeReport> {
         Box::pin(async move {
             let mut texts = contents::Texts::default();
@@ -203,7 +204,7 @@ impl Session {
                 tokio::task::yield_now().await;
             }
             Err(Error::conflict(
-                "others kept changing the same files first; try again",
+                "the files kept being changed by other writers during the merge; try again",
             ))
         })
     }

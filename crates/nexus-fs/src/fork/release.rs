@@ -1,4 +1,5 @@
-//! When a fork has gone, what it was made from need not stay readable for it.
+//! Releases the pins of a deleted fork, so that retention can collect the history that only the
+//! fork needed.
 
 use bytes::Bytes;
 use nexus_kernel::{Freshness, Op, Result};
@@ -9,18 +10,18 @@ use crate::records::{self, DentryRecord, Pin, kind_code};
 use crate::tx::Tx;
 use crate::types::FileKind;
 
-/// Rows read at a time.
+/// The number of rows read at a time.
 const PAGE: usize = 100;
 
-/// Lets history before now go that only a fork needed, if with this commit none of its
-/// directories is in the tree any more, nor in one that is still to be cleared away. `going` is
-/// the row of a name, or of the queue of such trees, that goes with it.
+/// Ends a fork's pins at the current revision if, after this commit, none of its directories is in
+/// the tree or in a tree that is waiting to be purged. `going` is the key of the row that this
+/// commit removes: a name, or an entry of the purge queue.
 pub(crate) async fn release_fork(tx: &mut Tx<'_>, number: u64, going: &Bytes) -> Result<()> {
     let Some(part) = tx.tree().part(number).await? else {
         return Ok(());
     };
-    // A name that leads into the fork from outside voids paths when it comes, and so does a
-    // tree that goes into the queue.
+    // Resolved paths are invalidated when a name that leads into the fork is created, and when a
+    // tree joins the purge queue, so this guard covers both.
     tx.depends_on_path();
     let directory = kind_code(FileKind::Directory);
     let counts = |key: &Bytes, dentry: DentryRecord| dentry.kind == directory && key != going;
@@ -33,7 +34,7 @@ pub(crate) async fn release_fork(tx: &mut Tx<'_>, number: u64, going: &Bytes) ->
     let metastore = &tx.tree().metastore;
     let held = metastore.get_many(&keys, Freshness::Linearizable).await?;
     for (pin, held) in keys.into_iter().zip(held) {
-        // What has lapsed has no history any more.
+        // A pin that has lapsed no longer has any history to keep.
         if held.is_some() {
             tx.also(Op::Put(pin, records::encode(&Pin { until: until.0 })));
         }
@@ -41,8 +42,8 @@ pub(crate) async fn release_fork(tx: &mut Tx<'_>, number: u64, going: &Bytes) ->
     Ok(())
 }
 
-/// Whether a directory of a fork, but for `going`, is at the top of a tree that is still to be
-/// cleared away, which reads what the fork is made from.
+/// Returns whether a directory of the fork, other than `going`, is the root of a tree that is
+/// waiting to be purged. Purging that tree reads the fork's origin.
 async fn is_being_cleared(tx: &Tx<'_>, part: &Part, going: &Bytes) -> Result<bool> {
     let mut queue = tx.view().scanner(keys::purge_queue(), PAGE);
     while let Some(entry) = queue.next_row().await? {

@@ -1,4 +1,5 @@
-//! Run forks are left out of copies, so a move that copies must not meet one.
+//! Checks that a directory contains no run fork before it is moved by copying. Copies omit run
+//! forks, so such a move would lose them.
 
 use nexus_kernel::{Error, Result};
 use nexus_service_api::Context;
@@ -9,7 +10,7 @@ use crate::types::At;
 use crate::workspaces::WORKSPACES_LIMIT_MAX;
 
 impl Session {
-    /// Refuses a directory that is a run fork or has one below it.
+    /// Fails if the directory is a run fork or contains one.
     pub(crate) async fn check_holds_no_run_fork(&self, from: &str) -> Result<()> {
         if !self.zone.has_run_forks() {
             return Ok(());
@@ -26,7 +27,9 @@ impl Session {
                     && self.zone.run_fork_at(fork.directory.0).await?.is_some()
                 {
                     return Err(Error::conflict(
-                        "this holds the private fork of a run, which a mounted store cannot keep; drop the run first, or copy the directory",
+                        "this directory contains the private fork of a run, which an \
+                         attached store cannot hold; drop the run first, or copy the \
+                         directory",
                     )
                     .with("path", from));
                 }

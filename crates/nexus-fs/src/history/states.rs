@@ -1,7 +1,8 @@
-//! The states of a file, the newest first: those of its inode, and then those of what it comes after.
+//! Iterates over the states of a file, newest first: those of its own inode, and then those of its
+//! predecessors.
 //!
-//! A file that took the place of another by a rename has that one's versions before its own
-//! ([`Replaced`]), and a forked file those of the original.
+//! A file that replaced another by a rename continues that file's versions ([`Replaced`]). A file
+//! in a fork continues the versions of the original.
 
 use nexus_kernel::{Entry, Freshness, Result, Revision, Scan, Timestamp};
 
@@ -13,14 +14,14 @@ use crate::records::{self, Ended, InodeRecord, Replaced, unreadable};
 use crate::session::Session;
 use crate::types::{At, Version};
 
-/// History rows read at a time.
+/// The number of history rows read at a time.
 const PAGE: usize = 32;
 
-/// A state of a file, with the revision that made it.
+/// A state of a file, with the revision that created it.
 pub(crate) struct State {
     pub record: InodeRecord,
     pub since: Revision,
-    /// None for today's.
+    /// The revision that ended the state, or `None` for the current state.
     end: Option<Revision>,
 }
 
@@ -29,25 +30,26 @@ pub(crate) struct States<'a> {
     session: &'a Session,
     /// The inode that is being read.
     ino: u64,
-    /// What that is to the caller: an inode of a fork is read as that of the original.
+    /// The inode reported to the caller. It remains the fork's inode while the history of the
+    /// original is being read.
     file: u64,
-    /// What comes before the states that this file has had where it is.
+    /// The file that this file replaced at its path, whose states come next.
     follows: Option<Replaced>,
-    /// Its version in the state begun with.
+    /// The version of the state at which the walk started.
     newest: u64,
-    /// When that state began.
+    /// The revision that created that state.
     newest_since: Revision,
     pending: Option<State>,
-    /// History rows from here on have been read.
+    /// History rows at or after this revision have been read.
     before: Revision,
-    /// Rows read and not yet used, the newest last.
+    /// Rows that have been read but not yet used, newest last.
     page: Vec<State>,
-    /// States on the way were collected.
+    /// Whether the walk has passed states that retention collected.
     passed_collected: bool,
 }
 
 impl<'a> States<'a> {
-    /// From a state on: the newest, or one of the past.
+    /// Starts at the given state, which may be the current state or a past one.
     pub(super) fn new(session: &'a Session, ino: u64, newest: &CachedInode) -> Self {
         let pending = State::of(newest);
         Self {
@@ -68,7 +70,7 @@ impl<'a> States<'a> {
         self.newest
     }
 
-    /// The file that the next state is one of.
+    /// Returns the inode that the next state belongs to.
     pub(crate) fn file(&self) -> u64 {
         self.file
     }
@@ -84,8 +86,8 @@ impl<'a> States<'a> {
         Ok(versions)
     }
 
-    /// Goes on with the newest state of at most this version that history has. Answers what follows
-    /// it.
+    /// Skips to the newest state in history whose version is at most `version`. Returns information
+    /// about the states after it.
     pub(crate) async fn skip_to(&mut self, version: u64) -> Result<Newer> {
         let mut newer = Newer {
             readable: self.newest_since,
@@ -98,7 +100,7 @@ impl<'a> States<'a> {
             newer.readable = state.since;
             self.pending = match self.follows {
                 Some(replaced) if version <= replaced.version => self.go_to(replaced).await?,
-                // What the file was before the fork is another inode's history.
+                // The file's states before the fork are in the history of another inode.
                 _ if is_forked(self.ino) => None,
                 _ => {
                     self.search(version, &mut newer).await?;
@@ -110,17 +112,18 @@ impl<'a> States<'a> {
             }
         }
         newer.hides_older |= self.passed_collected;
-        // What one state was until the next began leaves no room for others.
+        // If this state lasted until the next readable state began, no state between them was
+        // collected.
         let end = self.pending.as_ref().and_then(|state| state.end);
         newer.hides_older &= end != Some(newer.readable);
         Ok(newer)
     }
 
-    /// Passes over the states of this inode with later versions. Versions never decrease along its
-    /// history, so a binary search finds their end however long that is.
+    /// Skips the states of this inode that have later versions. Versions never decrease along an
+    /// inode's history, so a binary search finds the boundary however long the history is.
     async fn search(&mut self, version: u64, newer: &mut Newer) -> Result<()> {
         let (mut low, mut high) = (Revision::ZERO, self.before);
-        // Whether the rows to either side of what is sought are markers.
+        // Whether the rows on either side of the boundary are markers of collected states.
         let (mut above, mut below) = (false, false);
         while low < high {
             let middle = Revision(low.0 + (high.0 - low.0) / 2);
@@ -144,21 +147,21 @@ impl<'a> States<'a> {
         Ok(())
     }
 
-    /// The row of the first state that ended at or after a revision.
+    /// Returns the row of the first state that ended at or after a revision.
     async fn ended_from(&self, revision: Revision) -> Result<Option<EndedRow>> {
         let after = Revision(revision.0.saturating_sub(1));
         let entry = self.ended_after(self.ino, after).await?;
         entry.map(EndedRow::read).transpose()
     }
 
-    /// The first row of an inode's history that ended after a revision.
+    /// Returns the first row of an inode's history that ended after a revision.
     async fn ended_after(&self, ino: u64, after: Revision) -> Result<Option<Entry>> {
         let range = keys::inode_history_after(ino, after);
         self.session.zone.first_row(range).await
     }
 
-    /// The oldest state that has the version of the next newest one: the one whose commit
-    /// made the version.
+    /// Consumes all states of the next version and returns the oldest, which is the state whose
+    /// commit created the version.
     pub(crate) async fn first_of_version(&mut self) -> Result<Option<State>> {
         let Some(mut first) = self.pending.take() else {
             return Ok(None);
@@ -185,7 +188,8 @@ impl<'a> States<'a> {
                 self.follows = follows;
                 return Ok(older);
             };
-            // What it was before it took the place belongs to where it was then.
+            // States from before the file replaced its predecessor belong to the path that it had
+            // then.
             let state = match older.filter(|_| follows == self.follows) {
                 Some(state) => Some(state),
                 None => self.go_to(replaced).await?,
@@ -196,8 +200,8 @@ impl<'a> States<'a> {
         }
     }
 
-    /// Goes on with the history of the file whose place this one took, from its state then on; none if
-    /// that was collected.
+    /// Continues with the history of the replaced file, from its state at the time of the
+    /// replacement. Returns `None` if that state was collected.
     async fn go_to(&mut self, replaced: Replaced) -> Result<Option<State>> {
         let since = Revision(replaced.since);
         (self.ino, self.file) = (replaced.ino, replaced.ino);
@@ -215,7 +219,7 @@ impl<'a> States<'a> {
         if let Some(state) = ended(row.clone())? {
             return Ok(Some(self.goes_on_from(state)));
         }
-        // Of what was collected, what comes before it is known.
+        // The marker of a collected state still records its predecessor.
         self.passed_collected = true;
         let row: Ended = records::decode(row.value.bytes)?;
         let known: InodeRecord = records::decode(row.into_known())?;
@@ -228,7 +232,8 @@ impl<'a> States<'a> {
         state
     }
 
-    /// The next older state of the inode that is being read, or of what that was forked from.
+    /// Returns the next older state of the inode being read, or of the inode that it was forked
+    /// from.
     async fn older_of_inode(&mut self) -> Result<Option<State>> {
         while self.page.is_empty() {
             self.session.caller.check_goes_on()?;
@@ -251,7 +256,7 @@ impl<'a> States<'a> {
         }
     }
 
-    /// Goes on with the history of what was forked, from its state then on.
+    /// Continues with the history of the origin's inode, from its state when the fork was created.
     async fn before_fork(&mut self) -> Result<Option<State>> {
         let view = self.session.zone.view(At::Latest).await?;
         let Some((source, inode)) = view.history_before_fork(self.ino).await? else {
@@ -272,15 +277,15 @@ impl State {
         }
     }
 
-    /// What comes before the states that the file has had at its place; always earlier, whatever an
-    /// archive has brought.
+    /// Returns the file that this file replaced at its path. A predecessor that is not older than
+    /// this state is ignored, because an imported archive could contain one.
     fn follows(&self) -> Option<Replaced> {
         let follows = self.record.follows;
         follows.filter(|replaced| replaced.since < self.since.0)
     }
 }
 
-/// The state that a row of history holds; none if it was collected.
+/// Returns the state in a history row, or `None` if it was collected.
 fn ended(entry: Entry) -> Result<Option<State>> {
     let end = Revision(keys::last_number(&entry.key));
     let ended: Ended = records::decode(entry.value.bytes)?;
@@ -293,11 +298,11 @@ fn ended(entry: Entry) -> Result<Option<State>> {
     Ok(Some(State { record, since, end }))
 }
 
-/// What follows the versions that were asked for.
+/// Information about the states that are newer than the requested version.
 pub(crate) struct Newer {
-    /// From when on it can be read.
+    /// The revision from which the newer states are readable.
     pub readable: Revision,
-    /// Older versions may have been collected.
+    /// Whether older versions may have been collected.
     pub hides_older: bool,
 }
 
@@ -305,7 +310,7 @@ pub(crate) struct Newer {
 struct EndedRow {
     end: Revision,
     version: u64,
-    /// From when on the inode can be read, as far as this row tells.
+    /// The revision from which the inode is readable, according to this row.
     readable: Revision,
     is_marker: bool,
 }

@@ -1,4 +1,4 @@
-//! Where a page of a lineage ends.
+//! The pagination cursor of a lineage query.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,22 +8,23 @@ use nexus_kernel::{Error, Result, Revision};
 use super::LineageDirection;
 use crate::path;
 
-/// What names a step of a walk. Unlike a count of those before it, it stays what it is when some
-/// of them are collected.
+/// Identifies a step of a walk. Unlike an offset, it stays valid when earlier steps are collected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct StepName {
     pub direction: LineageDirection,
-    /// What came from something.
+    /// The derived inode.
     pub ino: u64,
-    /// The commit that made it.
+    /// The commit that made the derivation.
     pub at: Revision,
-    /// Which of the sources that it had then.
+    /// The index of the source among that derivation's sources.
     pub source: usize,
 }
 
-/// The last step of a page, and until when steps are told: later ones would shift the pages.
+/// The last step of a page, and the last revision whose steps are included. Later steps would shift
+/// the pages.
 ///
-/// Written `a57.u.12.40.0`: until revision 57, up, inode 12, revision 40, its first source.
+/// The text form `a57.u.12.40.0` means: up to revision 57, towards ancestors, inode 12, revision
+/// 40, first source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Cursor {
     pub until: Revision,
@@ -31,11 +32,12 @@ pub(super) struct Cursor {
 }
 
 impl Cursor {
-    /// Until when steps are told, to who asks as of `at`, or as of `newest`.
+    /// Returns the last revision whose steps are included, for a query as of `at` or, without it,
+    /// as of `newest`.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for a cursor of another point, or of one that is still to come.
+    /// Returns `InvalidArgument` if the cursor belongs to another revision, or to a future one.
     pub(super) fn until(self, at: Option<Revision>, newest: Revision) -> Result<Revision> {
         let fits = at.map_or(self.until <= newest, |at| self.until == at);
         match fits {
@@ -83,6 +85,6 @@ impl FromStr for Cursor {
 }
 
 fn unknown(cursor: &str) -> Error {
-    Error::invalid("unknown cursor; use one that a page of this lineage gave, with the same query")
+    Error::invalid("unknown cursor; use one returned by a previous page of the same lineage query")
         .with("cursor", path::shown(cursor))
 }

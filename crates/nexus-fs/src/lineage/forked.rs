@@ -1,5 +1,5 @@
-//! What the files of a fork come from. No row says so: an inode of a fork tells by its number which
-//! of the origin's it shows.
+//! Derives the lineage of a file that a fork inherited. No row records it, because the inode number
+//! in the fork identifies the inode of the origin.
 
 use nexus_kernel::{Result, Revision};
 
@@ -7,17 +7,17 @@ use super::{DerivedRecord, Origin, Source, SourceKind, SourceRecord};
 use crate::session::Session;
 use crate::view::View;
 
-/// That an inode of a fork was forked from one of the origin.
+/// The derivation of an inode of a fork from an inode of the origin.
 pub(super) struct Forked {
-    /// The commit that made the fork.
+    /// The commit that created the fork.
     pub at: Revision,
     pub derived: DerivedRecord,
     pub source: SourceRecord,
 }
 
 impl Session {
-    /// How an inode came to be in a fork by then; none for one that was made there, is of no fork,
-    /// or is the fork's top, which has a row.
+    /// Returns how a fork inherited an inode, as of `until`. Returns `None` if the inode was
+    /// created in the fork, is not in a fork, or is the fork's root, whose derivation has a row.
     pub(super) async fn forked(&self, ino: u64, until: Revision) -> Result<Option<Forked>> {
         let at = |revision| View {
             tree: &self.zone,

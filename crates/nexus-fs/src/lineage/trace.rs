@@ -1,4 +1,4 @@
-//! Going from a file to what it comes from and to what was made of it.
+//! Walks the lineage graph depth first, from a file to its ancestors and descendants.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 
@@ -17,9 +17,9 @@ use crate::session::Session;
 use crate::types::{At, Ino};
 use crate::view::next_key;
 
-/// Rows read at a time.
+/// The number of rows read at a time.
 const PAGE: usize = 100;
-/// Most steps that are looked at for one answer.
+/// The maximum number of steps examined for one response.
 const LOOK_MAX: usize = 100_000;
 
 /// One derivation of an inode, from one of its sources.
@@ -27,7 +27,7 @@ struct Step {
     ino: u64,
     at: Revision,
     derived: DerivedRecord,
-    /// Which of its sources.
+    /// The index of the source among the derivation's sources.
     number: usize,
     source: SourceRecord,
 }
@@ -43,14 +43,14 @@ impl Step {
     }
 }
 
-/// An inode whose derivations are being read, one way.
+/// An inode whose derivations are being read in one direction.
 struct Level {
     ino: u64,
     direction: LineageDirection,
     range: KeyRange,
-    /// Up: only what was made until this revision.
+    /// For ancestors, only derivations up to this revision are included.
     until: Revision,
-    /// Down: only what was made at or after this revision.
+    /// For descendants, only derivations at or after this revision are included.
     since: Revision,
     ready: VecDeque<Step>,
     more: bool,
@@ -62,15 +62,15 @@ pub(super) struct Trace<'a> {
     until: Revision,
     depth_max: usize,
     levels: Vec<Level>,
-    /// Ways that are to be gone after the present one.
+    /// The walks to start after the current one.
     then: Vec<Level>,
-    /// Steps that were looked at on this way: one may be reached more than once.
+    /// The steps examined in the current direction. A step can be reached more than once.
     seen: HashSet<(u64, Revision, SourceId)>,
     paths_now: HashMap<u64, Option<String>>,
     pub hidden: u64,
 }
 
-/// What tells the sources of one derivation apart.
+/// Distinguishes the sources of one derivation.
 type SourceId = (u32, u64, u64, String);
 
 impl<'a> Trace<'a> {
@@ -96,11 +96,12 @@ impl<'a> Trace<'a> {
         }
     }
 
-    /// Goes on to where a page ended. What was hidden on the way was counted there.
+    /// Skips to the end of the previous page. That page has already counted the hidden steps up to
+    /// there.
     ///
     /// # Errors
     ///
-    /// `Conflict` when it is told no more.
+    /// Returns `Conflict` if the step is no longer in the lineage.
     pub(super) async fn pass(&mut self, last: &StepName) -> Result<()> {
         while let Some((name, _)) = self.next().await? {
             if name == *last {
@@ -109,14 +110,14 @@ impl<'a> Trace<'a> {
             }
         }
         Err(Error::conflict(
-            "the step that this page goes on after is told no more: its history was collected, or \
-             it is not of this lineage; begin with the first page",
+            "the cursor refers to a step that retention has removed or that is not in \
+             this lineage; start again from the first page",
         )
         .with("ino", last.ino)
         .with("revision", last.at))
     }
 
-    /// The next step that the caller may see.
+    /// Returns the next step that the caller may see.
     pub(super) async fn next(&mut self) -> Result<Option<(StepName, LineageEntry)>> {
         loop {
             let Some(level) = self.levels.last_mut() else {
@@ -146,7 +147,7 @@ impl<'a> Trace<'a> {
                     return Ok(Some((step.name(direction), entry)));
                 }
                 None =>
-                // What roles hide is not there, so it is not counted either.
+                // A file that roles hide must appear not to exist, so it is not counted either.
                 {
                     self.hidden += u64::from(!self.session.caller.follows_inodes());
                 }
@@ -154,11 +155,12 @@ impl<'a> Trace<'a> {
         }
     }
 
-    /// Whether a step was not looked at yet.
+    /// Marks a step as examined, and returns whether it was new.
     fn is_new(&mut self, step: &Step) -> Result<bool> {
         if self.seen.len() >= LOOK_MAX {
             return Err(Error::limit(
-                "this lineage is too large to go through; ask for fewer steps away from the file, or for one direction",
+                "this lineage is too large to traverse; request a smaller depth, or only \
+                 one direction",
             )
             .with("steps_max", LOOK_MAX));
         }
@@ -167,7 +169,7 @@ impl<'a> Trace<'a> {
         Ok(self.seen.insert((step.ino, step.at, id)))
     }
 
-    /// Goes on from a step, if it leads to another file and not too far.
+    /// Descends from a step, if it leads to another file and the depth limit allows it.
     fn go_on(&mut self, step: &Step, direction: LineageDirection) {
         if self.levels.len() >= self.depth_max || step.source.ino == step.ino {
             return;
@@ -196,7 +198,7 @@ impl<'a> Trace<'a> {
         Ok(())
     }
 
-    /// A step as the caller may see it; none if it may not.
+    /// Returns a step as the caller may see it, or `None` if it is hidden.
     async fn entry(
         &mut self,
         step: &Step,
@@ -214,7 +216,7 @@ impl<'a> Trace<'a> {
                 let from = self
                     .file(ino, source.version, (&source.path, step.at))
                     .await?;
-                // The near end is in sight, or it would not have been reached.
+                // The near end of the step is visible, or the walk would not have reached it.
                 if !from.is_seen() {
                     return Ok(None);
                 }
@@ -255,7 +257,7 @@ impl<'a> Trace<'a> {
         })
     }
 
-    /// A path that an inode has now, if the caller may see that.
+    /// Returns a current path of an inode, if the caller may see it.
     pub(super) async fn path_now(&mut self, ino: u64) -> Result<Option<String>> {
         if let Some(known) = self.paths_now.get(&ino) {
             return Ok(known.clone());
@@ -314,7 +316,8 @@ impl Level {
         }
     }
 
-    /// What the inode was derived from, newest first; where it was forked from comes last.
+    /// Loads the next page of the inode's sources, newest first. The inode that it was forked from
+    /// comes last.
     async fn load_up(&mut self, session: &Session) -> Result<Vec<Step>> {
         let store = &session.zone.metastore;
         let scan = Scan::backward(self.range.clone(), PAGE);
@@ -339,7 +342,7 @@ impl Level {
         Ok(steps)
     }
 
-    /// What was derived from the inode.
+    /// Loads the next page of derivations that have the inode as their source.
     async fn load_down(&mut self, session: &Session, until: Revision) -> Result<Vec<Step>> {
         let store = &session.zone.metastore;
         let scan = Scan::forward(self.range.clone(), PAGE);
@@ -363,7 +366,7 @@ impl Level {
         let rows = store.get_many(&keys, Freshness::Linearizable).await?;
         let mut steps = Vec::new();
         for ((ino, at), row) in found.into_iter().zip(rows) {
-            // A row that was collected with the history of its file leaves nothing to tell.
+            // Skip a row that was collected together with the history of its file.
             let Some(row) = row else { continue };
             let all = self::steps(ino, at, row.bytes)?.into_iter();
             steps.extend(all.filter(|step| step.source.ino == self.ino));
@@ -372,7 +375,7 @@ impl Level {
     }
 }
 
-/// What one commit derived an inode from.
+/// Returns one step for each source from which a commit derived an inode.
 fn steps(ino: u64, at: Revision, row: Bytes) -> Result<Vec<Step>> {
     let mut derived: DerivedRecord = records::decode(row)?;
     let sources = std::mem::take(&mut derived.sources).into_iter();

@@ -1,4 +1,4 @@
-//! Where the versions of a file come from.
+//! Finds the source that each version of a file was derived from.
 
 use nexus_tree::Compiled;
 use std::collections::BTreeMap;
@@ -11,12 +11,13 @@ use crate::session::Session;
 use crate::types::Version;
 
 impl Session {
-    /// Where some versions of a file come from, by their numbers, as far as that is on record
-    /// and the caller may know it; of several sources, the first.
+    /// Returns the source of each given version of a file, keyed by version number. A version is
+    /// included if its source is recorded and visible to the caller. If it has several sources, the
+    /// first is returned.
     ///
     /// # Errors
     ///
-    /// As [`versions`](Self::versions), which tells of the versions.
+    /// Fails as [`versions`](Self::versions) does.
     pub fn version_sources<'a>(
         &'a self,
         path: &'a str,
@@ -50,7 +51,8 @@ impl Session {
         })
     }
 
-    /// As what the versions of a path from one number down to another were written.
+    /// Returns, for each version of a path from `newest` down to `oldest`, the inode and version
+    /// number under which it was written.
     async fn made(&self, path: &str, newest: u64, oldest: u64) -> Result<Vec<Made>> {
         let mut states = self.states(path).await?;
         states.skip_to(newest).await?;
@@ -74,7 +76,7 @@ impl Session {
 struct Made {
     version: u64,
     file: u64,
-    /// Its number when it was written.
+    /// The version number that it had when it was written.
     written: u64,
     since: Revision,
 }

@@ -1,4 +1,5 @@
-//! The time of collections in the background.
+//! The clock of background collections, which limits the damage when the system clock jumps
+//! forward.
 
 use std::time::Duration;
 
@@ -8,14 +9,14 @@ use tokio::time::Instant;
 
 use crate::shared::Shared;
 
-/// How much faster than time passes the time of collections may go, with each of them.
+/// The most that this clock can advance in one collection beyond the time that has really elapsed.
 const AHEAD_MAX: Duration = Duration::from_secs(3600);
 
-/// Tells when it is, as the clock does, but goes with a clock that was set forward by an hour a
-/// collection only: what a wrong clock takes from history does not come back when it is right again.
+/// Follows the zone's clock, but catches up with a forward jump by only one hour per collection.
+/// History that is deleted because of a wrong clock cannot be restored when the clock is corrected.
 ///
-/// It begins with the newest time that was in the log when the zone was opened; where nothing was,
-/// with the clock's.
+/// It starts at the newest time in the operation log when the zone was opened or, if the log was
+/// empty, at the clock's time.
 pub(super) struct SlowClock {
     time: Timestamp,
     told: Instant,

@@ -1,4 +1,5 @@
-//! Going over history and removing what may go, a step at a time.
+//! The history collector, which scans history one step at a time and removes what the retention
+//! policies allow.
 
 use nexus_macros::compile_once;
 use nexus_tree::Compiled;
@@ -25,25 +26,25 @@ use crate::session::Session;
 use crate::shared::Shared;
 use crate::uploads::remove_expired;
 
-/// Most contents that a dry run keeps in mind to tell which blobs would go.
+/// The maximum number of contents that a dry run holds in memory to work out which blobs would be
+/// deleted.
 const RELEASED_MAX: usize = 1_000_000;
 
-/// What a collection did, and which blobs have lost their last use by it if it was a dry run.
+/// The result of a collection and, for a dry run, the blobs that would lose their last reference.
 pub(crate) struct Compacted {
     pub report: CompactReport,
     pub blobs: Blobs,
 }
 
-/// How far a pass has come: the row that its steps insist on and rewrite, each in its own
-/// transaction.
+/// The progress of a pass. Each step's transaction compares and swaps this row.
 #[derive(Clone, PartialEq, Message)]
 struct Progress {
-    /// The key that the next step begins at; empty before the first.
+    /// The row key at which the next step starts. It is empty before the first step.
     #[prost(bytes = "bytes", tag = "1")]
     cursor: Bytes,
 }
 
-/// Collects now and then, for as long as the zone is served. A pass that was stopped goes on.
+/// Collects history periodically for as long as the zone is served. An interrupted pass is resumed.
 pub(crate) async fn run(zone: Arc<Shared>) {
     let mut clock = SlowClock::begin(&zone);
     loop {
@@ -51,45 +52,48 @@ pub(crate) async fn run(zone: Arc<Shared>) {
         if let Err(error) = collect(&zone, clock.now(&zone)).await {
             tracing::warn!(
                 ?error,
-                "collecting history or old uploads failed; it is tried again"
+                "failed to collect history or expired uploads; the collection will be \
+                 retried"
             );
         }
     }
 }
 
-/// The same, now and once.
+/// Runs one background collection immediately.
 pub(crate) async fn run_once(zone: &Arc<Shared>) -> Result<()> {
     collect(zone, SlowClock::begin(zone).now(zone)).await
 }
 
-/// Old uploads are removed even if collecting history fails.
+/// Collects history and removes expired uploads. The uploads are removed even if collecting history
+/// fails.
 async fn collect(zone: &Arc<Shared>, now: Timestamp) -> Result<()> {
     let session = Session::new(zone, Context::system());
     let history = session.collect_history(now, Manner::InBackground).await;
     history.and(remove_expired(zone).await)
 }
 
-/// How a collection goes about it.
+/// The mode in which a collection runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Manner {
-    /// With pauses, going on where it was stopped.
+    /// Pauses between steps, and resumes an interrupted pass.
     InBackground,
-    /// From the beginning, at once.
+    /// Starts from the beginning and runs without pauses.
     Now,
-    /// Only telling what it would do.
+    /// Only reports what would be removed.
     DryRun,
 }
 
 #[compile_once]
 impl Session {
-    /// Removes what the policies of the zone let go of its history as of `now`, to the end, or
-    /// tells what that would be. Safe while others read and write.
+    /// Removes all history that the zone's retention policies allow to be deleted as of `now`. A
+    /// dry run only reports what would be removed. This is safe to call while other callers read
+    /// and write.
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` without the right to administer; `LimitExceeded` for a dry run where
-    /// more than a million contents would go; whatever the stores answer. What was removed until
-    /// then stays removed, and another run goes on.
+    /// Returns `PermissionDenied` if the caller is not an administrator, `LimitExceeded` if a dry
+    /// run would release more than a million contents, or any error from the stores. History
+    /// removed before an error stays removed, and the next collection removes the rest.
     pub async fn compact(&self, now: Timestamp, dry_run: bool) -> Result<CompactReport> {
         self.caller.administer().await?;
         let manner = if dry_run { Manner::DryRun } else { Manner::Now };
@@ -111,7 +115,7 @@ impl Session {
                 dry_run,
                 ..CompactReport::default()
             };
-            // Before the policies, so that none changes unnoticed.
+            // Read the progress row before the policies, so that no policy change goes unnoticed.
             let progress = zone.progress().await?;
             let mut pass = Pass {
                 zone,
@@ -130,7 +134,7 @@ impl Session {
         })
     }
 
-    /// Takes one step after the other; answers the contents that a dry run would release.
+    /// Runs the steps of a pass. In a dry run, returns the contents that would be released.
     async fn go_over(
         &self,
         pass: &mut Pass<'_>,
@@ -175,7 +179,7 @@ impl Session {
         Ok(released)
     }
 
-    /// Deletes the snapshots that have expired, unless this is a dry run; answers their pins.
+    /// Deletes the expired snapshots, unless this is a dry run, and returns the keys of their pins.
     async fn expire_snapshots(&self, now: Timestamp, dry_run: bool) -> Result<BTreeSet<Bytes>> {
         let system = Session::new(&self.zone, Context::system());
         let mut expired = BTreeSet::new();
@@ -186,7 +190,7 @@ impl Session {
             };
             match deleted {
                 Ok(()) => _ = expired.insert(keys::pin(revision, "")),
-                // Somebody was faster, or has changed its mind.
+                // Another caller has deleted the snapshot or changed its expiry time.
                 Err(error) if matches!(error.kind(), Kind::NotFound | Kind::Conflict) => {}
                 Err(error) => return Err(error),
             }
@@ -200,12 +204,13 @@ fn check_released(released: &Released) -> Result<()> {
         return Ok(());
     }
     Err(
-        Error::limit("more contents would go than can be told; collect without a dry run")
+        Error::limit("too many contents would be released for a dry run to report; collect without a \
+             dry run")
             .with("contents_max", RELEASED_MAX),
     )
 }
 
-/// The row of the progress, as it was read or written last.
+/// The progress row as it was last read or written.
 struct ProgressRow(Option<Value>);
 
 impl ProgressRow {
@@ -236,8 +241,8 @@ impl ProgressRow {
 }
 
 impl Pass<'_> {
-    /// After a lost race: goes by the policies that there are now, if it may have been one of them
-    /// that came in between.
+    /// Reloads the progress row after a lost race. If the row has changed, a policy may have
+    /// changed too, so the plan is rebuilt.
     async fn look_again(&mut self, progress: &mut ProgressRow) -> Result<()> {
         let found = self.zone.progress().await?;
         if found.revision() != progress.revision() {
@@ -257,8 +262,8 @@ impl Shared {
         Ok(ProgressRow(row))
     }
 
-    /// Moves the oldest readable revision, before anything goes that is older; says whether the
-    /// policies that let it go still hold.
+    /// Raises the oldest readable revision, which must happen before older history is deleted.
+    /// Returns `false` if the policies may have changed since the plan was built.
     async fn raise_floor(&self, floor: Revision, progress: &mut ProgressRow) -> Result<bool> {
         if floor <= self.floor.get() {
             return Ok(true);
@@ -277,7 +282,7 @@ impl Shared {
         Ok(raised)
     }
 
-    /// Commits a step; says whether it was still right.
+    /// Commits a step. Returns `false` if a guard failed.
     async fn take(&self, step: Step, next: &Bytes, progress: &mut ProgressRow) -> Result<bool> {
         let at_rest = next.is_empty() && progress.cursor()?.is_empty();
         if step.ops.is_empty() && (at_rest || !next.is_empty()) {
@@ -307,8 +312,8 @@ impl Shared {
         Ok(taken)
     }
 
-    /// Commits if nothing has come in between since the row of the progress was read, which it
-    /// rewrites.
+    /// Commits `txn` and rewrites the progress row, provided that the row has not changed since it
+    /// was read.
     async fn go_on_from(
         &self,
         progress: &mut ProgressRow,
@@ -318,8 +323,8 @@ impl Shared {
         let key = Bytes::from_static(keys::COLLECTING);
         txn.guards.push(progress.guard(key.clone()));
         txn.ops.push(Op::Put(key, value.clone()));
-        // The very last room is for commits that delete more than they write, and a pass ends only
-        // if its bookkeeping gets some too.
+        // A full metastore reserves its last space for commits that delete more than they write.
+        // Pad the commit with deletions so that the pass can still record its progress and finish.
         let deletions = txn
             .ops
             .iter()

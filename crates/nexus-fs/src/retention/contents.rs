@@ -1,4 +1,5 @@
-//! Contents that lose a version that had them.
+//! Decrements the reference counts of contents when retention or erasure removes the versions that
+//! used them.
 
 use std::collections::BTreeMap;
 
@@ -14,24 +15,24 @@ use crate::records::{InodeRecord, place};
 use crate::shared::Shared;
 use crate::types::At;
 
-/// Which share of a transaction's items manifests may take: one of a few large files has more
-/// chunks than a transaction has room for.
+/// Releasing manifests may use one in this many of a transaction's items. A few large files can
+/// have more chunks than fit in one transaction.
 const RELEASE_SHARE: usize = 4;
 
-/// By how much counts of contents fall, by their keys.
+/// The amount by which each content's reference count decreases, by the row key of the count.
 #[derive(Default)]
 pub(crate) struct Released(BTreeMap<Bytes, i64>);
 
-/// What the counts of a step become in its transaction.
+/// The guards and operations that update the reference counts in a step's transaction.
 #[derive(Default)]
 pub(super) struct Release {
     pub guards: Vec<Guard>,
     pub ops: Vec<Op>,
-    /// Keep writers off the manifests that go, until the commit is over.
+    /// Locks that keep writers away from the deleted manifests until the commit has finished.
     pub locked: Vec<OwnedRwLockWriteGuard<()>>,
 }
 
-/// Blobs that would have no use left.
+/// The number and total size of the blobs that would have no references left.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Blobs {
     pub count: u64,
@@ -46,7 +47,7 @@ impl Blobs {
 }
 
 impl Released {
-    /// A version that had this record goes with its last state.
+    /// Releases the content of a version whose last state is being removed.
     pub(crate) fn version(&mut self, record: &InodeRecord) -> Result<()> {
         if let Some(etag) = record.stored_content()? {
             let key = match record.place {
@@ -64,7 +65,7 @@ impl Released {
         }
     }
 
-    /// Lowers the counts, and no more.
+    /// Returns operations that only decrement the counts, without deleting any manifest.
     pub(crate) fn into_ops(self) -> impl Iterator<Item = Op> {
         self.0.into_iter().map(|(key, count)| Op::Add(key, -count))
     }
@@ -73,9 +74,9 @@ impl Released {
         self.0.len()
     }
 
-    /// Lowers the counts. A manifest that nothing refers to any more goes at once, with its
-    /// references to chunks, unless a writer is at work on it or the transaction has enough to do:
-    /// then `gc` removes it.
+    /// Decrements the counts. A manifest with no remaining references is deleted immediately,
+    /// together with its references to chunks. If a writer is using it or the transaction is full,
+    /// it is left for `gc`.
     pub(super) async fn into_release(self, zone: &Shared) -> Result<Release> {
         let mut release = Release::default();
         let view = zone.view(At::Latest).await?;
@@ -102,7 +103,7 @@ impl Released {
         Ok(release)
     }
 
-    /// The blobs that would have no use left.
+    /// Counts the blobs that would have no references left.
     pub(super) async fn blobs(mut self, zone: &Shared) -> Result<Blobs> {
         let view = zone.view(At::Latest).await?;
         let is_manifest = |key: &Bytes| key.first() == Some(&keys::MANIFEST_TAG);

@@ -1,4 +1,4 @@
-//! Forks that have gone, and that no state shows any more.
+//! Collects the records of deleted forks that no remaining state refers to.
 
 use std::collections::HashSet;
 
@@ -11,14 +11,14 @@ use crate::records;
 use crate::shared::Shared;
 use crate::types::At;
 
-/// Rows read at a time.
+/// The number of rows read at a time.
 const PAGE: usize = 1_000;
-/// When a step has so much to do already, the next pass does the rest.
+/// Once a step has this many operations, the remaining forks are left for the next pass.
 const OPS_MAX: usize = 10_000;
 
 impl Pass<'_> {
-    /// What is known of a fork goes when it is not held any more, nor is any other that is made
-    /// from it, nor has anything of it a name.
+    /// Deletes the records of each fork that has no pins left, that no name leads into, and that no
+    /// other fork was created from.
     pub(super) async fn forks(&mut self, entries: Vec<Entry>, step: &mut Step) -> Result<()> {
         let floor = self.plan.floor;
         let old = |entry: &Entry| entry.value.revision <= floor;
@@ -48,7 +48,8 @@ impl Pass<'_> {
         if is_held || self.zone.leads_into(part, |_, _| true).await? {
             return Ok(true);
         }
-        // None is made any more from one that has no names.
+        // The sources can be cached, because no new fork can be created from a fork that has no
+        // names.
         if self.sources.is_none() {
             self.sources = Some(self.zone.sources_of_forks().await?);
         }
@@ -58,7 +59,7 @@ impl Pass<'_> {
 }
 
 impl Shared {
-    /// The parts that any fork is made from.
+    /// Returns the parts that any fork was created from.
     async fn sources_of_forks(&self) -> Result<HashSet<u64>> {
         let view = self.view(At::Latest).await?;
         let mut sources = HashSet::new();

@@ -1,4 +1,5 @@
-//! The states of inodes that go, and the versions that go with them.
+//! Decides which past states of inodes retention deletes, and which versions are released with
+//! them.
 
 use std::ops::Range;
 
@@ -14,19 +15,20 @@ use crate::keys;
 use crate::records::{self, InodeRecord};
 use crate::types::FileKind;
 
-/// Rows read at a time beyond those of a page.
+/// The number of neighbouring rows read at a time outside the current page.
 pub(super) const NEARBY: usize = 16;
 
-/// Some states of one inode, one after the other, and what is around them.
+/// Consecutive past states of one inode, with their context.
 struct States<'r> {
     rows: &'r [Row],
-    /// Today's state, if there is one.
+    /// The current state, if the inode still exists.
     live: Option<InodeRecord>,
-    /// The newest version there has been.
+    /// The newest version that the inode has had.
     newest: u64,
-    /// The inode has changed since the rows were read: what follows them is not known.
+    /// Whether the inode has changed since the rows were read, so that the state after them is
+    /// unknown.
     changed: bool,
-    /// There may be older rows, and newer ones.
+    /// Whether there may be older rows (`start`) and newer rows (`end`) outside the page.
     cut: Range<bool>,
 }
 
@@ -51,7 +53,7 @@ impl Pass<'_> {
         Ok(())
     }
 
-    /// Today's rows of the inodes that these groups of states belong to.
+    /// Returns the current rows of the inodes that these groups of states belong to.
     async fn live(&self, groups: &[&[Row]]) -> Result<Vec<Option<Value>>> {
         let keys = groups.iter().map(|rows| keys::inode(rows[0].ino()));
         let keys: Vec<Bytes> = keys.collect();
@@ -96,7 +98,8 @@ impl Pass<'_> {
             true => self.version_after(rows).await?,
             false => None,
         };
-        // Whose state follows the last row is not known: it may share its version.
+        // The state after the last row is unknown and may have the same version, so keep that
+        // version.
         let unsure = (states.changed && next.is_none()).then(|| rows[rows.len() - 1].version);
         let goes =
             |row: &Row| Some(row.version) != unsure && self.goes(row, limits, states.newest, pins);
@@ -116,8 +119,8 @@ impl Pass<'_> {
         Ok(())
     }
 
-    /// What goes of a file, by its path. Directories only go with the floor: what is in them
-    /// must be found.
+    /// Returns the retention limits for a file's path. Directory states are deleted only below the
+    /// floor, because the files in them must stay reachable.
     async fn limits(&mut self, states: &States<'_>) -> Result<Limits> {
         let last = states.rows.iter().rev().find_map(|row| row.record.as_ref());
         let Some(record) = states.live.as_ref().or(last) else {
@@ -139,7 +142,7 @@ impl Pass<'_> {
         !row.is_marker && (old || many) && !pins.need(row.since, row.end)
     }
 
-    /// The version of the state that follows these, if there is one in history.
+    /// Returns the version of the state after these rows, if history has one.
     async fn version_after(&self, rows: &[Row]) -> Result<Option<u64>> {
         let last = &rows[rows.len() - 1];
         let mut range = keys::inode_history_after(last.ino(), last.end);
@@ -156,8 +159,8 @@ impl Pass<'_> {
         }
     }
 
-    /// The version of the state before these, if that stays. In a dry run one that would have
-    /// gone a step earlier is still there.
+    /// Returns the version of the nearest earlier state that is kept. In a dry run, a state that an
+    /// earlier step would have deleted is still present and must be skipped.
     async fn version_before(
         &self,
         states: &States<'_>,
@@ -191,7 +194,7 @@ impl Pass<'_> {
     }
 }
 
-/// The versions none of whose states among these stays, each with a state of it.
+/// Returns the versions whose states in `rows` are all being deleted, each with one of its states.
 fn gone_versions<'r>(
     rows: &'r [Row],
     goes: &[bool],

@@ -1,4 +1,4 @@
-//! What tells where contents came from, once those are gone.
+//! Collects the lineage records of versions that no longer exist.
 
 use bytes::Bytes;
 use nexus_kernel::{Entry, Freshness, Op, Result, Revision, Scan};
@@ -13,9 +13,8 @@ use crate::lineage::DerivedRecord;
 use crate::records::{self, InodeRecord};
 
 impl Pass<'_> {
-    /// What a version was derived from, and what finds it from there, goes when the floor has
-    /// passed the commit that made it and no state of that version is left: neither today's nor one
-    /// that is pinned.
+    /// Deletes a version's derivation, and the index rows at its sources, once the floor has passed
+    /// the commit that created it and no current or pinned state of that version remains.
     pub(super) async fn derivations(&self, entries: Vec<Entry>, step: &mut Step) -> Result<()> {
         let passed = entries.into_iter().filter_map(|entry| {
             let ino = keys::derived_inode(&entry.key);
@@ -23,7 +22,8 @@ impl Pass<'_> {
             (at <= self.plan.floor).then_some((ino, at, entry))
         });
         let passed: Vec<(u64, Revision, Entry)> = passed.collect();
-        // Before history is read: what ends meanwhile is found there.
+        // Read the current states before history, so that a state that ends in between is found in
+        // history.
         let live = self.live_records(&passed).await?;
         for ((ino, at, entry), live) in passed.into_iter().zip(live) {
             let derived: DerivedRecord = records::decode(entry.value.bytes)?;
@@ -42,7 +42,7 @@ impl Pass<'_> {
         Ok(())
     }
 
-    /// Today's states of these inodes.
+    /// Returns the current states of these inodes.
     async fn live_records(
         &self,
         derived: &[(u64, Revision, Entry)],
@@ -58,7 +58,7 @@ impl Pass<'_> {
             live.push(match row {
                 Some(row) if row.bytes.is_empty() => None,
                 Some(row) => Some(records::decode(row.bytes)?),
-                // A fork shows what it was made from without a row.
+                // An inode that a fork inherits has no row.
                 None if is_forked(*ino) => newest_record(self.zone, *ino).await?,
                 None => None,
             });
@@ -66,8 +66,8 @@ impl Pass<'_> {
         Ok(live)
     }
 
-    /// Whether history has a state with what an inode got at a revision as this version, whatever number
-    /// that has by now. Versions only grow.
+    /// Returns whether history has a state with the content that the inode received as `version` at
+    /// revision `at`, even if the version has since been renumbered. Versions never decrease.
     async fn has_state(&self, ino: u64, at: Revision, version: u64) -> Result<bool> {
         let mut after = at;
         loop {
@@ -85,7 +85,8 @@ impl Pass<'_> {
     }
 }
 
-/// As which version the content of a state was written. Of a marker only the last number is known.
+/// Returns the version number under which a state's content was written. A marker records only its
+/// last version number.
 fn written_version(row: &Row) -> u64 {
     let state = row.record.as_ref().filter(|_| !row.is_marker);
     state.map_or(row.version, InodeRecord::written_version)

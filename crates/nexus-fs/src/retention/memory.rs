@@ -1,18 +1,18 @@
-//! What collections of history keep in memory.
+//! The in-memory state of history collection for one zone.
 
 use std::sync::atomic::AtomicU64;
 
 use nexus_kernel::Timestamp;
 use tokio::sync::Mutex;
 
-/// What is remembered of collections while the zone is served.
+/// The state that is kept between collections while the zone is served.
 pub(crate) struct RetentionInMemory {
-    /// The newest time that was in the log when the zone was opened; where there was none, that of
-    /// the clock.
+    /// The newest time in the operation log when the zone was opened or, if the log was empty, the
+    /// clock's time.
     pub(super) opened_at: Timestamp,
-    /// Held by who collects history.
+    /// The lock that a running collection holds.
     pub(super) collecting: Mutex<()>,
-    /// Rows that were collected.
+    /// The number of rows collected so far.
     pub collected: AtomicU64,
 }
 

@@ -1,4 +1,4 @@
-//! The names that go from history.
+//! Collects the past states of directory entries, and the index of former hard links.
 
 use nexus_kernel::{Entry, Guard, Kind, Op, Result, Revision};
 use nexus_service_api::helpers::none_if;
@@ -9,7 +9,7 @@ use crate::keys;
 use crate::records::{self, DentryRecord, Ended, unreadable};
 use crate::types::At;
 
-/// States of one name read at a time.
+/// The number of states of one name read at a time.
 const PAGE: usize = 100;
 
 impl Pass<'_> {
@@ -25,10 +25,11 @@ impl Pass<'_> {
         Ok(())
     }
 
-    /// What was a name of an inode beyond its first is found by a row of its own, which goes with
-    /// the last state in which the name led there.
+    /// Collects the index rows of an inode's former additional names. Each row is deleted with the
+    /// last state in which the name pointed to the inode.
     pub(super) async fn former_names(&self, entries: Vec<Entry>, step: &mut Step) -> Result<()> {
-        // Written later, it stands for a state that ended later, or for a name that is there.
+        // A row written after the floor belongs to a state that ended after the floor, or to a name
+        // that still exists.
         let old = |entry: &Entry| entry.value.revision <= self.plan.floor;
         for entry in entries.into_iter().filter(old) {
             let (ino, parent, name) =
@@ -36,7 +37,7 @@ impl Pass<'_> {
             if self.leads(parent, name, ino).await? || self.has_led(parent, name, ino).await? {
                 continue;
             }
-            // The name may come back, and go again.
+            // The name may be created and removed again before the commit.
             let guard = Guard::RevisionIs(entry.key.clone(), entry.value.revision);
             step.guards.push(guard);
             step.ops.push(Op::Delete(entry.key));
@@ -44,15 +45,15 @@ impl Pass<'_> {
         Ok(())
     }
 
-    /// Whether a name leads to an inode today.
+    /// Returns whether a name points to an inode now.
     async fn leads(&self, parent: u64, name: &str, ino: u64) -> Result<bool> {
         let view = self.zone.view(At::Latest).await?;
-        // Not found in a fork that has gone, and what it was of is collected.
+        // `NotFound` means that the name is in a deleted fork whose base has been collected.
         let found = none_if(Kind::NotFound, view.dentry(parent, name).await)?.flatten();
         Ok(found.is_some_and(|(dentry, _)| dentry.ino == ino))
     }
 
-    /// Whether a name led to an inode in a state that stays.
+    /// Returns whether a name pointed to an inode in a state that is kept.
     async fn has_led(&self, parent: u64, name: &str, ino: u64) -> Result<bool> {
         let view = self.zone.view(At::Latest).await?;
         let range = keys::dentry_history_after(parent, name, Revision::ZERO);

@@ -1,4 +1,4 @@
-//! What must stay readable: the pins of snapshots and forks.
+//! Reads the pins of snapshots and forks, which keep revisions readable despite retention.
 
 use std::collections::BTreeSet;
 
@@ -10,18 +10,19 @@ use crate::records::{self, Pin};
 use crate::shared::Shared;
 use crate::types::At;
 
-/// Rows read at a time.
+/// The number of rows read at a time.
 const PAGE: usize = 1_000;
 
-/// The revisions within a span that are held on to.
+/// The pinned revisions within a range.
 #[derive(Default)]
 pub(super) struct Pins(BTreeSet<u64>);
 
 impl Pins {
-    /// Reads those from `since` on and before `end`, but for the rows that are left out.
+    /// Reads the pins from `since` up to but excluding `end`, ignoring the rows in `left_out`.
     ///
-    /// Read after the rows whose states it is to keep: a snapshot pins the revision of its own
-    /// commit, so that one whose pin is not there yet needs none of the states that have ended.
+    /// Call this after reading the history rows that the pins protect. A snapshot pins the revision
+    /// of its own commit, so a snapshot whose pin is not written yet needs none of the states that
+    /// have already ended.
     pub(super) async fn read(
         zone: &Shared,
         span: (Revision, Revision),
@@ -48,14 +49,15 @@ impl Pins {
         Ok(Self(pins))
     }
 
-    /// Whether a state that held in this span is needed.
+    /// Returns whether a pin needs the state that was current in this range of revisions.
     pub(super) fn need(&self, since: Revision, end: Revision) -> bool {
         since < end && self.0.range(since.0..end.0).next().is_some()
     }
 }
 
-/// Whether a pin is no longer needed once history begins at `floor`: its time has come, and
-/// nothing in between is held in which it may still be needed.
+/// Returns whether a pin is no longer needed once history starts at `floor`. That is the case if
+/// its end is at or below the floor, and no live pin holds a revision between its start and its
+/// end.
 pub(super) async fn has_lapsed(
     zone: &Shared,
     revision: Revision,

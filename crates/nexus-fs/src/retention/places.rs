@@ -1,4 +1,5 @@
-//! Where inodes are, or were when they went: what policies go by.
+//! Resolves the current or last known path of an inode, which determines the retention policy that
+//! applies to it.
 
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
@@ -12,21 +13,21 @@ use crate::records::InodeRecord;
 use crate::shared::Shared;
 use crate::types::{At, Ino};
 
-/// Directories kept in mind.
+/// The maximum number of directories whose path is cached.
 const DIRECTORIES_MAX: usize = 10_000;
 
-/// Paths by the first names of inodes, as their newest records tell them. A directory that is
-/// gone, or detached and still to be cleared away, is where it was last.
+/// Resolves paths from the primary name in each inode's newest record. A directory that is deleted,
+/// or detached and waiting to be purged, keeps its last path.
 #[derive(Default)]
 pub(crate) struct Places {
-    /// None for one that leads nowhere.
+    /// Cached directory paths. `None` marks a directory that has no path.
     directories: HashMap<u64, Option<String>>,
-    /// Where they were, as of the last directory that moved before.
+    /// The zone's count of directory moves when the cache was filled.
     topology: u64,
 }
 
 impl Places {
-    /// Looks for directories anew if one has moved.
+    /// Clears the cache if any directory has moved.
     pub(super) fn forget_moved(&mut self, zone: &Shared) {
         let topology = zone.topology.load(Ordering::Acquire);
         if topology != self.topology {
@@ -35,7 +36,7 @@ impl Places {
         }
     }
 
-    /// Where an inode with this record is; none if nobody knows any more.
+    /// Returns the path of the inode with this record, or `None` if it is no longer known.
     pub(super) async fn path(
         &mut self,
         zone: &Shared,
@@ -45,7 +46,7 @@ impl Places {
         Ok(directory.map(|directory| path::join(&directory, &record.name)))
     }
 
-    /// Where an inode is that is known by its number only.
+    /// Returns the path of an inode, given only its number.
     pub(crate) async fn path_of(&mut self, zone: &Shared, ino: u64) -> Result<Option<String>> {
         match newest_record(zone, ino).await? {
             Some(_) if ino == Ino::ROOT.0 => Ok(Some("/".into())),
@@ -82,13 +83,14 @@ impl Places {
     }
 }
 
-/// The record of an inode, or the last one that history has of it.
+/// Returns the current record of an inode, or else its last record in history.
 pub(super) async fn newest_record(zone: &Shared, ino: u64) -> Result<Option<InodeRecord>> {
     let view = zone.view(At::Latest).await?;
     match view.inode(ino).await {
         Ok(Some(inode)) => return Ok(Some(inode.record.clone())),
         Ok(None) => {}
-        // A fork that has gone showed it, and what it was of is collected: nobody knows any more.
+        // The inode was inherited by a deleted fork whose base has been collected, so its state is
+        // unknown.
         Err(error) if error.kind() == Kind::NotFound => {}
         Err(error) => return Err(error),
     }
@@ -96,7 +98,7 @@ pub(super) async fn newest_record(zone: &Shared, ino: u64) -> Result<Option<Inod
     Ok(last.and_then(|row| row.record))
 }
 
-/// The newest row of the history of an inode.
+/// Returns the newest row in the history of an inode.
 pub(super) async fn last_row(zone: &Shared, ino: u64) -> Result<Option<Row>> {
     let last = zone.last_row(keys::inode_history_of(ino)).await?;
     last.map(Row::of_inode).transpose()

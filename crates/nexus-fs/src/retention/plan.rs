@@ -1,4 +1,4 @@
-//! What may go, by the policies of a zone at a time.
+//! Converts a zone's retention policies into the limits that one collection applies.
 
 use std::cmp::Reverse;
 
@@ -8,20 +8,20 @@ use super::{RETENTION_DEFAULT, RetentionPolicy};
 use crate::pattern::PathPattern;
 use crate::shared::Shared;
 
-/// The policies as of a time: ages have become revisions.
+/// The policies as of a given time, with their ages converted to revisions.
 pub(super) struct Plan {
-    /// What ended up to here goes, wherever it was.
+    /// Every unpinned state that ended at or before this revision is deleted, whatever its path.
     pub floor: Revision,
-    /// The most specific first.
+    /// The rules, most specific first.
     rules: Vec<Rule>,
 }
 
-/// What one policy lets go.
+/// The history that one policy allows to be deleted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Limits {
-    /// States that ended up to here.
+    /// States that ended at or before this revision may be deleted.
     pub ended_until: Option<Revision>,
-    /// Versions beyond so many of the newest.
+    /// The number of newest versions to keep.
     pub versions_max: Option<u64>,
 }
 
@@ -56,26 +56,26 @@ impl Plan {
         Ok(Self { floor, rules })
     }
 
-    /// Whether nothing can go.
+    /// Returns whether the plan allows nothing to be deleted.
     pub(super) fn is_idle(&self) -> bool {
         self.floor == Revision::ZERO && !self.has_rules()
     }
 
-    /// Whether paths matter.
+    /// Returns whether any rule has limits, so that paths have to be resolved.
     pub(super) fn has_rules(&self) -> bool {
         let limited = |rule: &Rule| rule.limits != Limits::default();
         self.rules.iter().any(limited)
     }
 
-    /// What goes of a path, besides what goes everywhere.
+    /// Returns the limits for a path, which apply in addition to the floor.
     pub(super) fn limits(&self, path: &str) -> Limits {
         let rule = self.rules.iter().find(|rule| rule.pattern.matches(path));
         rule.map(|rule| rule.limits).unwrap_or_default()
     }
 }
 
-/// The age that every policy lets everything go at, if there is one: without a policy for
-/// everything, what none is for is kept.
+/// Returns the age beyond which every policy allows all history to be deleted. There is no such age
+/// without a default policy, because paths that match no policy keep everything.
 fn reach(policies: &[RetentionPolicy]) -> Option<std::time::Duration> {
     let is_default = |policy: &RetentionPolicy| policy.pattern == RETENTION_DEFAULT;
     policies.iter().find(|policy| is_default(policy))?;
@@ -83,11 +83,11 @@ fn reach(policies: &[RetentionPolicy]) -> Option<std::time::Duration> {
     ages.collect::<Option<Vec<_>>>()?.into_iter().max()
 }
 
-/// Orders policies: the greater holds.
+/// Returns the sort key of a policy. The policy with the greater key takes precedence.
 fn specificity(policy: &RetentionPolicy) -> (bool, usize, usize, Reverse<String>) {
     let text = policy.pattern.clone();
     let Ok(pattern) = PathPattern::new(&text, "/") else {
-        // It was checked when it was set.
+        // Unreachable, because the pattern was validated when the policy was set.
         return (false, 0, 0, Reverse(text));
     };
     let fixed = crate::path::names(&pattern.base_dir()).count();

@@ -1,4 +1,4 @@
-//! Rows of history, and the markers that take their place.
+//! Decodes history rows for the collector, and replaces collected states with marker rows.
 
 use bytes::Bytes;
 use nexus_kernel::{Entry, Op, Result, Revision};
@@ -6,21 +6,22 @@ use nexus_kernel::{Entry, Op, Result, Revision};
 use crate::keys;
 use crate::records::{self, Ended, InodeRecord};
 
-/// A row of the history of one thing: a state that ended, or the marker of a span of states that
-/// were collected.
+/// A history row: either a state that has ended, or a marker for a range of collected states.
 pub(super) struct Row {
     pub key: Bytes,
     pub since: Revision,
     pub end: Revision,
-    /// Of a state of an inode; of a marker, that of the newest state it covers.
+    /// The version of an inode's state. For a marker, the version of the newest state that it
+    /// covers.
     pub version: u64,
     pub is_marker: bool,
-    /// What the state was, if it was an inode's; of a marker, where the newest state was.
+    /// The record of an inode's state. For a marker, only the location of the newest state that it
+    /// covers.
     pub record: Option<InodeRecord>,
 }
 
 impl Row {
-    /// A row of the history of an inode.
+    /// Decodes a row in the history of an inode.
     pub(super) fn of_inode(entry: Entry) -> Result<Self> {
         let ended: Ended = records::decode(entry.value.bytes)?;
         let mut row = Self::blank(entry.key, &ended);
@@ -32,7 +33,7 @@ impl Row {
         Ok(row)
     }
 
-    /// A row of the history of something that has no versions.
+    /// Decodes a row in the history of a name or metadata value, which has no versions.
     pub(super) fn plain(entry: Entry) -> Result<Self> {
         let ended: Ended = records::decode(entry.value.bytes)?;
         Ok(Self::blank(entry.key, &ended))
@@ -49,19 +50,19 @@ impl Row {
         }
     }
 
-    /// The key without the revision in it: whose history this is.
+    /// Returns the row key without its revision, which identifies whose history this is.
     pub(super) fn thing(&self) -> &[u8] {
         &self.key[..self.key.len().saturating_sub(8)]
     }
 
-    /// The inode that this is about.
+    /// Returns the inode that the row belongs to.
     pub(super) fn ino(&self) -> u64 {
         let ino = self.key.get(1..9).and_then(|key| key.first_chunk());
         ino.map_or(0, |ino| u64::from_be_bytes(*ino))
     }
 }
 
-/// A span of states that are gone, to be told by one marker under the key of the last.
+/// A range of collected states, which is stored as one marker under the row key of the last state.
 struct Span {
     since: Revision,
     end: Revision,
@@ -81,8 +82,9 @@ impl Span {
     }
 }
 
-/// Removes those rows of one thing, in order, that go. Up to the floor they just go, markers too;
-/// above it one marker takes the place of each run of them.
+/// Removes the rows selected by `goes` from the history of one item. The rows must be in order. At
+/// or below the floor, rows and markers are simply deleted. Above it, each sequence of removed rows
+/// is replaced by one marker.
 pub(super) fn remove(rows: &[Row], goes: &[bool], floor: Revision, ops: &mut Vec<Op>) {
     let mut span: Option<Span> = None;
     for (row, goes) in rows.iter().zip(goes) {
@@ -113,7 +115,8 @@ pub(super) fn remove(rows: &[Row], goes: &[bool], floor: Revision, ops: &mut Vec
     }
 }
 
-/// Where a state was, by which policies still go when it is gone, and what comes before it.
+/// Encodes the fields that a marker keeps: the state's location, which policies are still matched
+/// against, and its predecessor.
 fn place(record: &InodeRecord) -> Bytes {
     records::encode(&InodeRecord {
         kind: record.kind,

@@ -1,4 +1,4 @@
-//! One step of the collector: what a page of rows loses.
+//! One step of the history collector, which decides what to delete from one page of rows.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -16,10 +16,11 @@ use crate::records::{self, LogRecord, Pin};
 use crate::shared::Shared;
 use crate::view::next_key;
 
-/// What is gone over, in the order of the keys: pins, rows of services, lineage, names, inodes, the log,
-/// what of it is undone, forks, where further names of inodes have been, metadata.
+/// The key prefixes that a pass scans, in key order: pins, service rows, lineage, names, inodes,
+/// the operation log, undo marks, forks, former hard links and metadata.
 const PARTS: [&[u8]; 10] = [b"P", b"R", b"a", b"e", b"h", b"l", b"u", b"wp", b"wr", b"z"];
-/// Rows that a step goes over. A record of the log can have a megabyte, an inode's 64 KiB.
+/// The number of rows in one step. A log record can be a megabyte in size, and an inode record 64
+/// KiB.
 const ROWS: usize = 256;
 const LOG_ROWS: usize = 32;
 
@@ -27,33 +28,34 @@ const LOG_ROWS: usize = 32;
 pub(super) struct Pass<'a> {
     pub zone: &'a Shared,
     pub plan: Plan,
-    /// As of when ages count.
+    /// The time from which ages are measured.
     pub now: Timestamp,
     pub places: Places,
-    /// Pins that do not count: in a dry run, those that would go.
+    /// Pins to ignore. In a dry run, these are the pins that would have been deleted.
     pub left_out: BTreeSet<Bytes>,
-    /// The parts that forks are made from, once that was asked for.
+    /// The parts that forks were created from, loaded on first use.
     pub sources: Option<HashSet<u64>>,
-    /// Nothing that goes is gone at the next step.
+    /// Whether this is a dry run, in which later steps still see the rows that earlier steps would
+    /// delete.
     pub dry_run: bool,
 }
 
-/// What a page of rows loses.
+/// The deletions for one page of rows.
 #[derive(Default)]
 pub(super) struct Step {
-    /// What it goes by besides how far the pass has come.
+    /// The guards that the step needs in addition to the guard on the progress row.
     pub guards: Vec<Guard>,
     pub ops: Vec<Op>,
     pub released: Released,
-    /// Rows that go, but for those that only tell of what went earlier.
+    /// The number of deleted rows, excluding markers of earlier collections.
     pub rows: u64,
-    /// Versions of files whose last state goes.
+    /// The number of file versions whose last state is deleted.
     pub versions: u64,
 }
 
 impl Pass<'_> {
-    /// Goes over a page of rows from a key on; answers what it loses, and where the next begins,
-    /// if there are more.
+    /// Examines one page of rows starting at a key. Returns the deletions, and the key of the next
+    /// page if there is one.
     pub(super) async fn step(&mut self, from: &Bytes) -> Result<(Step, Option<Bytes>)> {
         let mut step = Step::default();
         self.places.forget_moved(self.zone);
@@ -82,7 +84,8 @@ impl Pass<'_> {
         Ok((step, Some(next)))
     }
 
-    /// The part that a key lies in, from there on; what cannot lose anything is left out.
+    /// Returns the first prefix that has keys at or after `from`, with its remaining range.
+    /// Prefixes in which nothing can be deleted are skipped.
     fn part_from(&self, from: &Bytes) -> Option<(&'static [u8], KeyRange)> {
         let parts = PARTS.into_iter().filter(|part| match *part {
             b"h" | b"z" => true,
@@ -95,7 +98,7 @@ impl Pass<'_> {
     fn range(&self, part: &'static [u8], from: &Bytes) -> KeyRange {
         let mut range = KeyRange::prefix(part);
         match part {
-            // The record at the floor stays: it tells which time that is.
+            // Keep the record at the floor, because it gives the floor's time.
             b"l" => range.end = keys::log(self.plan.floor),
             b"u" => range.end = keys::undo_mark(self.plan.floor),
             _ => {}
@@ -119,7 +122,7 @@ impl Pass<'_> {
         Ok(())
     }
 
-    /// What they were goes with the log that tells of it.
+    /// Deletes the former values of service rows together with the log records of their changes.
     fn service_rows(&self, entries: Vec<Entry>, step: &mut Step) {
         let old = entries
             .into_iter()
@@ -127,7 +130,8 @@ impl Pass<'_> {
         old.for_each(|entry| step.remove(entry.key));
     }
 
-    /// Metadata goes by its age: that of a file's path, or the floor.
+    /// Deletes past metadata values by age, according to the policy for the file's path or the
+    /// floor.
     async fn values(&mut self, entries: Vec<Entry>, step: &mut Step) -> Result<()> {
         let rows = entries.into_iter().map(Row::plain);
         let rows: Vec<Row> = rows.collect::<Result<_>>()?;
@@ -143,8 +147,9 @@ impl Pass<'_> {
         Ok(())
     }
 
-    /// All of these go, with the rows they go on in, and what finds them by their run. Of a run that
-    /// goes on, the last entry stays in its index: it tells that there was more of it once.
+    /// Deletes these log records, their continuation rows and their entries in the session index.
+    /// If a session has later operations, its last deleted entry stays in the index to show that
+    /// the start of the session was collected.
     async fn log_records(&self, entries: Vec<Entry>, step: &mut Step) -> Result<()> {
         let mut runs: BTreeMap<String, Revision> = BTreeMap::new();
         for entry in entries {
@@ -176,7 +181,7 @@ impl Pass<'_> {
         Ok(until.unwrap_or_default().max(floor))
     }
 
-    /// The pins that could need any of these states.
+    /// Returns the pins that could need any of these states.
     pub(super) async fn pins_of(&self, rows: &[Row]) -> Result<Pins> {
         let since = rows.iter().map(|row| row.since).min().unwrap_or_default();
         let end = rows.iter().map(|row| row.end).max().unwrap_or_default();
@@ -190,14 +195,14 @@ impl Step {
         self.rows += 1;
     }
 
-    /// Removes the states of one thing that go, and leaves markers where they are missed.
+    /// Removes the selected states of one item, and leaves markers for the gaps above the floor.
     pub(super) fn remove_states(&mut self, rows: &[Row], goes: &[bool], floor: Revision) {
         remove(rows, goes, floor, &mut self.ops);
         self.rows += goes.iter().filter(|goes| **goes).count() as u64;
     }
 }
-/// What says of operations that they are undone goes with them. It has rows of its own to go by: an
-/// operation may go while its undo is being committed.
+/// Deletes the undo marks of collected operations. Marks are scanned separately from the log,
+/// because an operation may be collected while its undo is being committed.
 fn marks(entries: Vec<Entry>, step: &mut Step) {
     let marks = entries.into_iter().map(|entry| Op::Delete(entry.key));
     step.ops.extend(marks);

@@ -1,4 +1,4 @@
-//! Making, changing and deleting snapshots: each is one commit.
+//! Creates, updates and deletes snapshots, each in one commit.
 
 use bytes::Bytes;
 use nexus_kernel::{Error, Guard, Op, Result, Timestamp};
@@ -28,7 +28,7 @@ pub(super) enum SnapshotChange<'c> {
     Delete {
         name: &'c str,
     },
-    /// As `Delete`, of one that has expired by then.
+    /// Deletes the snapshot only if it has expired by `now`.
     Expire {
         name: &'c str,
         now: Timestamp,
@@ -36,7 +36,7 @@ pub(super) enum SnapshotChange<'c> {
 }
 
 impl SnapshotChange<'_> {
-    /// Refuses what could never be stored.
+    /// Validates the arguments, without reading the zone.
     pub(super) fn check(&self, now: Timestamp) -> Result<()> {
         match self {
             Self::Create { new, .. } => {
@@ -60,7 +60,8 @@ impl SnapshotChange<'_> {
         }
     }
 
-    /// Answers the snapshot as it will be, or was.
+    /// Applies the change to the transaction. Returns the snapshot as it will be or, after a
+    /// deletion, as it was.
     pub(super) async fn apply(
         &self,
         session: &Session,
@@ -78,7 +79,7 @@ impl SnapshotChange<'_> {
             Self::Expire { name, now } => {
                 let record = writable(session, tx, name).await?;
                 if !record.has_expired(*now) {
-                    return Err(Error::conflict("the snapshot was given more time"));
+                    return Err(Error::conflict("the snapshot has not expired, because its expiry was changed"));
                 }
                 Ok(((*name).to_owned(), delete(tx, name, record)?))
             }
@@ -117,7 +118,8 @@ async fn create(
     tx.also(Op::Put(key, records::encode(&record)));
     let by_number = keys::numbered_snapshot(directory, number);
     tx.also(Op::Put(by_number, Bytes::copy_from_slice(name.as_bytes())));
-    // The stamp is the whole of the key: no other commit holds on to its own revision so.
+    // The revision stamp alone completes the key, because a commit pins its own revision at most
+    // once.
     tx.also(Op::PutStamped(
         keys::own_pin(),
         records::encode(&Pin::default()),
@@ -126,7 +128,7 @@ async fn create(
     Ok((name, record))
 }
 
-/// Takes the next number of a directory's snapshots.
+/// Allocates the next snapshot number of a directory.
 async fn next_number(tx: &mut Tx<'_>, directory: u64) -> Result<u64> {
     let key = keys::numbered_snapshot(directory, 0);
     let last = tx.view().get(&key).await?;
@@ -142,8 +144,8 @@ async fn next_number(tx: &mut Tx<'_>, directory: u64) -> Result<u64> {
     Ok(number)
 }
 
-/// The record of a snapshot that the caller may change, insisting that it does not change
-/// until the commit.
+/// Returns the record of a snapshot that the caller may change, and guards the commit against
+/// changes to it.
 async fn writable(session: &Session, tx: &mut Tx<'_>, name: &str) -> Result<SnapshotRecord> {
     let (record, written) = session.seen_snapshot(name).await?;
     session.permit_snapshot(Action::Write, &record).await?;
@@ -207,23 +209,24 @@ fn note(tx: &mut Tx<'_>, kind: ChangeKind, name: &str, record: &SnapshotRecord) 
 fn check_name(name: &str) -> Result<()> {
     if !At::is_snapshot_name(name) {
         return Err(Error::invalid(
-            "the name of a snapshot has 1 to 128 bytes, begins with a letter, is no other point \
-             in time, and has no / : ^ { } nor control characters; choose another",
+            "invalid snapshot name; it must have 1 to 128 bytes, start with a letter, not \
+             look like another point in time, and contain no control characters or any of \
+             / : ^ { }",
         )
         .with("snapshot", path::shown(name)));
     }
     if is_made_name(name) {
         return Err(Error::invalid(
-            "names like this one are given to snapshots that are made without a name; choose \
-             another, or none",
+            "names of this form are reserved for snapshots that are created without a \
+             name; choose another name, or omit it",
         )
         .with("snapshot", name));
     }
     Ok(())
 }
 
-/// The name of a snapshot that was given none. Nobody may choose such a name: it would keep the
-/// directory from having another snapshot.
+/// Returns the generated name of an unnamed snapshot. Users may not choose names of this form,
+/// because a collision would block the directory's next snapshot.
 fn made_name(directory: u64, number: u64) -> String {
     format!("s{directory}.{number}")
 }
@@ -239,7 +242,7 @@ fn check_description(description: &str) -> Result<()> {
         return Ok(());
     }
     Err(
-        Error::limit("the description is too long; keep it in a file of the directory")
+        Error::limit("the snapshot's description is too long; put the text in a file in the directory")
             .with("bytes", description.len())
             .with("bytes_max", SNAPSHOT_DESCRIPTION_BYTES_MAX),
     )
@@ -247,7 +250,7 @@ fn check_description(description: &str) -> Result<()> {
 
 fn check_tags(tags: &[String]) -> Result<()> {
     if tags.len() > SNAPSHOT_TAGS_MAX {
-        return Err(Error::limit("these are too many tags; choose some")
+        return Err(Error::limit("the snapshot has too many tags; use fewer")
             .with("tags", tags.len())
             .with("tags_max", SNAPSHOT_TAGS_MAX));
     }
@@ -256,7 +259,7 @@ fn check_tags(tags: &[String]) -> Result<()> {
     };
     match tags.iter().find(|tag| !is_tag(tag)) {
         Some(tag) => Err(Error::invalid(
-            "a tag of a snapshot has 1 to 128 bytes and no control characters",
+            "a snapshot tag must have 1 to 128 bytes and no control characters",
         )
         .with("tag", path::shown(tag))),
         None => Ok(()),
@@ -266,7 +269,7 @@ fn check_tags(tags: &[String]) -> Result<()> {
 fn check_expiry(expires: Option<Timestamp>, now: Timestamp) -> Result<()> {
     match expires {
         Some(time) if time <= now => Err(Error::invalid(
-            "the snapshot would have expired already; name a time to come",
+            "the snapshot's expiry time has already passed; give a time in the future",
         )
         .with("expires", crate::time::format_rfc3339(time))),
         _ => Ok(()),
@@ -274,7 +277,7 @@ fn check_expiry(expires: Option<Timestamp>, now: Timestamp) -> Result<()> {
 }
 
 fn taken(name: &str) -> Error {
-    Error::already_exists("this name of a snapshot is taken; choose another").with("snapshot", name)
+    Error::already_exists("a snapshot with this name already exists; choose another name").with("snapshot", name)
 }
 
 fn sorted(tags: &[String]) -> Vec<String> {

@@ -1,4 +1,4 @@
-//! Turns a plan into the rows of a transaction.
+//! Applies the plan of an undo by writing its names, inodes and metadata to a transaction.
 
 use std::collections::BTreeSet;
 
@@ -55,7 +55,7 @@ pub(super) async fn apply(
     Ok(())
 }
 
-/// Tells where a content comes from that a file is given back.
+/// Records the lineage of a content that a file gets back.
 fn derive(tx: &mut Tx<'_>, step: &Step, (plan, rows): (&Plan, &Rows), kind: SourceKind) {
     let (record, rows) = (tx.loaded_inode(step.ino), rows.inodes.get(&step.ino));
     let (Some(record), Some(rows)) = (record, rows) else {
@@ -80,7 +80,7 @@ fn derive(tx: &mut Tx<'_>, step: &Step, (plan, rows): (&Plan, &Rows), kind: Sour
     tx.derived(step.ino, &step.at.0, Source { kind, origin });
 }
 
-/// Gives an inode the names that it is to have: it may come back by that, or go.
+/// Gives an inode its planned names, which may revive or remove the inode.
 async fn move_inode(tx: &mut Tx<'_>, ino: u64, moves: &Moves, rows: &Rows) -> Result<()> {
     let Some((record, _)) = tx.stored_inode(ino).cloned() else {
         return revive(tx, ino, moves, rows.inodes.get(&ino));
@@ -116,7 +116,7 @@ async fn remove_file(tx: &mut Tx<'_>, ino: u64) -> Result<()> {
     tx.remove_inode(ino).await
 }
 
-/// Keeps what an inode knows of its names true.
+/// Updates the inode's primary name and its index of additional names.
 async fn rename_file(tx: &mut Tx<'_>, ino: u64, record: &InodeRecord, moves: &Moves) -> Result<()> {
     let first = (record.parent, record.name.clone());
     let keeps_first = record.links > 0 && !moves.lost.contains(&first);
@@ -159,7 +159,7 @@ async fn move_directory(tx: &mut Tx<'_>, ino: u64, moves: &Moves) -> Result<()> 
     tx.remove_inode(ino).await
 }
 
-/// Whether an inode that was preloaded is a directory; none if it is not there.
+/// Returns whether a preloaded inode is a directory, or `None` if it does not exist.
 pub(super) async fn is_dir_there(tx: &Tx<'_>, ino: u64) -> Result<Option<bool>> {
     if let Some((record, _)) = tx.stored_inode(ino) {
         return Ok(Some(record.is_dir()));
@@ -167,13 +167,13 @@ pub(super) async fn is_dir_there(tx: &Tx<'_>, ino: u64) -> Result<Option<bool>> 
     if !is_forked(ino) {
         return Ok(None);
     }
-    // What a fork only shows has no row, and is there.
+    // An inode that a fork inherits exists without having a row.
     let shown = tx.view().inode(ino).await?;
     Ok(shown.map(|inode| inode.record.is_dir()))
 }
 
-/// Takes trees that come back out of the queue of those to be cleared away. Where only a part of
-/// one comes back, whoever clears the rest looks anew what that is.
+/// Removes restored trees from the purge queue. If only part of a tree is restored, the tree is
+/// queued again so that the purge re-reads what remains.
 async fn stop_clearing(tx: &mut Tx<'_>, plan: &Plan) -> Result<()> {
     let mut tops = BTreeSet::new();
     for (ino, moves) in &plan.moves {
@@ -183,7 +183,7 @@ async fn stop_clearing(tx: &mut Tx<'_>, plan: &Plan) -> Result<()> {
         match is_dir_there(tx, *ino).await? {
             Some(true) => tops.extend(tx.view().detached_top(*ino).await?),
             Some(false) => {}
-            // A fork that was empty went at once, and is queued for what it held to be released.
+            // An empty fork is removed immediately, but is queued so that its pins are released.
             None if is_forked(*ino) => {
                 tops.insert(*ino);
             }
@@ -197,7 +197,8 @@ async fn stop_clearing(tx: &mut Tx<'_>, plan: &Plan) -> Result<()> {
         for entry in page.entries {
             tx.insist(match entry.value.bytes == BEGUN {
                 false => Guard::RevisionIs(entry.key.clone(), entry.value.revision),
-                // Clearing has begun since it was made whole: this attempt is lost.
+                // Purging has resumed since the tree was rebuilt. This guard fails, which forces a
+                // retry.
                 true => Guard::Absent(entry.key.clone()),
             });
             tx.also(Op::Delete(entry.key));
@@ -209,7 +210,7 @@ async fn stop_clearing(tx: &mut Tx<'_>, plan: &Plan) -> Result<()> {
     Ok(())
 }
 
-/// Lets an inode come back under its old number, with the names that it is to have.
+/// Recreates a deleted inode under its old number, with its planned names.
 fn revive(tx: &mut Tx<'_>, ino: u64, moves: &Moves, rows: Option<&InodeRows>) -> Result<()> {
     let Some((first, others)) = moves.gained.split_first() else {
         return Ok(());
@@ -235,7 +236,8 @@ fn revive(tx: &mut Tx<'_>, ino: u64, moves: &Moves, rows: Option<&InodeRows>) ->
     Ok(())
 }
 
-/// History holds the content until the commit does.
+/// Guards the history row that references the content, so that the content is not collected before
+/// the commit.
 fn insist_on_history(tx: &mut Tx<'_>, ino: u64, contents: &Contents, rows: &InodeRows) {
     if let Some((ino, end)) = rows.ended(ino, contents) {
         tx.insist(Guard::Present(keys::ended_inode(ino, end)));
@@ -254,7 +256,8 @@ async fn change_inode(
     record.changed = now;
     match &changed.contents {
         Some(NewContents::Back(contents)) if contents.is_in(&record) => {
-            // The same bytes may have lain elsewhere, and are counted where they lie now.
+            // The same bytes may have been stored differently then. Keep the current storage, which
+            // holds the reference.
             record.modified = contents.modified;
             record.author = contents.author.clone();
         }
@@ -282,7 +285,7 @@ async fn change_inode(
     Ok(())
 }
 
-/// A text that is like none there was before is new, by who undoes.
+/// Stores a merged text as new content, with the caller of the undo as its author.
 async fn write_merged(
     tx: &mut Tx<'_>,
     record: &mut InodeRecord,
@@ -308,7 +311,7 @@ fn set_contents(record: &mut InodeRecord, contents: &Contents) {
     }
 }
 
-/// Tells the log what happens, as if it had been done by hand.
+/// Records a step in the operation log as the equivalent ordinary change.
 fn note(tx: &mut Tx<'_>, step: &Step) {
     let kind = tx
         .loaded_inode(step.ino)

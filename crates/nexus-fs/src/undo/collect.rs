@@ -1,4 +1,4 @@
-//! Which operations are meant, and which rows they have touched.
+//! Selects the operations to undo from the operation log, and lists the rows that they touched.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,58 +14,61 @@ use crate::path;
 use crate::session::Session;
 use crate::types::At;
 
-/// Log rows read at a time.
+/// The number of log rows read at a time.
 const PAGE: usize = 500;
-/// Most records that are looked through for those of one actor.
+/// The maximum number of log records searched for the operations of a range or an actor.
 const LOOK_MAX: usize = 1_000_000;
 
-/// Most changes of the operations of one undo. No commit holds the undoing of so many, unless they
-/// are of the same few files.
+/// The maximum number of changes in the operations of one undo. Undoing more would not fit in a
+/// commit, unless they all affect the same few files.
 const CHANGES_MAX: usize = 1_000_000;
 
-/// Most bytes of records, as they are stored, of what is undone at once.
+/// The maximum stored size of the log records of one undo, in bytes.
 const BYTES_MAX: usize = 128 << 20;
-/// Records that are looked up at a time.
+/// The number of log records fetched at a time.
 pub(super) const RECORDS: usize = 8;
 
 /// A name in a directory.
 pub(super) type Name = (u64, String);
 
-/// The operations to undo, oldest first, each with what the caller may see of it and asked for. One
-/// of which that is nothing is none of these: it is work of others.
+/// The operations to undo, oldest first. Each keeps only the changes that are visible to the caller
+/// and within the requested path. An operation with no such changes is not selected, and its writes
+/// count as foreign.
 pub(super) struct Operations {
     pub records: BTreeMap<Revision, Record>,
-    /// Undone already, each by which commit: what is undone a second time is all that the first
-    /// left.
+    /// The operations that are already undone, each with the commit that undid it. Undoing a set
+    /// again reverts whatever the first undo left.
     pub marks: BTreeMap<Revision, Revision>,
-    /// The inodes of the rest of what they changed.
+    /// For each operation, the inodes of the changes that were filtered out.
     hidden: BTreeMap<Revision, BTreeSet<u64>>,
 }
 
-/// The rows that operations may have touched, each with the first that may.
+/// The rows that the operations may have touched, each with the first revision that may have
+/// touched it.
 #[derive(Default)]
 pub(super) struct Touched {
     pub names: BTreeMap<Name, Revision>,
     pub inodes: BTreeMap<u64, Revision>,
-    /// Inodes whose custom metadata they may have touched.
+    /// Inodes whose custom metadata the operations may have touched.
     pub metadata: BTreeSet<u64>,
-    /// Inodes whose content or attributes they may have touched.
+    /// Inodes whose content or attributes the operations may have touched.
     pub values: BTreeSet<u64>,
-    /// The paths by which the operations knew the inodes: the caller may see these.
+    /// The path of each inode as the operations recorded it. The caller may see these paths.
     pub paths: BTreeMap<u64, String>,
-    /// And the names.
+    /// The path of each name as the operations recorded it.
     pub name_paths: BTreeMap<Name, String>,
     /// Trees that were deleted as a whole.
     pub deleted: Vec<DeletedTree>,
-    /// Directories that were there, out of their place, when what is below them was looked at.
+    /// Directories that still existed, away from their old location, when their contents were
+    /// examined.
     pub seen: BTreeSet<u64>,
-    /// Inodes with which the operations have also done what is not the caller's to see, or not
-    /// below the path that was named, and those whose place another has taken, each with the last
-    /// that did: they stay as they are.
+    /// Inodes that the undo must leave unchanged, each with the last revision responsible. Either
+    /// the operations also changed them at a path that is hidden from the caller or outside the
+    /// requested path, or another file has taken their place.
     pub hidden: BTreeMap<u64, Revision>,
 }
 
-/// A directory that was deleted with all that it held.
+/// A directory that was deleted with all its contents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct DeletedTree {
     pub top: u64,
@@ -83,7 +86,7 @@ impl Touched {
         *first = revision.min(*first);
     }
 
-    /// The paths of what is below a directory, with that.
+    /// Converts paths relative to the directory `top` into full paths, each paired with `top`.
     pub(super) fn below(&self, top: u64, paths: Vec<String>) -> Vec<(u64, String)> {
         let above = self.paths.get(&top).map_or("", String::as_str);
         let paths = paths.into_iter();
@@ -129,7 +132,7 @@ fn may_touch_metadata(change: &Change, record: &Record) -> bool {
     record.operation.is_some()
         || match change.kind {
             ChangeKind::MetadataChange | ChangeKind::FileDelete | ChangeKind::DirDelete => true,
-            // That of a file that was made then goes with it.
+            // The metadata of a newly created file is removed together with the file.
             ChangeKind::FileWrite => change.version > 1,
             _ => false,
         }
@@ -147,7 +150,8 @@ fn may_touch_values(change: &Change, record: &Record) -> bool {
 }
 
 impl Session {
-    /// The operations that are meant, as far as the caller may see them and asked for it.
+    /// Returns the selected operations, limited to the changes that are visible to the caller and
+    /// below `prefix`.
     pub(super) async fn operations(
         &self,
         options: &UndoOptions,
@@ -198,31 +202,32 @@ impl Session {
         }
     }
 
-    /// Refuses to undo what history does not tell any more.
+    /// Fails if history no longer has the state before a revision.
     pub(super) async fn check_reaches_back_to(&self, revision: Revision) -> Result<()> {
         let before = Revision(revision.0.saturating_sub(1));
         self.zone.check_readable(before).await
     }
 
-    /// Refuses to undo a part of what was meant because the log does not tell the rest any more.
-    /// Asked after reading: the floor rises before rows go.
+    /// Fails if retention has collected the start of the selected log range, to prevent a partial
+    /// undo. Call this after reading, because the floor rises before rows are deleted.
     fn check_log_reaches(&self, after: Revision) -> Result<()> {
         let floor = self.zone.oldest_readable();
         if after >= floor {
             return Ok(());
         }
         Err(Error::not_found(
-            "retention has collected the first of these operations, so what they did is not all known; undo \
-             a range of later ones, or those of an actor since a later point",
+            "retention has removed the earliest of these operations from history, so they \
+             cannot all be undone; undo a later range, or an actor's operations since a \
+             later point",
         )
         .with("oldest_readable", floor))
     }
 
-    /// The records of these revisions, as far as there are any, a few at a time: each can have
-    /// megabytes.
+    /// Returns the log records that exist for these revisions. Callers pass only a few at a time,
+    /// because a record can be megabytes in size.
     pub(super) async fn some_records(&self, revisions: &[Revision]) -> Result<Vec<Whole>> {
         self.caller.check_goes_on()?;
-        debug_assert!(revisions.len() <= RECORDS, "they are read at once");
+        debug_assert!(revisions.len() <= RECORDS, "the records are read in one request");
         let keys: Vec<Bytes> = revisions.iter().map(|r| keys::log(*r)).collect();
         let metastore = &self.zone.metastore;
         let values = metastore.get_many(&keys, Freshness::Linearizable).await?;
@@ -235,7 +240,7 @@ impl Session {
         Ok(records)
     }
 
-    /// What is kept of the records of these revisions, as far as there are any.
+    /// Applies `keep` to each log record that exists for these revisions, and returns the results.
     pub(super) async fn of_records<T>(
         &self,
         revisions: &[Revision],
@@ -262,7 +267,7 @@ impl Session {
         Ok(())
     }
 
-    /// The records after one revision and up to another that are wanted.
+    /// Collects the records after `after` and up to `until` that `wanted` accepts.
     async fn logged(
         &self,
         after: Revision,
@@ -277,7 +282,8 @@ impl Session {
             looked += rows.len();
             if looked > LOOK_MAX {
                 return Err(Error::limit(
-                    "there are more than 1000000 operations between these points; name closer ones",
+                    "there are more than 1000000 operations between these points; choose \
+                     points that are closer together",
                 ));
             }
             for row in rows {
@@ -302,7 +308,8 @@ impl Session {
             check_count(revisions.len())?;
         }
         self.take_all_in_sight(&revisions, gathered).await?;
-        // The last that was collected of a run is still in its index.
+        // The session index keeps the last entry whose record was collected, so this detects an
+        // incomplete session.
         if let Some(first) = revisions.first() {
             self.check_log_reaches(Revision(first.0.saturating_sub(1)))?;
         }
@@ -317,7 +324,8 @@ impl Session {
     fn check_not_undone(&self, options: &UndoOptions, operations: &Operations) -> Result<()> {
         match (&options.what, operations.marks.first_key_value()) {
             (UndoWhat::Operation(revision), Some((_, by))) => Err(Error::already_exists(
-                "this operation is undone already; undo that undo to have it back",
+                "this operation has already been undone; to reapply it, undo the \
+                 operation that undid it",
             )
             .with("operation", revision)
             .with("undone_by", by)),
@@ -325,7 +333,8 @@ impl Session {
         }
     }
 
-    /// Takes of an operation what is the caller's to see and was asked for; the rest is not kept.
+    /// Collects the changes of an operation that are visible to the caller and within the requested
+    /// path. The other changes are dropped.
     async fn take_in_sight(&self, whole: Whole, gathered: &mut Gathered<'_>) -> Result<()> {
         let Whole { mut record, bytes } = whole;
         let (mut seen, mut hidden) = (Vec::new(), BTreeSet::new());
@@ -347,7 +356,8 @@ impl Session {
         gathered.add(record, hidden, bytes)
     }
 
-    /// Whether all of a change is, not only one side of a move.
+    /// Returns whether a change is visible and within `prefix`. For a move, this must hold for both
+    /// paths.
     async fn is_in_sight(
         &self,
         change: &Change,
@@ -366,7 +376,7 @@ impl Session {
 }
 
 impl Operations {
-    /// The rows that they have touched.
+    /// Returns the rows that the operations touched.
     pub(super) fn touched(&self) -> Touched {
         let mut touched = Touched::default();
         for (revision, record) in &self.records {
@@ -376,12 +386,13 @@ impl Operations {
             let hidden = self.hidden.get(revision).into_iter().flatten();
             touched.hidden.extend(hidden.map(|ino| (*ino, *revision)));
         }
-        // What was in several of them, under several names, is as it was when the last one went.
+        // Handle the latest deletion first, so that a file with names in several trees has the
+        // state that it had when the last tree was deleted.
         touched.deleted.sort_by_key(|tree| Reverse(tree.revision));
         touched
     }
 
-    /// Whether these are all that the operations did.
+    /// Returns whether no change of the operations was filtered out.
     pub(super) fn are_whole(&self) -> bool {
         let mut records = self.records.keys();
         records.all(|revision| !self.hidden.contains_key(revision))
@@ -395,8 +406,9 @@ impl Operations {
         self.records.first_key_value().map(|(first, _)| *first)
     }
 
-    /// Leaves out what others than these operations have undone already. One of these and its
-    /// undo among them may have been in the way of others: both are undone.
+    /// Drops the operations that were already undone by an operation outside this set. If an
+    /// operation and its undo are both in the set, both are undone, because they may have blocked
+    /// other operations.
     fn without_undone(mut self) -> Self {
         let all: BTreeSet<Revision> = self.records.keys().copied().collect();
         let marks = &self.marks;
@@ -407,11 +419,11 @@ impl Operations {
     }
 }
 
-/// The same whether it was never there or is not the caller's to know.
+/// Returns the same error whether the operation does not exist or is hidden from the caller.
 fn no_operation(revision: Revision) -> Error {
     Error::not_found(
-        "there is no operation of this number that changed a file you can see there; the log tells which \
-         there are",
+        "no operation with this number changed a file that you can see at this path; \
+         `nexus log` lists the operations",
     )
     .with("operation", revision)
 }
@@ -421,7 +433,8 @@ fn check_range(from: Revision, to: Revision) -> Result<()> {
         return Ok(());
     }
     Err(
-        Error::invalid("a range of operations goes from one revision up to a later one")
+        Error::invalid("invalid range of operations; the first revision must be at least 1 and not after \
+             the last")
             .with("from", from)
             .with("to", to),
     )
@@ -432,12 +445,13 @@ fn check_count(operations: usize) -> Result<()> {
         return Ok(());
     }
     Err(Error::limit(
-        "more than 100000 operations cannot be undone at once; undo ranges of them, the last first",
+        "more than 100000 operations cannot be undone at once; undo them in smaller \
+         ranges, newest first",
     )
     .with("operations_max", UNDO_OPERATIONS_MAX))
 }
 
-/// Operations, as many as are undone at once.
+/// Accumulates the selected operations, and enforces the size limits of one undo.
 struct Gathered<'p> {
     prefix: Option<&'p str>,
     operations: Operations,
@@ -469,8 +483,8 @@ impl<'p> Gathered<'p> {
         records.insert(record.revision, record);
         if self.changes > CHANGES_MAX || self.bytes > BYTES_MAX {
             return Err(Error::limit(
-                "these operations changed too much to be undone at once; undo ranges of them, the last \
-                 first",
+                "these operations changed too much to be undone at once; undo them in \
+                 smaller ranges, newest first",
             )
             .with("operations", records.len())
             .with("changes_max", CHANGES_MAX)

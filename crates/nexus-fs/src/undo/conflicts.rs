@@ -1,4 +1,4 @@
-//! What stands in the way of an undo, and what is overruled.
+//! Finds the conflicts that block an undo, and decides which of them the caller's options override.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,27 +9,28 @@ use super::collect::Name;
 use super::judge::{Judge, Judged};
 use super::rows::Rows;
 
-/// Why files stay as they are, or are overruled.
+/// The causes of the conflicts of each inode, whether or not they are overridden.
 pub(super) type Conflicts = BTreeMap<u64, BTreeSet<Cause>>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Cause {
-    /// The operation that stands on it.
+    /// The later operation that depends on the undone change.
     pub by: Option<Revision>,
     pub can_force: bool,
-    /// None does: what it was has been collected.
+    /// Whether the cause is that retention has collected the earlier state, instead of a later
+    /// operation.
     pub collected: bool,
     pub loses: Loses,
 }
 
-/// What others have made that would be lost if a conflict were overruled.
+/// The foreign work that would be lost if a conflict were overridden.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Loses {
-    /// Nothing: they have only moved something, or removed it.
+    /// Nothing would be lost, because the foreign operations only moved or removed an entry.
     Nothing,
-    /// What they made of this inode.
+    /// The foreign changes to this inode would be lost.
     Inode(u64),
-    /// What they have in this directory.
+    /// The foreign entries in this directory would be lost.
     Below(u64),
 }
 
@@ -51,10 +52,10 @@ impl Cause {
     }
 }
 
-/// What the caller wants done about conflicts.
+/// How the caller wants conflicts to be handled.
 pub(super) struct Choice {
     pub on_conflict: OnConflict,
-    /// Inodes at the paths that were named to be given up.
+    /// The inodes at the paths that the caller chose to discard.
     pub given_up: BTreeSet<u64>,
 }
 
@@ -63,13 +64,13 @@ impl Choice {
         self.on_conflict == OnConflict::Force
     }
 
-    /// Whether what loses nothing of others is undone in spite of them.
+    /// Returns whether to override an inode's conflicts when that loses no foreign work.
     pub(super) fn is_chosen(&self, ino: u64) -> bool {
         self.forces() || self.given_up.contains(&ino)
     }
 
-    /// Whether something is undone although there is a conflict: never if that loses what others made,
-    /// unless it was named.
+    /// Returns whether a change is undone despite a conflict. Foreign work is never lost unless the
+    /// caller listed its path to be discarded.
     pub(super) fn overrules(&self, ino: u64, cause: &Cause) -> bool {
         cause.can_force
             && match cause.loses {
@@ -80,8 +81,8 @@ impl Choice {
     }
 }
 
-/// Which files others have worked on since, each with the operations that did; and the names at which
-/// they have put something else, with what that is.
+/// Returns the files that have later foreign writes, each with the operations responsible. Also
+/// returns the names that foreign writes have given to another inode, each with that inode.
 pub(super) fn row_conflicts<F: Fn(Revision) -> bool>(
     judge: &Judge<'_, F>,
     judged: &Judged,
@@ -99,8 +100,8 @@ pub(super) fn row_conflicts<F: Fn(Revision) -> bool>(
         let Some(dentry) = timeline.before.into_iter().chain(values).next() else {
             continue;
         };
-        // A name that others have taken away again is in nobody's way, unless they gave the
-        // file another one.
+        // A name that a foreign write has removed again causes no conflict, unless that write gave
+        // the file another name.
         let is_back = standing.before() == Some(timeline.now());
         if !by.is_empty() && (!is_back || gaining.contains(&dentry.ino)) {
             let loses = match judge.named_by_others(timeline) {
@@ -116,7 +117,7 @@ pub(super) fn row_conflicts<F: Fn(Revision) -> bool>(
     for (ino, inode) in &judged.inodes {
         let loses = match judge.has_stayed(&rows.inodes[ino]) {
             true => Loses::Inode(*ino),
-            // They have deleted it.
+            // A foreign write has deleted the file.
             false => Loses::Nothing,
         };
         add(*ino, &inode.values_of_others(), loses);
@@ -138,8 +139,8 @@ pub(super) fn row_conflicts<F: Fn(Revision) -> bool>(
     (conflicts, taken)
 }
 
-/// What cannot have its name back, each with the file of ours that stays there, for others have written
-/// in it.
+/// Returns the inodes that cannot get their name back, each with the file of ours that keeps the
+/// name because it contains foreign writes.
 pub(super) fn displaced(judged: &Judged, rows: &Rows) -> Vec<(u64, u64)> {
     let names = judged.names.iter();
     let displaced = names.filter_map(|(name, standing)| {
@@ -151,7 +152,7 @@ pub(super) fn displaced(judged: &Judged, rows: &Rows) -> Vec<(u64, u64)> {
     displaced.collect()
 }
 
-/// The inodes that are to have a name that they do not have.
+/// Returns the inodes that the undo would give a name that they do not have now.
 fn gaining(judged: &Judged, rows: &Rows) -> BTreeSet<u64> {
     let names = judged.names.iter();
     let wanted = names.filter_map(|(name, standing)| {

@@ -1,4 +1,4 @@
-//! Contents that others have changed too: what of them is left without our lines.
+//! Undoes changes line by line in text files that other operations have also changed since.
 
 use std::collections::BTreeSet;
 
@@ -17,8 +17,8 @@ use crate::session::Session;
 use crate::types::FileKind;
 
 impl Work<'_> {
-    /// Takes our lines out of the texts that others have changed since, but for those that are given
-    /// up. Where both have changed the same ones, the writes of others keep standing on ours.
+    /// Removes our lines from the texts that have later foreign writes, except for files that are
+    /// being discarded. If both sides changed the same lines, the foreign writes remain conflicts.
     pub(super) async fn merge_lines<F: Fn(Revision) -> bool>(
         &self,
         session: &Session,
@@ -38,7 +38,7 @@ impl Work<'_> {
             match merged {
                 Ok(merged) => inode.is_merged(merged),
                 Err(error) => {
-                    // What is gone has been collected meanwhile.
+                    // A content may be missing because retention has collected it in the meantime.
                     self.ours.check_readable(session).await?;
                     return Err(error);
                 }
@@ -56,7 +56,7 @@ impl JudgedInode {
         };
         if merged.odds.is_empty() {
             merged.by = std::mem::take(by);
-            // Nothing of others is left in it.
+            // If no foreign change remains in the text, this is a plain undo.
             let is_before = match &before {
                 Some(Known::Is(before)) => is_of(before, &merged.text),
                 Some(Known::Collected) => false,
@@ -66,7 +66,7 @@ impl JudgedInode {
                 return;
             }
             if self.is_made {
-                // It stays, and so does what others have said of it.
+                // The file is kept, and so are the foreign changes to its attributes and metadata.
                 self.uses.clear();
                 self.namings.clear();
                 self.attributes = Standing::Untouched;
@@ -88,7 +88,7 @@ fn is_of(contents: &Contents, text: &[u8]) -> bool {
         && etag.is_some_and(|etag| etag == Etag::of(etag.algorithm, text))
 }
 
-/// None if it cannot be merged by lines.
+/// Returns the text without our changes, or `None` if it cannot be merged line by line.
 async fn merged<F: Fn(Revision) -> bool>(
     session: &Session,
     judge: &Judge<'_, F>,
@@ -98,7 +98,7 @@ async fn merged<F: Fn(Revision) -> bool>(
     let Some(mut changes) = judge.stretches(timeline) else {
         return Ok(None);
     };
-    // What we have deleted comes back as others had left it.
+    // A file that we deleted is restored as the foreign writes left it.
     let deleted = changes.pop_if(|[_, after]| after.is_none());
     let (is_there, now) = match (timeline.now(), deleted) {
         (Some(Known::Is(now)), None) => (true, now.clone()),
@@ -129,8 +129,8 @@ async fn merged<F: Fn(Revision) -> bool>(
 }
 
 impl<F: Fn(Revision) -> bool> Judge<'_, F> {
-    /// What others made of it after our first changes, as many as there are; none if that is not all
-    /// known.
+    /// Returns the contents that foreign writes produced after each of our first `changes` changes,
+    /// or `None` if any was collected.
     fn between(
         &self,
         timeline: &Timeline<Known<Contents>>,
@@ -147,8 +147,8 @@ impl<F: Fn(Revision) -> bool> Judge<'_, F> {
         known.collect()
     }
 
-    /// What we changed each time; none if that is not all known, or we have deleted the file before the
-    /// last time.
+    /// Returns the contents before and after each of our changes. Returns `None` if any was
+    /// collected, or if we deleted the file before our last change.
     fn stretches(&self, timeline: &Timeline<Known<Contents>>) -> Option<Vec<Stretch>> {
         let foreign = |revision| self.others.foreign(revision);
         let stretches = timeline.stretches(&self.ours, foreign);

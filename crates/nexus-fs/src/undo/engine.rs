@@ -1,4 +1,5 @@
-//! The course of an undo: operations, the rows they touched, what becomes of these, one commit.
+//! The main steps of an undo: select the operations, read the rows that they touched, plan the new
+//! values, and commit once.
 
 use nexus_macros::compile_once;
 use nexus_tree::Compiled;
@@ -33,29 +34,33 @@ use crate::types::Ino;
 
 #[compile_once]
 impl Session {
-    /// Takes operations back by a new one. Each file gets the names, content, attributes and
-    /// metadata back that it had before them; what is deleted comes back under its old inode
-    /// number with its versions, a content as a new version. An undo can be undone.
+    /// Reverts operations by committing a new one. Each file gets back the names, content,
+    /// attributes and metadata that it had before those operations. A deleted file returns under
+    /// its old inode number with its versions, and a restored content becomes a new version. An
+    /// undo can itself be undone.
     ///
     /// # Errors
     ///
-    /// `AlreadyExists` with `undone_by` for an operation that is undone already; `NotFound` for
-    /// one that there is none of, if history does not reach back to all that is meant (with
-    /// `oldest_readable`), or if there is nothing to undo; `Conflict` with `conflicts` when others have worked on since and `on_conflict` is
-    /// to abort: a dry run lists them; `PermissionDenied` where the caller could not make the
-    /// change by itself; `LimitExceeded` for too much at once.
+    /// - `AlreadyExists`, with `undone_by`, if the operation has already been undone.
+    /// - `NotFound` if the operation does not exist, if there is nothing to undo, or (with
+    ///   `oldest_readable`) if history does not reach back to all selected operations.
+    /// - `Conflict`, with `conflicts`, if other operations have since changed the same files and
+    ///   `on_conflict` is set to abort. A dry run lists the conflicts.
+    /// - `PermissionDenied` if the caller could not make one of the changes directly.
+    /// - `LimitExceeded` if there is too much to undo at once.
     pub async fn undo(&self, options: UndoOptions) -> Result<UndoReport> {
         self.undo_discarding(options, &[]).await
     }
 
-    /// As [`undo`](Self::undo), also where that loses what others have made at these paths. A file there
-    /// becomes what it was before, or goes; of a directory each path in it has to be named too. What
-    /// they are a dry run tells: [`UndoReport::kept`].
+    /// Works like [`undo`](Self::undo), but also discards the work of other operations at the paths
+    /// in `discard`. A file at such a path is reverted or removed. To discard a directory, list
+    /// every path inside it too. A dry run reports the candidate paths in [`UndoReport::kept`].
     ///
     /// # Errors
     ///
-    /// As `undo`; `NotFound` where nothing is at one of the paths, `PermissionDenied` where the caller
-    /// may not delete it, `LimitExceeded` for more than [`UNDO_DISCARD_MAX`](crate::UNDO_DISCARD_MAX).
+    /// Returns `NotFound` if one of the paths does not exist, `PermissionDenied` if the caller may
+    /// not delete it, and `LimitExceeded` for more than
+    /// [`UNDO_DISCARD_MAX`](crate::UNDO_DISCARD_MAX) paths. Otherwise fails as `undo` does.
     pub fn undo_discarding<'a>(
         &'a self,
         options: UndoOptions,
@@ -109,14 +114,15 @@ impl Session {
     }
 }
 
-const TOO_MUCH_TO_UNDO: &str = "this is too much to undo in one commit; undo ranges of the \
-     operations, the last first, or what they did below one path at a time";
+const TOO_MUCH_TO_UNDO: &str = "this is too much to undo in one commit; undo the operations in smaller ranges, newest \
+     first, or limit the undo to one path at a time";
 const TOO_MUCH_TO_RESTORE: &str =
     "this is too much to restore in one commit; restore some of its paths, then the others";
 
 fn nothing_to_undo() -> Error {
     Error::not_found(
-        "there is nothing to undo: no operation of these that you can see is still standing",
+        "there is nothing to undo: none of the selected operations that you can see is \
+         still in effect",
     )
 }
 
@@ -188,8 +194,8 @@ impl Work<'_> {
         })
     }
 
-    /// Commits what was settled, if nothing of it has been cleared away; `wholly` says whether
-    /// nothing is left to be undone.
+    /// Commits the final plan, unless it needs rows that have been purged. `wholly` is true if
+    /// nothing remains to be undone afterwards.
     async fn carry_out(
         &self,
         session: &Session,
@@ -236,8 +242,8 @@ impl Work<'_> {
         }))
     }
 
-    /// The deleted trees out of which something comes back, and that may not be whole. None if
-    /// what was looked at has been cleared away since.
+    /// Returns the deleted trees that the plan restores entries from and that may be partly purged.
+    /// Returns `None` if a directory that was examined has since been purged.
     async fn deleted_trees(&self, tx: &Tx<'_>, plan: &Plan) -> Result<Option<Vec<DeletedTree>>> {
         let mut trees = Vec::new();
         for (ino, moves) in &plan.moves {
@@ -256,7 +262,7 @@ impl Work<'_> {
         Ok(Some(trees))
     }
 
-    /// The deleted tree that a directory is in, if clearing that away has begun.
+    /// Returns the deleted tree that contains a directory, if purging of that tree has started.
     async fn begun_tree(&self, tx: &Tx<'_>, dir: u64) -> Result<Option<DeletedTree>> {
         let view = tx.view();
         let Some(top) = view.detached_top(dir).await? else {
@@ -271,7 +277,7 @@ impl Work<'_> {
         Ok(removal.map(|revision| DeletedTree { top, revision }))
     }
 
-    /// Refuses a restore of what is not there any more as it was at the point.
+    /// Fails a restore if retention has collected a state that it needs.
     fn check_known(&self, rows: &Rows, judged: &Judged) -> Result<()> {
         let Ours::After(point) = self.ours else {
             return Ok(());
@@ -306,7 +312,8 @@ impl Work<'_> {
         }
     }
 
-    /// Leaves out what cannot be undone, and what then cannot, until the rest makes a tree.
+    /// Excludes the changes that cannot be undone, and then those that depend on them, until the
+    /// remaining plan produces a valid tree.
     async fn settle<F: Fn(Revision) -> bool>(
         &self,
         session: &Session,
@@ -333,7 +340,7 @@ impl Work<'_> {
         }
         keep_made(tx, judged, &conflicts, &mut staying).await?;
         let contains = |revision: Revision| self.ours.contain(revision);
-        // Directories of ours that stay for what others have in them.
+        // Directories of ours that are kept because they contain foreign entries.
         let mut shared = BTreeSet::new();
         loop {
             for (ino, there) in staying.spread(judged, rows) {
@@ -377,7 +384,7 @@ impl Work<'_> {
         }
     }
 
-    /// Inodes belong together where we have passed a name from one to the other.
+    /// Groups the inodes between which our writes have passed a name.
     fn groups(&self, rows: &Rows) -> Groups {
         let mut groups = Groups::default();
         for timeline in rows.names.values() {
@@ -396,8 +403,8 @@ impl Work<'_> {
     }
 }
 
-/// Files that we made stay if others have written in them, and so do the directories above: these are
-/// in nobody's way, unless the file is.
+/// Keeps the files that we created if they contain foreign writes, together with their parent
+/// directories. Those directories cause no conflict unless the file does.
 async fn keep_made(
     tx: &Tx<'_>,
     judged: &Judged,
@@ -430,12 +437,13 @@ fn conflict(report: &UndoReport) -> Error {
     let first = report.conflicts.first();
     let error = Error::conflict(match report.conflicts.iter().all(|told| told.collected) {
         true => {
-            "what files were before has been collected from history; a dry run lists them; skip \
-             these files"
+            "the earlier state of some files has been removed from history; a dry run \
+             lists them, and you can skip those files"
         }
         false => {
-            "later work of others stands on what would be undone; a dry run lists it; then skip \
-             those files, or force what loses none of it"
+            "later changes by others depend on what would be undone; a dry run lists \
+             them; skip those files, or use force to undo what can be undone without \
+             losing their work"
         }
     });
     let error = error.with("conflicts", report.conflicts.len());

@@ -1,4 +1,5 @@
-//! Which versions come before those of a file that gets a name back.
+//! Links the version history of a file to the right predecessor when an undo gives the file a name
+//! back.
 
 use nexus_kernel::Result;
 
@@ -8,8 +9,8 @@ use crate::records::{DentryRecord, Replaced, kind_of};
 use crate::tx::Tx;
 use crate::types::FileKind;
 
-/// Lets files go on the histories of the names that they got: what an undo puts in the place of another
-/// file is that one's next version, as with any rename.
+/// Makes each file continue the version history of the name that it gains. As with any rename, a
+/// file that an undo puts in place of another becomes that file's next version.
 pub(super) async fn follow(tx: &mut Tx<'_>, rows: &Rows, plan: &Plan) -> Result<()> {
     for (ino, moves) in &plan.moves {
         let is_file = tx
@@ -27,8 +28,8 @@ pub(super) async fn follow(tx: &mut Tx<'_>, rows: &Rows, plan: &Plan) -> Result<
     Ok(())
 }
 
-/// The file whose place it takes: one of the two is not there before or after, or they would only
-/// change places.
+/// Returns the file that `ino` replaces. If both files exist before and after the undo, they only
+/// swap places and neither replaces the other.
 fn replaced(tx: &Tx<'_>, ino: u64, moves: &Moves) -> Option<Replaced> {
     let (other, _) = tx.stored_name(moves.gained.first()?)?;
     let (record, since) = tx.stored_inode(other.ino)?;
@@ -42,8 +43,9 @@ fn is_file(dentry: &DentryRecord) -> bool {
     kind_of(dentry.kind).ok() == Some(FileKind::File)
 }
 
-/// What came before it when it last had the name: that state itself, if it has taken another place
-/// since. None if that is not known.
+/// Returns the predecessor that the file had when it last had this name. If the file has replaced
+/// another since, that earlier state itself is the predecessor. Returns `None` if this is not
+/// known.
 fn before(rows: &Rows, ino: u64, moves: &Moves) -> Option<Option<Replaced>> {
     let rows = rows.inodes.get(&ino)?;
     let (last, _) = rows.known().next_back()?;

@@ -1,4 +1,5 @@
-//! The work of others that stays unless its path is named, and the paths that were.
+//! The discard list of an undo. Work by other operations is kept unless the caller lists its path.
+//! This module resolves the listed paths, and reports the paths that could be listed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,15 +15,15 @@ use crate::resolve::{End, resolve};
 use crate::session::Session;
 use crate::tx::Tx;
 
-/// Most paths that are told, and that may be named.
+/// The maximum number of paths that an undo reports as kept, and that it accepts to discard.
 pub const UNDO_DISCARD_MAX: usize = 10_000;
 
-/// Checks paths that are named to be given up.
+/// Validates and normalises the paths to discard.
 pub(super) fn normalized(paths: &[String]) -> Result<Vec<String>> {
     if paths.len() > UNDO_DISCARD_MAX {
         return Err(Error::limit(
-            "at most 10000 paths can be discarded at once; undo what was done in one directory after \
-             the other",
+            "at most 10000 paths can be discarded at once; undo the changes one directory \
+             at a time",
         )
         .with("paths", paths.len()));
     }
@@ -30,7 +31,7 @@ pub(super) fn normalized(paths: &[String]) -> Result<Vec<String>> {
     paths.map(|path| path.map(str::to_owned)).collect()
 }
 
-/// What is at the paths that are given up.
+/// Returns the inodes at the paths to discard.
 pub(super) async fn inodes_at(tx: &Tx<'_>, paths: &[String]) -> Result<BTreeSet<u64>> {
     let mut inodes = BTreeSet::new();
     for path in paths {
@@ -39,8 +40,8 @@ pub(super) async fn inodes_at(tx: &Tx<'_>, paths: &[String]) -> Result<BTreeSet<
         tx.caller.permit_at(Action::Delete, &place).await?;
         let End::Found(dentry) = place.end else {
             return Err(Error::not_found(
-                "there is nothing at a path that is to be discarded; a dry run lists those where others \
-                 have something in the way",
+                "a path to discard does not exist; a dry run lists the paths at which \
+                 changes by others block the undo",
             )
             .with("path", path));
         };
@@ -50,7 +51,8 @@ pub(super) async fn inodes_at(tx: &Tx<'_>, paths: &[String]) -> Result<BTreeSet<
 }
 
 impl Structure<'_, '_> {
-    /// The paths at which others have something that stays, and would go if they were named.
+    /// Returns the paths at which foreign work is kept, and would be discarded if the caller listed
+    /// them.
     pub(super) async fn to_give_up(
         &self,
         conflicts: &Conflicts,
@@ -63,7 +65,7 @@ impl Structure<'_, '_> {
             inodes: BTreeMap::new(),
         };
         for (ino, causes) in conflicts {
-            // Each write of others is a cause, and several lose the same.
+            // Each foreign write is a separate cause, and several may put the same work at risk.
             let mut seen = BTreeSet::new();
             let open = causes
                 .iter()
@@ -89,13 +91,13 @@ impl Structure<'_, '_> {
         Ok(paths.into_iter().collect())
     }
 
-    /// Adds what others have put in a directory since we made it, or gave it its name.
+    /// Adds the foreign entries that were put in a directory after we created or named it.
     async fn add_newer_below(&self, dir: u64, told: &mut Told<'_>) -> Result<()> {
         let made = self.made_where_it_is(dir).await?;
         self.add_below(dir, made, told).await
     }
 
-    /// Adds what others have in a directory.
+    /// Adds the foreign entries in a directory.
     async fn add_below(&self, dir: u64, made: Revision, told: &mut Told<'_>) -> Result<()> {
         let inode = self.tx.view().inode(dir).await?;
         if !inode.is_some_and(|inode| inode.record.is_dir()) {
@@ -110,7 +112,7 @@ impl Structure<'_, '_> {
     }
 }
 
-/// Paths as the caller may know them.
+/// Collects the paths of inodes, as far as the caller may read them.
 struct Told<'t> {
     session: &'t Session,
     now: Places<'t>,

@@ -1,4 +1,4 @@
-//! Files that have to be undone together, because a name has passed from one to the other.
+//! Groups the files that have to be undone together, because a name has passed from one to another.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ impl Groups {
         }
     }
 
-    /// The group of an inode, named by its least one.
+    /// Returns the group of an inode, identified by its lowest inode number.
     pub(super) fn of(&self, ino: u64) -> u64 {
         let mut here = ino;
         while let Some(above) = self.0.get(&here) {

@@ -1,10 +1,10 @@
-//! Deleted trees that are to stay for now.
+//! Tracks the deleted trees that an undo is restoring, so that they are not purged in the meantime.
 
 use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
 
-/// Detached trees that are not to be cleared away now, each with how many say so.
+/// The detached trees that must not be purged now, each with its number of holders.
 #[derive(Default)]
 pub(crate) struct HeldTrees(Mutex<BTreeMap<u64, usize>>);
 

@@ -1,4 +1,5 @@
-//! What each touched row should become, and who stands in the way.
+//! Determines the value that an undo should give each touched row, and the foreign writes that
+//! conflict with it.
 
 use std::collections::BTreeMap;
 
@@ -16,15 +17,16 @@ use crate::session::Session;
 pub(super) struct Judged {
     pub names: BTreeMap<Name, Standing<DentryRecord>>,
     pub inodes: BTreeMap<u64, JudgedInode>,
-    /// What cannot have its name back, since others have had something else there: what, and their
-    /// writes.
+    /// Inodes that cannot get their name back because foreign writes put another inode there. Each
+    /// entry has the inode, the other inode and those writes.
     pub displaced: Vec<(u64, u64, Vec<Revision>)>,
-    /// Names at which others have had something after us, until we took that away, with their writes.
+    /// Names that foreign writes reused after ours and that we then removed, each with those
+    /// writes.
     pub taken_back: BTreeMap<Name, Vec<Revision>>,
 }
 
 impl Judged {
-    /// Whether we have made an inode, and nobody else has put anything into it.
+    /// Returns whether we created an inode and no foreign write has changed it.
     pub(super) fn is_ours_alone(&self, ino: u64) -> bool {
         let inode = self.inodes.get(&ino);
         inode.is_some_and(|inode| inode.goes() && inode.values_of_others().is_empty())
@@ -39,23 +41,24 @@ pub(super) struct JudgedInode {
     pub contents: Standing<Known<Contents>>,
     pub attributes: Standing<Known<Attributes>>,
     pub metadata: BTreeMap<String, Standing<Known<Bytes>>>,
-    /// What others have said of a file that is to go: metadata, tags, attributes.
+    /// Foreign writes to the metadata, tags or attributes of a file that the undo would remove.
     pub uses: Vec<Revision>,
-    /// What names others have given it or taken from it.
+    /// Foreign writes that added or removed names of the file.
     pub namings: Vec<Revision>,
-    /// It was not there before.
+    /// Whether the inode did not exist before our writes.
     pub is_made: bool,
-    /// What becomes of a text that others have changed too.
+    /// The result of the line-by-line undo, for a text that also has foreign writes.
     pub merged: Option<Merged>,
 }
 
 impl JudgedInode {
-    /// Of what did not exist before nothing stays, if others have nothing in it.
+    /// Returns whether the undo removes the inode, because it did not exist before and has no
+    /// foreign lines to keep.
     pub(super) fn goes(&self) -> bool {
         self.merged.is_none() && matches!(self.contents.before(), Some(None))
     }
 
-    /// What some of it was before has been collected from history.
+    /// Returns whether retention has collected any of the values to restore.
     pub(super) fn is_collected(&self) -> bool {
         let mut metadata = self.metadata.values();
         self.contents.is_collected()
@@ -69,7 +72,7 @@ impl JudgedInode {
         conflicts
     }
 
-    /// The writes of others to what it holds and what is said of it that stand in the way.
+    /// Returns the conflicting foreign writes to the content, attributes and metadata.
     pub(super) fn values_of_others(&self) -> Vec<Revision> {
         let metadata = self.metadata.values().flat_map(Standing::conflicts);
         let own = self.contents.conflicts().iter();
@@ -78,7 +81,7 @@ impl JudgedInode {
     }
 }
 
-/// What the writes of others were.
+/// The kind of each foreign write.
 pub(super) struct Others(BTreeMap<Revision, Foreign>);
 
 impl Others {
@@ -116,7 +119,7 @@ impl Others {
     }
 }
 
-/// Judges rows by the writes to them.
+/// Classifies rows according to the writes made to them.
 pub(super) struct Judge<'j, F> {
     pub ours: F,
     pub others: &'j Others,
@@ -128,10 +131,12 @@ impl<F: Fn(Revision) -> bool> Judge<'_, F> {
         let names = rows.names.iter().map(|(name, timeline)| {
             let mut standing = self.raw_standing(timeline);
             if let Standing::Touched { before, by, .. } = &mut standing {
-                // What we took away with a file of our own does not come back without it.
+                // A name that we removed together with a file of ours is not restored without that
+                // file.
                 let is_back = |it: &DentryRecord| !self.is_made_and_taken(rows, it.ino);
                 *before = before.filter(is_back);
-                // What others have made there since is what we took away last.
+                // If a foreign write has since put an entry here and we removed it, restore that
+                // entry.
                 if let Some(theirs) = self.taken_from_others(timeline).filter(is_back) {
                     let was = before.replace(theirs).filter(|was| was.ino != theirs.ino);
                     let by = std::mem::take(by);
@@ -155,7 +160,7 @@ impl<F: Fn(Revision) -> bool> Judge<'_, F> {
     fn inode(&self, rows: &InodeRows) -> JudgedInode {
         let content = rows.timeline.side(Contents::of);
         let contents = self.value(rows, &content);
-        // What we took away with a file of our own does not come back without it.
+        // Metadata that we removed together with a file of ours is not restored without that file.
         let stays_gone = contents.before().is_none() && self.is_taken_by_us(&content);
         let metadata = rows.metadata.iter().filter(|_| !stays_gone);
         let is_made = matches!(contents.before(), Some(None));
@@ -175,8 +180,8 @@ impl<F: Fn(Revision) -> bool> Judge<'_, F> {
         }
     }
 
-    /// As [`standing`](Self::standing): what was only renamed has the value that it had, also
-    /// where that was collected.
+    /// Works like [`standing`](Self::standing), except that a file that was only renamed keeps its
+    /// value, even if its earlier state was collected.
     fn value<V: Clone + PartialEq>(
         &self,
         rows: &InodeRows,
@@ -189,12 +194,12 @@ impl<F: Fn(Revision) -> bool> Judge<'_, F> {
         }
     }
 
-    /// Whether a file is there, or would be but for us.
+    /// Returns whether a file exists, or would exist if we had not deleted it.
     pub(super) fn has_stayed(&self, rows: &InodeRows) -> bool {
         rows.is_there() || self.is_taken_by_us(&rows.timeline.side(Contents::of))
     }
 
-    /// Whether a file was ours from beginning to end.
+    /// Returns whether we both created and deleted a file.
     fn is_made_and_taken(&self, rows: &Rows, ino: u64) -> bool {
         let Some(rows) = rows.inodes.get(&ino) else {
             return false;
@@ -229,7 +234,8 @@ impl<F: Fn(Revision) -> bool> Judge<'_, F> {
         writes
     }
 
-    /// What need not change is as good as untouched.
+    /// Returns the status of a row, treating a row that already has the value to restore as
+    /// untouched.
     fn standing<V: Clone + PartialEq>(&self, timeline: &Timeline<V>) -> Standing<V> {
         let standing = self.raw_standing(timeline);
         match standing.before() {
@@ -242,14 +248,14 @@ impl<F: Fn(Revision) -> bool> Judge<'_, F> {
         timeline.standing(&self.ours, |revision| self.others.foreign(revision))
     }
 
-    /// What a name leads to, if others have made it lead there.
+    /// Returns the entry that a name points to, if a foreign write put it there.
     pub(super) fn named_by_others(&self, name: &Timeline<DentryRecord>) -> Option<DentryRecord> {
         let foreign = |revision| self.others.foreign(revision);
         let theirs = name.made_by_others(&self.ours, foreign)?;
         *Some(theirs).filter(|theirs| *theirs == name.now())?
     }
 
-    /// What others have had at a name until we took it away.
+    /// Returns the entry that a foreign write put at a name and that we then removed.
     fn taken_from_others(&self, name: &Timeline<DentryRecord>) -> Option<DentryRecord> {
         let foreign = |revision| self.others.foreign(revision);
         let theirs = name.made_by_others(&self.ours, foreign)?;

@@ -1,9 +1,9 @@
-//! Takes out of a text what one side has written, and leaves the lines of the others.
+//! Removes one side's changes from a text while keeping the lines that the other side wrote.
 //!
-//! Lines are compared three ways, as a merge does it: the text after the change that is taken away,
-//! the one before it, and the one that has become of it. A line is at odds only if both sides changed
-//! that very line. diff3 also calls it a conflict when they changed neighbouring ones; but a line that
-//! somebody adds below ours is theirs alone, and has to stay when ours goes.
+//! This is a three-way comparison, as in a merge, of the text after the change being removed, the
+//! text before that change, and the current text. A line conflicts only if both sides changed that
+//! same line. diff3 also reports a conflict for changes to adjacent lines, but a line that another
+//! writer adds below ours belongs to that writer and has to stay when ours is removed.
 
 use std::borrow::Cow;
 
@@ -15,21 +15,22 @@ mod ages;
 
 pub(super) use ages::Ages;
 
-/// Lines that are not in the text that was begun with.
+/// The origin of a line that is not in the starting text.
 const RESTORED: u32 = u32::MAX;
 
-/// A text out of which changes are taken, the newest first.
+/// A text from which changes are removed, newest first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Remains {
-    /// Each line ends in a line feed, the last one too.
+    /// The text, with a line feed after every line, including the last.
     lines: String,
-    /// Whether the last one does in the text itself.
+    /// Whether the real text ends in a line feed.
     ended: bool,
-    /// Which line of the text that was begun with each is.
+    /// For each line, its index in the starting text.
     origins: Vec<u32>,
-    /// After how many of our changes each of those came; none if that says nothing.
+    /// For each line of the starting text, the number of our changes that preceded it. Empty if
+    /// this makes no difference.
     since: Vec<usize>,
-    /// Lines that both sides have changed; there the text stays as it is.
+    /// Lines that both sides have changed, which are left as they are.
     odds: Vec<UndoLines>,
 }
 
@@ -53,7 +54,7 @@ impl Remains {
         self.lines
     }
 
-    /// Lines that both sides have changed, in the text that was begun with.
+    /// Returns the lines that both sides have changed, numbered as in the starting text.
     pub(super) fn odds(&self) -> Vec<UndoLines> {
         let mut odds = self.odds.clone();
         odds.sort_unstable();
@@ -68,10 +69,11 @@ impl Remains {
         odds
     }
 
-    /// The text as it is compared with what a change left before which there were so many others: its
-    /// last line is ended, and lines that came later are like none of that.
+    /// Returns the text to compare with the result of the change that has `earlier` changes before
+    /// it. The last line is terminated, and lines added later are marked so that they match
+    /// nothing.
     pub(super) fn compared(&self, earlier: usize) -> Cow<'_, str> {
-        // No text that is merged has this character.
+        // A text that can be merged never contains this character.
         const LATER: char = '\0';
         let is_later = |origin: &u32| {
             let since = self.since.get(*origin as usize);
@@ -88,7 +90,7 @@ impl Remains {
         Cow::Owned(compared)
     }
 
-    /// Takes away what made `after` of `before`, a change before which there were so many others.
+    /// Removes the change from `before` to `after`, which has `earlier` of our changes before it.
     pub(super) fn take_away(&mut self, before: &str, after: &str, earlier: usize) {
         let ends = [before, after].map(is_ended);
         let (before, after) = (ended(before), ended(after));
@@ -114,7 +116,8 @@ fn is_ended(text: &str) -> bool {
     text.is_empty() || text.ends_with('\n')
 }
 
-/// A text with its last line ended, so that one is the same whether or not another follows it.
+/// Returns a text with its last line terminated, so that a line compares equal whether or not
+/// another follows it.
 fn ended(text: &str) -> Cow<'_, str> {
     match is_ended(text) {
         true => Cow::Borrowed(text),
@@ -122,11 +125,11 @@ fn ended(text: &str) -> Cow<'_, str> {
     }
 }
 
-/// A place in a text: 2n before its line n, counted from 0, and 2n + 1 that line.
+/// A position in a text: 2n is the gap before line n, counted from 0, and 2n + 1 is that line.
 type Place = usize;
 
-/// What one side has at a place: in the place of a line nothing or another one, or between two lines
-/// those that were added.
+/// One side's change at a position: the deletion or replacement of a line, or the lines inserted in
+/// a gap.
 #[derive(Debug, PartialEq, Eq)]
 struct Change<'t> {
     place: Place,
@@ -139,8 +142,8 @@ impl Change<'_> {
     }
 }
 
-/// What makes `new` of `old`, line by line, with the lines of `shown` in the place of those of `new`. Of
-/// lines that others have replaced, the first ones stand each for one of these.
+/// Returns the line changes that turn `old` into `new`, taking the text of new lines from `shown`.
+/// In a replaced block, the first new lines are paired one to one with the old lines.
 fn changes<'t>(old: &str, new: &str, shown: &'t str) -> Vec<Change<'t>> {
     let shown: Vec<&str> = shown.split_inclusive('\n').collect();
     let mut changes = Vec::new();
@@ -163,7 +166,7 @@ fn changes<'t>(old: &str, new: &str, shown: &'t str) -> Vec<Change<'t>> {
 }
 
 struct Merging<'m, 't> {
-    /// The text as others have left it, and which line of it comes next.
+    /// The lines of the current text.
     now: Vec<&'t str>,
     origins: Vec<u32>,
     at: usize,
@@ -177,7 +180,7 @@ impl Merging<'_, '_> {
         loop {
             let next = |rest: &[Change<'_>]| rest.first().map_or(2 * lines + 1, |it| it.place);
             let until = next(our_rest).min(next(their_rest));
-            // Nobody has changed the lines up to there.
+            // Neither side has changed the lines before that position.
             self.keep(until / 2 - place / 2);
             if until > 2 * lines {
                 return;
@@ -220,7 +223,7 @@ impl Merging<'_, '_> {
         self.remains.origins.extend(origins);
     }
 
-    /// Both have changed this: it stays as others have it.
+    /// Records a conflict and keeps the current lines, because both sides changed them.
     fn is_at_odds(&mut self, count: usize) {
         let here = self.at..self.at + count;
         let known = self.origins[here].iter().find(|line| **line != RESTORED);
@@ -240,7 +243,7 @@ impl Merging<'_, '_> {
     }
 }
 
-/// The next change, if it is at this place.
+/// Takes the next change if it is at this position.
 fn next_at<'c, 't>(rest: &mut &'c [Change<'t>], place: Place) -> Option<&'c Change<'t>> {
     let (first, others) = rest.split_first()?;
     if first.place != place {
@@ -250,8 +253,8 @@ fn next_at<'c, 't>(rest: &mut &'c [Change<'t>], place: Place) -> Option<&'c Chan
     Some(first)
 }
 
-/// Whether others have deleted all around the place where lines would come back: what went with its
-/// surroundings does not come back alone.
+/// Returns whether the other side has deleted the lines around the position where ours would be
+/// restored. Lines are not restored if their surroundings are gone.
 fn is_among_deleted(our: &Change<'_>, theirs: &[Change<'_>], lines: usize) -> bool {
     if our.is_of_line() || lines == 0 {
         return false;
@@ -262,7 +265,7 @@ fn is_among_deleted(our: &Change<'_>, theirs: &[Change<'_>], lines: usize) -> bo
     };
     match our.place {
         place if place > 0 && place < 2 * lines => is_deleted(place - 1) && is_deleted(place + 1),
-        // At an end there is a line on one side only; that says enough if none is left.
+        // At the start or end there is only one neighbour, so require that all lines were deleted.
         _ => theirs.len() >= lines && (0..lines).all(|line| is_deleted(2 * line + 1)),
     }
 }

@@ -1,4 +1,4 @@
-//! Which operations are undone, and by which commit.
+//! Undo marks: the rows that record which operations are undone, and by which commit.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use crate::session::Session;
 use crate::tx::Tx;
 
 impl Session {
-    /// Which of these are undone already, and by which commit.
+    /// Returns those of the operations that are already undone, each with the commit that undid it.
     pub(super) async fn marks(
         &self,
         revisions: impl Iterator<Item = &Revision>,
@@ -31,7 +31,8 @@ impl Session {
     }
 }
 
-/// The commit that undid an operation: a mark says so itself where it was written again.
+/// Returns the commit that undid an operation. This is the revision of the mark's row or, if the
+/// mark was rewritten later, the revision stored in it.
 fn marked_by(mark: &Value) -> Revision {
     match mark.bytes.is_empty() {
         true => mark.revision,
@@ -46,20 +47,21 @@ fn without_changes(record: Record) -> Record {
     }
 }
 
-/// What becomes of an operation.
+/// The new status of an operation.
 #[derive(Clone, Copy, PartialEq)]
 enum Becomes {
-    /// Undone by this commit.
+    /// The operation is undone by this commit.
     Undone,
-    /// Undone by an undo that stands again.
+    /// The operation is undone by an earlier undo that is back in effect.
     UndoneAgain(Revision),
-    /// What had undone it is undone.
+    /// The operation is back in effect, because its undo is being undone.
     Standing,
 }
 
 impl Session {
-    /// Remembers what this commit undoes, in the commit: who undoes the same at the same time
-    /// must not. What an undo had undone that is undone itself stands again, and so on.
+    /// Writes the undo marks in the same commit as the undo, so that a concurrent undo of the same
+    /// operations fails. If an undo is itself undone, the operations that it undid are back in
+    /// effect, and so on recursively.
     pub(super) async fn mark_undone(
         &self,
         tx: &mut Tx<'_>,
@@ -73,7 +75,7 @@ impl Session {
             work.push((record.with_changes(Vec::new()), false));
         }
         while let Some((record, stands)) = work.pop() {
-            // What undid only some of it has marked none of it.
+            // A partial undo has marked none of its operations.
             if record.operation.as_deref() != Some(UNDO) || record.partly {
                 continue;
             }
@@ -109,21 +111,21 @@ async fn write_marks(
     let mut absent: Vec<Revision> = Vec::new();
     for ((key, row), of) in keys.iter().zip(&rows).zip(all.keys()) {
         match row {
-            // Who undoes what wrote a mark changes rows that it changed, and all of these are
-            // insisted on; of a part of them, not all are.
+            // Undoing the commit that wrote this mark would change rows that a complete undo
+            // already guards. A partial undo does not guard them all, so it guards the mark.
             Some(_) if wholly => {}
             Some(row) => tx.insist(Guard::RevisionIs(key.clone(), row.revision)),
             None => absent.push(*of),
         }
     }
-    // One guard for operations that follow each other, as those of a run mostly do.
+    // Use one guard for consecutive revisions, which a session's operations mostly are.
     for run in absent.chunk_by(|one, other| one.next() == *other) {
         let range = keys::undo_marks(run[0], run[run.len() - 1]);
         tx.insist(Guard::RangeEmpty(range));
     }
     for (key, becomes) in keys.into_iter().zip(all.values()) {
         match becomes {
-            // Some of it still stands.
+            // Part of the operation is still in effect.
             Becomes::Undone | Becomes::UndoneAgain(_) if !wholly => {}
             Becomes::Undone => tx.also(Op::Put(key, Bytes::new())),
             Becomes::UndoneAgain(by) => {

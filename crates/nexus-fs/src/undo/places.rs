@@ -1,4 +1,5 @@
-//! Where directories are, as things are or as they would be after a plan.
+//! Resolves the paths of files and directories, either as they are now or as they would be after an
+//! undo plan.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -12,18 +13,18 @@ use crate::records::{DentryRecord, kind_of, unreadable};
 use crate::types::{FileKind, Ino};
 use crate::view::View;
 
-/// Names of a file that are looked at.
+/// The maximum number of a file's names that are examined.
 const NAMES: usize = 1_000;
 
-/// A path and the inodes on it.
+/// A path and the inodes along it.
 pub(super) type Found = (String, Vec<u64>);
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Where {
     InTree(Found),
-    /// It, or a directory above it, has no name in the tree.
+    /// The directory, or one of its ancestors, has no name in the tree.
     Gone,
-    /// It would be below itself; the newest name on the way round.
+    /// The directory would be its own ancestor. Holds the revision of the newest name in the cycle.
     Circle(Revision),
 }
 
@@ -36,10 +37,10 @@ impl Where {
     }
 }
 
-/// Finds directories; remembers what it found.
+/// Resolves the paths of directories and caches the results.
 pub(super) struct Places<'p> {
     view: View<'p>,
-    /// None for things as they are.
+    /// The plan to assume, or `None` for the current state.
     plan: Option<&'p Plan>,
     homes: BTreeMap<u64, Name>,
     known: HashMap<u64, Where>,
@@ -71,7 +72,7 @@ impl<'p> Places<'p> {
     pub(super) async fn directory(&mut self, ino: u64) -> Result<Where> {
         let stores = self.view.tree.external();
         if stores.is_some_and(|stores| !stores.holds(ino)) && !self.known.contains_key(&ino) {
-            // By this it is learned whether it is in a mounted store.
+            // Resolving the path also records whether the directory is in an attached store.
             self.view.path_of(ino).await?;
         }
         let (mut here, mut newest) = (ino, Revision::ZERO);
@@ -108,7 +109,7 @@ impl<'p> Places<'p> {
         here
     }
 
-    /// The name of a directory, and since when it has that.
+    /// Returns the name of a directory, and the revision at which it got that name.
     async fn home(&self, ino: u64) -> Result<Option<(Name, Revision)>> {
         if let Some(home) = self.homes.get(&ino) {
             return Ok(Some((home.clone(), Revision::ZERO)));
@@ -125,7 +126,7 @@ impl<'p> Places<'p> {
         Ok(dentry.map(|(_, since)| (name, since)))
     }
 
-    /// Where a name is, or would be.
+    /// Returns the path that a name has, or would have.
     pub(super) async fn name(&mut self, (parent, name): &Name, ino: u64) -> Result<Option<Found>> {
         let directory = self.directory(*parent).await?;
         Ok(directory.found().map(|(path, chain)| {
@@ -135,7 +136,7 @@ impl<'p> Places<'p> {
         }))
     }
 
-    /// Where a file or directory is, or would be.
+    /// Returns the path that a file or directory has, or would have.
     pub(super) async fn file(&mut self, ino: u64) -> Result<Option<Found>> {
         let moves = self.plan.and_then(|plan| plan.moves.get(&ino));
         if let Some(name) = moves.and_then(|moves| moves.gained.first()) {

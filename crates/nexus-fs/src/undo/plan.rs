@@ -1,4 +1,4 @@
-//! What will be done: the names and inodes that change.
+//! The plan of an undo: the names and inodes that it changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,10 +18,10 @@ use crate::records::DentryRecord;
 use crate::tx::Tx;
 use crate::view::View;
 
-/// Names of a file that are looked at.
+/// The maximum number of a file's names that are examined.
 const PAGE: usize = 1_000;
 
-/// The names that change, with what they will name, and what becomes of inodes.
+/// The names that change, with their new entries, and the changes to inodes.
 #[derive(Default)]
 pub(super) struct Plan {
     pub names: BTreeMap<Name, Option<DentryRecord>>,
@@ -29,7 +29,7 @@ pub(super) struct Plan {
     pub inodes: BTreeMap<u64, InodePlan>,
 }
 
-/// The names that an inode loses and gets.
+/// The names that an inode loses and gains.
 #[derive(Default)]
 pub(super) struct Moves {
     pub lost: Vec<Name>,
@@ -42,7 +42,7 @@ impl Moves {
     }
 }
 
-/// What an inode becomes, apart from its names.
+/// The changes to an inode other than its names.
 #[derive(Default)]
 pub(super) struct InodePlan {
     pub contents: Option<NewContents>,
@@ -50,11 +50,11 @@ pub(super) struct InodePlan {
     pub metadata: Vec<(String, Option<Bytes>)>,
 }
 
-/// What a file is to hold.
+/// The content that a file receives.
 pub(super) enum NewContents {
-    /// What it held before.
+    /// The content that the file had before.
     Back(Contents),
-    /// What others have written since, without our lines.
+    /// The current text without our lines.
     Merged(Merged),
 }
 
@@ -74,7 +74,7 @@ impl InodePlan {
 }
 
 impl Plan {
-    /// All that is judged, but for what stays as it is.
+    /// Plans to revert every classified row, except those that are excluded.
     pub(super) fn new(judged: &Judged, rows: &Rows, staying: &Staying<'_>) -> Self {
         let mut plan = Self::default();
         for (name, standing) in &judged.names {
@@ -82,7 +82,7 @@ impl Plan {
                 continue;
             };
             let row = &rows.names[name];
-            // What others have had there in between has nothing to do with it.
+            // Inodes that had the name only in between are irrelevant.
             let mut of = [*before, *row.now()].into_iter().flatten();
             let keeps = row.now().is_some_and(|now| staying.is_named(now.ino));
             let keeps = keeps || staying.is_taken(name);
@@ -134,7 +134,7 @@ impl Plan {
         }
     }
 
-    /// The directory that goes, if this one does or one that it is in.
+    /// Returns the directory that the plan removes, if that is `dir` or one of its ancestors.
     pub(super) async fn removal_with(&self, dir: u64, view: View<'_>) -> Result<Option<u64>> {
         let mut here = dir;
         for _ in 0..DEPTH_MAX {
@@ -150,9 +150,9 @@ impl Plan {
         Ok(None)
     }
 
-    /// Leaves out what becomes of anything in a directory that goes, or has gone: it goes with all
-    /// that it holds, as it is, and comes back so when this is undone. Not in a mounted store, which has to be told
-    /// of each name.
+    /// Drops the changes inside directories that are being removed or are already deleted. Such a
+    /// directory is removed with its contents as they are, and is restored that way if this undo is
+    /// undone. This does not apply in an attached store, which has to be notified of each name.
     pub(super) async fn without_what_goes(self, tx: &Tx<'_>) -> Result<Self> {
         let mut after = Places::after(tx.view(), &self);
         let mut going = BTreeSet::new();
@@ -193,7 +193,7 @@ impl Plan {
                 .map_or(0, |(record, _)| record.links as usize);
             let stays = match self.moves.get(ino) {
                 Some(moves) if !moves.is_removal() || moves.lost.len() >= links => false,
-                // Under a name that it keeps.
+                // The inode is changed only if it keeps a name in the tree.
                 _ => after.file(*ino).await?.is_some(),
             };
             if gains || stays {
@@ -208,8 +208,8 @@ impl Plan {
         Ok(rest)
     }
 
-    /// A file that others have renamed since loses that name when it gets its old one back although
-    /// they have.
+    /// Removes the name that a foreign rename gave a file, when the conflict is overridden and the
+    /// file gets its old name back.
     pub(super) async fn take_other_names(
         &mut self,
         tx: &Tx<'_>,
@@ -249,7 +249,7 @@ impl Plan {
         Ok(())
     }
 
-    /// A name that an inode has got since, and that is not planned for.
+    /// Returns a name that an inode has gained after `first` and that the plan does not cover.
     async fn name_since(&self, tx: &Tx<'_>, ino: u64, first: Revision) -> Result<Option<Name>> {
         let Some((record, _)) = tx.stored_inode(ino) else {
             return Ok(None);

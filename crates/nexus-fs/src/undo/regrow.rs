@@ -1,10 +1,10 @@
-//! Brings back what was cleared away of a deleted tree.
+//! Rebuilds the purged parts of a deleted tree, so that the delete can be undone.
 //!
-//! A recursive delete is one commit, and the rows below go afterwards ([`purge`](crate::purge)).
-//! Before such a delete is undone, what has gone so far is put back where it was, below the
-//! directory that is still out of the tree: bounded commits that nobody sees. If the undo then
-//! does not happen, or the node ends, the tree is still queued and is cleared away again. Files of
-//! which retention has collected since what they were stay away, and are told.
+//! A recursive delete is one commit, and the rows below the directory are removed afterwards
+//! ([`purge`](crate::purge)). Before such a delete is undone, the rows purged so far are written
+//! back below the still detached directory, in bounded commits that no caller can see. If the undo
+//! then fails or the node stops, the tree is still queued and is purged again. Files whose state
+//! retention has since collected are not restored, and are reported.
 
 use nexus_tree::Compiled;
 use std::sync::Arc;
@@ -31,16 +31,16 @@ use crate::tx::Tx;
 use crate::types::FileKind;
 use crate::view::{Child, View};
 
-/// Names put back in one commit.
+/// The number of names restored in one commit.
 const STEP: usize = 256;
-/// Most files that are told to have stayed away.
+/// The maximum number of files that can be reported as not restorable.
 const LOST_MAX: usize = 10_000;
 
-/// Keeps a tree from being cleared away until dropped.
+/// Prevents a tree from being purged until this value is dropped.
 pub(super) struct Held {
     zone: Arc<Shared>,
     pub(super) top: u64,
-    /// What has not come back with it, by paths from the top.
+    /// The files that could not be restored, by their paths relative to the tree's root.
     pub(super) lost: Vec<String>,
 }
 
@@ -54,7 +54,8 @@ impl Held {
 }
 
 impl Held {
-    /// The paths of what has not come back with the tree, and the tree.
+    /// Returns the full paths of the files that could not be restored, each paired with the tree's
+    /// root.
     pub(super) fn lost_paths(&self, touched: &Touched) -> Vec<(u64, String)> {
         touched.below(self.top, self.lost.clone())
     }
@@ -68,8 +69,8 @@ impl Drop for Held {
 }
 
 impl Session {
-    /// Makes deleted trees whole again, out of sight. They stay so while what this answers is
-    /// kept.
+    /// Rebuilds deleted trees while they are still detached. They are not purged again while the
+    /// returned values are alive.
     pub(super) async fn regrow_deleted(
         &self,
         trees: impl Iterator<Item = &DeletedTree>,
@@ -83,7 +84,7 @@ impl Session {
         Ok(held)
     }
 
-    /// Answers what has not come back.
+    /// Rebuilds one tree, and returns the paths that could not be restored.
     fn regrow<'a>(&'a self, tree: DeletedTree) -> Compiled<'a, Vec<String>> {
         Box::pin(async move {
             let mut lost = Vec::new();
@@ -94,7 +95,7 @@ impl Session {
                 overlay: None,
             };
             if then.inode(tree.top).await?.is_none() {
-                // It was empty and went at once.
+                // The directory was empty and was removed immediately.
                 return Ok(lost);
             }
             let Some(queued) = self.requeue(tree, then).await? else {
@@ -123,8 +124,8 @@ impl Session {
         })
     }
 
-    /// Queues a tree anew, so that whoever is clearing it away stops; answers the new entry, or
-    /// none if the tree is whole.
+    /// Replaces a tree's queue entry, which stops a purge in progress. Returns the key of the new
+    /// entry, or `None` if the tree is intact.
     async fn requeue(&self, tree: DeletedTree, then: View<'_>) -> Result<Option<Bytes>> {
         for attempt in 0..ATTEMPTS_MAX {
             let mut tx = Tx::begin(&self.caller, attempt.max(1));
@@ -137,7 +138,7 @@ impl Session {
                     tx.insist(Guard::Present(entry.key.clone()));
                     tx.also(Op::Delete(entry.key));
                 }
-                // It is in the tree again.
+                // The directory is already back in the tree.
                 None if !gone => return Ok(None),
                 None => {}
             }
@@ -155,7 +156,7 @@ impl Session {
         Err(busy())
     }
 
-    /// Nothing is brought back for who may not have it where it was.
+    /// Checks that the caller may create the directory at its old path before anything is rebuilt.
     async fn permit_return(&self, tree: DeletedTree) -> Result<()> {
         let at = |at| View {
             tree: &self.zone,
@@ -180,8 +181,8 @@ impl Session {
         permit_one(self, Action::Create, tree.top, (&path, above)).await
     }
 
-    /// Puts names of a directory back, as many at once as one commit holds; answers those that are
-    /// lost.
+    /// Restores entries of a directory, in batches as large as one commit allows. Returns the names
+    /// that could not be restored.
     async fn put_back(
         &self,
         dir: u64,
@@ -248,8 +249,8 @@ impl Session {
     }
 }
 
-/// Gives an inode one of its names back; if it has none left, all that it was as well. Says whether
-/// that is still known.
+/// Gives an inode one of its names back, and recreates the inode if it has no name left. Returns
+/// `false` if its state has been collected.
 async fn put_back_inode(
     tx: &mut Tx<'_>,
     ino: u64,
@@ -274,11 +275,11 @@ async fn put_back_inode(
         record.renumber(record.version.max(ended).max(open) + 1);
     }
     if let Some(end) = past.end {
-        // History holds the content until the commit does.
+        // Guard the history row, so that the content is not collected before the commit.
         tx.insist(Guard::Present(keys::ended_inode(ino, end)));
     }
     if alive.is_some() {
-        // It is open, and not without a name any more.
+        // The file is open, and is no longer an orphan.
         tx.also(Op::Delete(keys::orphan(ino)));
     }
     record.links = 1;
@@ -292,14 +293,14 @@ async fn put_back_inode(
     Ok(true)
 }
 
-/// What an inode was at a point, and when that ended.
+/// The state of an inode at a point in history, and the revision at which that state ended.
 pub(super) struct PastInode {
     record: InodeRecord,
     end: Option<Revision>,
     metadata: Vec<(String, Bytes)>,
 }
 
-/// None if that was collected from history.
+/// Returns the state of an inode in a past view, or `None` if retention has collected it.
 pub(super) async fn past_inode(ino: u64, then: View<'_>) -> Result<Option<PastInode>> {
     let read = async {
         let inode = then.inode(ino).await?;
@@ -326,8 +327,8 @@ pub(super) fn check_lost(lost: &[String]) -> Result<()> {
         return Ok(());
     }
     Err(Error::limit(
-        "of more than 10000 files in a deleted directory retention has collected what they were; restore \
-         what there is, path by path",
+        "retention has removed more than 10000 files of a deleted directory from history; \
+         restore the remaining files path by path",
     ))
 }
 

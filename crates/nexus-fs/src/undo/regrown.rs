@@ -1,4 +1,5 @@
-//! Deleted trees as they will be once they are made whole again, for who only looks.
+//! Shows deleted trees as they would be after rebuilding, so that a dry run of an undo writes
+//! nothing.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -16,23 +17,24 @@ use crate::session::Session;
 use crate::types::At;
 use crate::view::{Overlay, View};
 
-/// Names read at a time.
+/// The number of names read at a time.
 const PAGE: usize = 1_000;
 
-/// Trees of which some has been cleared away, shown as they were when they were deleted.
+/// An overlay that shows partly purged trees as they were when they were deleted.
 #[derive(Default)]
 pub(crate) struct Regrown {
     trees: Vec<DeletedTree>,
-    /// What would not come back with each: paths from the top.
+    /// For each tree, the files that could not be restored, by their paths relative to its root.
     pub(super) lost: Vec<(u64, Vec<String>)>,
-    /// Names that files would have again beside others.
+    /// The additional names that existing files would get back.
     names: BTreeMap<u64, Vec<Name>>,
-    /// In which of the trees directories are, by when it was deleted.
+    /// A cache that maps each directory to the deletion revision of the tree that contains it, if
+    /// any.
     known: Mutex<HashMap<u64, Option<Revision>>>,
 }
 
 impl Regrown {
-    /// The state in which a directory is shown, if it is in one of the trees.
+    /// Returns the past view in which a directory is shown, if it is in one of the trees.
     pub(super) async fn then<'v>(&self, view: View<'v>, dir: u64) -> Result<Option<View<'v>>> {
         let revision = self.shown_as_of(view, dir).await?;
         Ok(revision.map(|revision| view.as_of(revision)))
@@ -101,7 +103,7 @@ impl Overlay for Regrown {
     }
 }
 
-/// None also if what it was has been collected.
+/// Returns an inode in a past view, or `None` if it did not exist or has been collected.
 async fn known_inode(then: View<'_>, ino: u64) -> Result<Option<Arc<CachedInode>>> {
     match Box::pin(then.inode(ino)).await {
         Err(error) if error.kind() == Kind::NotFound => {
@@ -113,7 +115,7 @@ async fn known_inode(then: View<'_>, ino: u64) -> Result<Option<Arc<CachedInode>
 }
 
 impl Session {
-    /// Those of these trees that an undo would have to make whole.
+    /// Builds an overlay for those of the trees that an undo would have to rebuild.
     pub(super) async fn as_regrown(&self, trees: &[DeletedTree]) -> Result<Regrown> {
         let view = self.zone.view(At::Latest).await?;
         let mut regrown = Regrown::default();
@@ -132,7 +134,8 @@ impl Session {
         Ok(regrown)
     }
 
-    /// What would not come back with a tree; and further names of files that are there.
+    /// Returns the files of a tree that could not be restored, and adds the names that existing
+    /// files would get back to `names`.
     async fn look_through(
         &self,
         tree: DeletedTree,

@@ -1,4 +1,5 @@
-//! What goes with a directory, and what keeps it: what others have in it.
+//! Decides whether an undo can remove a directory, by searching it for foreign entries and changes
+//! that must be kept.
 
 use bytes::Bytes;
 use nexus_kernel::{Guard, KeyRange, Result, Revision};
@@ -17,26 +18,27 @@ use crate::keys;
 use crate::records::DentryRecord;
 use crate::view::{Child, next_key};
 
-/// Rows of a tree read at a time.
+/// The number of rows of a tree read at a time.
 const PAGE: usize = 1_000;
 
-/// What does not go with a directory.
+/// An entry that must not be removed with its directory.
 pub(super) struct Stays {
     pub ino: u64,
     by: Option<Revision>,
     can_force: bool,
-    /// Others have put it there, or changed it; else it is ours and stays for another reason.
+    /// Whether a foreign write added or changed the entry. Otherwise it is ours and is kept for
+    /// another reason.
     pub is_theirs: bool,
 }
 
-/// A look through a tree for what does not go with it.
+/// A search of a tree for entries that must not be removed with it.
 struct Search<'f> {
-    /// When the directory was made: what is newer did not come with it.
+    /// The revision that created the directory. Newer entries were not created with it.
     made: Revision,
-    /// How much is looked for.
+    /// The maximum number of entries to find.
     max: usize,
     found: Vec<Stays>,
-    /// Directories that are still to be looked into.
+    /// Directories that have not been searched yet.
     stack: Vec<u64>,
     findings: &'f mut Findings,
 }
@@ -48,7 +50,7 @@ impl Search<'_> {
 }
 
 impl Structure<'_, '_> {
-    /// A directory goes with what came with it, and with nothing else.
+    /// Checks that removing a directory removes only the entries that were created with it.
     pub(super) async fn of_removal(
         &self,
         ino: u64,
@@ -83,8 +85,9 @@ impl Structure<'_, '_> {
         Ok(Some(Problem { ino, cause }))
     }
 
-    /// Whether a directory of ours can stay for what others have in it, and all else be undone. What was
-    /// copied as a whole goes only with it.
+    /// Returns whether a directory of ours can be kept for its foreign entries while everything
+    /// else is undone. It cannot if it was copied as a whole, because the copied entries can only
+    /// be removed together with it.
     async fn can_stay(&self, dir: u64, made: Revision) -> Result<bool> {
         if !self.judged.is_made(dir) || is_forked(dir) {
             return Ok(false);
@@ -107,8 +110,9 @@ impl Structure<'_, '_> {
         Ok(true)
     }
 
-    /// When we have made a directory, or given it its name if it was there before: what was in it then
-    /// goes with it. Nothing does with one of others.
+    /// Returns the revision at which we created a directory or, if it already existed, gave it its
+    /// name. The entries that it had then are removed with it. For a foreign directory, no entries
+    /// are.
     fn made(&self, ino: u64, name: &Name) -> Option<Revision> {
         let judged = self.judged.inodes.get(&ino);
         if judged.is_some_and(|inode| inode.is_made) {
@@ -124,7 +128,7 @@ impl Structure<'_, '_> {
         named.or(Some(Revision::ZERO).filter(|_| !self.is_restore))
     }
 
-    /// As [`made`](Self::made), of a directory under the name that it has.
+    /// Works like [`made`](Self::made), using the directory's current name.
     pub(super) async fn made_where_it_is(&self, ino: u64) -> Result<Revision> {
         let inode = self.tx.view().inode(ino).await?;
         let name = inode.map(|inode| (inode.record.parent, inode.record.name.clone()));
@@ -132,7 +136,7 @@ impl Structure<'_, '_> {
         Ok(made.unwrap_or_default())
     }
 
-    /// What does not go with a directory, as far as it is looked for.
+    /// Returns up to `max` entries that must not be removed with a directory.
     pub(super) async fn stays_in(
         &self,
         ino: u64,
@@ -167,13 +171,13 @@ impl Structure<'_, '_> {
             let inner = staying.iter().filter(|child| is_dir(&child.dentry));
             search.stack.extend(inner.map(|child| child.dentry.ino));
         }
-        // Whiteouts are between the names of a fork: there is no telling them one by one.
+        // A fork has whiteouts between its names, so the gaps cannot be guarded one by one.
         search.findings.whole |= is_forked(dir);
         search.findings.guards.push(Guard::RangeEmpty(rest));
         Ok(())
     }
 
-    /// Looks at names of a directory; answers those that would go with it.
+    /// Examines a page of a directory's entries, and returns those that would be removed with it.
     async fn look_at(
         &self,
         dir: u64,
@@ -194,7 +198,7 @@ impl Structure<'_, '_> {
             if matches!(self.plan.names.get(&name), Some(None)) {
                 continue;
             }
-            // What a fork shows has no row, and came with it.
+            // An entry that a fork inherits has no row, and was created with the fork.
             let since = match row {
                 Some(row) => row.revision,
                 None => self.shown_since(&name).await?,
@@ -212,7 +216,7 @@ impl Structure<'_, '_> {
         Ok(staying)
     }
 
-    /// Whether a name came into the directory later.
+    /// Returns the entry if it was added to the directory later and must be kept.
     async fn is_new(
         &self,
         name: &Name,
@@ -229,7 +233,8 @@ impl Structure<'_, '_> {
         if let Some(by) = self.hidden.get(&ino) {
             return Ok(Some(stays(Some(*by), false)));
         }
-        // What we have put there has to go elsewhere, or goes with it.
+        // An entry that we put here is either moved elsewhere by the plan or removed with the
+        // directory.
         let is_moved = (self.ours)(since) && self.plan.names.contains_key(name);
         if since <= made
             || is_moved
@@ -242,7 +247,8 @@ impl Structure<'_, '_> {
         Ok(Some(stays(self.whose(since, ino), true)))
     }
 
-    /// Since when a name is what it is that has no row: in a tree that is shown as it was.
+    /// Returns the revision of a name that has no row, which is not zero only in a tree shown
+    /// through the overlay.
     async fn shown_since(&self, (dir, name): &Name) -> Result<Revision> {
         let view = self.tx.view();
         if view.overlay.is_none() || is_forked(*dir) {
@@ -261,13 +267,13 @@ impl Structure<'_, '_> {
         Ok(inode.map_or(Revision::ZERO, |inode| inode.revision))
     }
 
-    /// What a restore finds in a directory that was not there then, and has not come from elsewhere,
-    /// was not there either.
+    /// Returns whether a restore removes an entry with its directory. If the directory did not
+    /// exist at the restore point and the entry was not moved in, the entry did not exist either.
     fn comes_along(&self, ino: u64) -> bool {
         self.is_restore && !self.staying.is_named(ino)
     }
 
-    /// Looks for what others have changed of that which came with the directory.
+    /// Searches the entries that were created with the directory for later foreign changes.
     async fn changed_since(&self, entries: &[Child], search: &mut Search<'_>) -> Result<()> {
         let made = search.made;
         let keys: Vec<Bytes> = entries.iter().map(|d| keys::inode(d.dentry.ino)).collect();
@@ -297,7 +303,7 @@ impl Structure<'_, '_> {
         Ok(())
     }
 
-    /// Whether a name has gone since and is back, and nobody else has changed it.
+    /// Returns whether a name was removed and restored since, with no other foreign change.
     async fn is_name_back(&self, name: &Name, since: Revision, made: Revision) -> Result<bool> {
         if (self.ours)(since) {
             return Ok(false);
@@ -307,7 +313,7 @@ impl Structure<'_, '_> {
         Ok(self.is_back(&timeline, &others))
     }
 
-    /// Whether an inode has only gone since and come back.
+    /// Returns whether an inode was only deleted and restored since.
     async fn is_inode_back(&self, ino: u64, made: Revision) -> Result<bool> {
         let rows = read_inode(self.tx, ino, made.next(), None).await?;
         let others = self.others(&rows.timeline).await?;
@@ -333,7 +339,8 @@ impl Structure<'_, '_> {
         timeline.standing_foreign(self.ours, foreign).is_empty()
     }
 
-    /// Whose work it is that stays: not the one that is to be undone.
+    /// Returns the foreign operation responsible for keeping an entry, never one of the operations
+    /// being undone.
     fn whose(&self, revision: Revision, ino: u64) -> Option<Revision> {
         if !(self.ours)(revision) {
             return Some(revision);
@@ -343,7 +350,7 @@ impl Structure<'_, '_> {
     }
 }
 
-/// That a row is as it was found; at 0, that there is none.
+/// Returns a guard that a row is still at the revision `since` or, for revision 0, is still absent.
 fn unchanged(key: Bytes, since: Revision) -> Guard {
     match since {
         Revision::ZERO => Guard::Absent(key),

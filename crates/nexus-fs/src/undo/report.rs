@@ -1,4 +1,4 @@
-//! What an undo tells, and whether the caller may do it.
+//! Builds the report of an undo, and checks that the caller may make each of its changes.
 
 use nexus_kernel::{Result, Revision};
 use nexus_service_api::Action;
@@ -16,17 +16,17 @@ use crate::session::Session;
 use crate::tx::Tx;
 use crate::types::{At, Ino};
 
-/// What becomes of one name or inode, and where.
+/// One change to a name or inode, with its path.
 pub(super) struct Step {
     pub ino: u64,
     pub kind: UndoKind,
     pub at: Found,
-    /// Of what is renamed back, where it is.
+    /// For a reverted rename, the current name and path.
     pub from: Option<(Name, Found)>,
 }
 
 impl Step {
-    /// The directory of the name.
+    /// Returns the parent directory of the name.
     pub(super) fn parent(&self) -> u64 {
         let (_, chain) = &self.at;
         let above = chain.len().checked_sub(2);
@@ -34,7 +34,7 @@ impl Step {
     }
 }
 
-/// The steps of a plan, as far as they are in the tree before or after it.
+/// Returns the steps of a plan that affect paths in the tree before or after the undo.
 pub(super) async fn steps(tx: &Tx<'_>, plan: &Plan) -> Result<Vec<Step>> {
     let mut paths = Paths {
         now: Places::now(tx.view()),
@@ -129,7 +129,8 @@ pub(super) fn effects(steps: &[Step]) -> Vec<UndoEffect> {
     effects
 }
 
-/// A directory has roles of its own, and so have those in it.
+/// Checks the roles of the entry itself and, if a directory is removed or moved, the roles of the
+/// directories inside it.
 async fn permit_tree(session: &Session, step: &Step) -> Result<()> {
     let (path, chain) = &step.at;
     permit_one(session, Action::Write, step.ino, (path, chain)).await?;
@@ -144,7 +145,7 @@ async fn permit_tree(session: &Session, step: &Step) -> Result<()> {
     Ok(())
 }
 
-/// Asks for each step what it would take to make the change by hand.
+/// Checks, for each step, the permissions that making the same change directly would need.
 pub(super) async fn permit(session: &Session, steps: &[Step]) -> Result<()> {
     for step in steps {
         let (path, chain) = &step.at;
@@ -169,13 +170,13 @@ pub(super) async fn permit(session: &Session, steps: &[Step]) -> Result<()> {
     Ok(())
 }
 
-/// The conflicts as the caller may know them.
+/// The conflicts, limited to the details that the caller may see.
 #[derive(Default)]
 pub(super) struct ToldConflicts {
     pub conflicts: Vec<UndoConflict>,
-    /// Whether one of them is not overruled.
+    /// Whether any conflict is not overridden.
     pub stands: bool,
-    /// Whether one of these could be.
+    /// Whether any of those remaining conflicts could be overridden.
     pub can_go_on: bool,
 }
 
@@ -226,7 +227,7 @@ impl Work<'_> {
         Ok(told)
     }
 
-    /// The texts that others have changed too, with the lines that both have.
+    /// Returns the texts that also have foreign changes, with the lines that both sides changed.
     pub(super) async fn merged(
         &self,
         session: &Session,
@@ -249,7 +250,7 @@ impl Work<'_> {
         Ok(told)
     }
 
-    /// What does not come back with the trees that do.
+    /// Returns a conflict for each file that cannot be restored with its tree.
     async fn lost(&self, session: &Session, plan: &Plan) -> Result<Vec<UndoConflict>> {
         let mut told = Vec::new();
         for (top, path) in &self.lost {
@@ -258,7 +259,7 @@ impl Work<'_> {
                 continue;
             }
             let chain = [Ino::ROOT.0, *top];
-            // The directories between are not known here.
+            // The inodes of the intermediate directories are not known here.
             let is_seen = !session.caller.follows_inodes()
                 && session
                     .caller
@@ -277,7 +278,8 @@ impl Work<'_> {
         Ok(told)
     }
 
-    /// Where a file is, if the caller may see it there; else where the operations knew it.
+    /// Returns a file's current path if the caller may see it, and otherwise the path that the
+    /// operations recorded.
     async fn path_of_conflict(
         &self,
         session: &Session,

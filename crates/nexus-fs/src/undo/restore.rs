@@ -1,7 +1,9 @@
-//! Restore: a directory, some paths of it or a file become what they were at a point.
+//! Restore: returns a directory, selected paths in it, or a file to its state at a point in
+//! history.
 //!
-//! It is an undo of all that has happened to them since, whoever did it, so it can be undone
-//! too. Which rows those are is found by comparing the directory then and now.
+//! A restore is an undo of every change to those paths since that point, whoever made it, so a
+//! restore can be undone too. The affected rows are found by comparing the directory's past and
+//! current states.
 
 use nexus_tree::Compiled;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,22 +25,25 @@ use crate::steps::ATTEMPTS_MAX;
 use crate::types::{At, FileKind, Ino};
 use crate::view::View;
 
-/// Names read at a time.
+/// The number of names read at a time.
 const PAGE: usize = 1_000;
-/// Most paths of a directory that are named.
+/// The maximum number of paths that one restore can select.
 const PATHS_MAX: usize = 10_000;
 
 impl Session {
-    /// Makes a directory with all below it, or a file, what it was at a point: what was added
-    /// since goes, what was deleted comes back, what was moved gets its old name back, also from
-    /// and to elsewhere. The contents are shared, not copied. One commit, which can be undone.
+    /// Restores a file, or a directory and everything below it, to its state at a point in history.
+    /// Entries added since are removed, deleted entries return, and moved entries get their old
+    /// names back, even if they were moved into or out of the directory. Contents are shared, not
+    /// copied. The restore is one commit and can be undone.
     ///
     /// # Errors
     ///
-    /// `NotFound` if there was nothing at the path then, or history does not reach back to the
-    /// point; `InvalidArgument` for a path that is not below the one restored; `Conflict` if the
-    /// directory it was in is gone; `PermissionDenied` where the caller could not make the change
-    /// by itself; `LimitExceeded` for more than one commit holds.
+    /// - `NotFound` if the path exists neither at that point nor now, or history does not reach
+    ///   back to the point.
+    /// - `InvalidArgument` if a selected path is not below `path`.
+    /// - `Conflict` if the parent directory no longer exists.
+    /// - `PermissionDenied` if the caller could not make one of the changes directly.
+    /// - `LimitExceeded` if the changes do not fit in one commit.
     pub fn restore<'a>(
         &'a self,
         path: &'a str,
@@ -84,11 +89,12 @@ impl Session {
     }
 }
 
-/// The paths to restore.
+/// Returns the absolute paths to restore.
 fn seeds(path: &str, paths: &[String]) -> Result<Vec<String>> {
     if paths.len() > PATHS_MAX {
         return Err(Error::limit(
-            "at most 10000 paths can be named; restore the directory above them",
+            "at most 10000 paths can be restored at once; restore their parent directory \
+             instead",
         )
         .with("paths", paths.len()));
     }
@@ -105,7 +111,7 @@ fn seeds(path: &str, paths: &[String]) -> Result<Vec<String>> {
             return Ok(normal.to_owned());
         }
         Err(
-            Error::invalid("a path to restore must be below the directory that is named with it")
+            Error::invalid("each path to restore must be inside the given directory")
                 .with("path", path::shown(named))
                 .with("directory", path),
         )
@@ -113,19 +119,19 @@ fn seeds(path: &str, paths: &[String]) -> Result<Vec<String>> {
     paths.iter().map(within).collect()
 }
 
-/// What differs between a point and now.
+/// Collects the rows that differ between a point in history and now.
 struct Comparison<'c> {
     session: &'c Session,
     then: View<'c>,
     now: View<'c>,
     since: Revision,
     touched: Touched,
-    /// Directories of then, still to be compared, with their paths: only of what is touched they are
-    /// kept.
+    /// Past directories that have not been compared yet, with their paths. Paths are kept
+    /// afterwards only for touched rows.
     stack: Vec<(u64, String)>,
-    /// Directories of now alone, still to be looked through.
+    /// Directories that exist only now and have not been searched yet.
     added: Vec<(u64, String)>,
-    /// What has come from elsewhere, and the name that it had.
+    /// Inodes that were moved in from elsewhere, each with its old name.
     came: Vec<(u64, Name)>,
     seen: BTreeSet<u64>,
 }
@@ -151,7 +157,8 @@ impl<'c> Comparison<'c> {
         }
     }
 
-    /// Adds a path; `has_directory` says that one above it is restored too.
+    /// Adds a path to restore. `has_directory` is true if one of its ancestors is being restored
+    /// too.
     async fn add_seed(&mut self, path: &str, has_directory: bool) -> Result<()> {
         let then = resolve(&self.then, path, false).await?;
         self.session.caller.permit_at(Action::Read, &then).await?;
@@ -168,7 +175,8 @@ impl<'c> Comparison<'c> {
         }
         if was.is_none() && is.is_none() {
             return Err(Error::not_found(
-                "there is nothing at this path, and there was nothing then; list the directory as of then",
+                "this path does not exist now and did not exist at that point; list the \
+                 directory as of that point",
             )
             .with("path", path));
         }
@@ -229,7 +237,8 @@ impl<'c> Comparison<'c> {
         Ok(self)
     }
 
-    /// What was elsewhere then does not go with a directory that it has come into since.
+    /// Searches a new directory for entries that were moved into it, which must not be removed with
+    /// it.
     async fn look_through(&mut self, dir: u64, path: &str) -> Result<()> {
         for (name, dentry) in self.children(self.now, dir).await? {
             let path = path::join(path, &name);
@@ -279,7 +288,8 @@ impl<'c> Comparison<'c> {
         let mut pages = view.child_pages(dir, PAGE);
         while let Some(children) = pages.next_page().await? {
             for child in children {
-                // A run fork is its maker's: restoring the directory around it neither removes nor revives it.
+                // A run fork is private to its creator, so restoring the directory around it
+                // neither removes nor revives it.
                 if view.tree.run_fork_at(child.dentry.ino).await?.is_none() {
                     all.insert(child.name, child.dentry);
                 }
@@ -288,7 +298,7 @@ impl<'c> Comparison<'c> {
         Ok(all)
     }
 
-    /// Something has left its place: it may have gone elsewhere.
+    /// Records an entry that has left its old location and may have moved elsewhere.
     async fn displaced(&mut self, dentry: DentryRecord) -> Result<()> {
         self.touch(dentry.ino);
         let Some(inode) = self.now.inode(dentry.ino).await? else {
@@ -303,7 +313,8 @@ impl<'c> Comparison<'c> {
         Ok(())
     }
 
-    /// Something has come; answers whether it was there then, perhaps elsewhere.
+    /// Records an entry that has appeared. Returns whether its inode existed at the restore point,
+    /// possibly elsewhere.
     async fn came(&mut self, dentry: DentryRecord, path: &str) -> Result<bool> {
         let ino = dentry.ino;
         let Some(inode) = self.then.inode(ino).await? else {
@@ -318,7 +329,8 @@ impl<'c> Comparison<'c> {
         Ok(true)
     }
 
-    /// What has come goes back if there is room, or will be; else it stays.
+    /// Moves each entry that was moved in back to its old name, if that name is or will be free.
+    /// Otherwise the entry stays.
     async fn send_back(&mut self) -> Result<()> {
         for (ino, name) in std::mem::take(&mut self.came) {
             if self.touched.names.contains_key(&name) {
@@ -341,7 +353,7 @@ impl<'c> Comparison<'c> {
         Ok(is_named.then(|| (inode.parent, inode.name.clone())))
     }
 
-    /// Touches those inodes that have changed since.
+    /// Marks the inodes that have changed since the restore point as touched.
     async fn changed(&mut self, was: &BTreeMap<String, DentryRecord>, path: &str) -> Result<()> {
         let entries: Vec<(&String, u64)> = was.iter().map(|(name, d)| (name, d.ino)).collect();
         for entries in entries.chunks(PAGE) {
@@ -360,11 +372,11 @@ impl<'c> Comparison<'c> {
 }
 
 fn directory_gone(path: &str) -> Error {
-    Error::conflict("the directory that this was in is gone; restore that directory")
+    Error::conflict("the parent directory of this path no longer exists; restore that directory")
         .with("path", path)
 }
 
-/// The name and inode that a path led to; the root has no name.
+/// Returns the name and inode that a path resolved to. The root has no name.
 fn found(place: &ResolvedPath<'_>) -> Option<(Option<Name>, u64)> {
     let End::Found(dentry) = place.end else {
         return None;

@@ -1,4 +1,5 @@
-//! Reads what rows were since the operations that are to be undone first touched them.
+//! Reads the history of each row from the point at which the operations being undone first touched
+//! it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,25 +18,25 @@ use crate::tx::Tx;
 use crate::types::FileKind;
 use crate::view::View;
 
-/// History rows read at a time.
+/// The number of history rows read at a time.
 const PAGE: usize = 1_000;
-/// And of their bytes, but for the last one.
+/// The number of bytes read at a time. The last row of a page may exceed it.
 const PAGE_BYTES: usize = 1 << 20;
-/// Most states of one file that are looked at.
+/// The maximum number of states of one file that are examined.
 const STATES_MAX: usize = 100_000;
-/// Most bytes of states, of all that is undone at once.
+/// The maximum total size of the states read for one undo, in bytes.
 const BYTES_MAX: usize = 256 << 20;
 
-/// A revision that no operation has.
+/// A placeholder revision that belongs to no operation.
 const RETURN: Revision = Revision(u64::MAX - 1);
 
-/// From when on rows have been read.
+/// The revision from which each row's history has been read.
 struct Since {
     names: BTreeMap<Name, Revision>,
     inodes: BTreeMap<u64, Revision>,
 }
 
-/// What touched rows were, and are.
+/// The past and current values of the touched rows.
 #[derive(Default)]
 pub(super) struct Rows {
     pub names: BTreeMap<Name, Timeline<DentryRecord>>,
@@ -46,18 +47,18 @@ pub(super) struct InodeRows {
     pub states: Vec<Span<Known<InodeRecord>>>,
     pub timeline: Timeline<Known<InodeRecord>>,
     pub metadata: BTreeMap<String, Timeline<Known<Bytes>>>,
-    /// What the files were that it has replaced, if it stands for them.
+    /// The states of the files that this file replaced, if they are treated as one file.
     pub inherited: Vec<(u64, Vec<Span<Known<InodeRecord>>>)>,
-    /// The newest version there was.
+    /// The newest version that the inode has had.
     pub newest_version: u64,
-    /// How large this is, as stored.
+    /// The stored size of these rows.
     bytes: usize,
-    /// What is to be undone may have changed more than names.
+    /// Whether the operations being undone may have changed more than the inode's names.
     pub more_than_names: bool,
 }
 
 impl InodeRows {
-    /// The states that are known, oldest first.
+    /// Returns the states that have not been collected, oldest first.
     pub(super) fn known(
         &self,
     ) -> impl DoubleEndedIterator<Item = (&InodeRecord, &Span<Known<InodeRecord>>)> {
@@ -65,7 +66,8 @@ impl InodeRows {
         states.filter_map(|span| Some((span.value.value()?, span)))
     }
 
-    /// In whose history a past content is, and when it ended there.
+    /// Returns the inode whose history has a past content, and the revision at which that state
+    /// ended.
     pub(super) fn ended(&self, ino: u64, contents: &Contents) -> Option<(u64, Revision)> {
         let inherited = self.inherited.iter().map(|(ino, states)| (*ino, states));
         let mut all = [(ino, &self.states)].into_iter().chain(inherited);
@@ -78,13 +80,13 @@ impl InodeRows {
         })
     }
 
-    /// Whether it has a name.
+    /// Returns whether the inode has a name now.
     pub(super) fn is_there(&self) -> bool {
         let now = self.timeline.now().as_ref().and_then(Known::value);
         now.is_some_and(|record| record.links > 0)
     }
 
-    /// The last name of a file that others have deleted, perhaps by putting another in its place.
+    /// Returns the last name of a file that a foreign write deleted, possibly by replacing it.
     fn lost_name(&self, ours: impl Fn(Revision) -> bool) -> Option<Name> {
         let (by, _) = self.timeline.writes.last()?;
         let (last, _) = self.known().rev().find(|(record, _)| record.links > 0)?;
@@ -92,7 +94,8 @@ impl InodeRows {
         is_lost.then(|| (last.parent, last.name.clone()))
     }
 
-    /// The state to bring the inode back in: that before, or the last in which it had a name.
+    /// Returns the state in which to revive the inode: its state before our writes, or else the
+    /// last state in which it had a name.
     pub(super) fn to_revive(&self) -> Option<&InodeRecord> {
         let before = self.timeline.before.as_ref().and_then(Known::value);
         let last = self.known().rev().map(|(record, _)| record);
@@ -100,7 +103,7 @@ impl InodeRows {
         states.find(|record| record.links > 0)
     }
 
-    /// When the hole in history ends that a revision lies in.
+    /// Returns the end of the gap of collected history that contains a revision.
     pub(super) fn hole_at(&self, revision: Revision) -> Option<Revision> {
         let holes = self
             .states
@@ -114,7 +117,7 @@ impl InodeRows {
 }
 
 impl Rows {
-    /// Reads the touched rows; `ours` tells which writes are to be undone.
+    /// Reads the touched rows. `ours` identifies the writes to undo.
     pub(super) async fn load(
         tx: &mut Tx<'_>,
         touched: &Touched,
@@ -169,7 +172,8 @@ impl Rows {
         Ok(rows)
     }
 
-    /// What has taken the place of these files where we have not been: others have moved them there.
+    /// Returns the files that foreign renames put in place of these files, at names that we did not
+    /// touch.
     async fn replacing(
         &mut self,
         tx: &Tx<'_>,
@@ -201,7 +205,7 @@ impl Rows {
         Ok(more)
     }
 
-    /// Every revision that wrote one of the rows.
+    /// Returns every revision that wrote one of the rows.
     pub(super) fn revisions(&self) -> BTreeSet<Revision> {
         let names = self.names.values().flat_map(revisions);
         let inodes = self.inodes.values().flat_map(|inode| {
@@ -213,7 +217,7 @@ impl Rows {
 }
 
 impl Timeline<DentryRecord> {
-    /// Every inode that the name has named since just before the first write.
+    /// Returns every inode that the name has pointed to since just before the first write.
     pub(super) fn inos(&self) -> BTreeSet<u64> {
         let values = self.writes.iter().filter_map(|(_, value)| *value);
         let all = values.chain(self.before);
@@ -225,8 +229,9 @@ fn revisions<V>(timeline: &Timeline<V>) -> impl Iterator<Item = Revision> {
     timeline.writes.iter().map(|(revision, _)| *revision)
 }
 
-/// Adds the inodes that a name had to do with: what it named before, which an operation may
-/// have replaced, and what they made it name, which may have taken over the metadata.
+/// Adds the inodes involved in our writes to a name: the inode that it pointed to before, which may
+/// have been replaced, and the inode that it pointed to afterwards, which may have inherited the
+/// metadata.
 fn add_inodes(
     timeline: &Timeline<DentryRecord>,
     first: Revision,
@@ -249,8 +254,8 @@ fn add_inodes(
     }
 }
 
-/// Adds the files that have taken each other's place, whoever let them: to who goes by names they are
-/// one.
+/// Adds the files that have replaced each other at a name, whoever replaced them. To a user who
+/// works with paths they are one file.
 fn add_successors(
     timeline: &Timeline<DentryRecord>,
     first: Revision,
@@ -272,7 +277,7 @@ pub(super) async fn read_name(
 ) -> Result<Timeline<DentryRecord>> {
     let range = keys::dentry_history_after(name.0, &name.1, before(first));
     let ended: Ends<DentryRecord> = ended(tx.view(), range).await?;
-    // No policy makes holes in the history of names.
+    // Retention never leaves gaps in the history of names.
     let spans = ended.spans.into_iter().map(|span| match span.value {
         Known::Is(value) => Ok(Span {
             since: span.since,
@@ -290,8 +295,8 @@ pub(super) async fn read_name(
     Ok(Timeline::new(&spans, first))
 }
 
-/// `own` is the first that is to be undone of the writes to the inode itself, if it may have
-/// changed more than names: in a hole of history it is still known to be there.
+/// Reads the history of an inode. `own` is our first write to the inode itself, if it may have
+/// changed more than names. That write is known to exist even inside a gap of collected history.
 pub(super) async fn read_inode(
     tx: &Tx<'_>,
     ino: u64,
@@ -327,7 +332,8 @@ pub(super) async fn read_inode(
     })
 }
 
-/// Adds the present state. One that ended, and is shown as it was, comes back later by no operation.
+/// Appends the current state. A state that has ended but is shown through the overlay is treated as
+/// returning later, by no operation.
 fn goes_on<V>(spans: &mut Vec<Span<V>>, now: Option<Span<V>>) {
     let Some(mut now) = now else { return };
     if spans.last().is_some_and(|last| last.end > Some(now.since)) {
@@ -336,7 +342,8 @@ fn goes_on<V>(spans: &mut Vec<Span<V>>, now: Option<Span<V>>) {
     spans.push(now);
 }
 
-/// Divides the hole that a write lies in, so that it is one of the writes that are told.
+/// Splits the gap of collected history that contains the write `own`, so that the write appears in
+/// the timeline.
 fn divide_holes<V>(spans: Vec<Span<Known<V>>>, own: Option<Revision>) -> Vec<Span<Known<V>>> {
     let Some(own) = own else { return spans };
     let divide = |span: Span<Known<V>>| {
@@ -366,14 +373,15 @@ pub(super) fn before(revision: Revision) -> Revision {
     Revision(revision.0.saturating_sub(1))
 }
 
-/// Ended states, and the newest version of those that were collected.
+/// Past states, and the newest version among those that were collected.
 struct Ends<M> {
     spans: Vec<Span<Known<M>>>,
     collected_version: u64,
     bytes: usize,
 }
 
-/// The ended states in a range, as their end is in the keys.
+/// Reads the past states in a key range. Each row key contains the revision at which the state
+/// ended.
 async fn ended<M: prost::Message + Default>(view: View<'_>, range: KeyRange) -> Result<Ends<M>> {
     let (mut spans, mut collected_version, mut bytes) = (Vec::new(), 0, 0);
     let mut pages = states(view, range);
@@ -401,7 +409,7 @@ async fn ended<M: prost::Message + Default>(view: View<'_>, range: KeyRange) -> 
     })
 }
 
-/// The states of a range, in pages that are bounded however large the states are.
+/// Scans the states in a key range, in pages of bounded size however large the states are.
 fn states(view: View<'_>, range: KeyRange) -> Scanner<'_> {
     let scan = Scan::forward(range, PAGE).bytes_max(PAGE_BYTES);
     view.tree.scanner(scan)
@@ -412,7 +420,8 @@ fn check_bytes(bytes: usize) -> Result<()> {
         return Ok(());
     }
     Err(Error::limit(
-        "what these files were since is too much to be looked at at once; undo or restore fewer of them",
+        "the history of these files is too large to examine at once; undo or restore \
+         fewer files",
     )
     .with("history_bytes_max", BYTES_MAX))
 }
@@ -422,11 +431,12 @@ fn check_states(states: usize) -> Result<()> {
         return Ok(());
     }
     Err(Error::limit(
-        "a file has changed more than 100000 times since; roll it back to a version instead",
+        "a file has changed more than 100000 times since that point; roll it back to an \
+         earlier version instead",
     ))
 }
 
-/// Every value of custom metadata that an inode has had since `first`.
+/// Reads every custom metadata value that an inode has had since `first`.
 async fn read_metadata(
     view: View<'_>,
     ino: u64,
@@ -474,7 +484,7 @@ async fn read_metadata(
         && view.get(&keys::inode(ino)).await?.is_none()
         && let Some((_, then)) = overlay.inode(view, ino).await?
     {
-        // What it had when it was deleted it has on.
+        // Through the overlay, the inode still has the values that it had when it was deleted.
         let all = spans.values_mut().filter_map(|spans| spans.last_mut());
         let had = all.filter(|last| last.since <= then && last.end > Some(then));
         had.for_each(|last| last.end = None);
@@ -490,7 +500,8 @@ async fn read_metadata(
     Ok((timelines, bytes))
 }
 
-/// Adds the values that a fork showed without rows, until the first of them changed.
+/// Adds the metadata values that a fork inherited, which have no rows until the first of them
+/// changes.
 async fn add_shown(
     view: View<'_>,
     ino: u64,

@@ -1,4 +1,4 @@
-//! What the caller may do and see of what an undo touches.
+//! Permission and visibility checks for the paths and actors that an undo touches or reports.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use super::places::Places;
 use crate::resolve::Asked;
 use crate::session::Session;
 
-/// A refusal names the path only if the caller may see it.
+/// Checks one permission. The error includes the path only if the caller may see it.
 pub(super) async fn permit_one(
     session: &Session,
     action: Action,
@@ -34,7 +34,7 @@ pub(super) async fn permit_one(
     Err(error)
 }
 
-/// Who did these operations, if the caller may see something of them.
+/// Returns the actor of each operation, if any part of the operation is visible to the caller.
 pub(super) async fn visible_actors(
     session: &Session,
     revisions: &[Revision],
@@ -50,7 +50,7 @@ pub(super) async fn visible_actors(
     Ok(actors)
 }
 
-/// Where a file is, if the caller may read it there.
+/// Returns the current path of a file, if the caller may read it there.
 pub(super) async fn readable_path(
     session: &Session,
     ino: u64,

@@ -1,4 +1,5 @@
-//! An undo by force takes back what it can without a loss to others.
+//! Narrows a forced undo, so that it reverts as much as it can without losing the work of other
+//! operations.
 
 use std::collections::BTreeSet;
 
@@ -10,8 +11,9 @@ use super::timeline::{Standing, Timeline};
 use super::values::{Attributes, Contents};
 
 impl<F: Fn(Revision) -> bool> Judge<'_, F> {
-    /// Where others have changed a value after us it stays theirs, and only what we did to it since is
-    /// undone, but for the inodes that are given up. Answers those that stay as they are.
+    /// Keeps each value that a foreign write changed after ours, and undoes only our writes after
+    /// that one. Inodes being discarded are exempt. Returns the inodes that must be left entirely
+    /// unchanged.
     pub(super) fn spare(
         &self,
         rows: &Rows,
@@ -29,10 +31,11 @@ impl<F: Fn(Revision) -> bool> Judge<'_, F> {
         whole
     }
 
-    /// Whether anything of it can be undone.
+    /// Narrows the undo of one inode, and returns whether any part of it can still be undone.
     fn spare_inode(&self, rows: &InodeRows, inode: &mut JudgedInode) -> bool {
         let is_contested = !inode.contents.conflicts().is_empty();
-        // A file without what others said of it cannot be, nor they without the file.
+        // The file cannot be removed without losing the foreign changes to its attributes or
+        // metadata.
         let is_only_described = inode.goes() && !is_contested;
         if is_only_described {
             return false;

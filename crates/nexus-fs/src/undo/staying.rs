@@ -1,4 +1,5 @@
-//! What stays as it is, though we have changed it.
+//! Tracks the inodes and names that an undo leaves unchanged even though the selected operations
+//! changed them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,17 +9,17 @@ use super::groups::Groups;
 use super::judge::Judged;
 use super::rows::Rows;
 
-/// Inodes that an undo leaves alone, with all that we did to them or only under their names.
+/// The inodes that an undo excludes, either entirely or only with respect to their names.
 #[derive(Clone)]
 pub(super) struct Staying<'g> {
     groups: &'g Groups,
-    /// Whole groups of files that have had the same names.
+    /// Excluded groups of files that have shared a name.
     together: BTreeSet<u64>,
-    /// Single inodes.
+    /// Individually excluded inodes.
     whole: BTreeSet<u64>,
-    /// Those that keep the names they have, and are otherwise undone.
+    /// Inodes that keep their current names but are otherwise undone.
     named: BTreeSet<u64>,
-    /// Names at which others have put something.
+    /// Names that a foreign write has given to another inode.
     taken: BTreeSet<Name>,
 }
 
@@ -41,7 +42,8 @@ impl<'g> Staying<'g> {
         self.taken.contains(name)
     }
 
-    /// Whether the names of an inode and all that have had one of them stay.
+    /// Returns whether an inode is excluded together with every inode that has shared a name with
+    /// it.
     pub(super) fn is_together(&self, ino: u64) -> bool {
         self.together.contains(&self.groups.of(ino))
     }
@@ -66,8 +68,8 @@ impl<'g> Staying<'g> {
         self.named.insert(ino);
     }
 
-    /// Leaves out what a conflict stands on, unless it is overruled. By force that is as little as
-    /// there can be: what can be undone without a loss is.
+    /// Excludes the changes that a conflict affects, unless the conflict is overridden. A forced
+    /// undo excludes as little as possible, and reverts everything that loses no foreign work.
     pub(super) fn leave(&mut self, choice: &Choice, ino: u64, cause: &Cause) {
         if choice.overrules(ino, cause) {
             return;
@@ -76,14 +78,15 @@ impl<'g> Staying<'g> {
             _ if !choice.forces() || !cause.can_force => {
                 self.together.insert(self.groups.of(ino));
             }
-            // What others have made of it is spared.
+            // The foreign changes to this inode are already preserved value by value.
             Loses::Inode(of) if of == ino => {}
             _ => self.leave_named(ino),
         }
     }
 
-    /// What keeps its name keeps others from having that back: these stay where they are, too. Answers
-    /// them, each with what is in its place.
+    /// Propagates exclusions: an inode that keeps its name prevents another from getting that name
+    /// back, so the other keeps its name too. Returns those inodes, each with the inode that
+    /// occupies its old name.
     pub(super) fn spread(&mut self, judged: &Judged, rows: &Rows) -> Vec<(u64, u64)> {
         let mut wanted: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
         for (name, standing) in &judged.names {

@@ -1,5 +1,5 @@
-//! Whether a plan leaves a tree: names are in directories that are there, no directory is below
-//! itself, and none goes with something in it that was not meant to go.
+//! Checks that an undo plan produces a valid tree: every name is in an existing directory, no
+//! directory is its own ancestor, and no directory is removed with contents that must be kept.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,11 +19,11 @@ use crate::session::Session;
 use crate::steps::{KEYS_MAX, LINKS_MAX};
 use crate::tx::Tx;
 
-/// Most rows of a tree that goes that are insisted on one by one; of a larger one, that nothing
-/// at all is changed meanwhile.
+/// The maximum number of individual guards on the rows of removed trees. Beyond it, the commit
+/// requires that nothing at all has changed in the meantime.
 const TREE_ROWS_MAX: usize = 50_000;
 
-/// Why an inode cannot be dealt with as planned.
+/// The reason why the plan for an inode cannot be carried out.
 pub(super) struct Problem {
     pub ino: u64,
     pub cause: Cause,
@@ -47,29 +47,30 @@ pub(super) struct Structure<'s, 't> {
     pub judged: &'s Judged,
     pub staying: &'s Staying<'s>,
     pub plan: &'s Plan,
-    /// Inodes that stay as they are.
+    /// Inodes that must be left unchanged.
     pub hidden: &'s BTreeMap<u64, Revision>,
-    /// Inodes in which the work of others may be lost.
+    /// Inodes whose foreign changes may be discarded.
     pub given_up: &'s BTreeSet<u64>,
-    /// Whatever happened since a point is undone.
+    /// Whether this is a restore, which undoes every change since a point.
     pub is_restore: bool,
     pub ours: &'s (dyn Fn(Revision) -> bool + Sync),
 }
 
-/// What a look at a plan finds.
+/// The result of checking a plan.
 #[derive(Default)]
 pub(super) struct Findings {
     pub problems: Vec<Problem>,
-    /// Directories of ours that stay for what others have in them.
+    /// Directories of ours that are kept because they contain foreign entries.
     pub shared: Vec<u64>,
-    /// That trees that go stay as they were found.
+    /// Guards that the trees being removed are unchanged since they were examined.
     pub guards: Vec<Guard>,
-    /// That can only be said of everything.
+    /// Whether the individual guards are replaced by one guard that no operation has been committed
+    /// since.
     pub whole: bool,
 }
 
 impl Findings {
-    /// So many guards are not kept: they become the one of everything.
+    /// Switches to the single zone-wide guard when there are too many individual guards.
     pub(super) fn bound(&mut self) {
         self.whole |= self.guards.len() > TREE_ROWS_MAX;
         if self.whole {
@@ -124,7 +125,8 @@ impl Structure<'_, '_> {
         Ok(findings)
     }
 
-    /// What was somewhere before, and is not to have that name back: it keeps the one that it has.
+    /// Returns the inodes that had a name before and will not get it back. They must keep their
+    /// current name.
     fn kept_away(&self) -> BTreeSet<u64> {
         let names = self.judged.names.iter();
         let kept_away = names.filter_map(|(name, standing)| {
@@ -138,7 +140,7 @@ impl Structure<'_, '_> {
         kept_away.collect()
     }
 
-    /// A name needs a directory.
+    /// Checks that a planned name has a parent directory.
     async fn of_name(
         &self,
         name: &Name,
@@ -150,7 +152,7 @@ impl Structure<'_, '_> {
             Where::InTree(_) => return Ok(None),
             Where::Circle(by) => Some(by),
             Where::Gone => match self.plan.removal_with(parent, self.tx.view()).await? {
-                // What others had in a directory that we made needs that.
+                // An older entry that was in a directory of ours still needs that directory.
                 Some(top) if self.was_there(dentry.ino) && !self.was_there(top) => {
                     return Ok(Some(Problem::final_one(top, None)));
                 }
@@ -161,15 +163,16 @@ impl Structure<'_, '_> {
         Ok(Some(Problem::final_one(dentry.ino, by)))
     }
 
-    /// Whether an inode is older than what is undone, be it in a tree that was deleted.
+    /// Returns whether an inode is older than the operations being undone, even if it is in a
+    /// deleted tree.
     fn was_there(&self, ino: u64) -> bool {
         let rows = self.rows.inodes.get(&ino);
         let before = rows.and_then(|rows| rows.states.first());
         before.is_some_and(|state| !(self.ours)(state.since))
     }
 
-    /// What gets a name must be there, or come back; and what others have deleted together with
-    /// the directory that it was in does not come back by a new name.
+    /// Checks that an inode that gains a name exists or can be revived. An inode that a foreign
+    /// write deleted together with its directory is not revived merely by gaining a name.
     async fn of_gain(
         &self,
         ino: u64,
@@ -214,7 +217,8 @@ impl Structure<'_, '_> {
         Ok(Some(Problem::new(ino, by, can_force)))
     }
 
-    /// A directory has one name; who gave it the one that it would keep.
+    /// Returns the revision that gave a directory a name that the plan would leave in place. A
+    /// directory can have only one name.
     async fn second_name(&self, ino: u64, record: &InodeRecord) -> Result<Option<Revision>> {
         let name = (record.parent, record.name.clone());
         if self.plan.names.contains_key(&name) {
@@ -226,8 +230,8 @@ impl Structure<'_, '_> {
             .map(|(_, since)| since))
     }
 
-    /// Whether an inode is gone because its last name was cleared away, and not one that it was
-    /// given by what is undone.
+    /// Returns whether an inode is gone only because its last name was purged, and that name did
+    /// not come from the operations being undone.
     async fn was_only_cleared(&self, ino: u64) -> Result<bool> {
         let names = |dentry: &DentryRecord| dentry.ino == ino;
         let given = self.rows.names.values().any(|row| {
@@ -246,7 +250,8 @@ impl Structure<'_, '_> {
         Ok(self.tx.view().get(&keys::log(end)).await?.is_none())
     }
 
-    /// What changes must be in the tree, or go with what goes.
+    /// Checks that a changed inode is in the tree, or is removed with a directory that the plan
+    /// removes.
     async fn of_inode(
         &self,
         ino: u64,
@@ -264,7 +269,7 @@ impl Structure<'_, '_> {
         Ok(Some(Problem::final_one(ino, by)))
     }
 
-    /// A file has no more metadata than it may.
+    /// Checks that a file would not exceed the limit on metadata keys.
     async fn of_metadata(
         &self,
         ino: u64,

@@ -1,8 +1,8 @@
-//! Files that have taken the place of others.
+//! Treats files that have replaced each other as one file during an undo.
 //!
-//! Many programs do not write to a file: they write a new one and rename it over the old one. To who
-//! goes by names that is one file with another content. So where others have worked in such a file, it
-//! and those that it has replaced are judged as one, which is the last.
+//! Many programs save by writing a new file and renaming it over the old one. To a user who works
+//! with paths, that is one file with a new content. If such a file has foreign writes, it and the
+//! files that it replaced are therefore handled as a single file, represented by the newest inode.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,12 +16,12 @@ use super::values::{Contents, naming};
 use crate::records::{DentryRecord, InodeRecord, kind_of};
 use crate::types::FileKind;
 
-/// Files, each with the one that it has replaced and when.
+/// Maps each file to the file that it replaced and the revision of the replacement.
 type Replaced = BTreeMap<u64, (u64, Revision)>;
 
 impl<F: Fn(Revision) -> bool> Judge<'_, F> {
-    /// Makes one of the files that have replaced each other, where others have worked in them after us;
-    /// but not of those that are given up.
+    /// Combines the files that have replaced each other, if they have foreign writes after ours.
+    /// Files being discarded are not combined.
     pub(super) fn unite(&self, rows: &mut Rows, given_up: &BTreeSet<u64>) {
         let replaced = self.replaced(rows);
         let older: BTreeSet<u64> = replaced.values().map(|(older, _)| *older).collect();
@@ -35,7 +35,7 @@ impl<F: Fn(Revision) -> bool> Judge<'_, F> {
                 line.push(*older);
             }
             if !line.iter().all(|ino| rows.inodes.contains_key(ino)) {
-                // It is one with another already.
+                // One of these files has already been combined with another.
                 continue;
             }
             let whole = Whole::of(&line, &replaced, rows);
@@ -57,11 +57,13 @@ impl<F: Fn(Revision) -> bool> Judge<'_, F> {
         }
     }
 
-    /// Which files have replaced which; each the one whose place it was made for.
+    /// Returns which files replaced which. Each file is paired with the file that it was created to
+    /// replace.
     fn replaced(&self, rows: &Rows) -> Replaced {
         let mut replaced = Replaced::new();
         for row in rows.names.values() {
-            // What was there last, and when it was removed if nothing is.
+            // The last entry at this name and, if the name is now free, the revision that removed
+            // it.
             let (mut last, mut removed) = (row.before, None);
             for (by, value) in &row.writes {
                 let Some(new) = value else {
@@ -84,7 +86,8 @@ impl<F: Fn(Revision) -> bool> Judge<'_, F> {
         replaced
     }
 
-    /// Whether a file was new when it was put somewhere, and written by nobody else.
+    /// Returns whether a file was new when it got its name at `put`, and had been written only by
+    /// the same side.
     fn is_made_for(&self, rows: &Rows, ino: u64, put: Revision) -> bool {
         let Some(rows) = rows.inodes.get(&ino) else {
             return false;
@@ -94,7 +97,7 @@ impl<F: Fn(Revision) -> bool> Judge<'_, F> {
         rows.timeline.before.is_none() && writes.all(|(by, _)| (self.ours)(*by) == by_us)
     }
 
-    /// Whether others have worked in a file after us, or moved it.
+    /// Returns whether foreign writes changed or moved a file after our first write.
     fn is_contested(&self, whole: &Whole) -> bool {
         let contents = whole.record.side(Contents::of);
         let mut writes = contents.writes.iter().map(|(by, _)| *by);
@@ -109,14 +112,14 @@ impl<F: Fn(Revision) -> bool> Judge<'_, F> {
         !self.raw_standing(&contents).conflicts().is_empty()
             || names.any(|by| by > first)
             || metadata.any(|row| match is_made {
-                // What they said of a file of ours has gone from one to the next.
+                // Foreign metadata on a file of ours was passed from each inode to the next.
                 true => !self.changes_of_others(row).is_empty(),
                 false => !self.raw_standing(row).conflicts().is_empty(),
             })
     }
 }
 
-/// Whether a file has lost its last name then.
+/// Returns whether a file lost its last name at the revision `by`.
 fn is_deleted_by(rows: &Rows, ino: u64, by: Revision) -> bool {
     let Some(rows) = rows.inodes.get(&ino) else {
         return false;
@@ -127,7 +130,7 @@ fn is_deleted_by(rows: &Rows, ino: u64, by: Revision) -> bool {
     names.writes.contains(&(by, None))
 }
 
-/// When a file was made, as far as it matters.
+/// Returns the revision that created a file, or zero if it is older than the history that was read.
 fn made(rows: &Rows, ino: u64) -> Revision {
     let own = rows.inodes.get(&ino).map(|rows| &rows.timeline);
     let own = own.filter(|own| own.before.is_none());
@@ -135,14 +138,14 @@ fn made(rows: &Rows, ino: u64) -> Revision {
     first.map_or(Revision::ZERO, |(by, _)| *by)
 }
 
-/// What files were that have replaced each other, to who went by their names.
+/// The combined history of files that have replaced each other, as seen through their name.
 struct Whole {
     record: Timeline<Known<InodeRecord>>,
     metadata: BTreeMap<String, Timeline<Known<Bytes>>>,
 }
 
 impl Whole {
-    /// Of the last one and those before it, the newest first.
+    /// Combines the files in `line`, which are ordered newest first.
     fn of(line: &[u64], replaced: &Replaced, rows: &Rows) -> Self {
         let nothing = Timeline::default();
         let all = line.iter().rev().map(|ino| {
@@ -166,7 +169,7 @@ impl Whole {
     }
 }
 
-/// Rows one after the other, each from when it took the place of the one before.
+/// Concatenates timelines, each starting at the revision at which it replaced the previous one.
 fn joined<V: Clone + PartialEq>(parts: &[(Option<Revision>, &Timeline<V>)]) -> Timeline<V> {
     let mut whole = Timeline::default();
     for (index, (since, part)) in parts.iter().enumerate() {
@@ -191,7 +194,7 @@ fn joined<V: Clone + PartialEq>(parts: &[(Option<Revision>, &Timeline<V>)]) -> T
 }
 
 impl Rows {
-    /// Lets the last of a line stand for all.
+    /// Makes the newest file in `line` represent all of them.
     fn inherit(&mut self, line: &[u64], whole: Whole) {
         let older = line[1..].iter();
         let older: Vec<(u64, InodeRows)> = older

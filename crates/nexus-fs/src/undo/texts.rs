@@ -1,4 +1,4 @@
-//! Reads the texts that are merged by lines.
+//! Reads the texts for a line-by-line undo, and limits the work spent on comparing them.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,28 +12,29 @@ use crate::compute::compute;
 use crate::fork::{MERGE_LINE_STEPS_MAX, MERGE_TEXT_BYTES_MAX, as_text, steps_to_compare};
 use crate::session::Session;
 
-/// Most changes of one text that are taken out of it one by one, where others have written between
-/// them, and most that these have written.
+/// The maximum number of our changes that are removed from one text one by one, and the maximum
+/// number of foreign changes between them.
 const CHANGES_MAX: usize = 1_000;
-/// Most steps that comparing lines takes in one undo.
+/// The maximum number of line comparison steps in one undo.
 const STEPS_MAX: u64 = 5 * MERGE_LINE_STEPS_MAX;
-/// Most bytes of texts that are read for one undo.
+/// The maximum number of bytes of text read for one undo.
 const BYTES_MAX: u64 = 1 << 30;
 
-/// What a change made of a content: before it and after it. There is none before a file is made.
+/// The content before and after a change. There is no content before a file is created.
 pub(super) type Stretch = [Option<Contents>; 2];
 
-/// How a text has become what it is.
+/// The sequence of changes that produced a text.
 pub(super) struct Course {
-    /// Our changes, the oldest first.
+    /// Our changes, oldest first.
     pub ours: Vec<Stretch>,
-    /// What others made of it after them, each with how many of ours came before.
+    /// The contents that foreign writes produced, each with the number of our changes that preceded
+    /// it.
     pub others: Vec<(usize, Option<Contents>)>,
     pub now: Contents,
 }
 
 impl Course {
-    /// Says what texts it is about, and in which order.
+    /// Returns a cache key that identifies the texts and their order.
     fn key(&self) -> Vec<Bytes> {
         let etag =
             |it: &Option<Contents>| it.as_ref().map_or_else(Bytes::new, |it| it.etag.clone());
@@ -48,8 +49,8 @@ impl Course {
     }
 }
 
-/// Texts out of which changes have been taken, by the etags of what each was made from, so that an
-/// attempt after a lost race need not do it again.
+/// A cache of texts with our changes removed, keyed by the etags of their inputs, so that a retry
+/// after a lost race does not repeat the work.
 pub(super) struct Texts {
     known: HashMap<Vec<Bytes>, Option<Arc<Remains>>>,
     steps: u64,
@@ -67,8 +68,8 @@ impl Default for Texts {
 }
 
 impl Texts {
-    /// What remains of a text without our changes. None if it is no text, or takes too much to compare:
-    /// then it can only be taken as a whole.
+    /// Returns a text without our changes. Returns `None` if the content is not text or is too
+    /// expensive to compare, in which case it can only be undone as a whole.
     pub(super) async fn without_ours(
         &mut self,
         session: &Session,
@@ -118,8 +119,9 @@ impl Texts {
         Ok(Some(remains))
     }
 
-    /// After how many of our changes each line of the text came. Nothing, which says that all lines
-    /// like ours are ours, where others have written only once: they cannot have put one there again.
+    /// Returns, for each line of the text, the number of our changes that preceded it. With only
+    /// one foreign write the list is empty, which means that every line equal to ours is ours: a
+    /// single write cannot have deleted a line and added it again.
     async fn ages(
         &mut self,
         session: &Session,
@@ -140,7 +142,7 @@ impl Texts {
             .map(|(earlier, [_, after])| (earlier, true, after))
             .chain(others.map(|(after, it)| (after, false, it)))
             .collect();
-        // What others made after one of our changes comes before the next one.
+        // A foreign write after one of our changes sorts before our next change.
         all.sort_by_key(|(changes, is_ours, _)| (*changes, *is_ours));
         for (changes, _, contents) in all {
             session.caller.check_goes_on()?;

@@ -1,22 +1,23 @@
-//! What one row was over time, and what of that still stands.
+//! The history of one row during an undo, and which of its writes are still in effect.
 //!
-//! Undoing is decided row by row. The writes to a row since the first that is to be undone
-//! are a stack; an undo, which gives the row back a value that it had, takes from the stack what
-//! it undid, and undoing that puts it back. So an undo and its undoing leave no trace here, and
-//! what is left are the writes that made the row what it is.
+//! An undo is decided row by row. The writes to a row, starting with the first one to be undone,
+//! form a stack. An earlier undo, which gave the row a value that it had before, pops the writes
+//! that it undid, and undoing that undo pushes them back. An undo and its reversal therefore cancel
+//! out, and the stack keeps only the writes that produced the row's current value.
 
 use nexus_kernel::Revision;
 
-/// A value of a row, and for how long it held.
+/// A value of a row, and the range of revisions in which it was current.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Span<V> {
     pub since: Revision,
-    /// None for the live one.
+    /// The revision that ended the value, or `None` for the current value.
     pub end: Option<Revision>,
     pub value: V,
 }
 
-/// A value, or that it was collected from history: then it is not known, and like nothing else.
+/// A value that may have been collected from history. A collected value is unknown, and is not
+/// equal to any value.
 #[derive(Clone, Debug)]
 pub(super) enum Known<V> {
     Is(V),
@@ -38,31 +39,33 @@ impl<V: PartialEq> PartialEq for Known<V> {
     }
 }
 
-/// A row from just before a revision on.
+/// The history of a row, starting just before a given revision.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Timeline<V> {
     pub before: Option<V>,
-    /// Each write with what the row was after it.
+    /// Each write, with the row's value after it.
     pub writes: Vec<(Revision, Option<V>)>,
 }
 
-/// What a write did that is not among those to be undone.
+/// The kind of a write that is not being undone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Foreign {
-    /// It changed the row.
+    /// An ordinary change to the row.
     Change,
-    /// It may have given the row back a value that it had, undoing these revisions.
+    /// An undo of these revisions, or a restore, which may have returned the row to an earlier
+    /// value.
     Return(Vec<Revision>),
-    /// The zone's own housekeeping, which is in no log.
+    /// The zone's own housekeeping, which is not in the operation log.
     Unlogged,
 }
 
-/// How the writes that are to be undone stand in a row.
+/// Whether the writes being undone are still in effect in a row.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Standing<V> {
-    /// None of them made the row what it is.
+    /// None of them contributes to the row's current value.
     Untouched,
-    /// They did; the row was `before`. Writes of others, `by`, stand on them, if there are any.
+    /// They are in effect, and the row's value before them was `before`. `by` lists any later
+    /// foreign writes, which depend on them.
     Touched {
         first: Revision,
         before: Option<V>,
@@ -78,7 +81,7 @@ impl<V> Standing<V> {
         }
     }
 
-    /// The value to go back to, if there is something to undo.
+    /// Returns the value to restore, if there is something to undo.
     pub(super) fn before(&self) -> Option<&Option<V>> {
         match self {
             Self::Untouched => None,
@@ -88,7 +91,7 @@ impl<V> Standing<V> {
 }
 
 impl<V> Standing<Known<V>> {
-    /// The value to go back to was collected.
+    /// Returns whether the value to restore has been collected.
     pub(super) const fn is_collected(&self) -> bool {
         matches!(
             self,
@@ -101,7 +104,7 @@ impl<V> Standing<Known<V>> {
 }
 
 impl<V: Clone> Standing<Known<V>> {
-    /// The value to go back to, if there is something to undo and it is known.
+    /// Returns the value to restore, if there is something to undo and the value is known.
     pub(super) fn known_before(&self) -> Option<Option<V>> {
         match self.before()? {
             Some(known) => known.value().cloned().map(Some),
@@ -120,7 +123,8 @@ impl<V> Default for Timeline<V> {
 }
 
 impl<V> Timeline<Known<V>> {
-    /// A side of what the row holds: of what was collected, each write may have been one to it.
+    /// Projects the timeline onto one aspect of the row's value. Every write whose value was
+    /// collected counts as a possible change to that aspect.
     pub(super) fn side<W: PartialEq>(&self, side: impl Fn(&V) -> Option<W>) -> Timeline<Known<W>> {
         self.part(|known| match known {
             Known::Is(value) => side(value).map(Known::Is),
@@ -130,7 +134,7 @@ impl<V> Timeline<Known<V>> {
 }
 
 impl<V: Clone> Timeline<V> {
-    /// From states in the order of time.
+    /// Builds a timeline from states in chronological order.
     pub(super) fn new(spans: &[Span<V>], first: Revision) -> Self {
         let mut timeline = Self::default();
         for span in spans {
@@ -150,7 +154,7 @@ impl<V: Clone> Timeline<V> {
         timeline
     }
 
-    /// A state that ends and the next one that begins are one write.
+    /// Records a write. The end of one state and the start of the next count as a single write.
     fn write(&mut self, revision: Revision, value: Option<V>) {
         match self.writes.last_mut() {
             Some(last) if last.0 == revision => last.1 = value,
@@ -160,7 +164,8 @@ impl<V: Clone> Timeline<V> {
 }
 
 impl<V> Timeline<V> {
-    /// A part of what the row holds: writes that left it alone are none to it.
+    /// Projects the timeline onto part of the row's value, dropping the writes that did not change
+    /// that part.
     pub(super) fn part<W: PartialEq>(&self, part: impl Fn(&V) -> Option<W>) -> Timeline<W> {
         let before = self.before.as_ref().and_then(&part);
         let mut writes: Vec<(Revision, Option<W>)> = Vec::new();
@@ -176,12 +181,12 @@ impl<V> Timeline<V> {
 }
 
 impl<V: Clone + PartialEq> Timeline<V> {
-    /// Leaves out writes that changed nothing.
+    /// Drops the writes that changed nothing.
     pub(super) fn forget_repeated(&mut self) {
         *self = self.part(|value| Some(value.clone()));
     }
 
-    /// How those among the writes that are `ours` stand.
+    /// Returns whether the writes that `ours` selects are still in effect.
     pub(super) fn standing(
         &self,
         ours: impl Fn(Revision) -> bool,
@@ -190,7 +195,7 @@ impl<V: Clone + PartialEq> Timeline<V> {
         self.stack(&ours, foreign).standing(ours)
     }
 
-    /// The writes that are not `ours` and made the row what it is.
+    /// Returns the foreign writes that contribute to the row's current value.
     pub(super) fn standing_foreign(
         &self,
         ours: impl Fn(Revision) -> bool,
@@ -201,8 +206,8 @@ impl<V: Clone + PartialEq> Timeline<V> {
         revisions.filter(|revision| !ours(*revision)).collect()
     }
 
-    /// What `ours` made of the row each time, from what, the oldest first: writes of others come
-    /// between.
+    /// Returns the values before and after each uninterrupted sequence of our writes, oldest first.
+    /// Foreign writes separate the sequences.
     pub(super) fn stretches(
         &self,
         ours: impl Fn(Revision) -> bool,
@@ -222,8 +227,8 @@ impl<V: Clone + PartialEq> Timeline<V> {
         stretches
     }
 
-    /// What others have made of the row since the first of `ours`, each with how many
-    /// [`stretches`](Self::stretches) of ours came before.
+    /// Returns the values that foreign writes produced after our first write, each with the number
+    /// of our [`stretches`](Self::stretches) that preceded it.
     pub(super) fn between(
         &self,
         ours: impl Fn(Revision) -> bool,
@@ -242,7 +247,8 @@ impl<V: Clone + PartialEq> Timeline<V> {
         between
     }
 
-    /// What others have made of the row since the first of `ours`, if one of their writes stands on it.
+    /// Returns the value of the last foreign write that is still in effect after our first write,
+    /// if any.
     pub(super) fn made_by_others(
         &self,
         ours: impl Fn(Revision) -> bool,
@@ -255,7 +261,7 @@ impl<V: Clone + PartialEq> Timeline<V> {
         since.find(|(by, _)| !ours(*by)).map(|(_, value)| *value)
     }
 
-    /// What the row is after the last write.
+    /// Returns the row's value after the last write.
     pub(super) fn now(&self) -> &Option<V> {
         self.writes.last().map_or(&self.before, |(_, value)| value)
     }
@@ -281,14 +287,14 @@ impl<V: Clone + PartialEq> Timeline<V> {
     }
 }
 
-/// The writes that made a row what it is, the newest last.
+/// The writes that produced a row's current value, newest last.
 struct Stack<'t, V> {
     before: &'t Option<V>,
     entries: Vec<(Revision, &'t Option<V>)>,
     cuts: Vec<Cut<'t, V>>,
 }
 
-/// What an undo took off the stack.
+/// The writes that an undo popped from the stack.
 struct Cut<'t, V> {
     by: Revision,
     depth: usize,
@@ -308,7 +314,8 @@ impl<'t, V: Clone + PartialEq> Stack<'t, V> {
         self.entries.push((revision, value));
     }
 
-    /// A write that may return to an earlier value, or bring back what another one took away.
+    /// Handles a write that may return the row to an earlier value, or reinstate writes that an
+    /// earlier undo popped.
     fn give_back(&mut self, revision: Revision, value: &'t Option<V>, about: Option<&[Revision]>) {
         let depth = self.entries.len();
         let undone_cut = self.cuts.iter().rposition(|cut| {

@@ -1,4 +1,5 @@
-//! What an inode holds, apart from its names.
+//! The parts of an inode that an undo restores separately: its content, its attributes and its
+//! names.
 
 use bytes::Bytes;
 use nexus_kernel::Revision;
@@ -6,7 +7,7 @@ use nexus_kernel::Revision;
 use super::UndoLines;
 use crate::records::{ExternalRecord, InodeRecord};
 
-/// What a file holds, with what belongs to it.
+/// The content of a file, with its size, modification time and author.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Contents {
     pub etag: Bytes,
@@ -15,7 +16,7 @@ pub(super) struct Contents {
     pub size: u64,
     pub modified: i64,
     pub author: String,
-    /// Where it is, if only another store has it.
+    /// The location of the content, if it exists only in an attached store.
     pub external: Option<ExternalRecord>,
 }
 
@@ -32,7 +33,7 @@ impl Contents {
         })
     }
 
-    /// An inode that has it, to read it.
+    /// Returns an inode record with this content, for reading it.
     pub(super) fn as_record(&self) -> InodeRecord {
         InodeRecord {
             etag: self.etag.clone(),
@@ -44,7 +45,7 @@ impl Contents {
         }
     }
 
-    /// Whether the bytes are the same.
+    /// Returns whether a record has the same bytes.
     pub(super) fn is_in(&self, record: &InodeRecord) -> bool {
         (&self.etag, self.size) == (&record.etag, record.size)
     }
@@ -71,21 +72,21 @@ impl Attributes {
     }
 }
 
-/// The names that an inode has, as far as it knows them itself.
+/// Returns the link count and primary name that an inode records.
 pub(super) fn naming(record: &InodeRecord) -> Option<(u32, u64, String)> {
     (record.links > 0).then(|| (record.links, record.parent, record.name.clone()))
 }
 
-/// A text without our lines.
+/// A text with our lines removed.
 #[derive(Clone, Debug)]
 pub(super) struct Merged {
     pub text: Bytes,
-    /// It is that already.
+    /// Whether the file already has this text.
     pub is_now: bool,
-    /// Lines that others have changed after us: they are still in it as these have them.
+    /// Lines that foreign writes changed after ours. They remain as those writes left them.
     pub odds: Vec<UndoLines>,
-    /// Some of what was before comes back with it.
+    /// The content before our first change, parts of which this text restores.
     pub before: Option<Contents>,
-    /// The writes of others that it was merged with.
+    /// The foreign writes that the text was merged with.
     pub by: Vec<Revision>,
 }

@@ -1,4 +1,4 @@
-//! What one attempt at an undo goes by, and what comes of it.
+//! The inputs and the outcome of one attempt at an undo or a restore.
 
 use nexus_kernel::{Durability, Guard, Result, Revision};
 
@@ -10,10 +10,10 @@ use super::regrown::Regrown;
 use super::{OnConflict, UndoReport};
 use crate::session::Session;
 
-/// What is taken back.
+/// The writes to undo.
 pub(super) enum Ours<'w> {
     Operations(&'w Operations),
-    /// Whatever happened after a revision.
+    /// Every write after a revision.
     After(Revision),
 }
 
@@ -25,7 +25,8 @@ impl Ours<'_> {
         }
     }
 
-    /// Whether all that was read of history was still there. The floor rises before rows go.
+    /// Checks that the history that was read had not been collected. This works after reading,
+    /// because the floor rises before rows are deleted.
     pub(super) async fn check_readable(&self, session: &Session) -> Result<()> {
         match self {
             Self::Operations(operations) => match operations.first() {
@@ -37,12 +38,12 @@ impl Ours<'_> {
     }
 }
 
-/// What came of an attempt.
+/// The outcome of an attempt.
 pub(super) enum Attempt {
     Done(UndoReport),
-    /// Others were first.
+    /// The attempt lost a race with another writer.
     Lost,
-    /// It would go on, but for these trees: some of them may have been cleared away.
+    /// These deleted trees may be partly purged, and must be rebuilt before the next attempt.
     Deleted(Vec<DeletedTree>),
 }
 
@@ -50,24 +51,24 @@ pub(super) enum Attempt {
 pub(super) struct Work<'w> {
     pub ours: Ours<'w>,
     pub touched: &'w Touched,
-    /// Trees that are whole, and stay so.
+    /// The trees that have been rebuilt and are protected from purging.
     pub held: &'w [Held],
-    /// What would be made whole, if it is only looked at.
+    /// In a dry run, the overlay that shows the trees that would be rebuilt.
     pub regrown: Option<&'w Regrown>,
-    /// Files that do not come back with these, each with the tree.
+    /// The files that cannot be restored with those trees, each with its tree's root.
     pub lost: Vec<(u64, String)>,
     pub on_conflict: OnConflict,
-    /// Paths at which the work of others may be lost.
+    /// The paths at which foreign work may be discarded.
     pub discard: &'w [String],
     pub dry_run: bool,
     pub durability: Durability,
 }
 
-/// A plan that leaves a tree.
+/// A final plan, which produces a valid tree.
 pub(super) struct Settled {
     pub(super) plan: Plan,
     pub(super) conflicts: Conflicts,
     pub(super) guards: Vec<Guard>,
-    /// Paths at which the work of others stays.
+    /// The paths at which foreign work is kept.
     pub(super) kept: Vec<String>,
 }

@@ -1,8 +1,8 @@
-//! Changed lines, word by word.
+//! Formats the changed lines of a diff word by word.
 
 use super::{Run, diff_within};
 
-/// Writes lines that are equal, or what was made of them.
+/// Writes a range of unchanged or changed lines in the word diff format.
 pub(super) fn write_run<'a>(text: &mut String, run: Run<'a>, pairs_left: &mut usize) {
     let words_of = |lines: &[&'a str]| Vec::from_iter(lines.iter().copied().flat_map(words));
     let mut runs = Runs { text, open: None };
@@ -23,7 +23,7 @@ pub(super) fn write_run<'a>(text: &mut String, run: Run<'a>, pairs_left: &mut us
     runs.end();
 }
 
-/// Runs of words of one kind, each on a line of its own.
+/// Writes each sequence of words with the same mark on a line of its own.
 struct Runs<'t> {
     text: &'t mut String,
     open: Option<char>,
@@ -32,7 +32,7 @@ struct Runs<'t> {
 impl Runs<'_> {
     fn add(&mut self, mark: char, word: &str) {
         if word == "\n" {
-            // A line that ends in both texts, or that came or went.
+            // This line ending is in both texts, or it was added or removed.
             self.end();
             if mark == ' ' {
                 self.text.push_str("~\n");
@@ -57,8 +57,8 @@ impl Runs<'_> {
     }
 }
 
-/// The words of a line: letters and digits, white space, the line's end, and any other
-/// character by itself.
+/// Splits a line into tokens: sequences of letters and digits, sequences of white space, the line
+/// ending, and single other characters.
 fn words(line: &str) -> impl Iterator<Item = &str> {
     let mut rest = line;
     std::iter::from_fn(move || {

@@ -1,4 +1,5 @@
-//! Doing what was planned.
+//! Applies the plan of a merge to the target, ordering the steps so that each name is free when it
+//! is needed.
 
 use std::collections::{HashMap, HashSet};
 
@@ -13,16 +14,16 @@ use crate::steps::{Step, is_empty};
 use crate::tx::Tx;
 use crate::types::{MoveOptions, RemoveOptions, Replace};
 
-/// What takes a name in the target.
+/// A new directory or a move, which needs a free name in the target.
 pub(super) enum Placement {
-    /// A new directory, for this one of the fork.
+    /// Creates a directory that corresponds to the fork's directory `ino`.
     Make { ino: u64, made: Made, at: Spot },
-    /// Something that is at a path before the merge moves.
+    /// Moves the entry that was at `from` before the merge.
     Move { from: String, to: Spot },
 }
 
-/// A new file or link, or what the target has no directory for; it is made when all directories
-/// are where they belong.
+/// A new file or link, or an entry whose directory is missing from the target. It is created after
+/// all directories are in place.
 pub(super) struct Addition {
     pub at: Where,
     pub made: Made,
@@ -30,22 +31,22 @@ pub(super) struct Addition {
 
 pub(super) enum Where {
     Spot(Spot),
-    /// With the directories that it is in.
+    /// A path whose missing parent directories are created too.
     Path(String),
 }
 
-/// Where directories have come to be since the merge began.
+/// The directories created and the moves made since the merge started.
 #[derive(Default)]
 struct Moves {
     made: HashMap<u64, String>,
     moved: Vec<(String, String)>,
-    /// What was put aside, by its path before the merge.
+    /// The entries that were moved to a temporary name, by their paths before the merge.
     aside: HashSet<String>,
 }
 
 impl Plan {
-    /// Does all of it; says whether there was anything to do. What stays in its place changes
-    /// first; directories are removed when nothing is left in them.
+    /// Applies the whole plan, and returns whether there was anything to do. In-place changes come
+    /// first. Directories are removed once they are empty.
     pub(super) async fn apply(mut self, tx: &mut Tx<'_>, top: &str) -> Result<bool> {
         let mut any =
             !(self.deeds.is_empty() && self.placements.is_empty() && self.additions.is_empty());
@@ -53,7 +54,7 @@ impl Plan {
             deed.apply(tx).await?;
         }
         let mut moves = Moves::default();
-        // The names of these are waited for.
+        // Separate the directories whose names other entries are waiting for.
         let (wanted, rest): (Vec<RemovedDirectory>, Vec<RemovedDirectory>) =
             { self.emptied.drain(..) }
                 .partition(|going| above(&going.path).any(|path| self.taken.contains(path)));
@@ -63,7 +64,7 @@ impl Plan {
             match at {
                 Where::Path(path) => made.make_with_parents(tx, path).await?,
                 Where::Spot(spot) => {
-                    let path = moves.path_of(&spot).expect("its directory is made");
+                    let path = moves.path_of(&spot).expect("the parent directory has been created");
                     made.make(tx, path).await?;
                 }
             }
@@ -75,7 +76,7 @@ impl Plan {
     }
 }
 
-/// A path, and those of the directories that it is in.
+/// Returns a path and the paths of its ancestors.
 fn above(path: &str) -> impl Iterator<Item = &str> {
     std::iter::successors(Some(path), |path| {
         path::split(path).map(|(directory, _)| directory)
@@ -83,9 +84,9 @@ fn above(path: &str) -> impl Iterator<Item = &str> {
 }
 
 impl Moves {
-    /// Gives everything its name, each as soon as that is free and its directory is there, and
-    /// removes directories, the inner ones first, as soon as they are empty. Answers those that
-    /// are not.
+    /// Applies each placement as soon as its name is free and its parent directory exists. Removes
+    /// the directories in `going`, innermost first, as soon as they are empty. Returns the
+    /// directories that are still not empty.
     async fn place_all(
         &mut self,
         tx: &mut Tx<'_>,
@@ -118,7 +119,7 @@ impl Moves {
         }
     }
 
-    /// Gives something its name, and answers it if it has to wait for that.
+    /// Applies a placement, or returns it if it has to wait.
     async fn place(&mut self, tx: &mut Tx<'_>, placement: Placement) -> Result<Option<Placement>> {
         let (Placement::Make { at, .. } | Placement::Move { to: at, .. }) = &placement;
         let Some(to) = self.path_of(at) else {
@@ -135,7 +136,7 @@ impl Moves {
             Placement::Move { ref from, .. } => {
                 let from = self.now(from);
                 if is_within(&to, &from) {
-                    // The directory that it goes into is still in it.
+                    // The destination directory is still inside the directory being moved.
                     return Ok(Some(placement));
                 }
                 self.rename(tx, from, to).await?;
@@ -144,8 +145,8 @@ impl Moves {
         Ok(None)
     }
 
-    /// Breaks a circle: what waits goes from where it is, one at a time, so that others can have
-    /// its name.
+    /// Breaks a cycle of moves by giving one waiting entry a temporary name, so that another entry
+    /// can take its old name.
     async fn put_aside(&mut self, tx: &mut Tx<'_>, waiting: &[Placement], top: &str) -> Result<()> {
         let from = waiting.iter().find_map(|placement| match placement {
             Placement::Move { from, .. } if !self.aside.contains(from) => Some(from.clone()),
@@ -153,7 +154,8 @@ impl Moves {
         });
         let from = from.ok_or_else(|| {
             Error::conflict(
-                "the names of these files depend on each other; rename one of them in the target first",
+                "the merge cannot order the renames of files that depend on each other; \
+                 rename one of them in the target first",
             )
         })?;
         let mut number = 0;
@@ -186,7 +188,8 @@ impl Moves {
         Ok(())
     }
 
-    /// The path that something in a directory has by now; none before the directory is made.
+    /// Returns the current path of a directory entry, or `None` if its directory has not been
+    /// created yet.
     fn path_of(&self, spot: &Spot) -> Option<String> {
         let Directory { path, is } = &spot.directory;
         let directory = match is {
@@ -196,14 +199,14 @@ impl Moves {
         Some(path::join(&directory, &spot.name))
     }
 
-    /// The path of what had this one before the merge.
+    /// Returns the current path of the entry that was at `path` before the merge.
     fn now(&self, path: &str) -> String {
         let moves = self.moved.iter();
         moves.fold(path.to_owned(), |path, (from, to)| moved(&path, from, to))
     }
 }
 
-/// The path of something after a move.
+/// Returns what `path` becomes when `from` is moved to `to`.
 fn moved(path: &str, from: &str, to: &str) -> String {
     match is_within(path, from) {
         true => format!("{to}{}", &path[from.len()..]),
@@ -211,7 +214,7 @@ fn moved(path: &str, from: &str, to: &str) -> String {
     }
 }
 
-/// Removes a directory that is at a path by now.
+/// Removes the directory `ino` if it is at `path` and is empty. Returns whether it was removed.
 async fn remove_if_empty(tx: &mut Tx<'_>, ino: u64, path: String) -> Result<bool> {
     let place = tx.resolve(&path, false).await?;
     if !place.found().is_ok_and(|dentry| dentry.ino == ino) || !is_empty(tx, ino).await? {

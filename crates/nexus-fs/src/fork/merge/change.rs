@@ -1,4 +1,4 @@
-//! One change of the fork, and what it means for the target.
+//! Plans how a merge applies each addition, removal or modification in the fork to the target.
 
 use nexus_kernel::Result;
 
@@ -36,7 +36,7 @@ pub(super) struct Ours {
 }
 
 impl Planner<'_, '_> {
-    /// Forgets what was planned so far.
+    /// Discards the plan built so far.
     pub(super) fn begin(&mut self) {
         self.places = Places::default();
         self.plan = Plan::default();
@@ -69,7 +69,8 @@ impl Planner<'_, '_> {
         Ok(())
     }
 
-    /// Whether the target has changed something, wherever it is.
+    /// Returns whether the target has changed a file's content, attributes or metadata. A move does
+    /// not count.
     async fn is_changed(&self, old: &Stat, ours: &Ours) -> Result<bool> {
         let facts = |of: &InodeRecord| (of.etag.clone(), of.mode, of.uid, of.gid);
         let before = self.record_before(old).await?;
@@ -86,7 +87,7 @@ impl Planner<'_, '_> {
         };
         let path = &change.path;
         let Some(spot) = self.spot_in_theirs(path, new.ino.0).await? else {
-            // The directory that it belongs in has gone.
+            // The parent directory no longer exists in the target.
             return self.add_again(path, new).await;
         };
         let theirs = self.record_theirs(new).await?;
@@ -106,7 +107,7 @@ impl Planner<'_, '_> {
         self.merge_metadata(None, new.ino.0, &ours).await
     }
 
-    /// Takes over a file, link or directory that is new.
+    /// Plans the creation of a file, link or directory that is new in the fork.
     async fn place_new(
         &mut self,
         path: &str,
@@ -130,8 +131,9 @@ impl Planner<'_, '_> {
         Ok(())
     }
 
-    /// The target has removed what the fork has changed, or the directory that it is in. If the
-    /// fork counts, it is made again under its path in the fork.
+    /// Handles a file that the fork changed, when the target has removed the file or its directory.
+    /// If the fork wins the conflict, the file is created again at the path that it has in the
+    /// fork.
     pub(super) async fn add_again(&mut self, path: &str, new: &Stat) -> Result<()> {
         let target = self.path_by_name(path);
         let place = self.tx.resolve(&target, false).await?;
@@ -141,7 +143,7 @@ impl Planner<'_, '_> {
             End::Blocked | End::Circle => false,
         };
         if !free || !place.links.is_empty() || self.plan.taken.contains(&target) {
-            // Something else is there by now.
+            // Another entry now occupies the path.
             self.conflict(MergeConflictKind::Kind, target);
             return Ok(());
         }
@@ -168,7 +170,7 @@ impl Planner<'_, '_> {
         }
     }
 
-    /// Brings the changes of a file or directory into the one of the target.
+    /// Plans merging the changes of a file or directory into its counterpart in the target.
     pub(super) async fn take_changes(
         &mut self,
         (path, old, new): (&str, &Stat, &Stat),
@@ -179,7 +181,7 @@ impl Planner<'_, '_> {
             return Ok(());
         }
         if !self.plan.decided.insert(ours.ino) {
-            // By another of its names.
+            // The file was already handled under another of its names.
             return Ok(());
         }
         let before = self.record_before(old).await?;
@@ -201,8 +203,9 @@ impl Planner<'_, '_> {
         self.plan.conflict(self.strategy, kind, path)
     }
 
-    /// What the target has for a file or directory as the fork had it: under the same name the
-    /// same inode, else that inode wherever it is now, else what has the name now.
+    /// Finds the target's counterpart of a file or directory in the fork's base. The candidates
+    /// are, in order, the same inode under the same name, that inode at any other path, and
+    /// whatever has the name now.
     pub(super) async fn find(&mut self, path: &str, old: &Stat) -> Result<Option<Ours>> {
         let spot = self.spot_in_before(path, old.ino.0).await?;
         let counterpart = self.sides.counterpart(old.ino.0).await?;
@@ -219,7 +222,7 @@ impl Planner<'_, '_> {
             return self.ours(moved.path, ino).await.map(Some);
         }
         match named {
-            // What the fork had elsewhere is found by that.
+            // An inode that the fork had at another path is matched through that path instead.
             Some((path, ino)) if !self.sides.has_before(ino).await? => {
                 self.ours(path, ino).await.map(Some)
             }
@@ -258,13 +261,14 @@ impl Planner<'_, '_> {
         self.places.spot(self.tx, self.sides, (parent, name)).await
     }
 
-    /// The target itself, which changes and never moves.
+    /// Returns the location of the target directory itself, which a merge can modify but never
+    /// moves.
     async fn top(&mut self) -> Result<Option<Spot>> {
         let place = self.tx.resolve(&self.sides.target.path, false).await?;
         let Some((parent, name)) = Tx::name_of(&place) else {
             return Ok(None);
         };
-        let (directory, _) = path::split(&place.path).expect("it has a name");
+        let (directory, _) = path::split(&place.path).expect("the path is not the root");
         Ok(Some(Spot {
             directory: super::places::Directory {
                 path: directory.to_owned(),
@@ -275,7 +279,8 @@ impl Planner<'_, '_> {
         }))
     }
 
-    /// The path that something of the fork has in the target if nothing was moved there.
+    /// Returns the path in the target that corresponds to a path in the fork, assuming that nothing
+    /// has moved in the target.
     pub(super) fn path_by_name(&self, path: &str) -> String {
         let rest = path.strip_prefix(&self.sides.fork_path).unwrap_or(path);
         format!("{}{rest}", self.sides.target.path.trim_end_matches('/'))

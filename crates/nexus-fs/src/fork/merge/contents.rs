@@ -1,4 +1,4 @@
-//! Merging the content of one file.
+//! Merges the content of one file when a fork is merged.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -15,20 +15,20 @@ use crate::content::Stored;
 use crate::records::InodeRecord;
 use crate::types::FileKind;
 
-/// Texts that were merged, by the etags of what each was made from, so that an attempt after a
-/// lost race need not do it again. None is a conflict.
+/// A cache of merged texts, keyed by the etags of their three inputs, so that a retry after a lost
+/// race does not merge them again. `None` records a conflict.
 #[derive(Default)]
 pub(super) struct Texts(HashMap<[Bytes; 3], Option<Text>>);
 
 #[derive(Clone)]
 struct Text {
-    /// None in a dry run.
+    /// The stored result, or `None` in a dry run.
     content: Option<Arc<Stored>>,
     is_marked: bool,
 }
 
 impl Planner<'_, '_> {
-    /// The target gets what the fork has.
+    /// Plans replacing the target's content with the fork's.
     pub(super) fn take_content(
         &mut self,
         path: &str,
@@ -53,7 +53,7 @@ impl Planner<'_, '_> {
         self.plan.does(ours.path.clone(), write);
     }
 
-    /// Both sides have changed it, or made it.
+    /// Plans the content of a file that both sides have changed or created.
     pub(super) async fn merge_content(
         &mut self,
         path: &str,
@@ -86,7 +86,8 @@ impl Planner<'_, '_> {
         Ok(())
     }
 
-    /// The text that all three versions make, if they make one that is wanted.
+    /// Returns the three-way merge of the texts, if it is clean or the strategy accepts conflict
+    /// markers.
     async fn merged_text(
         &mut self,
         before: Option<&InodeRecord>,
@@ -126,12 +127,13 @@ impl Planner<'_, '_> {
             return Ok(None);
         }
         let store = &self.tx.tree().content;
-        // Durable with the commit that names it, or earlier.
+        // The content must be durable no later than the commit that refers to it.
         let content = store.store(text.into(), Durability::Sync).await?;
         Ok(Some(Arc::new(content)))
     }
 
-    /// The text that all three make; none if one is no text, or too long, or differs in too much.
+    /// Merges the three contents as text. Returns `None` if one of them is not text or is too long,
+    /// or if they differ too much.
     async fn merge_texts(
         &self,
         before: Option<&InodeRecord>,

@@ -1,4 +1,5 @@
-//! What a merge does to something in its place.
+//! The in-place changes of a merge: writing, relinking or removing an entry, and setting its
+//! attributes or metadata.
 
 use std::sync::Arc;
 
@@ -11,19 +12,20 @@ use crate::steps::{Step, put_metadata, set_attributes_of, set_metadata_of};
 use crate::tx::Tx;
 use crate::types::{RemoveOptions, SetAttributes, WriteOptions};
 
-/// What is done to what a path leads to before anything moves; a link is not followed.
+/// A change to the entry at a path, applied before anything moves. A symbolic link at the path is
+/// not followed.
 pub(super) struct Deed {
     pub path: String,
     pub act: Act,
 }
 
 pub(super) enum Act {
-    /// A file gets a content.
+    /// Replaces the content of a file.
     Write {
         content: Arc<Stored>,
         source: Source,
     },
-    /// A link leads elsewhere.
+    /// Changes the target of a symbolic link.
     Relink(String),
     Remove,
     SetAttributes(SetAttributes),
@@ -62,7 +64,8 @@ async fn remove(tx: &mut Tx<'_>, path: String) -> Result<()> {
     step.apply(tx).await.map(drop)
 }
 
-/// A link leads where it led when it was made: another takes its place, of which the same is said.
+/// Replaces a symbolic link with a new one that has the same attributes and metadata, because the
+/// target of a link is immutable.
 async fn relink(tx: &mut Tx<'_>, path: String, target: String) -> Result<()> {
     let before = tx.resolve(&path, false).await?.found()?.ino;
     let mut metadata = Vec::new();

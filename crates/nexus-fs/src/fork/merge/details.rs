@@ -1,4 +1,4 @@
-//! Merging what is about a file and not in it.
+//! Merges the attributes, custom metadata and tags of a file when a fork is merged.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,7 +45,7 @@ impl Planner<'_, '_> {
         self.plan.does(ours.path.clone(), Act::SetAttributes(set));
     }
 
-    /// Values of custom metadata, and tags, each by itself.
+    /// Merges each custom metadata value and each tag separately.
     pub(super) async fn merge_metadata(
         &mut self,
         old: Option<u64>,
@@ -54,7 +54,7 @@ impl Planner<'_, '_> {
     ) -> Result<()> {
         let before = match old {
             Some(old) => self.sides.before().metadata_of(old).await?,
-            // Both have made it.
+            // Both sides created the file.
             None => BTreeMap::new(),
         };
         let theirs = self.sides.theirs().metadata_of(new).await?;

@@ -1,4 +1,4 @@
-//! What the fork has and the target gets as a whole.
+//! Creates, in the target of a merge, the files, links and directories that exist only in the fork.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::tx::Tx;
 use crate::types::{FileKind, MkdirOptions, WriteOptions};
 use crate::view::View;
 
-/// A file, link or directory of the fork, with all that is said of it but times.
+/// A file, link or directory of the fork, with all its attributes and metadata except its times.
 pub(super) struct Made {
     what: What,
     mode: u32,
@@ -33,7 +33,7 @@ enum What {
     },
 }
 
-/// The file of the fork that a content is of.
+/// The file in the fork that a content comes from.
 #[derive(Clone)]
 pub(super) struct Source {
     pub ino: u64,
@@ -41,7 +41,7 @@ pub(super) struct Source {
 }
 
 impl Made {
-    /// What the fork has at a path.
+    /// Reads the fork's entry at a path.
     pub(super) async fn of(
         view: View<'_>,
         path: &str,
@@ -68,13 +68,13 @@ impl Made {
         })
     }
 
-    /// Makes it under a name that is free.
+    /// Creates the entry at a path that is free.
     pub(super) async fn make(self, tx: &mut Tx<'_>, path: String) -> Result<()> {
         self.make_as(tx, path, false).await
     }
 
-    /// Makes it with the directories that it is in; one may be there already that was made for
-    /// what is in it.
+    /// Creates the entry and its missing parent directories. A directory may already exist, because
+    /// it was created as the parent of another entry.
     pub(super) async fn make_with_parents(self, tx: &mut Tx<'_>, path: String) -> Result<()> {
         if let Some((directory, _)) = path::split(&path) {
             make_directory(tx, directory.to_owned(), true).await?;
@@ -109,7 +109,7 @@ async fn make_directory(tx: &mut Tx<'_>, path: String, exist_ok: bool) -> Result
     applied(tx, &Step::Mkdir { path, options }).await
 }
 
-/// Writes what a file of the fork has, and notes that it comes from there.
+/// Writes the content of a file of the fork, and records that file as its source.
 pub(super) async fn write(
     tx: &mut Tx<'_>,
     path: String,
@@ -117,7 +117,7 @@ pub(super) async fn write(
     options: WriteOptions,
     source: &Source,
 ) -> Result<u64> {
-    // Insisted on, so that its content is not collected before the commit.
+    // Guard the source inode, so that its content is not collected before the commit.
     tx.inode(source.ino).await?;
     let step = Step::Write {
         path: path.clone(),
@@ -136,7 +136,7 @@ pub(super) async fn applied(tx: &mut Tx<'_>, step: &Step) -> Result<u64> {
     ino.ok_or_else(|| unreadable("inode of a name"))
 }
 
-/// Where a link leads.
+/// Returns the target of a symbolic link.
 pub(super) fn target_of(record: &InodeRecord) -> String {
     String::from_utf8_lossy(&record.inline).into_owned()
 }

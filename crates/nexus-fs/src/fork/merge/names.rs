@@ -1,9 +1,9 @@
-//! Which names a merge frees, and what can take them.
+//! Works out which names a merge frees in the target, and which entries can take them.
 //!
-//! A name is free for something of the fork if nothing has it in the target, or what has it goes:
-//! it is removed, it is a directory that the merge empties, or it moves. Whether it moves depends
-//! on its own new name; so all moves count as done first, and those of which that turns out wrong
-//! are left out, until what is left fits together.
+//! A name is free for an entry of the fork if it is unused in the target, or if its current entry
+//! is removed, is a directory that the merge empties, or moves away. Whether an entry can move
+//! depends in turn on its new name being free. All moves are therefore assumed to succeed at first,
+//! and blocked moves are excluded until the remaining ones are consistent.
 
 use std::collections::{HashMap, HashSet};
 
@@ -17,7 +17,7 @@ use crate::diff_tree::{TreeChange, TreeChangeKind};
 use crate::path;
 use crate::types::Stat;
 
-/// Names of a directory read at a time.
+/// The number of names read from a directory at a time.
 const PAGE: usize = 1_000;
 
 /// A directory of the target that the fork has removed.
@@ -26,13 +26,14 @@ pub(super) struct RemovedDirectory {
     pub ino: u64,
 }
 
-/// A move that the fork made of something that the target has.
+/// A move, made in the fork, of an entry that also exists in the target.
 struct Move<'c> {
     new_path: &'c str,
     old: &'c Stat,
     new: &'c Stat,
     ours: Ours,
-    /// Whether the target has it where the fork had it, and it is not to be left out.
+    /// Whether the move goes ahead: the target has the entry where the fork had it, and the move
+    /// has not been excluded.
     goes: bool,
     to: Option<Spot>,
 }
@@ -46,7 +47,7 @@ impl Move<'_> {
 }
 
 impl Planner<'_, '_> {
-    /// Plans what goes and what moves.
+    /// Plans the removals and the moves.
     pub(super) async fn names(&mut self, changes: &[TreeChange]) -> Result<()> {
         let mut left_out: HashSet<String> = HashSet::new();
         loop {
@@ -67,8 +68,8 @@ impl Planner<'_, '_> {
         }
     }
 
-    /// What goes, and with that the names that are free; the moves, and those of what the target
-    /// has no more.
+    /// Plans the removals and records the freed names. Returns the moves, and separately the moves
+    /// of entries that no longer exist in the target.
     async fn goes<'c>(
         &mut self,
         changes: &'c [TreeChange],
@@ -106,7 +107,7 @@ impl Planner<'_, '_> {
         Ok((moves, lost))
     }
 
-    /// Frees the names of directories in which nothing is left, the inner ones first.
+    /// Frees the names of the directories that the merge empties, innermost first.
     async fn free_emptied(&mut self) -> Result<()> {
         let mut going = std::mem::take(&mut self.plan.going);
         going.sort_unstable_by(|one, other| other.path.cmp(&one.path));
@@ -135,7 +136,7 @@ impl Planner<'_, '_> {
         Ok(true)
     }
 
-    /// Notes a directory that is going to be made, so that something may move into it.
+    /// Records a directory that will be created, so that entries can move into it.
     async fn expect_directory(&mut self, change: &TreeChange) -> Result<()> {
         let Some(new) = change.new.as_ref().filter(|new| new.is_dir()) else {
             return Ok(());
@@ -153,7 +154,7 @@ impl Planner<'_, '_> {
         spot.found.is_none() || self.plan.freed.contains(&spot.path())
     }
 
-    /// Moves that do not come off after all, by their new paths in the fork.
+    /// Returns the moves that cannot be made, identified by their new paths in the fork.
     fn blocked(&self, moves: &[Move<'_>]) -> HashSet<String> {
         let going = || moves.iter().filter(|one| one.goes);
         let mut takers: HashMap<String, &Move<'_>> = HashMap::new();
@@ -168,7 +169,7 @@ impl Planner<'_, '_> {
         let mut blocked = HashSet::new();
         while let Some(one) = stay.pop() {
             blocked.insert(one.new_path.to_owned());
-            // What was to take the name that this one keeps.
+            // The move that needed this entry's old name is blocked too.
             stay.extend(takers.remove(&one.ours.path));
         }
         blocked
@@ -205,7 +206,7 @@ impl Planner<'_, '_> {
         for change in lost {
             match &change.new {
                 Some(new) if !new.is_dir() => self.add_again(&change.path, new).await?,
-                // What was in it has gone, too.
+                // The directory's contents no longer exist in the target either.
                 _ => _ = self.conflict(MergeConflictKind::Renamed, self.path_by_name(&change.path)),
             }
         }
@@ -220,7 +221,8 @@ pub(super) fn of_kind(
     changes.iter().filter(move |change| change.kind == kind)
 }
 
-/// What frees a name before what takes it; in a circle, from anywhere on.
+/// Orders the moves so that each name is freed before it is taken. A cycle starts at an arbitrary
+/// move.
 fn in_order(moves: Vec<Move<'_>>) -> Vec<Move<'_>> {
     let frees: HashMap<String, usize> = moves
         .iter()

@@ -1,4 +1,4 @@
-//! Where in the target things of the fork belong.
+//! Maps the directories and names of a fork to their locations in the target of a merge.
 
 use std::collections::HashMap;
 
@@ -21,11 +21,11 @@ pub(super) struct Directory {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Is {
     There(u64),
-    /// The merge makes it, from this one of the fork.
+    /// The merge creates the directory from this inode of the fork.
     New(u64),
 }
 
-/// A name in a directory of the target, and what it points to.
+/// A name in a directory of the target, and its current entry, if any.
 #[derive(Clone, Debug)]
 pub(super) struct Spot {
     pub directory: Directory,
@@ -34,33 +34,32 @@ pub(super) struct Spot {
 }
 
 impl Spot {
-    /// The path, as it is before the merge.
+    /// Returns the path as it is before the merge.
     pub(super) fn path(&self) -> String {
         path::join(&self.directory.path, &self.name)
     }
 }
 
-/// The directories of the target by the inodes that they have in the fork, as far as they were
-/// looked for.
+/// A cache of the target's directories, keyed by their inode numbers in the fork.
 #[derive(Default)]
 pub(super) struct Places(HashMap<u64, Option<Directory>>);
 
 impl Places {
-    /// Notes a directory that is going to be made.
+    /// Records a directory that will be created.
     pub(super) fn made(&mut self, ino: u64, path: String) {
         let is = Is::New(ino);
         self.0.insert(ino, Some(Directory { path, is }));
     }
 
-    /// The directory of the target for one of the fork: the one it comes from, wherever it is, or
-    /// the one that has its name now.
+    /// Returns the target's directory for a directory of the fork: its counterpart, wherever that
+    /// is now, or else the directory that now has its name.
     pub(super) async fn directory(
         &mut self,
         tx: &mut Tx<'_>,
         sides: &Sides<'_>,
         ino: u64,
     ) -> Result<Option<Directory>> {
-        // Up to one that is known, and down again.
+        // Walk up to a known directory, then back down.
         let mut above = Vec::new();
         let mut here = ino;
         let mut found = loop {
@@ -88,8 +87,8 @@ impl Places {
         Ok(found)
     }
 
-    /// The name of the target for a name in a directory of the fork; none if there is no such
-    /// directory.
+    /// Returns the location in the target for a name in a directory of the fork, or `None` if the
+    /// target has no such directory.
     pub(super) async fn spot(
         &mut self,
         tx: &mut Tx<'_>,
@@ -111,7 +110,8 @@ impl Places {
     }
 }
 
-/// The inode of the target that one of the fork comes from, by where it is in the target now.
+/// Returns the target's counterpart of an inode of the fork with its current path, if it is still
+/// inside the target.
 pub(super) async fn by_inode(
     tx: &mut Tx<'_>,
     sides: &Sides<'_>,
@@ -140,7 +140,8 @@ async fn by_name(tx: &mut Tx<'_>, parent: &Directory, name: &str) -> Result<Opti
     }))
 }
 
-/// The directory and name of a directory of the fork, as it was or else as it is.
+/// Returns the parent and name of a directory of the fork, from the base if it existed then and
+/// otherwise from the current state.
 async fn record_in_fork(sides: &Sides<'_>, ino: u64) -> Result<Option<(u64, String)>> {
     if ino == sides.root() {
         return Ok(None);
@@ -154,8 +155,8 @@ async fn record_in_fork(sides: &Sides<'_>, ino: u64) -> Result<Option<(u64, Stri
     Ok(None)
 }
 
-/// The directory and name of a file of the fork in a state: by a path below the fork as it is
-/// called now, if it has that, or else the first that it is known by.
+/// Returns the parent and name of a file in one state of the fork. Uses `path`, which starts with
+/// the fork's current path, if it leads to the file. Otherwise uses the name recorded in the inode.
 pub(super) async fn name_in_fork(
     sides: &Sides<'_>,
     view: &View<'_>,

@@ -1,4 +1,4 @@
-//! What a merge is going to do, and what stands in its way.
+//! Builds the plan of a merge: the changes to make in the target, and the conflicts.
 
 use std::collections::HashSet;
 
@@ -23,24 +23,25 @@ use crate::session::Session;
 use crate::tx::Tx;
 use crate::types::FileKind;
 
-/// The changes of a merge.
+/// The planned changes and the conflicts of a merge.
 #[derive(Default)]
 pub(super) struct Plan {
-    /// What changes something in its place, or removes a file.
+    /// In-place changes and removals of files.
     pub deeds: Vec<Deed>,
     pub placements: Vec<Placement>,
     pub additions: Vec<Addition>,
-    /// Directories that the fork has removed, as far as not decided.
+    /// Directories that the fork has removed and that have not yet been checked for remaining
+    /// entries.
     pub going: Vec<RemovedDirectory>,
-    /// Those in which nothing is left, the inner ones first.
+    /// Directories that the merge empties, innermost first.
     pub emptied: Vec<RemovedDirectory>,
     pub changes: Vec<MergeChange>,
     pub conflicts: Vec<MergeConflict>,
-    /// Names that this frees.
+    /// The paths that the merge frees.
     pub freed: HashSet<String>,
-    /// Names that something gets.
+    /// The paths that the merge assigns to an entry.
     pub taken: HashSet<String>,
-    /// Files of the target whose content is decided.
+    /// The files of the target whose content has already been planned.
     pub decided: HashSet<u64>,
 }
 
@@ -82,7 +83,8 @@ impl Plan {
         Ok(plan)
     }
 
-    /// The report must name no hidden path. The steps of the merge check the right to write.
+    /// Checks that the report reveals no hidden path. Write permission is checked by the steps of
+    /// the merge.
     async fn check_visible(&self, tx: &Tx<'_>, sides: &Sides<'_>) -> Result<()> {
         let mut paths: Vec<&String> = self.conflicts.iter().map(|one| &one.path).collect();
         for change in &self.changes {
@@ -112,7 +114,7 @@ impl Plan {
         });
     }
 
-    /// Notes that both versions of a text stand in it between markers.
+    /// Records a content conflict that was resolved with conflict markers.
     pub(super) fn mark(&mut self, path: String) {
         self.conflicts.push(MergeConflict {
             kind: MergeConflictKind::Content,
@@ -121,7 +123,7 @@ impl Plan {
         });
     }
 
-    /// Notes a conflict; says whether the fork counts there all the same.
+    /// Records a conflict, and returns whether the fork's version wins.
     pub(super) fn conflict(
         &mut self,
         strategy: MergeStrategy,
@@ -129,7 +131,8 @@ impl Plan {
         path: String,
     ) -> bool {
         let decided = matches!(strategy, MergeStrategy::Ours | MergeStrategy::Theirs);
-        // Neither side's word makes a directory of a file, or one name of two.
+        // The fork cannot win a conflict of file types or of names. Only keeping the target
+        // resolves those.
         let decidable = match kind {
             MergeConflictKind::Kind | MergeConflictKind::Renamed => strategy == MergeStrategy::Ours,
             _ => decided,
@@ -150,7 +153,7 @@ fn reaches_hidden(sides: &Sides<'_>) -> Error {
     .with("fork", &sides.fork_path)
 }
 
-/// Run forks inside the fork are private, and are not merged with it.
+/// Removes the changes inside nested run forks, which are private and are not merged with the fork.
 async fn without_run_forks(
     session: &Session,
     sides: &Sides<'_>,
@@ -169,7 +172,7 @@ async fn without_run_forks(
     Ok(changes)
 }
 
-/// What changed in the fork.
+/// Returns the changes in the fork since the base.
 async fn differences(session: &Session, sides: &Sides<'_>) -> Result<Vec<TreeChange>> {
     let fork = DentryRecord {
         ino: sides.root(),

@@ -1,4 +1,4 @@
-//! The three trees of a merge: the fork as it was, the fork as it is, and the target.
+//! The three trees of a merge: the fork at its base, the fork now, and the target.
 
 use std::sync::Arc;
 
@@ -21,25 +21,27 @@ use crate::view::View;
 pub(super) struct Target {
     pub path: String,
     pub ino: u64,
-    /// The inodes on its path.
+    /// The inodes along the target's path.
     chain: Vec<u64>,
-    /// If it is a fork itself, of the same directory.
+    /// The target's part, if the target is another fork of the same origin.
     sibling: Option<Arc<Part>>,
 }
 
 pub(super) struct Sides<'a> {
     part: Arc<Part>,
     pub fork_path: String,
-    /// The inodes on its path.
+    /// The inodes along the fork's path.
     pub fork_chain: Vec<u64>,
-    /// The fork's states: what was merged before, and what is to be now.
+    /// The two revisions of the fork: the one merged previously, and the one being merged now.
     pub base: Revision,
     pub merged: Revision,
     pub target: Target,
-    /// Of a run fork: the caller lacks a role somewhere in the fork or the target, so each change is checked.
+    /// Whether this is a run fork in which, or in whose target, the caller lacks a role somewhere.
+    /// Each change is then checked separately.
     pub is_partial: bool,
     view: View<'a>,
-    /// The row that tells how far it was merged, and that it is still as it was read.
+    /// The key of the row that records how far the fork has been merged, and a guard that the row
+    /// is unchanged.
     record: Bytes,
     guard: Guard,
 }
@@ -84,12 +86,12 @@ impl<'a> Sides<'a> {
         })
     }
 
-    /// The fork as it was when it was made, or last merged.
+    /// Returns a view of the fork as it was when it was created or last merged.
     pub(super) fn before(&self) -> View<'a> {
         self.at(self.base)
     }
 
-    /// The fork as it is.
+    /// Returns a view of the fork at the revision being merged.
     pub(super) fn theirs(&self) -> View<'a> {
         self.at(self.merged)
     }
@@ -105,7 +107,8 @@ impl<'a> Sides<'a> {
         self.part.root()
     }
 
-    /// The inode of the target that an inode of the fork comes from, or has in common with it.
+    /// Returns the target's inode that corresponds to an inode of the fork: its source, or a
+    /// sibling fork's counterpart of that source.
     pub(super) async fn counterpart(&self, ino: u64) -> Result<Option<u64>> {
         if ino == self.root() {
             return Ok(Some(self.target.ino));
@@ -121,7 +124,7 @@ impl<'a> Sides<'a> {
         })
     }
 
-    /// Whether an inode of the target is the counterpart of something that the fork had.
+    /// Returns whether an inode of the target is the counterpart of an entry in the fork's base.
     pub(super) async fn has_before(&self, ino: u64) -> Result<bool> {
         let source = match &self.target.sibling {
             Some(_) => match self.view.tree.part(part_of(ino)).await? {
@@ -140,7 +143,7 @@ impl<'a> Sides<'a> {
         }
     }
 
-    /// Notes how far the fork is merged, and keeps that state for the next time.
+    /// Records how far the fork has been merged, and pins that state as the base of the next merge.
     pub(super) async fn note_merge(&self, tx: &mut Tx<'_>) -> Result<()> {
         let merged = MergedRecord {
             revision: self.merged.0,
@@ -154,18 +157,19 @@ impl<'a> Sides<'a> {
         tx.hold_revision(self.merged, holder(self.merged)).await?;
         tx.as_operation(MERGE, vec![self.base.0, self.merged.0]);
         tx.explain_too_large(
-            "this is too much to merge in one commit; merge earlier, while less has changed",
+            "the changes are too large to merge in one commit; merge more often, with \
+             fewer changes",
         );
         Ok(())
     }
 }
 
-/// The fork that a place is the top of.
+/// Returns the fork whose root directory is at `place`.
 async fn root_of(tx: &Tx<'_>, place: &ResolvedPath<'_>) -> Result<Arc<Part>> {
     let ino = place.found()?.ino;
     let part = tx.tree().part(part_of(ino)).await?;
     part.filter(|part| part.root() == ino).ok_or_else(|| {
-        Error::invalid("this is no fork; name the directory that a fork has made")
+        Error::invalid("this path is not a fork; give the top directory of a fork")
             .with("path", &place.path)
     })
 }
@@ -179,9 +183,9 @@ async fn find_target(tx: &mut Tx<'_>, part: &Part, into: Option<&str>) -> Result
     let place = tx.resolve(&path, true).await?;
     let permitted = tx.permit(Action::Write, &place).await;
     permitted.map_err(|error| match (error.kind(), into) {
-        // Where that is may be out of the caller's sight.
+        // The origin's path may be hidden from the caller, so the error must not include it.
         (Kind::PermissionDenied | Kind::NotFound, None) => {
-            Error::denied("the directory that was forked is not yours to change")
+            Error::denied("you do not have permission to change the directory that was forked")
         }
         _ => error,
     })?;
@@ -191,7 +195,8 @@ async fn find_target(tx: &mut Tx<'_>, part: &Part, into: Option<&str>) -> Result
     }
     let unrelated = || {
         Error::invalid(
-            "the two have nothing in common; merge a fork into the directory that it is of, or into another fork of that",
+            "the target is unrelated to the fork; merge a fork into the directory that \
+             was forked, or into another fork of that directory",
         )
         .with("into", &place.path)
     };
@@ -216,7 +221,8 @@ async fn path_of_origin(tx: &Tx<'_>, origin: u64) -> Result<String> {
     let found = tx.view().path_of(origin).await?;
     let (path, _) = found.ok_or_else(|| {
         Error::not_found(
-            "the directory that was forked is gone; name another fork of it to merge into",
+            "the directory that was forked no longer exists; name another fork of it to \
+             merge into",
         )
     })?;
     Ok(path)

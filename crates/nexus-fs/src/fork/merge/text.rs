@@ -1,4 +1,4 @@
-//! Three versions of a text made one, beside the threads that answer requests.
+//! Runs a three-way text merge away from the threads that serve requests.
 
 use nexus_kernel::Result;
 use nexus_text::merge_lines;
@@ -9,8 +9,8 @@ pub(crate) use nexus_text::{Merged, as_text, steps_to_compare};
 
 use crate::compute::compute;
 
-/// Takes in what both sides changed of `base`; lines that both did are marked. None if the texts
-/// differ in too much.
+/// Combines the changes that both sides made to `base`, putting conflict markers around lines that
+/// both changed. Returns `None` if the texts differ too much.
 pub(crate) async fn merge(base: String, ours: String, theirs: String) -> Result<Option<Merged>> {
     compute(move || merge_lines([&base, &ours, &theirs], MERGE_LINE_STEPS_MAX)).await
 }

@@ -1,18 +1,18 @@
-//! Since when the lines of a text are there. One that others have deleted and put there again is
-//! theirs, though it says the same as ours did.
+//! Tracks when each line of a text was added. A line that another writer deleted and added again
+//! belongs to that writer, even if it is identical to ours.
 
 use nexus_text::diff_lines;
 
 use super::ended;
 
-/// A text that changes, and after how many of our changes each of its lines came.
+/// A changing text and, for each of its lines, the number of our changes that preceded the line.
 pub(in super::super) struct Ages {
     text: String,
     since: Vec<usize>,
 }
 
 impl Ages {
-    /// What our first change left.
+    /// Starts with the text that our first change produced.
     pub(in super::super) fn of(text: &str) -> Self {
         let text = ended(text).into_owned();
         let since = vec![0; text.split_inclusive('\n').count()];
@@ -23,7 +23,7 @@ impl Ages {
         &self.text
     }
 
-    /// The text becomes another one, after so many of our changes.
+    /// Advances to the text `new`, which was written after `changes` of our changes.
     pub(in super::super) fn follow(&mut self, new: &str, changes: usize) {
         let new = ended(new).into_owned();
         let (mut since, mut at) = (Vec::new(), 0);
