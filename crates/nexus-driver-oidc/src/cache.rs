@@ -10,7 +10,7 @@ use parking_lot::RwLock;
 use reqwest::Client;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
-use crate::discovery::{Published, discover};
+use crate::discovery::{ProviderMetadata, discover};
 use crate::error::again;
 
 /// After this age, the cached data is refreshed in the background while callers keep using it.
@@ -22,13 +22,13 @@ pub(crate) const AGE_MAX: Duration = Duration::from_secs(60 * 60);
 pub(crate) const PAUSE: Duration = Duration::from_secs(10);
 
 /// The end time and the result of the last fetch.
-type LastReading = Option<(Timestamp, Result<Arc<Published>>)>;
+type LastReading = Option<(Timestamp, Result<Arc<ProviderMetadata>>)>;
 
 pub(crate) struct Cache {
     issuer: String,
     http: Client,
     clock: Arc<dyn Clock>,
-    known: RwLock<Option<(Timestamp, Arc<Published>)>>,
+    known: RwLock<Option<(Timestamp, Arc<ProviderMetadata>)>>,
     /// Locked during a fetch, so that all waiting callers share one response.
     last: Arc<Mutex<LastReading>>,
 }
@@ -45,7 +45,7 @@ impl Cache {
     }
 
     /// Returns the provider's metadata. Waits for a fetch only if the cache is empty or too old.
-    pub(crate) async fn get(self: &Arc<Self>) -> Result<Arc<Published>> {
+    pub(crate) async fn get(self: &Arc<Self>) -> Result<Arc<ProviderMetadata>> {
         let known = self.known.read().clone();
         let Some((at, published)) = known.filter(|(at, _)| self.age(*at) < AGE_MAX) else {
             return self.newest().await;
@@ -60,7 +60,7 @@ impl Cache {
     }
 
     /// Fetches the metadata, or returns the last result if it is less than [`PAUSE`] old.
-    pub(crate) async fn newest(self: &Arc<Self>) -> Result<Arc<Published>> {
+    pub(crate) async fn newest(self: &Arc<Self>) -> Result<Arc<ProviderMetadata>> {
         let last = Arc::clone(&self.last).lock_owned().await;
         if let Some(outcome) = self.recent(&last) {
             return shared(outcome);
@@ -77,7 +77,7 @@ impl Cache {
     async fn read(
         self: Arc<Self>,
         mut last: OwnedMutexGuard<LastReading>,
-    ) -> Result<Arc<Published>> {
+    ) -> Result<Arc<ProviderMetadata>> {
         let outcome = discover(&self.http, &self.issuer).await.map(Arc::new);
         let now = self.clock.now();
         match &outcome {
@@ -92,7 +92,7 @@ impl Cache {
         outcome
     }
 
-    fn recent<'a>(&self, last: &'a LastReading) -> Option<&'a Result<Arc<Published>>> {
+    fn recent<'a>(&self, last: &'a LastReading) -> Option<&'a Result<Arc<ProviderMetadata>>> {
         let (at, outcome) = last.as_ref()?;
         (self.age(*at) < PAUSE).then_some(outcome)
     }
@@ -104,6 +104,6 @@ impl Cache {
     }
 }
 
-fn shared(outcome: &Result<Arc<Published>>) -> Result<Arc<Published>> {
+fn shared(outcome: &Result<Arc<ProviderMetadata>>) -> Result<Arc<ProviderMetadata>> {
     outcome.as_ref().map(Arc::clone).map_err(again)
 }

@@ -121,7 +121,7 @@ impl Claims {
 
 impl Person {
     /// Returns whether the claims contain both an email address and its verification status.
-    pub(crate) fn tells_of_email(&self) -> bool {
+    pub(crate) fn has_email_status(&self) -> bool {
         self.email.is_some() && self.is_verified().is_some()
     }
 

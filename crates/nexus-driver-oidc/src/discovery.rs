@@ -19,7 +19,7 @@ struct Document {
     token_endpoint_auth_methods_supported: Option<Vec<String>>,
 }
 
-pub(crate) struct Published {
+pub(crate) struct ProviderMetadata {
     /// The issuer, exactly as the provider spells it.
     pub(crate) issuer: String,
     /// Only sign-in uses these two. Issuers for workloads omit them (GitHub Actions) or put a URN there (Amazon EKS).
@@ -38,7 +38,7 @@ pub(crate) struct CodeFlow {
     pub(crate) token: Url,
 }
 
-impl Published {
+impl ProviderMetadata {
     pub(crate) fn code_flow(&self) -> Result<CodeFlow> {
         let (Some(authorization), Some(token)) = (&self.authorization, &self.token) else {
             return Err(Error::unsupported(
@@ -57,7 +57,7 @@ impl Published {
     }
 }
 
-pub(crate) async fn discover(http: &Client, issuer: &str) -> Result<Published> {
+pub(crate) async fn discover(http: &Client, issuer: &str) -> Result<ProviderMetadata> {
     // The issuers of Auth0 and Authentik end with a slash, which users may omit.
     let issuer = issuer.trim_end_matches('/');
     let request = http.get(format!("{issuer}/.well-known/openid-configuration"));
@@ -79,7 +79,7 @@ pub(crate) async fn discover(http: &Client, issuer: &str) -> Result<Published> {
     let userinfo = document.userinfo_endpoint.as_deref();
     let methods = document.token_endpoint_auth_methods_supported;
     let offers = |method| methods.iter().flatten().any(|offered| offered == method);
-    Ok(Published {
+    Ok(ProviderMetadata {
         issuer: document.issuer,
         authorization: document.authorization_endpoint,
         token: document.token_endpoint,

@@ -16,7 +16,7 @@ use url::form_urlencoded::{Serializer, byte_serialize};
 use crate::cache::Cache;
 use crate::claims::{Claims, Person};
 use crate::config::OidcConfig;
-use crate::discovery::Published;
+use crate::discovery::ProviderMetadata;
 use crate::error::{Check, of_token_endpoint};
 use crate::http::{ask, client};
 use crate::keys::{TOKEN_MAX, Token};
@@ -80,7 +80,7 @@ impl OidcProvider {
         let tokens: Tokens = answer.json()?;
         let (mut vouched, claims) = self.check(&tokens.id_token, &self.config.client_id).await?;
         claims.check_attempt(&self.config.client_id, &attempt.nonce)?;
-        if !claims.person.tells_of_email()
+        if !claims.person.has_email_status()
             && let (Some(userinfo), Some(token)) = (&published.userinfo, tokens.access_token)
         {
             let request = self.http.get(userinfo.clone()).bearer_auth(token);
@@ -93,7 +93,7 @@ impl OidcProvider {
 
     fn token_request(
         &self,
-        published: &Published,
+        published: &ProviderMetadata,
         attempt: &SignInAttempt,
         code: &str,
     ) -> Result<RequestBuilder> {

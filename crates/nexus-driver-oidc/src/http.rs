@@ -48,7 +48,7 @@ fn install_tls() {
     let _ = rustls::crypto::ring::default_provider().install_default();
 }
 
-pub(crate) struct Answer {
+pub(crate) struct ProviderResponse {
     what: &'static str,
     status: StatusCode,
     body: Vec<u8>,
@@ -56,7 +56,7 @@ pub(crate) struct Answer {
 
 /// Sends a request and returns the whole response, whatever its status. `what` names the request in
 /// errors.
-pub(crate) async fn ask(what: &'static str, request: RequestBuilder) -> Result<Answer> {
+pub(crate) async fn ask(what: &'static str, request: RequestBuilder) -> Result<ProviderResponse> {
     let away = |error: reqwest::Error| {
         let message = if error.is_timeout() {
             "the request to the identity provider timed out; try again, or check the \
@@ -71,7 +71,7 @@ pub(crate) async fn ask(what: &'static str, request: RequestBuilder) -> Result<A
     };
     let request = request.header(ACCEPT, "application/json");
     let mut response = request.send().await.map_err(away)?;
-    let mut answer = Answer {
+    let mut answer = ProviderResponse {
         what,
         status: response.status(),
         body: Vec::new(),
@@ -85,7 +85,7 @@ pub(crate) async fn ask(what: &'static str, request: RequestBuilder) -> Result<A
     Ok(answer)
 }
 
-impl Answer {
+impl ProviderResponse {
     /// Parses the body of a successful response as JSON.
     pub(crate) fn json<T: DeserializeOwned>(&self) -> Result<T> {
         if self.status.is_redirection() {

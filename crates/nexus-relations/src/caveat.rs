@@ -14,7 +14,7 @@ mod types;
 mod value;
 
 use evaluate::Evaluator;
-use expression::{Node, Refusal};
+use expression::{ExpressionError, Node};
 use value::{Type, Value};
 
 #[derive(Debug)]
@@ -56,8 +56,13 @@ impl Caveat {
             }
             parameters.push((name.text.clone(), known));
         }
-        let refused =
-            |refusal: Refusal| error_at(source, caveat.body.at + refusal.at, refusal.message);
+        let refused = |expression_error: ExpressionError| {
+            error_at(
+                source,
+                caveat.body.at + expression_error.at,
+                expression_error.message,
+            )
+        };
         let test = expression::parse(&caveat.body.text).map_err(refused)?;
         let result = types::type_of(&test, &mut parameters.clone()).map_err(refused)?;
         if !matches!(result, Type::Bool | Type::Any) {

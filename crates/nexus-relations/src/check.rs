@@ -8,7 +8,7 @@ use nexus_kernel::{Error, Result, Timestamp};
 use crate::caveat::Verdict;
 use crate::engine::Engine;
 use crate::graph::{Unknown, Walk};
-use crate::solver::{Asked, Solver, Value};
+use crate::solver::{CheckContext, Solver, Value};
 use crate::store::{Holders, ObjectId};
 use crate::tuple::{EVERYONE, Facts, Object, Subject};
 
@@ -116,7 +116,7 @@ impl Engine {
             return Err(Error::invalid(message).with("subject", subject));
         }
         let store = self.store();
-        let asked = Asked {
+        let asked = CheckContext {
             subject: store
                 .find(kind, &subject.object.id)
                 .unwrap_or(ObjectId::UNKNOWN),

@@ -5,7 +5,7 @@ use nexus_kernel::{Result, Timestamp};
 use crate::budget::Budget;
 use crate::check::about;
 use crate::engine::Engine;
-use crate::schema::{Arrow, How, RuleId, Union};
+use crate::schema::{Arrow, RuleBody, RuleId, Union};
 use crate::store::{Holders, ObjectId};
 use crate::tuple::{Object, Subject, Tuple};
 
@@ -60,15 +60,15 @@ impl Expander<'_> {
     fn rule(&mut self, rule: RuleId) -> Result<Expansion> {
         self.budget.spend(1)?;
         Ok(match &self.engine.schema().rule(rule).spelled {
-            How::Union(union) => Expansion::Union(self.union(union)?),
-            How::Intersection(rules) => {
+            RuleBody::Union(union) => Expansion::Union(self.union(union)?),
+            RuleBody::Intersection(rules) => {
                 let parts = rules.iter().map(|rule| self.part(*rule));
                 Expansion::Intersection(parts.collect::<Result<_>>()?)
             }
-            How::Exclusion(from, what) => {
+            RuleBody::Exclusion(from, what) => {
                 Expansion::Exclusion(Box::new(self.part(*from)?), Box::new(self.part(*what)?))
             }
-            How::Each(arrow) => match self.arrow(arrow)? {
+            RuleBody::Each(arrow) => match self.arrow(arrow)? {
                 none if none.is_empty() => Expansion::Union(none),
                 parts => Expansion::Intersection(parts),
             },

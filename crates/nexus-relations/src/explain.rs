@@ -9,7 +9,7 @@ use crate::caveat::Verdict;
 use crate::check::{Decision, Question, about, decide};
 use crate::engine::Engine;
 use crate::graph::{Part, Unknown, Walk};
-use crate::schema::{Allowed, How, Who};
+use crate::schema::{Allowed, RuleBody, SubjectForm};
 use crate::solver::{Solver, Value};
 use crate::store::{Edge, ObjectId};
 use crate::tuple::{Object, Tuple};
@@ -227,7 +227,7 @@ impl<'a> Explainer<'a> {
     fn missing(&self, unknown: Unknown) -> impl Iterator<Item = Obstacle> {
         let (schema, store) = (self.engine.schema(), self.engine.store());
         let could_lead = |allowed: &Allowed| {
-            matches!(allowed.who, Who::HoldersOf(_))
+            matches!(allowed.who, SubjectForm::HoldersOf(_))
                 || schema.kind_name(allowed.kind) == self.question.subject.object.kind
         };
         let mut relations = self.solver.graph.relations(unknown).to_vec();
@@ -237,9 +237,9 @@ impl<'a> Explainer<'a> {
                 && schema.rule(*relation).allowed.iter().any(could_lead)
         });
         let arrows = match &schema.rule(unknown.1).how {
-            How::Union(union) => &union.arrows[..],
-            How::Each(arrow) => std::slice::from_ref(arrow),
-            How::Intersection(_) | How::Exclusion(..) => &[],
+            RuleBody::Union(union) => &union.arrows[..],
+            RuleBody::Each(arrow) => std::slice::from_ref(arrow),
+            RuleBody::Intersection(_) | RuleBody::Exclusion(..) => &[],
         };
         for arrow in arrows {
             let mut edges = store.edges(unknown.0, arrow.over);

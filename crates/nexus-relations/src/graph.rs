@@ -9,7 +9,7 @@ use hashbrown::HashSet;
 use nexus_kernel::{Result, Timestamp};
 
 use crate::budget::Budget;
-use crate::schema::{Arrow, How, RuleId, Schema, Union};
+use crate::schema::{Arrow, RuleBody, RuleId, Schema, Union};
 use crate::store::{Edge, Holders, ObjectId, Store};
 
 /// A node of the graph, which stands for "the subject has this rule on this object".
@@ -54,7 +54,7 @@ pub(crate) struct Graph<'a> {
 impl<'a> Graph<'a> {
     pub(crate) fn union(self, (_, rule): Unknown) -> Option<&'a Union> {
         match &self.schema.rule(rule).how {
-            How::Union(union) => Some(union),
+            RuleBody::Union(union) => Some(union),
             _ => None,
         }
     }
@@ -95,7 +95,7 @@ impl<'a> Graph<'a> {
     pub(crate) fn for_parts(self, (object, rule): Unknown, mut visit: impl FnMut(Part<'a>)) {
         let beside = |rule: &RuleId| Part::beside((object, *rule), false);
         match &self.schema.rule(rule).how {
-            How::Union(union) => {
+            RuleBody::Union(union) => {
                 for relation in &union.direct {
                     for edge in self.store.edges_to_holders(object, *relation) {
                         visit(Part::behind(edge, edge.holders.rule()));
@@ -106,12 +106,12 @@ impl<'a> Graph<'a> {
                     self.follow(object, arrow).for_each(&mut visit);
                 }
             }
-            How::Intersection(rules) => rules.iter().map(beside).for_each(visit),
-            How::Exclusion(from, what) => {
+            RuleBody::Intersection(rules) => rules.iter().map(beside).for_each(visit),
+            RuleBody::Exclusion(from, what) => {
                 visit(beside(from));
                 visit(Part::beside((object, *what), true));
             }
-            How::Each(arrow) => self.follow(object, arrow).for_each(visit),
+            RuleBody::Each(arrow) => self.follow(object, arrow).for_each(visit),
         }
     }
 

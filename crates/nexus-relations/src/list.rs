@@ -9,8 +9,8 @@ use crate::check::{Asker, Decision, about, decide};
 use crate::engine::Engine;
 use crate::graph::{Graph, Unknown, Walk};
 use crate::page::{Page, Paging};
-use crate::schema::{How, RuleId, Schema};
-use crate::solver::{Asked, Solver};
+use crate::schema::{RuleBody, RuleId, Schema};
+use crate::solver::{CheckContext, Solver};
 use crate::store::{Edge, ObjectId};
 use crate::tuple::{EVERYONE, Facts, Object, Subject};
 
@@ -97,13 +97,13 @@ fn giving_relations(schema: &Schema, rule: RuleId) -> HashSet<RuleId> {
     while let Some(rule) = walk.next() {
         let mut parts = schema.parts(rule);
         match &schema.rule(rule).how {
-            How::Union(union) => {
+            RuleBody::Union(union) => {
                 relations.extend(&union.direct);
                 relations.extend(union.arrows.iter().map(|arrow| arrow.over));
             }
-            How::Each(arrow) => relations.extend([arrow.over]),
+            RuleBody::Each(arrow) => relations.extend([arrow.over]),
             // No subject has an intersection or exclusion without having its first operand.
-            How::Intersection(_) | How::Exclusion(..) => parts.truncate(1),
+            RuleBody::Intersection(_) | RuleBody::Exclusion(..) => parts.truncate(1),
         }
         walk.extend(parts);
     }
@@ -136,17 +136,17 @@ impl Engine {
         let (store, start) = (self.store(), self.unknown(object, permission)?);
         let about = about(object, permission);
         let everyone = store.find(wanted, EVERYONE).filter(|_| relation.is_none());
-        let stranger = Asked {
+        let unnamed = CheckContext {
             subject: ObjectId::UNKNOWN,
             holders,
             everyone,
             now,
             facts,
         };
-        let mut solver = Solver::new(self.graph(), stranger, self.budget());
+        let mut solver = Solver::new(self.graph(), unnamed, self.budget());
         let everyone = decide(&mut solver, start).map_err(&about)?;
         let reached =
-            reached_subjects(self.graph(), start, stranger, &mut solver.budget).map_err(&about)?;
+            reached_subjects(self.graph(), start, unnamed, &mut solver.budget).map_err(&about)?;
         let candidates = reached.into_iter().filter_map(|found| match found.0 {
             ObjectId::UNKNOWN_TOO => (object.kind == kind).then_some((object.id.as_str(), found)),
             subject => (store.kind(subject) == wanted).then(|| (store.name(subject), found)),
@@ -155,7 +155,7 @@ impl Engine {
             let decision = if is_sure {
                 Decision::Yes
             } else {
-                solver.turn_to(subject);
+                solver.switch_subject(subject);
                 decide(&mut solver, start).map_err(&about)?
             };
             let is_listed = decision != Decision::No || everyone != Decision::No;
@@ -177,7 +177,7 @@ impl Engine {
 fn reached_subjects(
     graph: Graph<'_>,
     start: Unknown,
-    asked: Asked<'_>,
+    asked: CheckContext<'_>,
     budget: &mut Budget,
 ) -> Result<HashMap<ObjectId, bool>> {
     let is_plain = |edge: &Edge| graph.store.condition(edge).is_none();

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::schema::read;
-use crate::schema::written::{Expression, Written};
+use crate::schema::written::{Expression, SchemaAst};
 use crate::{EVERYONE, Object, Subject, Tuple};
 
 pub(crate) mod compare;
@@ -17,7 +17,7 @@ type Subjects = BTreeSet<Subject>;
 type Sets = BTreeMap<(Object, String), Subjects>;
 
 pub(crate) struct Reference {
-    written: Written,
+    written: SchemaAst,
     tuples: Vec<Tuple>,
     objects: BTreeSet<Object>,
     sets: Sets,

@@ -10,9 +10,9 @@ use nexus_kernel::{Error, Result};
 
 use crate::caveat::Caveat;
 
-mod beside;
+mod built_in;
 mod compile;
-mod dissolve;
+mod flatten_unions;
 mod lexer;
 mod names;
 mod openfga;
@@ -22,7 +22,9 @@ pub(crate) mod written;
 mod zed;
 
 pub(crate) use names::Names;
-pub(crate) use rules::{Allowed, Arrow, CaveatId, How, KindId, Rule, RuleId, Union, Who};
+pub(crate) use rules::{
+    Allowed, Arrow, CaveatId, KindId, Rule, RuleBody, RuleId, SubjectForm, Union,
+};
 
 /// The maximum length of a schema's text, in bytes.
 pub const SCHEMA_BYTES_MAX: usize = 1 << 20;
@@ -82,7 +84,7 @@ impl Schema {
 }
 
 /// Parses a schema into its syntax tree, without resolving names.
-pub(crate) fn read(source: &str) -> Result<written::Written> {
+pub(crate) fn read(source: &str) -> Result<written::SchemaAst> {
     if source.len() > SCHEMA_BYTES_MAX {
         let error = Error::limit("the schema exceeds 1 MiB; remove unused definitions");
         return Err(error.with("bytes", source.len()));

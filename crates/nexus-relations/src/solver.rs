@@ -14,7 +14,7 @@ use nexus_kernel::{Result, Timestamp};
 use crate::budget::Budget;
 use crate::caveat::Verdict;
 use crate::graph::{Graph, Part, Unknown};
-use crate::schema::How;
+use crate::schema::RuleBody;
 use crate::store::{Edge, Holders, ObjectId};
 use crate::tuple::Facts;
 
@@ -40,7 +40,7 @@ impl Value {
 
 /// The subject, time and facts that all checks of one solver share.
 #[derive(Clone, Copy)]
-pub(crate) struct Asked<'a> {
+pub(crate) struct CheckContext<'a> {
     pub(crate) subject: ObjectId,
     pub(crate) holders: Holders,
     /// The wildcard of the subject's type, if any tuple names it.
@@ -97,7 +97,7 @@ const FREE: usize = usize::MAX;
 
 pub(crate) struct Solver<'a> {
     pub(crate) graph: Graph<'a>,
-    pub(crate) asked: Asked<'a>,
+    pub(crate) asked: CheckContext<'a>,
     pub(crate) budget: Budget,
     known: HashMap<Unknown, Known>,
     frames: Vec<Frame>,
@@ -110,7 +110,7 @@ pub(crate) struct Solver<'a> {
 }
 
 impl<'a> Solver<'a> {
-    pub(crate) fn new(graph: Graph<'a>, asked: Asked<'a>, budget: Budget) -> Self {
+    pub(crate) fn new(graph: Graph<'a>, asked: CheckContext<'a>, budget: Budget) -> Self {
         Self {
             graph,
             asked,
@@ -126,7 +126,7 @@ impl<'a> Solver<'a> {
     }
 
     /// Switches to another subject of the same type, keeping the remaining budget.
-    pub(crate) fn turn_to(&mut self, subject: ObjectId) {
+    pub(crate) fn switch_subject(&mut self, subject: ObjectId) {
         self.asked.subject = subject;
         self.known.clear();
     }
@@ -232,12 +232,12 @@ impl<'a> Solver<'a> {
             low: FREE,
             rises: self.rises,
         });
-        self.take_apart(unknown)
+        self.push_parts(unknown)
     }
 
     /// Pushes the parts of the top frame's unknown on the stack, and sets the frame's initial
     /// value.
-    fn take_apart(&mut self, unknown: Unknown) -> Result<()> {
+    fn push_parts(&mut self, unknown: Unknown) -> Result<()> {
         let (graph, now) = (self.graph, self.asked.now);
         let before = self.parts.len();
         let mut steps = 1;
@@ -311,9 +311,11 @@ impl<'a> Solver<'a> {
     fn answer(&mut self, part: Value, low: usize) {
         let frame = self.frames.last_mut().expect("a part belongs to a frame");
         frame.value = match self.graph.schema.rule(frame.unknown.1).how {
-            How::Union(_) => frame.value.max(part),
-            How::Exclusion(..) if frame.answered == 1 => frame.value.min(part.not()),
-            How::Intersection(_) | How::Each(_) | How::Exclusion(..) => frame.value.min(part),
+            RuleBody::Union(_) => frame.value.max(part),
+            RuleBody::Exclusion(..) if frame.answered == 1 => frame.value.min(part.not()),
+            RuleBody::Intersection(_) | RuleBody::Each(_) | RuleBody::Exclusion(..) => {
+                frame.value.min(part)
+            }
         };
         frame.answered += 1;
         frame.low = frame.low.min(low);
@@ -322,7 +324,7 @@ impl<'a> Solver<'a> {
     /// Whether no further part can change the value.
     fn is_decided(&self, frame: &Frame) -> bool {
         match self.graph.schema.rule(frame.unknown.1).how {
-            How::Union(_) => frame.value == Value::Yes,
+            RuleBody::Union(_) => frame.value == Value::Yes,
             _ => frame.value == Value::No,
         }
     }
@@ -347,7 +349,7 @@ impl<'a> Solver<'a> {
             (frame.low, frame.answered, frame.rises) = (FREE, 0, self.rises);
             let (unknown, tied) = (frame.unknown, frame.tied);
             self.release(tied, FREE);
-            self.take_apart(unknown)?;
+            self.push_parts(unknown)?;
             return Ok(None);
         }
         let Frame {

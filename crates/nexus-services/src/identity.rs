@@ -35,7 +35,7 @@ mod roster;
 mod rules;
 mod secret;
 mod sessions;
-mod shelf;
+mod storage;
 mod store;
 mod users;
 
@@ -126,7 +126,7 @@ impl Keys {
             prefix: None,
             expires: None,
         };
-        self.to_the_end(|store| async move { store.create_first(first).await })
+        self.run_to_completion(|store| async move { store.create_first(first).await })
             .await
     }
 
@@ -137,12 +137,12 @@ impl Keys {
         administer(&*self.store.parts.authorizer, who).await
     }
 
-    async fn to_the_end<T, F>(&self, change: impl FnOnce(Arc<KeyStore>) -> F) -> Result<T>
+    async fn run_to_completion<T, F>(&self, change: impl FnOnce(Arc<KeyStore>) -> F) -> Result<T>
     where
         T: Send + 'static,
         F: Future<Output = Result<T>> + Send + 'static,
     {
-        crate::task::to_the_end(change(Arc::clone(&self.store))).await
+        crate::task::run_to_completion(change(Arc::clone(&self.store))).await
     }
 }
 
@@ -201,7 +201,7 @@ impl KeyService for Keys {
     async fn create(&self, who: &Context, new: NewKey) -> Result<CreatedKey> {
         self.permit(who).await?;
         let who = who.clone();
-        self.to_the_end(|store| async move { store.create(&who, new).await })
+        self.run_to_completion(|store| async move { store.create(&who, new).await })
             .await
     }
 
@@ -216,7 +216,7 @@ impl KeyService for Keys {
         let keys: Vec<KeyInfo> = rest
             .by_ref()
             .take(limit)
-            .map(|stored| self.store.told(&table, stored))
+            .map(|stored| self.store.describe(&table, stored))
             .collect();
         let last = keys.last().map(|key| key.key_id.clone());
         Ok(KeyPage {
@@ -229,19 +229,19 @@ impl KeyService for Keys {
         self.permit(who).await?;
         Ok(self
             .store
-            .told(&self.store.table.load(), &*self.store.find(key_id)?))
+            .describe(&self.store.table.load(), &*self.store.find(key_id)?))
     }
 
     async fn limit(&self, who: &Context, key_id: &str, rate: Option<Rate>) -> Result<KeyInfo> {
         self.permit(who).await?;
         let (who, key_id) = (who.clone(), key_id.to_owned());
-        self.to_the_end(|store| async move { store.limit(&who, &key_id, rate).await })
+        self.run_to_completion(|store| async move { store.limit(&who, &key_id, rate).await })
             .await
     }
 
     async fn delegate(&self, who: &Context, ask: Delegate) -> Result<CreatedKey> {
         let who = who.clone();
-        self.to_the_end(|store| async move { store.delegate(&who, ask).await })
+        self.run_to_completion(|store| async move { store.delegate(&who, ask).await })
             .await
     }
 
@@ -252,7 +252,7 @@ impl KeyService for Keys {
             .filter(|key| key.record.info.delegated_by.is_some());
         let theirs = delegated
             .filter(|key| who.rights == Rights::Admin || delegation::is_from(&table, key, who));
-        theirs.map(|key| self.store.told(&table, key)).collect()
+        theirs.map(|key| self.store.describe(&table, key)).collect()
     }
 
     fn delegation(&self, who: &Principal) -> Option<Delegation> {
@@ -299,14 +299,14 @@ impl KeyService for Keys {
             self.permit(who).await?;
         }
         let (who, key_id) = (who.clone(), key_id.to_owned());
-        self.to_the_end(|store| async move { store.revoke(&who, &key_id).await })
+        self.run_to_completion(|store| async move { store.revoke(&who, &key_id).await })
             .await
     }
 
     async fn update(&self, who: &Context, key_id: &str, update: KeyUpdate) -> Result<KeyInfo> {
         self.permit(who).await?;
         let (who, key_id) = (who.clone(), key_id.to_owned());
-        self.to_the_end(|store| async move { store.update(&who, &key_id, update).await })
+        self.run_to_completion(|store| async move { store.update(&who, &key_id, update).await })
             .await
     }
 }

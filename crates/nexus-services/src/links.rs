@@ -126,7 +126,7 @@ impl Links {
         Ok(PublicLink {
             address,
             warnings,
-            ..told(id, &link)
+            ..describe(id, &link)
         })
     }
 
@@ -163,7 +163,7 @@ impl Links {
             return Err(Register::<Link>::missing(id));
         }
         self.links.remove(who, id).await?;
-        Ok(told(id, &link))
+        Ok(describe(id, &link))
     }
 
     /// Resolves a token to its path and to the context in which to read it. That context may allow
@@ -245,7 +245,7 @@ impl Links {
         let meant = all
             .iter()
             .filter(|(_, link)| is_meant(link) && !self.has_expired(link));
-        meant.map(|(id, link)| told(id, link)).collect()
+        meant.map(|(id, link)| describe(id, link)).collect()
     }
 }
 
@@ -283,7 +283,7 @@ fn is_theirs(who: &Principal, link: &Link) -> bool {
         || who.actor() == link.maker && place_for(who, &link.path) == Place::Within
 }
 
-fn told(id: &str, link: &Link) -> PublicLink {
+fn describe(id: &str, link: &Link) -> PublicLink {
     PublicLink {
         id: id.to_owned(),
         path: link.path.clone(),

@@ -24,10 +24,10 @@ mod bucket;
 mod tests;
 
 /// The minimum interval between two updates of a key's shared counter.
-const TELL_EVERY: Duration = Duration::from_millis(100);
+const REPORT_INTERVAL: Duration = Duration::from_millis(100);
 /// The lifetime of a shared counter. Older usage no longer affects any bucket, except at the
 /// slowest rates.
-const REMEMBERED: Duration = Duration::from_secs(600);
+const COUNTER_LIFETIME: Duration = Duration::from_secs(600);
 /// At this many buckets, full ones are evicted, because they hold no information.
 const BUCKETS_MAX: usize = 20_000;
 
@@ -68,18 +68,18 @@ impl Rates {
             burst: rate.burst.max(1),
         };
         let now = Instant::now();
-        let take = |bucket: &mut Bucket| (bucket.take(rate, now), bucket.begins_to_tell());
+        let take = |bucket: &mut Bucket| (bucket.take(rate, now), bucket.start_reporting());
         let taken = self.shared.bucket(key_id, take);
-        let (taken, to_tell) = taken.unwrap_or_else(|| {
+        let (taken, must_report) = taken.unwrap_or_else(|| {
             let mut buckets = self.shared.buckets.lock();
             if buckets.len() >= BUCKETS_MAX {
-                buckets.retain(|_, bucket| !bucket.says_nothing(now));
+                buckets.retain(|_, bucket| !bucket.is_idle(now));
             }
             let bucket = buckets.entry(key_id.to_owned());
             take(bucket.or_insert_with(|| Bucket::full(rate, now)))
         });
-        if to_tell {
-            tokio::spawn(Arc::clone(&self.shared).tell(key_id.to_owned()));
+        if must_report {
+            tokio::spawn(Arc::clone(&self.shared).report_usage(key_id.to_owned()));
         }
         taken.map_err(|wait| too_often(rate, wait))
     }
@@ -87,14 +87,14 @@ impl Rates {
 
 impl Shared {
     /// Reports a bucket's usage to the shared counter until there is no new usage.
-    async fn tell(self: Arc<Self>, key_id: String) {
+    async fn report_usage(self: Arc<Self>, key_id: String) {
         let counter = format!("rate/{key_id}");
-        while let Some(next) = self.bucket(&key_id, |bucket| bucket.next_telling) {
+        while let Some(next) = self.bucket(&key_id, |bucket| bucket.next_report) {
             sleep_until(next).await;
-            let told = self.bucket(&key_id, |bucket| bucket.tells(next + TELL_EVERY));
+            let told = self.bucket(&key_id, |bucket| bucket.take_report(next + REPORT_INTERVAL));
             let Some(taken) = told.flatten() else { return };
-            let sum = self.store.add(&counter, taken, REMEMBERED).await;
-            self.bucket(&key_id, |bucket| bucket.learns(taken, sum));
+            let sum = self.store.add(&counter, taken, COUNTER_LIFETIME).await;
+            self.bucket(&key_id, |bucket| bucket.apply_shared_count(taken, sum));
         }
     }
 

@@ -36,7 +36,7 @@ const ROWS: usize = 1_000;
 const TIME: Duration = Duration::from_secs(10);
 const TIME_MAX: Duration = Duration::from_secs(3600);
 /// The number of queries that run at once. Further queries wait.
-const QUESTIONS_MAX: usize = 4;
+const QUERIES_MAX: usize = 4;
 
 /// Keeps the SQL tables of a zone up to date until it is dropped, and lets administrators query
 /// them.
@@ -70,7 +70,7 @@ impl Records {
         Self {
             projector,
             authorizer,
-            questions: Semaphore::new(QUESTIONS_MAX),
+            questions: Semaphore::new(QUERIES_MAX),
             task: Mutex::new(task),
         }
     }
@@ -100,7 +100,7 @@ impl Records {
             Error::limit(
                 "the query timed out while waiting for other queries to finish; try again later",
             )
-            .with("questions_max", QUESTIONS_MAX)
+            .with("questions_max", QUERIES_MAX)
         })?;
         let found = store.query(sql, limits).await?;
         let rows = found.rows.into_iter();

@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::Mutex;
 
-use crate::task::to_the_end;
+use crate::task::run_to_completion;
 
 const ENTRIES_MAX: usize = 10_000;
 
@@ -156,7 +156,7 @@ impl<T: Registered> Register<T> {
             Arc::clone(&self.entries),
             who.clone(),
         );
-        to_the_end(async move {
+        run_to_completion(async move {
             let _turn = turn;
             let stored = rows.commit(&who, &changes).await;
             // If the outcome is unknown, apply the change in memory, because it may have been meant

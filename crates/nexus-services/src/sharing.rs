@@ -8,21 +8,21 @@
 
 mod authorizer;
 mod barriers;
+mod effective_access;
 mod entities;
 mod files;
+mod grant_ancestors;
 mod groups;
 mod hard_links;
-mod ledger;
 mod names;
 mod namespaces;
 mod new_readers;
 mod personal;
+mod relation_store;
 mod relations;
 mod run_forks;
 mod shares;
-mod standing;
 mod table;
-mod ways;
 
 pub use authorizer::SharingAuthorizer;
 #[doc(inline)]

@@ -4,7 +4,7 @@ use nexus_kernel::{Error, Result};
 
 /// Runs a change in its own task. Otherwise a request that is dropped between the durable write and
 /// the update of memory could leave revoked access in effect.
-pub async fn to_the_end<T: Send + 'static>(
+pub async fn run_to_completion<T: Send + 'static>(
     change: impl Future<Output = Result<T>> + Send + 'static,
 ) -> Result<T> {
     tokio::spawn(change).await.unwrap_or_else(|stopped| {
@@ -14,3 +14,6 @@ pub async fn to_the_end<T: Send + 'static>(
         Err(error.outcome_unknown().because(stopped))
     })
 }
+
+#[doc(hidden)]
+pub use run_to_completion as to_the_end;

@@ -136,7 +136,7 @@ impl Vault {
             changed: self.parts.clock.now().0,
         };
         let sealed = self.sealed.put(who, &ask.name, || Ok(sealed)).await?;
-        Ok(told(&ask.name, &sealed))
+        Ok(describe(&ask.name, &sealed))
     }
 
     /// Lists the credentials, without their secrets.
@@ -146,7 +146,7 @@ impl Vault {
             .sealed
             .all()
             .iter()
-            .map(|(name, sealed)| told(name, sealed))
+            .map(|(name, sealed)| describe(name, sealed))
             .collect())
     }
 
@@ -155,7 +155,7 @@ impl Vault {
         administer(&*self.parts.authorizer, who).await?;
         let sealed = self.sealed.find(name)?;
         self.sealed.remove(who, name).await?;
-        Ok(told(name, &sealed))
+        Ok(describe(name, &sealed))
     }
 
     /// Decrypts a credential for a storage driver. No protocol exposes this. Returns `Unavailable`
@@ -213,7 +213,7 @@ fn fingerprint(key: &Key) -> String {
     hex::encode(&blake3::derive_key("nexus master key fingerprint", key)[..6])
 }
 
-fn told(name: &str, sealed: &Sealed) -> Credential {
+fn describe(name: &str, sealed: &Sealed) -> Credential {
     Credential {
         name: name.to_owned(),
         sealed_by: sealed.master.clone(),

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use super::expression::{Node, Sign, What};
+use super::expression::{Node, NodeKind, Sign};
 use super::types::LOOPS;
 use super::value::{Type, Value, read_duration};
 use crate::text::read_moment;
@@ -37,17 +37,17 @@ impl<'a> Evaluator<'a> {
             return unknown("the caveat takes too many steps to evaluate; pass shorter lists");
         }
         match &node.what {
-            What::Literal(value) => Ok(value.clone()),
-            What::Name(name) => {
+            NodeKind::Literal(value) => Ok(value.clone()),
+            NodeKind::Name(name) => {
                 let known = self.scope.iter().rev().find(|(known, _)| known == name);
                 known.map_or_else(|| unknown(name), |(_, value)| value.clone())
             }
-            What::List(items) => {
+            NodeKind::List(items) => {
                 let items: Result<Vec<Value>, _> =
                     items.iter().map(|item| self.value(item)).collect();
                 Ok(Value::List(items?.into()))
             }
-            What::Map(items) => {
+            NodeKind::Map(items) => {
                 let mut map = BTreeMap::new();
                 for (key, value) in items {
                     if let Value::String(key) = self.value(key)? {
@@ -56,23 +56,23 @@ impl<'a> Evaluator<'a> {
                 }
                 Ok(Value::Map(Arc::new(map)))
             }
-            What::Field(value, name) => self.field(value, name),
-            What::Item(value, key) => {
+            NodeKind::Field(value, name) => self.field(value, name),
+            NodeKind::Item(value, key) => {
                 let (value, key) = (self.value(value)?, self.value(key)?);
                 item(&value, &key)
             }
-            What::Call {
+            NodeKind::Call {
                 name, arguments, ..
             } => self.call(name, arguments),
-            What::Not(value) => match self.value(value)? {
+            NodeKind::Not(value) => match self.value(value)? {
                 Value::Bool(value) => Ok(Value::Bool(!value)),
                 _ => unknown("`!` needs a bool"),
             },
-            What::Minus(value) => minus(&self.value(value)?),
-            What::Both(left, right) => self.joined([&**left, &**right], false),
-            What::Either(left, right) => self.joined([&**left, &**right], true),
-            What::Binary(sign, left, right) => self.binary(*sign, left, right),
-            What::Choice(parts) => {
+            NodeKind::Minus(value) => minus(&self.value(value)?),
+            NodeKind::Both(left, right) => self.joined([&**left, &**right], false),
+            NodeKind::Either(left, right) => self.joined([&**left, &**right], true),
+            NodeKind::Binary(sign, left, right) => self.binary(*sign, left, right),
+            NodeKind::Choice(parts) => {
                 let [test, then, otherwise] = &**parts;
                 match self.value(test)? {
                     Value::Bool(true) => self.value(then),
@@ -144,7 +144,7 @@ impl<'a> Evaluator<'a> {
             [
                 items,
                 Node {
-                    what: What::Name(item),
+                    what: NodeKind::Name(item),
                     ..
                 },
                 body,
@@ -157,7 +157,7 @@ impl<'a> Evaluator<'a> {
             "has",
             [
                 Node {
-                    what: What::Field(value, field),
+                    what: NodeKind::Field(value, field),
                     ..
                 },
             ],
@@ -271,8 +271,8 @@ impl Joined {
 /// Returns the dotted name of a field, such as `request.country`.
 fn path(value: &Node, name: &str) -> String {
     match &value.what {
-        What::Name(outer) => format!("{outer}.{name}"),
-        What::Field(outer, inner) => format!("{}.{name}", path(outer, inner)),
+        NodeKind::Name(outer) => format!("{outer}.{name}"),
+        NodeKind::Field(outer, inner) => format!("{}.{name}", path(outer, inner)),
         _ => name.to_owned(),
     }
 }

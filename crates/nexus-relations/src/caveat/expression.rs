@@ -13,11 +13,11 @@ const NESTING_MAX: usize = 64;
 pub(super) struct Node {
     /// The byte offset of the node in the expression.
     pub(super) at: usize,
-    pub(super) what: What,
+    pub(super) what: NodeKind,
 }
 
 #[derive(Debug)]
-pub(super) enum What {
+pub(super) enum NodeKind {
     Literal(Value),
     Name(String),
     List(Vec<Node>),
@@ -59,14 +59,14 @@ pub(super) enum Sign {
 
 /// An error in an expression, with its byte offset.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Refusal {
+pub(super) struct ExpressionError {
     pub(super) at: usize,
     pub(super) message: String,
 }
 
-pub(super) fn refusal(at: usize, message: impl Into<String>) -> Refusal {
+pub(super) fn expression_error(at: usize, message: impl Into<String>) -> ExpressionError {
     let message = message.into();
-    Refusal { at, message }
+    ExpressionError { at, message }
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -91,7 +91,7 @@ const SIGNS: [&str; 25] = [
     "{", "}", ",", ".", "?", ":", "=",
 ];
 
-pub(super) fn parse(text: &str) -> Result<Node, Refusal> {
+pub(super) fn parse(text: &str) -> Result<Node, ExpressionError> {
     let tokens = tokens(text)?;
     let mut parser = Parser { tokens, at: 0 };
     let node = parser.choice(0)?;
@@ -101,7 +101,7 @@ pub(super) fn parse(text: &str) -> Result<Node, Refusal> {
     }
 }
 
-fn tokens(text: &str) -> Result<Vec<(usize, Token)>, Refusal> {
+fn tokens(text: &str) -> Result<Vec<(usize, Token)>, ExpressionError> {
     let mut tokens = Vec::new();
     let mut chars = text.char_indices().peekable();
     while let Some((at, c)) = chars.peek().copied() {
@@ -123,7 +123,7 @@ fn tokens(text: &str) -> Result<Vec<(usize, Token)>, Refusal> {
         } else {
             let sign = SIGNS.iter().find(|sign| rest.starts_with(**sign));
             let sign = sign.ok_or_else(|| {
-                refusal(
+                expression_error(
                     at,
                     format!("unexpected character `{c}` in a caveat; remove it"),
                 )
@@ -143,7 +143,7 @@ fn take_while(chars: &mut Peekable<CharIndices<'_>>, is_part: impl Fn(char) -> b
         .collect()
 }
 
-fn number(chars: &mut Peekable<CharIndices<'_>>, at: usize) -> Result<Literal, Refusal> {
+fn number(chars: &mut Peekable<CharIndices<'_>>, at: usize) -> Result<Literal, ExpressionError> {
     let mut digits = take_while(chars, |c| c.is_ascii_digit());
     let mut is_whole = true;
     if chars.next_if(|(_, c)| *c == '.').is_some() {
@@ -161,7 +161,7 @@ fn number(chars: &mut Peekable<CharIndices<'_>>, at: usize) -> Result<Literal, R
         digits += &take_while(chars, |c| c.is_ascii_digit());
     }
     let unsigned = is_whole && chars.next_if(|(_, c)| matches!(c, 'u' | 'U')).is_some();
-    let wrong = |_| refusal(at, "invalid number; expected, for example, 42, 42u or 4.2");
+    let wrong = |_| expression_error(at, "invalid number; expected, for example, 42, 42u or 4.2");
     if is_whole {
         let value = digits
             .parse()
@@ -182,7 +182,7 @@ fn string(
     chars: &mut Peekable<CharIndices<'_>>,
     start: usize,
     quote: char,
-) -> Result<String, Refusal> {
+) -> Result<String, ExpressionError> {
     let mut text = String::new();
     while let Some((at, c)) = chars.next() {
         if c == quote {
@@ -198,14 +198,17 @@ fn string(
             Some((_, 'r')) => '\r',
             Some((_, c @ ('\\' | '"' | '\'' | '`'))) => c,
             _ => {
-                return Err(refusal(
+                return Err(expression_error(
                     at,
                     "unknown escape sequence; use \\n, \\t, \\r, \\\\, \\\" or \\'",
                 ));
             }
         });
     }
-    Err(refusal(start, "unterminated string; add the closing quote"))
+    Err(expression_error(
+        start,
+        "unterminated string; add the closing quote",
+    ))
 }
 
 struct Parser {
@@ -246,7 +249,7 @@ impl Parser {
         is_next
     }
 
-    fn expect(&mut self, sign: &str) -> Result<(), Refusal> {
+    fn expect(&mut self, sign: &str) -> Result<(), ExpressionError> {
         if self.take(sign) {
             Ok(())
         } else {
@@ -254,20 +257,20 @@ impl Parser {
         }
     }
 
-    fn unexpected(&self, expected: &str) -> Refusal {
+    fn unexpected(&self, expected: &str) -> ExpressionError {
         let found = match self.peek() {
             Token::Name(name) => format!("`{name}`"),
             Token::Literal(_) => "a value".to_owned(),
             Token::Sign(sign) => format!("`{sign}`"),
             Token::End => "the end of the expression".to_owned(),
         };
-        refusal(self.place(), format!("expected {expected}, found {found}"))
+        expression_error(self.place(), format!("expected {expected}, found {found}"))
     }
 
-    fn choice(&mut self, depth: usize) -> Result<Node, Refusal> {
+    fn choice(&mut self, depth: usize) -> Result<Node, ExpressionError> {
         let at = self.place();
         if depth == NESTING_MAX {
-            return Err(refusal(
+            return Err(expression_error(
                 at,
                 "the expression is nested more than 64 deep; simplify it",
             ));
@@ -278,35 +281,35 @@ impl Parser {
         }
         let then = self.choice(depth + 1)?;
         self.expect(":")?;
-        let what = What::Choice(Box::new([test, then, self.choice(depth + 1)?]));
+        let what = NodeKind::Choice(Box::new([test, then, self.choice(depth + 1)?]));
         Ok(Node { at, what })
     }
 
-    fn either(&mut self, depth: usize) -> Result<Node, Refusal> {
+    fn either(&mut self, depth: usize) -> Result<Node, ExpressionError> {
         let mut left = self.both(depth)?;
         while self.take("||") {
             let at = left.at;
             left = Node {
                 at,
-                what: What::Either(Box::new(left), Box::new(self.both(depth)?)),
+                what: NodeKind::Either(Box::new(left), Box::new(self.both(depth)?)),
             };
         }
         Ok(left)
     }
 
-    fn both(&mut self, depth: usize) -> Result<Node, Refusal> {
+    fn both(&mut self, depth: usize) -> Result<Node, ExpressionError> {
         let mut left = self.binary(depth, 0)?;
         while self.take("&&") {
             let at = left.at;
             left = Node {
                 at,
-                what: What::Both(Box::new(left), Box::new(self.binary(depth, 0)?)),
+                what: NodeKind::Both(Box::new(left), Box::new(self.binary(depth, 0)?)),
             };
         }
         Ok(left)
     }
 
-    fn binary(&mut self, depth: usize, level: usize) -> Result<Node, Refusal> {
+    fn binary(&mut self, depth: usize, level: usize) -> Result<Node, ExpressionError> {
         let Some(signs) = LEVELS.get(level) else {
             return self.unary(depth);
         };
@@ -328,20 +331,20 @@ impl Parser {
             let right = self.binary(depth, level + 1)?;
             left = Node {
                 at,
-                what: What::Binary(sign, Box::new(left), Box::new(right)),
+                what: NodeKind::Binary(sign, Box::new(left), Box::new(right)),
             };
         }
     }
 
-    fn unary(&mut self, depth: usize) -> Result<Node, Refusal> {
+    fn unary(&mut self, depth: usize) -> Result<Node, ExpressionError> {
         let at = self.place();
-        let what: fn(Box<Node>) -> What = match () {
-            () if self.take("!") => What::Not,
-            () if self.take("-") => What::Minus,
+        let what: fn(Box<Node>) -> NodeKind = match () {
+            () if self.take("!") => NodeKind::Not,
+            () if self.take("-") => NodeKind::Minus,
             () => return self.member(depth),
         };
         if depth == NESTING_MAX {
-            return Err(refusal(
+            return Err(expression_error(
                 at,
                 "the expression is nested more than 64 deep; simplify it",
             ));
@@ -350,7 +353,7 @@ impl Parser {
         Ok(Node { at, what })
     }
 
-    fn member(&mut self, depth: usize) -> Result<Node, Refusal> {
+    fn member(&mut self, depth: usize) -> Result<Node, ExpressionError> {
         let mut value = self.primary(depth)?;
         loop {
             let at = self.place();
@@ -359,18 +362,18 @@ impl Parser {
                 if self.take("(") {
                     let mut arguments = vec![value];
                     arguments.extend(self.list(depth, ")")?);
-                    What::Call {
+                    NodeKind::Call {
                         name,
                         on_value: true,
                         arguments,
                     }
                 } else {
-                    What::Field(Box::new(value), name)
+                    NodeKind::Field(Box::new(value), name)
                 }
             } else if self.take("[") {
                 let key = self.choice(depth + 1)?;
                 self.expect("]")?;
-                What::Item(Box::new(value), Box::new(key))
+                NodeKind::Item(Box::new(value), Box::new(key))
             } else {
                 return Ok(value);
             };
@@ -378,7 +381,7 @@ impl Parser {
         }
     }
 
-    fn name(&mut self, what: &str) -> Result<String, Refusal> {
+    fn name(&mut self, what: &str) -> Result<String, ExpressionError> {
         let Token::Name(name) = self.peek().clone() else {
             return Err(self.unexpected(what));
         };
@@ -386,7 +389,7 @@ impl Parser {
         Ok(name)
     }
 
-    fn list(&mut self, depth: usize, end: &str) -> Result<Vec<Node>, Refusal> {
+    fn list(&mut self, depth: usize, end: &str) -> Result<Vec<Node>, ExpressionError> {
         let mut items = Vec::new();
         while !self.take(end) {
             if !items.is_empty() {
@@ -397,7 +400,7 @@ impl Parser {
         Ok(items)
     }
 
-    fn primary(&mut self, depth: usize) -> Result<Node, Refusal> {
+    fn primary(&mut self, depth: usize) -> Result<Node, ExpressionError> {
         let at = self.place();
         if self.take("(") {
             let inner = self.choice(depth + 1)?;
@@ -405,32 +408,32 @@ impl Parser {
             return Ok(inner);
         }
         let what = if self.take("[") {
-            What::List(self.list(depth, "]")?)
+            NodeKind::List(self.list(depth, "]")?)
         } else if self.take("{") {
-            What::Map(self.map(depth)?)
+            NodeKind::Map(self.map(depth)?)
         } else if let Token::Literal(literal) = self.peek().clone() {
             self.at += 1;
-            What::Literal(self.literal(literal, at)?)
+            NodeKind::Literal(self.literal(literal, at)?)
         } else {
             let name = self.name("a value")?;
             match name.as_str() {
-                "true" | "false" => What::Literal(Value::Bool(name == "true")),
-                "null" => What::Literal(Value::Null),
+                "true" | "false" => NodeKind::Literal(Value::Bool(name == "true")),
+                "null" => NodeKind::Literal(Value::Null),
                 _ if self.take("(") => {
                     let arguments = self.list(depth, ")")?;
-                    What::Call {
+                    NodeKind::Call {
                         name,
                         on_value: false,
                         arguments,
                     }
                 }
-                _ => What::Name(name),
+                _ => NodeKind::Name(name),
             }
         };
         Ok(Node { at, what })
     }
 
-    fn map(&mut self, depth: usize) -> Result<Vec<(Node, Node)>, Refusal> {
+    fn map(&mut self, depth: usize) -> Result<Vec<(Node, Node)>, ExpressionError> {
         let mut items = Vec::new();
         while !self.take("}") {
             if !items.is_empty() {
@@ -443,11 +446,11 @@ impl Parser {
         Ok(items)
     }
 
-    fn literal(&self, literal: Literal, at: usize) -> Result<Value, Refusal> {
+    fn literal(&self, literal: Literal, at: usize) -> Result<Value, ExpressionError> {
         Ok(match literal {
             Literal::Int(value) => {
                 let too_big = |_| {
-                    refusal(
+                    expression_error(
                         at,
                         "an int cannot exceed 9223372036854775807; append `u` for a uint",
                     )

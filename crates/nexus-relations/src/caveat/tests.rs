@@ -1,11 +1,11 @@
 use serde_json::json;
 
 use super::*;
-use crate::schema::{read, written::Written};
+use crate::schema::{read, written::SchemaAst};
 
 fn caveat(parameters: &str, test: &str) -> Caveat {
     let source = format!("caveat c({parameters}) {{ {test} }}");
-    let Written { caveats, .. } = read(&source).unwrap_or_else(|error| panic!("{test}: {error}"));
+    let SchemaAst { caveats, .. } = read(&source).unwrap_or_else(|error| panic!("{test}: {error}"));
     Caveat::new(&source, &caveats[0]).unwrap_or_else(|error| panic!("{test}: {error}"))
 }
 

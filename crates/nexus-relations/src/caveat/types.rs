@@ -1,7 +1,7 @@
 //! Type-checks caveat expressions, so that mistakes are reported when the schema is parsed instead
 //! of during a permission check.
 
-use super::expression::{Node, Refusal, Sign, What, refusal};
+use super::expression::{ExpressionError, Node, NodeKind, Sign, expression_error};
 use super::value::{Type, Value};
 
 /// The variables in scope, innermost last.
@@ -24,64 +24,64 @@ pub(super) const PARTS_OF_TIME: [&str; 10] = [
     "getMilliseconds",
 ];
 
-type Found = Result<Type, Refusal>;
+type Found = Result<Type, ExpressionError>;
 
 pub(super) fn type_of(node: &Node, scope: &mut Scope) -> Found {
     let at = node.at;
     match &node.what {
-        What::Literal(value) => Ok(of_literal(value)),
-        What::Name(name) => {
+        NodeKind::Literal(value) => Ok(of_literal(value)),
+        NodeKind::Name(name) => {
             let known = scope.iter().rev().find(|(known, _)| known == name);
             known.map(|(_, of)| of.clone()).ok_or_else(|| {
-                refusal(
+                expression_error(
                     at,
                     format!("`{name}` is not defined; add it to the parameters of the caveat"),
                 )
             })
         }
-        What::List(items) => Ok(Type::List(Box::new(common(items, scope)?))),
-        What::Map(items) => {
+        NodeKind::List(items) => Ok(Type::List(Box::new(common(items, scope)?))),
+        NodeKind::Map(items) => {
             for (key, _) in items {
                 expect(key, scope, &[Type::String])?;
             }
-            let values: Result<Vec<Type>, Refusal> = items
+            let values: Result<Vec<Type>, ExpressionError> = items
                 .iter()
                 .map(|(_, value)| type_of(value, scope))
                 .collect();
             Ok(Type::Map(Box::new(same(values?))))
         }
-        What::Field(value, name) => match type_of(value, scope)? {
+        NodeKind::Field(value, name) => match type_of(value, scope)? {
             Type::Map(of) => Ok(*of),
             Type::Any => Ok(Type::Any),
-            other => Err(refusal(
+            other => Err(expression_error(
                 at,
                 format!("cannot read field `{name}` of {other}; only maps have fields"),
             )),
         },
-        What::Item(value, key) => match type_of(value, scope)? {
+        NodeKind::Item(value, key) => match type_of(value, scope)? {
             Type::Map(of) => expect(key, scope, &[Type::String]).map(|_| *of),
             Type::List(of) => expect(key, scope, &[Type::Int, Type::Uint]).map(|_| *of),
             Type::Any => type_of(key, scope).map(|_| Type::Any),
-            other => Err(refusal(
+            other => Err(expression_error(
                 at,
                 format!("cannot index {other}; only lists and maps have items"),
             )),
         },
-        What::Call {
+        NodeKind::Call {
             name,
             on_value,
             arguments,
         } => call(at, name, *on_value, arguments, scope),
-        What::Not(value) => expect(value, scope, &[Type::Bool]),
-        What::Minus(value) => expect(value, scope, &[Type::Int, Type::Double, Type::Duration]),
-        What::Both(left, right) | What::Either(left, right) => {
+        NodeKind::Not(value) => expect(value, scope, &[Type::Bool]),
+        NodeKind::Minus(value) => expect(value, scope, &[Type::Int, Type::Double, Type::Duration]),
+        NodeKind::Both(left, right) | NodeKind::Either(left, right) => {
             expect(left, scope, &[Type::Bool])?;
             expect(right, scope, &[Type::Bool]).map(|_| Type::Bool)
         }
-        What::Binary(sign, left, right) => {
+        NodeKind::Binary(sign, left, right) => {
             let (left, right) = (type_of(left, scope)?, type_of(right, scope)?);
             binary(*sign, &left, &right).ok_or_else(|| {
-                refusal(
+                expression_error(
                     at,
                     format!(
                         "this operator cannot combine {left} and {right}; convert an operand, or \
@@ -90,7 +90,7 @@ pub(super) fn type_of(node: &Node, scope: &mut Scope) -> Found {
                 )
             })
         }
-        What::Choice(parts) => {
+        NodeKind::Choice(parts) => {
             let [test, then, otherwise] = &**parts;
             expect(test, scope, &[Type::Bool])?;
             Ok(same(vec![
@@ -113,7 +113,8 @@ fn of_literal(value: &Value) -> Type {
 }
 
 fn common(items: &[Node], scope: &mut Scope) -> Found {
-    let types: Result<Vec<Type>, Refusal> = items.iter().map(|item| type_of(item, scope)).collect();
+    let types: Result<Vec<Type>, ExpressionError> =
+        items.iter().map(|item| type_of(item, scope)).collect();
     types.map(same)
 }
 
@@ -135,7 +136,7 @@ fn expect(node: &Node, scope: &mut Scope, wanted: &[Type]) -> Found {
         return Ok(found);
     }
     let wanted: Vec<String> = wanted.iter().map(Type::to_string).collect();
-    Err(refusal(
+    Err(expression_error(
         node.at,
         format!("expected {}, found {found}", wanted.join(" or ")),
     ))
@@ -212,22 +213,25 @@ fn call(at: usize, name: &str, on_value: bool, arguments: &[Node], scope: &mut S
         return match arguments {
             [
                 node @ Node {
-                    what: What::Field(..),
+                    what: NodeKind::Field(..),
                     ..
                 },
             ] => type_of(node, scope).map(|_| Type::Bool),
-            _ => Err(refusal(at, "`has` takes a field, as in has(map.field)")),
+            _ => Err(expression_error(
+                at,
+                "`has` takes a field, as in has(map.field)",
+            )),
         };
     }
     let text = vec![Type::String];
     let (wanted, result): (Vec<Vec<Type>>, Type) = match (on_value, name) {
         (_, "size") => {
             let [value] = arguments else {
-                return Err(refusal(at, "`size` takes one argument"));
+                return Err(expression_error(at, "`size` takes one argument"));
             };
             return match type_of(value, scope)? {
                 Type::String | Type::List(_) | Type::Map(_) | Type::Any => Ok(Type::Int),
-                other => Err(refusal(
+                other => Err(expression_error(
                     value.at,
                     format!("{other} has no size; only strings, lists and maps have one"),
                 )),
@@ -247,14 +251,14 @@ fn call(at: usize, name: &str, on_value: bool, arguments: &[Node], scope: &mut S
             )
         }
         _ => {
-            return Err(refusal(
+            return Err(expression_error(
                 at,
                 format!("unknown function `{name}`; see the documentation of caveats"),
             ));
         }
     };
     if wanted.len() != arguments.len() {
-        return Err(refusal(
+        return Err(expression_error(
             at,
             format!(
                 "`{name}` takes {} arguments, counting any value before the dot",
@@ -272,13 +276,13 @@ fn loop_over(at: usize, name: &str, arguments: &[Node], scope: &mut Scope) -> Fo
     let [
         items,
         Node {
-            what: What::Name(item),
+            what: NodeKind::Name(item),
             ..
         },
         body,
     ] = arguments
     else {
-        return Err(refusal(
+        return Err(expression_error(
             at,
             format!("`{name}` takes a name and an expression, as in items.{name}(item, item > 3)"),
         ));
@@ -289,7 +293,7 @@ fn loop_over(at: usize, name: &str, arguments: &[Node], scope: &mut Scope) -> Fo
         Type::Map(_) => Type::String,
         Type::Any => Type::Any,
         other => {
-            return Err(refusal(
+            return Err(expression_error(
                 at,
                 format!("cannot iterate over {other}; only lists and maps have items"),
             ));

@@ -50,7 +50,7 @@ impl<T> ByInode<T> {
         mark(&mut self.bits, inode);
         self.marked += 1;
         if self.marked * SPARSENESS >= self.bits.len() * 64 {
-            self.mark_anew();
+            self.rebuild_bitmap();
         }
     }
 
@@ -60,7 +60,7 @@ impl<T> ByInode<T> {
 
     /// Rebuilds the bitmap without the removed inodes, sized for twice the current number of
     /// entries.
-    fn mark_anew(&mut self) {
+    fn rebuild_bitmap(&mut self) {
         self.marked = self.values.len();
         self.values.shrink_to(2 * self.marked);
         self.bits = bits_for(2 * self.marked);

@@ -129,7 +129,7 @@ impl Model {
 }
 
 pub(super) fn schema(definitions: &str) -> Result<Schema> {
-    Schema::beside(FILES_SCHEMA, FILE, definitions)
+    Schema::with_built_in(FILES_SCHEMA, FILE, definitions)
 }
 
 pub(super) fn check(tuple: &Tuple) -> Result<()> {

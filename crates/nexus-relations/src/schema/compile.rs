@@ -3,12 +3,12 @@
 use hashbrown::HashMap;
 use nexus_kernel::{Error, Result};
 
-use super::rules::{Allowed, Arrow, CaveatId, How, KindId, Rule, RuleId, Union, Who};
-use super::written::{self, Expression, Member, Word, Written, error_at};
-use super::{Compiled, Kind, dissolve, strata};
+use super::rules::{Allowed, Arrow, CaveatId, KindId, Rule, RuleBody, RuleId, SubjectForm, Union};
+use super::written::{self, Expression, Member, SchemaAst, Word, error_at};
+use super::{Compiled, Kind, flatten_unions, strata};
 use crate::caveat::Caveat;
 
-pub(super) fn compile(source: &str, written: &Written) -> Result<Compiled> {
+pub(super) fn compile(source: &str, written: &SchemaAst) -> Result<Compiled> {
     let mut compiler = Compiler {
         source,
         kinds: Vec::new(),
@@ -20,7 +20,7 @@ pub(super) fn compile(source: &str, written: &Written) -> Result<Compiled> {
     compiler.caveats(written)?;
     compiler.subjects(written)?;
     compiler.values(written)?;
-    dissolve::unions(&mut compiler.rules);
+    flatten_unions::unions(&mut compiler.rules);
     strata::check(source, &compiler.rules)?;
     Ok(Compiled {
         source: source.to_owned(),
@@ -45,7 +45,7 @@ impl Compiler<'_> {
         error_at(self.source, at, message)
     }
 
-    fn name_everything(&mut self, written: &Written) -> Result<()> {
+    fn name_everything(&mut self, written: &SchemaAst) -> Result<()> {
         for definition in &written.definitions {
             let name = &definition.name;
             let kind = u16::try_from(self.kinds.len()).map(KindId);
@@ -60,7 +60,7 @@ impl Compiler<'_> {
             let mut members = HashMap::new();
             for member in &definition.members {
                 let name = &member.name;
-                let rule = self.add(kind, name, How::Union(Union::default()))?;
+                let rule = self.add(kind, name, RuleBody::Union(Union::default()))?;
                 if members.insert(name.text.clone(), rule).is_some() {
                     let message = format!(
                         "`{}` is defined twice in this definition; remove or rename one",
@@ -75,7 +75,7 @@ impl Compiler<'_> {
         Ok(())
     }
 
-    fn add(&mut self, kind: KindId, name: &Word, how: How) -> Result<RuleId> {
+    fn add(&mut self, kind: KindId, name: &Word, how: RuleBody) -> Result<RuleId> {
         let id = u16::try_from(self.rules.len() + 1).map(|count| RuleId(count - 1));
         let id = id.map_err(|_| {
             self.error(
@@ -94,7 +94,7 @@ impl Compiler<'_> {
         Ok(id)
     }
 
-    fn caveats(&mut self, written: &Written) -> Result<()> {
+    fn caveats(&mut self, written: &SchemaAst) -> Result<()> {
         for caveat in &written.caveats {
             let name = &caveat.name;
             if self.caveats.iter().any(|other| other.name == name.text) {
@@ -112,7 +112,7 @@ impl Compiler<'_> {
     }
 
     /// Resolves the subject types that each relation allows. Compiling arrows depends on them.
-    fn subjects(&mut self, written: &Written) -> Result<()> {
+    fn subjects(&mut self, written: &SchemaAst) -> Result<()> {
         for (kind, member) in members(written) {
             let allowed: Result<Vec<Allowed>> = member
                 .allowed
@@ -124,7 +124,7 @@ impl Compiler<'_> {
             rule.allowed = allowed?;
             if matches!(member.value, Expression::Direct) {
                 let direct = vec![id];
-                rule.how = How::Union(Union {
+                rule.how = RuleBody::Union(Union {
                     direct,
                     ..Union::default()
                 });
@@ -133,7 +133,7 @@ impl Compiler<'_> {
         Ok(())
     }
 
-    fn values(&mut self, written: &Written) -> Result<()> {
+    fn values(&mut self, written: &SchemaAst) -> Result<()> {
         for (kind, member) in members(written) {
             let id = self.kinds[kind.index()].members[&member.name.text];
             let how = self.how(kind, id, &member.name, &member.value)?;
@@ -146,9 +146,11 @@ impl Compiler<'_> {
     fn allowed(&self, allowed: &written::Allowed) -> Result<Allowed> {
         let kind = self.kind(&allowed.kind)?;
         let who = match &allowed.who {
-            written::Who::One => Who::One,
-            written::Who::Everyone => Who::Everyone,
-            written::Who::HoldersOf(name) => Who::HoldersOf(self.rule_of(kind, name)?),
+            written::SubjectForm::One => SubjectForm::One,
+            written::SubjectForm::Everyone => SubjectForm::Everyone,
+            written::SubjectForm::HoldersOf(name) => {
+                SubjectForm::HoldersOf(self.rule_of(kind, name)?)
+            }
         };
         let caveat = allowed
             .caveat
@@ -202,16 +204,22 @@ impl Compiler<'_> {
         })
     }
 
-    fn how(&mut self, kind: KindId, id: RuleId, name: &Word, value: &Expression) -> Result<How> {
+    fn how(
+        &mut self,
+        kind: KindId,
+        id: RuleId,
+        name: &Word,
+        value: &Expression,
+    ) -> Result<RuleBody> {
         Ok(match value {
             Expression::Intersection(parts) => {
                 let parts: Result<Vec<RuleId>> = parts
                     .iter()
                     .map(|part| self.part(kind, id, name, part))
                     .collect();
-                How::Intersection(parts?)
+                RuleBody::Intersection(parts?)
             }
-            Expression::Exclusion(from, what) => How::Exclusion(
+            Expression::Exclusion(from, what) => RuleBody::Exclusion(
                 self.part(kind, id, name, from)?,
                 self.part(kind, id, name, what)?,
             ),
@@ -219,11 +227,11 @@ impl Compiler<'_> {
                 over,
                 target,
                 all: true,
-            } => How::Each(self.arrow(kind, over, target)?),
+            } => RuleBody::Each(self.arrow(kind, over, target)?),
             value => {
                 let mut union = Union::default();
                 self.add_to(&mut union, kind, id, name, value)?;
-                How::Union(union)
+                RuleBody::Union(union)
             }
         })
     }
@@ -275,7 +283,7 @@ impl Compiler<'_> {
     fn arrow(&self, kind: KindId, over: &Word, target: &Word) -> Result<Arrow> {
         let over_id = self.rule_of(kind, over)?;
         let rule = &self.rules[over_id.index()];
-        if !matches!(&rule.how, How::Union(union) if union.is_relation(over_id)) {
+        if !matches!(&rule.how, RuleBody::Union(union) if union.is_relation(over_id)) {
             let message = format!(
                 "an arrow must follow a stored relation, but `{}` is computed; put a \
                  relation before the arrow",
@@ -286,7 +294,7 @@ impl Compiler<'_> {
         if rule
             .allowed
             .iter()
-            .any(|allowed| allowed.who == Who::Everyone)
+            .any(|allowed| allowed.who == SubjectForm::Everyone)
         {
             let message = format!(
                 "an arrow cannot follow `{}`, which allows a wildcard; remove `:*` from \
@@ -316,7 +324,7 @@ impl Compiler<'_> {
     }
 }
 
-fn members(written: &Written) -> impl Iterator<Item = (KindId, &Member)> {
+fn members(written: &SchemaAst) -> impl Iterator<Item = (KindId, &Member)> {
     let kinds = (0..).map(KindId).zip(&written.definitions);
     kinds.flat_map(|(kind, definition)| definition.members.iter().map(move |member| (kind, member)))
 }

@@ -2,7 +2,7 @@
 
 use nexus_kernel::{Error, Result};
 
-use super::{Allowed, CaveatId, KindId, RuleId, Schema, Who};
+use super::{Allowed, CaveatId, KindId, RuleId, Schema, SubjectForm};
 use crate::store::Holders;
 use crate::text::check_id;
 use crate::tuple::{EVERYONE, Subject, Tuple};
@@ -48,9 +48,9 @@ impl Schema {
                 let message = "a wildcard subject cannot have a `#relation`; name one object";
                 return Err(Error::invalid(message));
             }
-            Some(rule) => Who::HoldersOf(rule),
-            None if tuple.subject.object.id == EVERYONE => Who::Everyone,
-            None => Who::One,
+            Some(rule) => SubjectForm::HoldersOf(rule),
+            None if tuple.subject.object.id == EVERYONE => SubjectForm::Everyone,
+            None => SubjectForm::One,
         };
         let fits = |allowed: &&Allowed| allowed.kind == names.subject && allowed.who == who;
         let mut allowed = rule.allowed.iter().filter(fits).peekable();

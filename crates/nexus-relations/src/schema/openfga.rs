@@ -3,7 +3,9 @@
 use nexus_kernel::Result;
 
 use super::lexer::{Language, Lexer, Token};
-use super::written::{Allowed, Caveat, Definition, Expression, Member, Who, Word, Written};
+use super::written::{
+    Allowed, Caveat, Definition, Expression, Member, SchemaAst, SubjectForm, Word,
+};
 use super::zed::NESTING_MAX;
 
 /// Returns whether a schema is in OpenFGA's language, that is, whether its first word after any
@@ -16,7 +18,7 @@ pub(super) fn is_language_of(source: &str) -> bool {
         .is_some_and(|word| matches!(word, "model" | "module"))
 }
 
-pub(super) fn parse(source: &str) -> Result<Written> {
+pub(super) fn parse(source: &str) -> Result<SchemaAst> {
     let mut parser = Parser {
         lexer: Lexer::new(source, Language::OpenFga),
     };
@@ -28,7 +30,7 @@ struct Parser<'a> {
 }
 
 impl Parser<'_> {
-    fn model(&mut self) -> Result<Written> {
+    fn model(&mut self) -> Result<SchemaAst> {
         if self.lexer.take("module")? {
             let message = "OpenFGA modules are not supported; write the model as one text";
             return Err(self.lexer.error(message));
@@ -45,7 +47,7 @@ impl Parser<'_> {
                 .lexer
                 .error("unsupported schema version; use `schema 1.1` or `schema 1.2`"));
         }
-        let mut written = Written::default();
+        let mut written = SchemaAst::default();
         while let Some(word) = self.lexer.next_word()? {
             match word.text.as_str() {
                 "type" => written.definitions.push(self.definition()?),
@@ -165,11 +167,11 @@ impl Parser<'_> {
         let kind = self.lexer.path("the type of the subjects")?;
         let who = if self.lexer.take(":")? {
             self.lexer.expect("*")?;
-            Who::Everyone
+            SubjectForm::Everyone
         } else if self.lexer.take("#")? {
-            Who::HoldersOf(self.lexer.name("a relation of that type")?)
+            SubjectForm::HoldersOf(self.lexer.name("a relation of that type")?)
         } else {
-            Who::One
+            SubjectForm::One
         };
         let caveat: Option<Word> = if self.lexer.take("with")? {
             Some(self.lexer.name("a condition")?)

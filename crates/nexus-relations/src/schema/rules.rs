@@ -35,28 +35,28 @@ pub(crate) struct Rule {
     pub(crate) at: usize,
     /// The subjects that tuples of this relation may have. Empty for a permission.
     pub(crate) allowed: Vec<Allowed>,
-    pub(crate) how: How,
+    pub(crate) how: RuleBody,
     /// The rule as it is written in the schema, before unions are flattened.
-    pub(crate) spelled: How,
+    pub(crate) spelled: RuleBody,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct Allowed {
     pub(crate) kind: KindId,
-    pub(crate) who: Who,
+    pub(crate) who: SubjectForm,
     pub(crate) caveat: Option<CaveatId>,
     pub(crate) expires: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Who {
+pub(crate) enum SubjectForm {
     One,
     Everyone,
     HoldersOf(RuleId),
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum How {
+pub(crate) enum RuleBody {
     /// The subjects that any operand includes.
     Union(Union),
     /// The subjects that have all of these rules on the object.

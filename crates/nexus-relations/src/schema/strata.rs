@@ -3,14 +3,14 @@
 
 use nexus_kernel::Result;
 
-use super::rules::{How, Rule, RuleId, Who};
+use super::rules::{Rule, RuleBody, RuleId, SubjectForm};
 use super::written::error_at;
 
 pub(super) fn check(source: &str, rules: &[Rule]) -> Result<()> {
-    let circles = circles(rules);
-    for (rule, circle) in rules.iter().zip(&circles) {
-        if let How::Exclusion(_, what) = rule.how
-            && circles[what.index()] == *circle
+    let components = components(rules);
+    for (rule, component) in rules.iter().zip(&components) {
+        if let RuleBody::Exclusion(_, what) = rule.how
+            && components[what.index()] == *component
         {
             let message =
                 "the excluded set depends on the permission that excludes it; remove the cycle";
@@ -23,7 +23,7 @@ pub(super) fn check(source: &str, rules: &[Rule]) -> Result<()> {
 /// Returns the rules that a rule directly depends on, on any object.
 pub(super) fn parts(rules: &[Rule], id: RuleId) -> Vec<RuleId> {
     match &rules[id.index()].how {
-        How::Union(union) => {
+        RuleBody::Union(union) => {
             let targets = union.arrows.iter().flat_map(|arrow| &arrow.targets);
             let mut parts: Vec<RuleId> = targets.map(|(_, target)| *target).collect();
             parts.extend(&union.others);
@@ -32,20 +32,20 @@ pub(super) fn parts(rules: &[Rule], id: RuleId) -> Vec<RuleId> {
                 .iter()
                 .flat_map(|direct| &rules[direct.index()].allowed);
             parts.extend(allowed.filter_map(|allowed| match allowed.who {
-                Who::HoldersOf(rule) => Some(rule),
-                Who::One | Who::Everyone => None,
+                SubjectForm::HoldersOf(rule) => Some(rule),
+                SubjectForm::One | SubjectForm::Everyone => None,
             }));
             parts
         }
-        How::Intersection(parts) => parts.clone(),
-        How::Exclusion(from, what) => vec![*from, *what],
-        How::Each(arrow) => arrow.targets.iter().map(|(_, target)| *target).collect(),
+        RuleBody::Intersection(parts) => parts.clone(),
+        RuleBody::Exclusion(from, what) => vec![*from, *what],
+        RuleBody::Each(arrow) => arrow.targets.iter().map(|(_, target)| *target).collect(),
     }
 }
 
 /// Returns the strongly connected component of each rule, so that mutually dependent rules get the
 /// same number. This is Tarjan's algorithm with an explicit stack, because a schema may be deep.
-fn circles(rules: &[Rule]) -> Vec<usize> {
+fn components(rules: &[Rule]) -> Vec<usize> {
     const NEW: usize = usize::MAX;
     let parts: Vec<Vec<RuleId>> = (0..)
         .map(RuleId)
@@ -54,7 +54,7 @@ fn circles(rules: &[Rule]) -> Vec<usize> {
         .collect();
     let mut seen = vec![NEW; rules.len()];
     let mut low = vec![NEW; rules.len()];
-    let mut circle = vec![NEW; rules.len()];
+    let mut component = vec![NEW; rules.len()];
     let (mut open, mut count) = (Vec::new(), 0);
     for start in 0..rules.len() {
         let mut path = if seen[start] == NEW {
@@ -72,7 +72,7 @@ fn circles(rules: &[Rule]) -> Vec<usize> {
                 path.push((rule, next + 1));
                 if seen[part] == NEW {
                     path.push((part, 0));
-                } else if circle[part] == NEW {
+                } else if component[part] == NEW {
                     low[rule] = low[rule].min(seen[part]);
                 }
                 continue;
@@ -80,11 +80,11 @@ fn circles(rules: &[Rule]) -> Vec<usize> {
             if let Some((above, _)) = path.last() {
                 low[*above] = low[*above].min(low[rule]);
             }
-            while low[rule] == seen[rule] && circle[rule] == NEW {
+            while low[rule] == seen[rule] && component[rule] == NEW {
                 let member = open.pop().expect("the rule itself is still open");
-                circle[member] = rule;
+                component[member] = rule;
             }
         }
     }
-    circle
+    component
 }

@@ -11,7 +11,7 @@ pub(crate) struct Word {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Written {
+pub(crate) struct SchemaAst {
     pub(crate) definitions: Vec<Definition>,
     pub(crate) caveats: Vec<Caveat>,
 }
@@ -34,13 +34,13 @@ pub(crate) struct Member {
 #[derive(Debug)]
 pub(crate) struct Allowed {
     pub(crate) kind: Word,
-    pub(crate) who: Who,
+    pub(crate) who: SubjectForm,
     pub(crate) caveat: Option<Word>,
     pub(crate) expires: bool,
 }
 
 #[derive(Debug)]
-pub(crate) enum Who {
+pub(crate) enum SubjectForm {
     One,
     Everyone,
     HoldersOf(Word),

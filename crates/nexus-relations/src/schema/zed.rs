@@ -3,12 +3,14 @@
 use nexus_kernel::{Error, Result};
 
 use super::lexer::{Language, Lexer, Token};
-use super::written::{Allowed, Caveat, Definition, Expression, Member, Who, Word, Written};
+use super::written::{
+    Allowed, Caveat, Definition, Expression, Member, SchemaAst, SubjectForm, Word,
+};
 
 /// How deep parentheses may be nested.
 pub(super) const NESTING_MAX: usize = 64;
 
-pub(super) fn parse(source: &str) -> Result<Written> {
+pub(super) fn parse(source: &str) -> Result<SchemaAst> {
     let mut parser = Parser {
         lexer: Lexer::new(source, Language::Zed),
         expiration: false,
@@ -26,8 +28,8 @@ struct Parser<'a> {
 }
 
 impl Parser<'_> {
-    fn schema(&mut self) -> Result<Written> {
-        let mut written = Written::default();
+    fn schema(&mut self) -> Result<SchemaAst> {
+        let mut written = SchemaAst::default();
         while let Some(word) = self.lexer.next_word()? {
             match word.text.as_str() {
                 "use" => self.flag()?,
@@ -104,11 +106,11 @@ impl Parser<'_> {
         let kind = self.lexer.path("the type of the subjects")?;
         let who = if self.lexer.take(":")? {
             self.lexer.expect("*")?;
-            Who::Everyone
+            SubjectForm::Everyone
         } else if self.lexer.take("#")? && !self.lexer.take("...")? {
-            Who::HoldersOf(self.lexer.name("a relation of that type")?)
+            SubjectForm::HoldersOf(self.lexer.name("a relation of that type")?)
         } else {
-            Who::One
+            SubjectForm::One
         };
         let mut allowed = Allowed {
             kind,

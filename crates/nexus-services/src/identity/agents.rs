@@ -8,13 +8,13 @@ use nexus_kernel::{Error, Result, Timestamp};
 use nexus_macros::compile_once;
 use nexus_service_api::{Context, KeyInfo, Principal, PrincipalKind, Rights};
 
-use super::roster::{Enrolled, is_of_user};
+use super::roster::{AgentRecord, is_of_user};
 use super::{People, rules, users};
 use crate::register::Register;
-use crate::task::to_the_end;
+use crate::task::run_to_completion;
 
 /// An agent counts as offline after this long without a heartbeat.
-const SILENCE_NANOS: i64 = 90 * 1_000_000_000;
+const OFFLINE_AFTER_NANOS: i64 = 90 * 1_000_000_000;
 /// A limit for each user, so that no user can exhaust the zone's limit.
 const AGENTS_OF_A_USER_MAX: usize = 1_000;
 
@@ -43,10 +43,10 @@ impl People {
             }
             let mut agent = before
                 .map(Arc::unwrap_or_clone)
-                .unwrap_or_else(|| Enrolled {
+                .unwrap_or_else(|| AgentRecord {
                     owner: who.id.clone(),
                     created: people.now().0,
-                    ..Enrolled::default()
+                    ..AgentRecord::default()
                 });
             if let Some(owner) = ask
                 .owner
@@ -65,7 +65,7 @@ impl People {
                 return Err(Error::limit("this user has too many agents; remove some")
                     .with("most", AGENTS_OF_A_USER_MAX));
             }
-            Ok(Some(Enrolled {
+            Ok(Some(AgentRecord {
                 title: ask.title.unwrap_or_default(),
                 description: ask.description.unwrap_or_default(),
                 capabilities: ask.capabilities,
@@ -80,7 +80,7 @@ impl People {
         let suspended_by = (!ask.lift).then_some(who.principal.rights);
         self.change_agent(who, bare(&ask.name), move |people, who, name| {
             let agent = Arc::unwrap_or_clone(people.their_agent(who, name)?);
-            Ok(Some(Enrolled {
+            Ok(Some(AgentRecord {
                 suspended_by,
                 ..agent
             }))
@@ -101,13 +101,15 @@ impl People {
     pub fn agents(&self, who: &Principal) -> Vec<Agent> {
         let all = self.roster.agents.all();
         let theirs = all.iter().filter(|(_, agent)| is_theirs(who, agent));
-        theirs.map(|(name, agent)| self.told(name, agent)).collect()
+        theirs
+            .map(|(name, agent)| self.describe(name, agent))
+            .collect()
     }
 
     /// Returns the named agent, if the caller owns it or is an administrator.
     #[must_use]
     pub fn agent(&self, who: &Principal, name: &str) -> Option<Agent> {
-        Some(self.told(name, &*self.their_agent(who, name).ok()?))
+        Some(self.describe(name, &*self.their_agent(who, name).ok()?))
     }
 
     /// Returns the user that a caller acts for: the caller itself, the user that delegated to it,
@@ -136,15 +138,15 @@ impl People {
                  register it with `nexus agents register`",
                 )
             })?;
-        *agent.pulse.lock() = Some((self.now(), busy));
-        Ok(self.told(name, &agent))
+        *agent.last_heartbeat.lock() = Some((self.now(), busy));
+        Ok(self.describe(name, &agent))
     }
 
     async fn change_agent(
         &self,
         who: &Context,
         name: &str,
-        change: impl FnOnce(&Self, &Principal, &str) -> Result<Option<Enrolled>> + Send + 'static,
+        change: impl FnOnce(&Self, &Principal, &str) -> Result<Option<AgentRecord>> + Send + 'static,
     ) -> Result<Agent> {
         let caller = &who.principal;
         if caller.kind != PrincipalKind::User
@@ -159,7 +161,7 @@ impl People {
             })?;
         }
         let (people, who, name) = (self.clone(), who.clone(), name.to_owned());
-        to_the_end(async move {
+        run_to_completion(async move {
             let (store, roster) = (&people.keys.store, &people.roster);
             let changing = store.changing(&who).await?;
             let after = change(&people, &who.principal, &name)?;
@@ -188,25 +190,25 @@ impl People {
             }
             let agent = if let Some(after) = after {
                 store
-                    .rebound(&changing, roster.agents.put(&who, &name, || Ok(after)))
+                    .change_limits(&changing, roster.agents.put(&who, &name, || Ok(after)))
                     .await?
             } else {
                 let before = roster.agents.find(&name)?;
                 roster.agents.remove(&who, &name).await?;
                 before
             };
-            Ok(people.told(&name, &agent))
+            Ok(people.describe(&name, &agent))
         })
         .await
     }
 
-    fn their_agent(&self, who: &Principal, name: &str) -> Result<Arc<Enrolled>> {
+    fn their_agent(&self, who: &Principal, name: &str) -> Result<Arc<AgentRecord>> {
         let agent = self
             .roster
             .agents
             .get(name)
             .filter(|agent| is_theirs(who, agent));
-        agent.ok_or_else(|| Register::<Enrolled>::missing(name))
+        agent.ok_or_else(|| Register::<AgentRecord>::missing(name))
     }
 
     fn check_owner(&self, who: &Principal, owner: &str) -> Result<()> {
@@ -230,9 +232,11 @@ impl People {
             .any(|key| is_it(&key.record.info))
     }
 
-    fn told(&self, name: &str, agent: &Enrolled) -> Agent {
-        let pulse = *agent.pulse.lock();
-        let state = match pulse.filter(|(seen, _)| self.now() < seen.plus_nanos(SILENCE_NANOS)) {
+    fn describe(&self, name: &str, agent: &AgentRecord) -> Agent {
+        let last_heartbeat = *agent.last_heartbeat.lock();
+        let state = match last_heartbeat
+            .filter(|(seen, _)| self.now() < seen.plus_nanos(OFFLINE_AFTER_NANOS))
+        {
             _ if agent.suspended_by.is_some() => AgentState::Suspended,
             Some((_, true)) => AgentState::Busy,
             Some((_, false)) => AgentState::Idle,
@@ -246,7 +250,7 @@ impl People {
             capabilities: agent.capabilities.clone(),
             state,
             created: Timestamp(agent.created),
-            seen: pulse.map(|(seen, _)| seen),
+            seen: last_heartbeat.map(|(seen, _)| seen),
         }
     }
 }
@@ -255,7 +259,7 @@ fn bare(name: &str) -> &str {
     name.strip_prefix("agent:").unwrap_or(name)
 }
 
-fn is_theirs(who: &Principal, agent: &Enrolled) -> bool {
+fn is_theirs(who: &Principal, agent: &AgentRecord) -> bool {
     who.rights == Rights::Admin || who.kind == PrincipalKind::User && who.id == agent.owner
 }
 

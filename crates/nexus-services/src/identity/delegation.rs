@@ -78,7 +78,7 @@ pub(super) fn is_from(table: &Table, key: &Stored, who: &Principal) -> bool {
 }
 
 /// Describes a key, with the earliest revocation and expiry in its chain.
-pub(super) fn told(table: &Table, key: &Stored) -> KeyInfo {
+pub(super) fn describe(table: &Table, key: &Stored) -> KeyInfo {
     let links = || chain(table, key).map(|link| &link.record.info);
     KeyInfo {
         revoked: links().filter_map(|link| link.revoked).min(),

@@ -7,7 +7,7 @@ use nexus_kernel::{Result, Timestamp};
 use nexus_macros::compile_once;
 use nexus_service_api::{Context, Expect, Settings};
 
-use super::shelf::Shelf;
+use super::storage::KeyStorage;
 use super::store::read_all;
 use crate::links::Link;
 use crate::register::Register;
@@ -27,7 +27,7 @@ impl InForce {
     ///
     /// Any error from the zone's storage.
     pub async fn read(settings: &Arc<dyn Settings>) -> Result<Self> {
-        let mut keys = read_all(&Shelf::open(settings).await?).await?;
+        let mut keys = read_all(&KeyStorage::open(settings).await?).await?;
         keys.retain(|_, key| key.record.info.revoked.is_none());
         let links = Register::<Link>::open(&**settings).await?.all();
         Ok(Self {
@@ -43,13 +43,13 @@ impl InForce {
     ///
     /// Any error from the zone's storage.
     pub async fn revoke_others(&self, settings: &Arc<dyn Settings>, now: Timestamp) -> Result<()> {
-        let (system, shelf) = (Context::system(), Shelf::open(settings).await?);
-        for (id, key) in read_all(&shelf).await? {
+        let (system, storage) = (Context::system(), KeyStorage::open(settings).await?);
+        for (id, key) in read_all(&storage).await? {
             if key.record.info.revoked.is_none() && !self.keys.contains(&id) {
                 let mut record = key.record.clone();
                 record.info.revoked = Some(now);
                 let value = Some(record.encode());
-                shelf.put(&system, &id, value, Expect::Any).await?;
+                storage.put(&system, &id, value, Expect::Any).await?;
             }
         }
         let links = Register::<Link>::open(&**settings).await?;

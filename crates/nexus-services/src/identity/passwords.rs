@@ -29,7 +29,7 @@ impl People {
             ));
         }
         let salt = self.parts().entropy.id().to_be_bytes();
-        in_turn(move || hash(&password, &salt)).await
+        run_hash_job(move || hash(&password, &salt)).await
     }
 
     /// Returns whether `password` matches the stored hash. If there is no hash, it takes equally
@@ -53,7 +53,7 @@ impl People {
         if password.len() > BYTES_MAX {
             return Ok(false);
         }
-        in_turn(
+        run_hash_job(
             move || match stored.and_then(|stored| PasswordHash::new(&stored).ok()) {
                 Some(stored) => Argon2::default()
                     .verify_password(password.as_bytes(), &stored)
@@ -73,7 +73,7 @@ fn hash(password: &str, salt: &[u8; 16]) -> String {
     hash.expect("both have a legal length").to_string()
 }
 
-async fn in_turn<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T> {
+async fn run_hash_job<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T> {
     let _place = QUEUE.try_acquire().map_err(|_| too_many())?;
     let turn = HASHING.acquire().await;
     let done = tokio::task::spawn_blocking(move || {

@@ -15,7 +15,7 @@ use crate::register::{Register, Registered};
 
 pub(super) struct Roster {
     pub users: Register<Account>,
-    pub agents: Register<Enrolled>,
+    pub agents: Register<AgentRecord>,
 }
 
 /// A user account. Times are in nanoseconds.
@@ -56,7 +56,7 @@ impl Account {
 
 /// A registered agent.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(super) struct Enrolled {
+pub(super) struct AgentRecord {
     pub owner: String,
     pub title: String,
     pub description: String,
@@ -68,10 +68,10 @@ pub(super) struct Enrolled {
     /// The time of the last heartbeat, and whether the agent was busy. Held only in memory, because
     /// it does not justify a commit.
     #[serde(skip)]
-    pub pulse: Arc<Mutex<Option<(Timestamp, bool)>>>,
+    pub last_heartbeat: Arc<Mutex<Option<(Timestamp, bool)>>>,
 }
 
-impl Registered for Enrolled {
+impl Registered for AgentRecord {
     const SERVICE: Service = Service {
         name: "agents",
         secret: false,
@@ -105,7 +105,7 @@ impl Roster {
             .map_or(Some(Rights::Admin), |user| user.ceiling())
     }
 
-    pub(super) fn ceiling_of_agent(&self, agent: Option<Arc<Enrolled>>) -> Option<Rights> {
+    pub(super) fn ceiling_of_agent(&self, agent: Option<Arc<AgentRecord>>) -> Option<Rights> {
         agent.map_or(Some(Rights::Admin), |agent| {
             self.ceiling_of_user(&agent.owner)
                 .filter(|_| agent.suspended_by.is_none())
@@ -118,7 +118,7 @@ impl Roster {
         &self,
         table: &'k Table,
         key: &'k Stored,
-    ) -> Option<(&'k str, Arc<Enrolled>)> {
+    ) -> Option<(&'k str, Arc<AgentRecord>)> {
         let info = Some(&key.record.info).filter(|info| info.kind == PrincipalKind::Agent)?;
         if info.delegated_by.is_none() {
             return Some((&info.id, self.agents.get(&info.id)?));

@@ -15,7 +15,7 @@ use super::People;
 use super::roster::{Account, is_of_user};
 use super::secret::{random_text, with_zone};
 use super::users::bare;
-use crate::task::to_the_end;
+use crate::task::run_to_completion;
 
 /// The key name that marks a key as a login.
 const SESSION: &str = "signed in";
@@ -52,7 +52,7 @@ impl People {
             .is_password(&name, account.password.clone(), ask.password)
             .await?
         {
-            return Err(not_let_in(named));
+            return Err(sign_in_refused(named));
         }
         self.begin_session(name, account).await
     }
@@ -101,7 +101,7 @@ impl People {
         let (name, account) = self.account_of(vouched).await?;
         let user = self
             .keyless(&name, &account)
-            .ok_or_else(|| not_let_in(&name))?;
+            .ok_or_else(|| sign_in_refused(&name))?;
         let user = Principal { expires, ..user };
         // The allowance for clock skew applies only to signing in. A request with an expired token
         // would be cancelled partway.
@@ -171,7 +171,7 @@ impl People {
         if account.issuer.is_some() {
             return Ok((name, account));
         }
-        let (system, refusal) = (Context::system(), not_let_in(&name));
+        let (system, refusal) = (Context::system(), sign_in_refused(&name));
         let bound = self.change_user(&system, &name, move |found| match found? {
             user if user.subject == subject
                 || user.subject.is_none() && user.email == account.email =>
@@ -204,7 +204,7 @@ impl People {
     async fn begin_session(&self, name: String, proven: Arc<Account>) -> Result<CreatedKey> {
         let user = self
             .keyless(&name, &proven)
-            .ok_or_else(|| not_let_in(&name))?;
+            .ok_or_else(|| sign_in_refused(&name))?;
         let session = NewKey {
             name: SESSION.into(),
             kind: user.kind,
@@ -215,12 +215,12 @@ impl People {
             expires: Some(self.now().plus_nanos(SESSION_NANOS)),
         };
         let people = self.clone();
-        to_the_end(async move {
+        run_to_completion(async move {
             let (store, who) = (&people.keys.store, Context::new(Arc::new(user)));
             let changing = store.changing(&who).await?;
             // The password may have changed while the old one was being verified.
             if people.roster.users.find(&name)?.password != proven.password {
-                return Err(not_let_in(&name));
+                return Err(sign_in_refused(&name));
             }
             let oldest = store.revoke_all(&changing, SESSIONS_MAX - 1, |_, key| {
                 is_of_user(&key.record.info, &name) && is_session(&key.record.info)
@@ -241,7 +241,7 @@ fn attempt(kept: &str) -> SignInAttempt {
     }
 }
 
-fn not_let_in(name: &str) -> Error {
+fn sign_in_refused(name: &str) -> Error {
     Error::unauthenticated(
         "the user name, password or zone is wrong, or the account is disabled; try again, or \
          ask an administrator",

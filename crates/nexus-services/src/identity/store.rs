@@ -15,7 +15,7 @@ use tokio::sync::{Mutex, MutexGuard};
 use super::record::Record;
 use super::roster::Roster;
 use super::secret::Secret;
-use super::shelf::Shelf;
+use super::storage::KeyStorage;
 use super::{KEYS_MAX, KeyParts, delegation, rules};
 
 /// The number of keys that are read at a time on start-up.
@@ -39,7 +39,7 @@ pub(super) struct Stored {
 #[derive(nexus_macros::SendSync)]
 pub(super) struct KeyStore {
     pub(super) parts: KeyParts,
-    shelf: Shelf,
+    storage: KeyStorage,
     /// `None` if the settings store provides no service rows.
     pub(super) roster: Option<Arc<Roster>>,
     pub(super) table: ArcSwap<Table>,
@@ -49,23 +49,23 @@ pub(super) struct KeyStore {
 }
 
 /// Proof that a caller holds the `changes` lock.
-pub(super) struct Changing<'a> {
+pub(super) struct ChangeLock<'a> {
     who: &'a Context,
     _turn: MutexGuard<'a, ()>,
 }
 
 impl KeyStore {
     pub(super) async fn open(parts: KeyParts) -> Result<Self> {
-        let shelf = Shelf::open(&parts.settings).await?;
-        let table = read_all(&shelf).await?;
-        let roster = match shelf {
-            Shelf::Rows(_) => Some(Arc::new(Roster::open(&*parts.settings).await?)),
-            Shelf::Settings(_) => None,
+        let storage = KeyStorage::open(&parts.settings).await?;
+        let table = read_all(&storage).await?;
+        let roster = match storage {
+            KeyStorage::Rows(_) => Some(Arc::new(Roster::open(&*parts.settings).await?)),
+            KeyStorage::Settings(_) => None,
         };
         Ok(Self {
             roster,
             parts,
-            shelf,
+            storage,
             table: ArcSwap::from_pointee(table),
             changes: Mutex::new(()),
         })
@@ -96,8 +96,8 @@ impl KeyStore {
     }
 
     /// Describes a key, with its rights capped at those of its user.
-    pub(super) fn told(&self, table: &Table, key: &Stored) -> KeyInfo {
-        let mut told = delegation::told(table, key);
+    pub(super) fn describe(&self, table: &Table, key: &Stored) -> KeyInfo {
+        let mut told = delegation::describe(table, key);
         told.rights = told
             .rights
             .min(self.ceiling(table, key).unwrap_or(told.rights));
@@ -106,7 +106,11 @@ impl KeyStore {
 
     /// Applies a change to users or agents, and cancels the in-flight requests of keys whose rights
     /// it lowers.
-    pub(super) async fn rebound<T>(&self, _: &Changing<'_>, change: impl Future<Output = T>) -> T {
+    pub(super) async fn change_limits<T>(
+        &self,
+        _: &ChangeLock<'_>,
+        change: impl Future<Output = T>,
+    ) -> T {
         let old = self.table.load_full();
         let before: Vec<_> = old.values().map(|key| self.ceiling(&old, key)).collect();
         let changed = change.await;
@@ -125,7 +129,7 @@ impl KeyStore {
     /// Revokes the keys that match `is_meant`, except for the `spared` newest.
     pub(super) async fn revoke_all(
         &self,
-        changing: &Changing<'_>,
+        changing: &ChangeLock<'_>,
         spared: usize,
         is_meant: impl Fn(&Table, &Stored) -> bool,
     ) -> Result<()> {
@@ -151,10 +155,10 @@ impl KeyStore {
 
     /// Takes the change lock, then checks the caller's key again, because it may have ended during
     /// the wait.
-    pub(super) async fn changing<'a>(&'a self, who: &'a Context) -> Result<Changing<'a>> {
+    pub(super) async fn changing<'a>(&'a self, who: &'a Context) -> Result<ChangeLock<'a>> {
         let _turn = self.changes.lock().await;
         self.check_in_force(&who.principal)?;
-        Ok(Changing { who, _turn })
+        Ok(ChangeLock { who, _turn })
     }
 
     pub(super) async fn create(&self, who: &Context, new: NewKey) -> Result<CreatedKey> {
@@ -182,7 +186,7 @@ impl KeyStore {
             .table
             .load()
             .values()
-            .any(|stored| self.manages_for_good(stored))
+            .any(|stored| self.is_permanent_admin(stored))
         {
             return Ok(None);
         }
@@ -229,7 +233,7 @@ impl KeyStore {
 
     pub(super) async fn make(
         &self,
-        changing: &Changing<'_>,
+        changing: &ChangeLock<'_>,
         new: NewKey,
         delegated_by: Option<String>,
     ) -> Result<CreatedKey> {
@@ -285,7 +289,7 @@ impl KeyStore {
     }
 
     /// If the table is full, purges the key that was revoked or expired earliest.
-    async fn make_room(&self, changing: &Changing<'_>) -> Result<()> {
+    async fn make_room(&self, changing: &ChangeLock<'_>) -> Result<()> {
         if self.table.load().len() < KEYS_MAX {
             return Ok(());
         }
@@ -307,10 +311,10 @@ impl KeyStore {
             .map(|(_, stored)| Arc::clone(stored))
     }
 
-    async fn forget(&self, changing: &Changing<'_>, stored: &Stored) -> Result<()> {
+    async fn forget(&self, changing: &ChangeLock<'_>, stored: &Stored) -> Result<()> {
         let key_id = &stored.record.info.key_id;
         let expect = Expect::Revision(stored.revision);
-        self.shelf.put(changing.who, key_id, None, expect).await?;
+        self.storage.put(changing.who, key_id, None, expect).await?;
         self.replace(key_id, None);
         Ok(())
     }
@@ -318,7 +322,7 @@ impl KeyStore {
     /// Changes a key, unless that would leave the zone without a non-expiring admin key.
     async fn change(
         &self,
-        changing: &Changing<'_>,
+        changing: &ChangeLock<'_>,
         before: &Stored,
         after: Record,
     ) -> Result<KeyInfo> {
@@ -332,7 +336,7 @@ impl KeyStore {
         Ok(info)
     }
 
-    fn manages_for_good(&self, key: &Stored) -> bool {
+    fn is_permanent_admin(&self, key: &Stored) -> bool {
         key.record.is_lasting_admin()
             && key.record.info.zone == self.parts.zone
             && self.ceiling(&self.table.load(), key) == Some(Rights::Admin)
@@ -342,7 +346,7 @@ impl KeyStore {
     pub(super) fn check_other_admin(&self, is_weakened: impl Fn(&KeyInfo) -> bool) -> Result<()> {
         let table = self.table.load();
         let mut others = table.values().filter(|key| !is_weakened(&key.record.info));
-        if others.any(|stored| self.manages_for_good(stored)) {
+        if others.any(|stored| self.is_permanent_admin(stored)) {
             return Ok(());
         }
         Err(Error::conflict(
@@ -354,10 +358,10 @@ impl KeyStore {
     /// Writes a record durably, then updates memory. If the outcome of the write is unknown, memory
     /// takes the record that can be read back or else drops the key, so that uncertainty never
     /// admits a caller.
-    async fn write(&self, changing: &Changing<'_>, record: Record, expect: Expect) -> Result<()> {
+    async fn write(&self, changing: &ChangeLock<'_>, record: Record, expect: Expect) -> Result<()> {
         let key_id = record.info.key_id.clone();
         let error = match self
-            .shelf
+            .storage
             .put(changing.who, &key_id, Some(record.encode()), expect)
             .await
         {
@@ -368,7 +372,7 @@ impl KeyStore {
             Err(error) => error,
         };
         if error.outcome() == Outcome::Unknown {
-            let found = self.shelf.get(&key_id).await.ok().flatten();
+            let found = self.storage.get(&key_id).await.ok().flatten();
             self.replace(&key_id, found.and_then(|found| Stored::read(&found).ok()));
         }
         Err(error)
@@ -378,12 +382,12 @@ impl KeyStore {
         let old = self.table.load_full();
         let mut table = Table::clone(&old);
         // Also cancel the in-flight requests of keys that were delegated from this key.
-        let stands_on_it = |key: &&Arc<Stored>| {
+        let is_delegated_from_it = |key: &&Arc<Stored>| {
             delegation::chain(&old, key)
                 .skip(1)
                 .any(|link| link.record.info.key_id == key_id)
         };
-        let delegated: Vec<_> = old.values().filter(stands_on_it).collect();
+        let delegated: Vec<_> = old.values().filter(is_delegated_from_it).collect();
         for key in &delegated {
             let renewed = Stored::new(key.record.clone(), key.revision);
             table.insert(key.record.info.key_id.clone(), Arc::new(renewed));
@@ -414,11 +418,11 @@ impl Stored {
     }
 }
 
-pub(super) async fn read_all(shelf: &Shelf) -> Result<Table> {
+pub(super) async fn read_all(storage: &KeyStorage) -> Result<Table> {
     let mut table = Table::new();
     let mut after: Option<String> = None;
     loop {
-        let page = shelf.list(after.as_deref(), PAGE).await?;
+        let page = storage.list(after.as_deref(), PAGE).await?;
         after = page.last().map(|setting| setting.name.clone());
         for setting in &page {
             let stored = Stored::read(setting)?;

@@ -3,7 +3,7 @@
 use nexus_kernel::Kind;
 use nexus_service_api::{Context, Expect, KeyService, KeyUpdate, PrincipalKind, Rights, Settings};
 
-use super::shelf::setting;
+use super::storage::setting;
 use super::store::PAGE;
 use super::{KEYS_MAX, Secret};
 use world::{DAY, FakeSettings, World, admin, agent, context_of};

@@ -11,7 +11,7 @@ use nexus_service_api::{Context, PrincipalKind, Revocation, Rights};
 use super::roster::{Account, is_of_user};
 use super::sessions::is_session;
 use super::{FIRST_ADMIN, People, rules};
-use crate::task::to_the_end;
+use crate::task::run_to_completion;
 
 /// Unless stated otherwise, these methods return `PermissionDenied` if the caller may not
 /// administer the zone. They return `Conflict` if the change would leave the zone without an
@@ -46,14 +46,17 @@ impl People {
             )),
             Err(_) => Ok(account),
         });
-        Ok(told(name, &*made.await?))
+        Ok(describe(name, &*made.await?))
     }
 
     /// Returns all accounts.
     pub async fn users(&self, who: &Context) -> Result<Vec<User>> {
         self.keys.permit(who).await?;
         let all = self.roster.users.all();
-        Ok(all.iter().map(|(name, user)| told(name, user)).collect())
+        Ok(all
+            .iter()
+            .map(|(name, user)| describe(name, user))
+            .collect())
     }
 
     /// Changes an account.
@@ -74,7 +77,7 @@ impl People {
             user.rights = ask.rights.unwrap_or(user.rights);
             Ok(user)
         });
-        Ok(told(&name, &*changed.await?))
+        Ok(describe(&name, &*changed.await?))
     }
 
     /// Deletes an account.
@@ -90,7 +93,7 @@ impl People {
                 ..user
             })
         });
-        Ok(told(name, &*changed.await?))
+        Ok(describe(name, &*changed.await?))
     }
 
     /// Sets a password. A user who is not an administrator can change their own by giving the
@@ -121,7 +124,7 @@ impl People {
                  password",
             )),
         });
-        Ok(told(name, &*changed.await?))
+        Ok(describe(name, &*changed.await?))
     }
 
     /// Stores an account, and revokes the keys, logins and in-flight requests that it no longer
@@ -133,7 +136,7 @@ impl People {
         change: impl FnOnce(Result<Account>) -> Result<Account> + Send + 'static,
     ) -> Result<Arc<Account>> {
         let (people, who, name) = (self.clone(), who.clone(), name.to_owned());
-        to_the_end(async move {
+        run_to_completion(async move {
             let (store, users) = (&people.keys.store, &people.roster.users);
             let changing = store.changing(&who).await?;
             let before = users.get(&name).unwrap_or_default();
@@ -154,7 +157,7 @@ impl People {
                 after.revocation = Revocation::default();
             }
             let stored = store
-                .rebound(&changing, users.put(&who, &name, || Ok(after)))
+                .change_limits(&changing, users.put(&who, &name, || Ok(after)))
                 .await;
             if is_lowered && !Arc::ptr_eq(&before, &users.get(&name).unwrap_or_default()) {
                 before.revocation.revoke();
@@ -221,7 +224,7 @@ fn email(text: Option<String>) -> Result<Option<String>> {
     }
 }
 
-fn told(name: &str, account: &Account) -> User {
+fn describe(name: &str, account: &Account) -> User {
     User {
         name: name.to_owned(),
         email: account.email.clone(),

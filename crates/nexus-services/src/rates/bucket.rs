@@ -15,13 +15,13 @@ pub(super) struct Bucket {
     /// charged to these first.
     spilled: f64,
     /// The tokens used on this node and not yet reported.
-    untold: u64,
+    unreported: u64,
     /// The last value of the shared counter, or `None` if it is unknown how much of this node's
     /// usage the counter includes.
     counted: Option<u64>,
     /// The earliest time of the next report, and whether a reporting task is running.
-    pub(super) next_telling: Instant,
-    telling: bool,
+    pub(super) next_report: Instant,
+    reporting: bool,
 }
 
 impl Bucket {
@@ -31,10 +31,10 @@ impl Bucket {
             tokens: f64::from(rate.burst),
             at: now,
             spilled: 0.0,
-            untold: 0,
+            unreported: 0,
             counted: None,
-            next_telling: now,
-            telling: false,
+            next_report: now,
+            reporting: false,
         }
     }
 
@@ -47,7 +47,7 @@ impl Bucket {
         }
         if self.tokens >= 1.0 {
             self.tokens -= 1.0;
-            self.untold += 1;
+            self.unreported += 1;
             return Ok(());
         }
         let missing = 1.0 - self.tokens;
@@ -65,31 +65,31 @@ impl Bucket {
     }
 
     /// Returns whether the bucket is full and idle, and therefore equivalent to a new one.
-    pub(super) fn says_nothing(&mut self, now: Instant) -> bool {
+    pub(super) fn is_idle(&mut self, now: Instant) -> bool {
         self.fill(now);
-        !self.telling && self.tokens >= f64::from(self.rate.burst)
+        !self.reporting && self.tokens >= f64::from(self.rate.burst)
     }
 
     /// Returns whether the caller must start a task to report usage.
-    pub(super) fn begins_to_tell(&mut self) -> bool {
-        let begins = self.untold > 0 && !self.telling;
-        self.telling |= begins;
+    pub(super) fn start_reporting(&mut self) -> bool {
+        let begins = self.unreported > 0 && !self.reporting;
+        self.reporting |= begins;
         begins
     }
 
     /// Takes the usage to report, and schedules the following report for `next`. Returns `None`,
     /// and ends reporting, if there is no usage.
-    pub(super) fn tells(&mut self, next: Instant) -> Option<u64> {
-        self.telling = self.untold > 0;
-        self.telling.then(|| {
-            self.next_telling = next;
-            std::mem::take(&mut self.untold)
+    pub(super) fn take_report(&mut self, next: Instant) -> Option<u64> {
+        self.reporting = self.unreported > 0;
+        self.reporting.then(|| {
+            self.next_report = next;
+            std::mem::take(&mut self.unreported)
         })
     }
 
     /// Deducts other nodes' usage. `sum` is the shared counter after `taken` was added, or `None`
     /// if the store did not respond.
-    pub(super) fn learns(&mut self, taken: u64, sum: Option<u64>) {
+    pub(super) fn apply_shared_count(&mut self, taken: u64, sum: Option<u64>) {
         let before = std::mem::replace(&mut self.counted, sum);
         let (Some(sum), Some(before)) = (sum, before) else {
             return;

@@ -87,7 +87,7 @@ async fn a_store_that_errs_neither_lifts_a_limit_nor_keeps_a_key_out() {
         }
     }
     assert!((1_000..=1_020).contains(&passed), "{passed} passed");
-    store.add("rate/a", 1 << 60, REMEMBERED).await;
+    store.add("rate/a", 1 << 60, COUNTER_LIFETIME).await;
     sleep(Duration::from_secs(3)).await;
     passes(&rates, "a", 1);
     sleep(Duration::from_secs(3)).await;

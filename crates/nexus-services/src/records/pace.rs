@@ -40,15 +40,15 @@ impl Pace {
     }
 
     /// Pauses if a pause is due. Called between two units of work.
-    pub(super) async fn go_on(&mut self) -> Result<()> {
+    pub(super) async fn pause_if_due(&mut self) -> Result<()> {
         if self.looked.0.elapsed() >= TICK {
-            self.make_way().await?;
+            self.yield_to_writers().await?;
         }
         Ok(())
     }
 
     /// Pauses while writers are busy and no caller is waiting for the tables.
-    pub(super) async fn make_way(&mut self) -> Result<()> {
+    pub(super) async fn yield_to_writers(&mut self) -> Result<()> {
         let until = Instant::now() + (self.looked.0.elapsed() * REST).min(REST_MAX);
         while self.are_writers_busy().await?
             && !self.progress.is_awaited()

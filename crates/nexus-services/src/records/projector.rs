@@ -15,7 +15,7 @@ use super::progress::{Phase, Progress};
 const RETRY_AFTER: Duration = Duration::from_millis(100);
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(5);
 /// How often a standby projector polls the progress of the active one.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const STANDBY_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Clone)]
 pub(super) struct Projector {
@@ -59,7 +59,7 @@ impl Projector {
                 let caught_up = usable.is_some_and(|mark| mark.revision >= newest);
                 self.progress.fell_behind();
                 self.progress.succeeded(caught_up);
-                self.progress.rest(LOOK_EVERY).await;
+                self.progress.rest(STANDBY_POLL_INTERVAL).await;
                 return Ok(());
             }
             Some(mark) if mark.revision >= newest => mark.revision,
@@ -107,7 +107,7 @@ impl Projector {
         let pace = self.pace(newest);
         let Update { edits, mark } = self.source.update(usable).await?;
         let edits = stream::try_unfold((edits, pace), |(mut edits, mut pace)| async move {
-            pace.go_on().await?;
+            pace.pause_if_due().await?;
             Ok(edits.try_next().await?.map(|edit| (edit, (edits, pace))))
         });
         let progress = Arc::clone(&self.progress);
@@ -136,7 +136,7 @@ impl Projector {
         self.progress.fell_behind();
         let mut pace = self.pace(newest);
         self.progress.rest(TICK).await;
-        pace.make_way().await
+        pace.yield_to_writers().await
     }
 
     fn pace(&self, newest: Revision) -> Pace {

@@ -13,12 +13,12 @@ use nexus_service_api::{
 };
 use nexus_service_api::{PendingChange, Principal};
 
-use super::ledger::Ledger;
+use super::effective_access::EffectiveAccess;
+use super::grant_ancestors::GrantAncestors;
 use super::personal::{self, Personal};
+use super::relation_store::RelationStore;
 use super::run_forks::InRunFork;
 use super::shares::Shares;
-use super::standing::Standing;
-use super::ways::Ways;
 use crate::authorizer::KeyAuthorizer;
 
 /// Allows a request only if both the key, as checked by [`KeyAuthorizer`], and the caller's role
@@ -74,15 +74,15 @@ impl SharingAuthorizer {
         keys: Arc<dyn KeyService>,
         clock: Arc<dyn Clock>,
     ) -> Result<Arc<Shares>> {
-        let ledger = Arc::new(Ledger::open(settings).await?);
+        let relation_store = Arc::new(RelationStore::open(settings).await?);
         let shares = Arc::new(Shares {
-            ledger,
+            relation_store,
             personal: self.guards_personal.then(|| Personal::new(settings)),
             places,
             keys,
             clock,
             by_key: self.by_key.clone(),
-            ways: Ways::default(),
+            ancestors: GrantAncestors::default(),
             links: OnceLock::new(),
         });
         let set = self.shares.set(Arc::downgrade(&shares));
@@ -101,7 +101,8 @@ impl SharingAuthorizer {
             return Ok(None);
         }
         let shares = self.shares()?;
-        let has_any = !shares.ledger.index()?.engine().is_empty() || shares.places.has_run_forks();
+        let has_any =
+            !shares.relation_store.index()?.engine().is_empty() || shares.places.has_run_forks();
         Ok(has_any.then_some(shares))
     }
 
@@ -126,9 +127,11 @@ impl Authorizer for SharingAuthorizer {
         let fork = shares.in_run_fork(who, target.inodes).await?;
         let target = InRunFork::target(fork.as_ref(), target);
         let by_role = match &fork {
-            None => shares.standing_if_any(who, |standing| allows(standing, action, target))?,
-            Some(fork) => Some(shares.standing(who, |standing| {
-                allows(standing, action, target) || fork.allows(standing, action, exists(target))
+            None => {
+                shares.with_access_if_any(who, |effective| allows(effective, action, target))?
+            }
+            Some(fork) => Some(shares.with_access(who, |effective| {
+                allows(effective, action, target) || fork.allows(effective, action, exists(target))
             })?),
         };
         let Some(is_allowed) = by_role else {
@@ -136,19 +139,19 @@ impl Authorizer for SharingAuthorizer {
         };
         // Check `Create` as `Write`. The key's error names the action, which would reveal whether a
         // hidden file exists.
-        let as_told = if action == Action::Create {
+        let reported_action = if action == Action::Create {
             Action::Write
         } else {
             action
         };
-        self.by_key.judge(who, as_told, target.path)?;
+        self.by_key.judge(who, reported_action, target.path)?;
         if is_allowed || Box::pin(shares.opens_personal(who, action, target)).await? {
             return Ok(());
         }
         let below_root = target.inodes.get(1..).unwrap_or_default();
-        let ways = Box::pin(shares.ways_among(who, below_root)).await?;
-        shares.standing(who, |standing| {
-            without_role(standing, &ways, action, target)
+        let ancestors = Box::pin(shares.grant_ancestors_among(who, below_root)).await?;
+        shares.with_access(who, |effective| {
+            without_role(effective, &ancestors, action, target)
         })?
     }
 
@@ -165,17 +168,17 @@ impl Authorizer for SharingAuthorizer {
         let targets: Vec<_> = targets
             .map(|(fork, target)| InRunFork::target(fork.as_ref(), *target))
             .collect();
-        let mut closed = shares.standing(who, |standing| without_view(standing, &targets))?;
+        let mut closed = shares.with_access(who, |effective| without_view(effective, &targets))?;
         closed.retain(|i| seen[*i]);
         if !closed.is_empty() {
             let inodes = closed.iter().filter_map(|i| targets[*i].inodes.last());
             let inodes: Vec<u64> = inodes.copied().collect();
-            let ways = shares.ways_among(who, &inodes).await?;
+            let ancestors = shares.grant_ancestors_among(who, &inodes).await?;
             for i in closed {
                 seen[i] = targets[i]
                     .inodes
                     .last()
-                    .is_some_and(|inode| ways.contains(inode))
+                    .is_some_and(|inode| ancestors.contains(inode))
                     || shares.is_for_agent(who, Action::Stat, targets[i])?;
             }
         }
@@ -185,30 +188,30 @@ impl Authorizer for SharingAuthorizer {
     /// The target may come from an earlier revision, when directories were elsewhere. Any barrier
     /// and any run fork is therefore assumed to be below it.
     async fn sees_all_below(&self, who: &Context, target: Target<'_>) -> bool {
-        let is_clear = |standing: &Standing<'_>| {
-            standing.access(target.inodes) >= Access::View
-                && standing
+        let is_clear = |effective: &EffectiveAccess<'_>| {
+            effective.access(target.inodes) >= Access::View
+                && effective
                     .barriers(Access::View)
                     .all(|inode| target.inodes.contains(&inode))
         };
         let by_role = self.binding(who).and_then(|shares| {
             shares.map_or(Ok(true), |shares| {
-                Ok(!shares.places.has_run_forks() && shares.standing(who, is_clear)?)
+                Ok(!shares.places.has_run_forks() && shares.with_access(who, is_clear)?)
             })
         });
         by_role.unwrap_or(false) && self.by_key.reaches_all_below(who, target.path)
     }
 
     fn sees_entries(&self, who: &Context, directory: Target<'_>, entries: &[u64]) -> bool {
-        let views = |standing: &Standing<'_>| {
-            let views = standing.views_in(directory.inodes);
+        let views = |effective: &EffectiveAccess<'_>| {
+            let views = effective.views_in(directory.inodes);
             entries.iter().all(|inode| views(*inode))
         };
         let by_role = self.binding(who).and_then(|shares| {
             shares.map_or(Ok(true), |shares| {
                 Ok(!shares.places.may_be_run_forks(directory.inodes)
                     && !shares.places.may_be_run_forks(entries)
-                    && shares.standing(who, views)?)
+                    && shares.with_access(who, views)?)
             })
         });
         by_role.unwrap_or(false) && self.by_key.reaches_all_below(who, directory.path)
@@ -227,8 +230,9 @@ impl Authorizer for SharingAuthorizer {
         if action == Action::Delete && fork.is_some_and(|fork| fork.is_own_top()) {
             return Ok(());
         }
-        let barriers: Vec<u64> =
-            shares.standing(who, |standing| standing.barriers(needed(action)).collect())?;
+        let barriers: Vec<u64> = shares.with_access(who, |effective| {
+            effective.barriers(needed(action)).collect()
+        })?;
         if !shares
             .barriers_below(target.inodes, barriers)
             .await?
@@ -340,22 +344,22 @@ const fn needed(action: Action) -> Access {
     }
 }
 
-fn allows(standing: &Standing<'_>, action: Action, target: Target<'_>) -> bool {
+fn allows(effective: &EffectiveAccess<'_>, action: Action, target: Target<'_>) -> bool {
     let Some((_, above)) = target.inodes.split_last() else {
         // The target is the zone as a whole, such as a lock name that is not a path, so the key
         // decides.
         return target.path == "/";
     };
-    match (action, standing.access(target.inodes)) {
+    match (action, effective.access(target.inodes)) {
         (Action::Stat, _) if above.is_empty() => true,
-        (Action::Delete, Access::Edit) if exists(target) => standing.access(above) >= Access::Edit,
+        (Action::Delete, Access::Edit) if exists(target) => effective.access(above) >= Access::Edit,
         (_, access) => access >= needed(action),
     }
 }
 
 /// Returns the indices of the targets that no role makes visible. A listing has many targets in one
 /// directory, whose chain is walked only once.
-fn without_view(standing: &Standing<'_>, targets: &[Target<'_>]) -> Vec<usize> {
+fn without_view(effective: &EffectiveAccess<'_>, targets: &[Target<'_>]) -> Vec<usize> {
     let mut closed = Vec::new();
     let mut entered: Option<(&[u64], _)> = None;
     for (i, target) in targets.iter().enumerate() {
@@ -363,10 +367,10 @@ fn without_view(standing: &Standing<'_>, targets: &[Target<'_>]) -> Vec<usize> {
             [directory @ .., inode] if !directory.is_empty() => {
                 entered.take_if(|(known, _)| *known != directory);
                 let (_, views) =
-                    entered.get_or_insert_with(|| (directory, standing.views_in(directory)));
+                    entered.get_or_insert_with(|| (directory, effective.views_in(directory)));
                 views(*inode)
             }
-            _ => allows(standing, Action::Stat, *target),
+            _ => allows(effective, Action::Stat, *target),
         };
         closed.extend((!is_seen).then_some(i));
     }
@@ -387,16 +391,16 @@ fn exists(target: Target<'_>) -> bool {
 /// Returns the result for a caller that lacks the required role. It is the same as if the files
 /// hidden from the caller did not exist.
 fn without_role(
-    standing: &Standing<'_>,
-    ways: &HashSet<u64>,
+    effective: &EffectiveAccess<'_>,
+    ancestors: &HashSet<u64>,
     action: Action,
     target: Target<'_>,
 ) -> Result<()> {
     let mut known = target.inodes;
     while let [above @ .., last] = known
         && !above.is_empty()
-        && !ways.contains(last)
-        && standing.access(known) == Access::None
+        && !ancestors.contains(last)
+        && effective.access(known) == Access::None
     {
         known = above;
     }
@@ -409,7 +413,7 @@ fn without_role(
             denied("only part of this directory is shared with you", target)
         }
         Action::Stat | Action::Read => hidden(),
-        _ if is_known || standing.access(known) < Access::Edit => denied(
+        _ if is_known || effective.access(known) < Access::Edit => denied(
             "your role does not allow changing this path; `nexus who` lists the owners, \
              who can share it with you",
             target,

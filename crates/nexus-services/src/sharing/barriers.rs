@@ -10,7 +10,7 @@ use super::shares::Shares;
 impl Shares {
     /// Returns the inodes of all directories that are restricted or have a denial.
     pub(super) fn all_barriers(&self) -> Result<Vec<u64>> {
-        let index = self.ledger.index()?;
+        let index = self.relation_store.index()?;
         let filter = Filter {
             relation: Some(Role::Denied.as_str()),
             ..Filter::default()
@@ -33,7 +33,11 @@ impl Shares {
         let pairs = from.iter().zip(&to);
         let common = pairs.take_while(|(one, other)| one == other).count();
         let now = self.clock.now();
-        let is_shared = !self.ledger.index()?.grants(&from[common..], now).is_empty();
+        let is_shared = !self
+            .relation_store
+            .index()?
+            .grants(&from[common..], now)
+            .is_empty();
         if is_shared || self.restricts(&to[common..])? {
             return Ok(true);
         }

@@ -11,8 +11,8 @@ use nexus_service_api::entities::{Entity, Relationship};
 use nexus_service_api::{Action, Context, Place, Rights};
 
 use super::files::{STOP, access_of, file};
-use super::ledger::name_of;
 use super::names::{shown, subject, unescaped};
+use super::relation_store::name_of;
 use super::relations::paging;
 use super::shares::Shares;
 
@@ -108,7 +108,7 @@ impl Shares {
 
     /// Deletes the relationship with this id, and returns whether it existed.
     pub async fn unrelate(&self, who: &Context, id: &str) -> Result<bool> {
-        let turn = self.ledger.turn(who).await;
+        let lock = self.relation_store.lock_for_write(who).await;
         let Ok(tuple) = id.parse::<Tuple>() else {
             return Ok(false);
         };
@@ -127,7 +127,7 @@ impl Shares {
                 && (one.subject == tuple.subject || is_all(&one.subject) && is_all(&tuple.subject))
         });
         let was_there = !found.is_empty();
-        turn.change(found.into_iter().map(Change::Delete).collect())
+        lock.change(found.into_iter().map(Change::Delete).collect())
             .await?;
         Ok(was_there)
     }
@@ -273,10 +273,10 @@ impl Shares {
             };
         }
         let paging = paging(page.limit, page.cursor.as_deref());
-        let mut found = self
-            .ledger
-            .index()?
-            .who(&place.inodes, self.clock.now(), paging)?;
+        let mut found =
+            self.relation_store
+                .index()?
+                .who(&place.inodes, self.clock.now(), paging)?;
         found.items.retain(|(holder, access)| {
             holder.kind == kind && *access >= wanted && self.barred(holder, role).is_none()
         });
@@ -310,7 +310,7 @@ impl Shares {
             subject_id,
             ..Filter::default()
         };
-        let page = self.ledger.index()?.engine().read(
+        let page = self.relation_store.index()?.engine().read(
             &filter,
             Paging {
                 after: None,

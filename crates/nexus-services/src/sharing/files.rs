@@ -10,9 +10,9 @@ use nexus_relations::{
 };
 use nexus_service_api::{Action, Context, Place, PrincipalKind, Rights};
 
+use super::effective_access::UNRESTRICTED;
 use super::names::{MEMBER, shown, subject};
 use super::shares::Shares;
-use super::standing::UNRESTRICTED;
 
 pub(super) const STOP: &str = "stop";
 
@@ -28,7 +28,7 @@ impl Shares {
     /// `InvalidArgument` for the caller's own role, an expiry in the past, or a role other than
     /// viewer for everyone. `WrongType` for a denial on a file.
     pub async fn share(&self, who: &Context, ask: Share) -> Result<Sharing> {
-        let turn = self.ledger.turn(who).await;
+        let lock = self.relation_store.lock_for_write(who).await;
         let place = self.owned(who, &ask.path).await?;
         let subjects = self.others(who, &ask.with).await?;
         if ask.role == Role::Denied {
@@ -52,7 +52,7 @@ impl Shares {
             expires: ask.until,
             ..Tuple::new(file(&place), ask.role.as_str(), subject)
         });
-        turn.change(
+        lock.change(
             before
                 .map(Change::Delete)
                 .chain(after.map(Change::Write))
@@ -69,7 +69,7 @@ impl Shares {
     /// `NotFound` if no role was given on that path itself, so that the caller does not assume that
     /// access has ended.
     pub async fn unshare(&self, who: &Context, ask: Unshare) -> Result<Sharing> {
-        let turn = self.ledger.turn(who).await;
+        let lock = self.relation_store.lock_for_write(who).await;
         let place = self.owned(who, &ask.path).await?;
         let before = self.roles_of(&place, &self.others(who, &ask.with).await?)?;
         if before.is_empty() {
@@ -80,7 +80,7 @@ impl Shares {
             .with("path", place.path.escape_debug())
             .with("name", ask.with.escape_debug()));
         }
-        turn.change(before.into_iter().map(Change::Delete).collect())
+        lock.change(before.into_iter().map(Change::Delete).collect())
             .await?;
         self.sharing(&place)
     }
@@ -91,7 +91,7 @@ impl Shares {
     ///
     /// `WrongType` for a file.
     pub async fn restrict(&self, who: &Context, ask: Restrict) -> Result<Sharing> {
-        let turn = self.ledger.turn(who).await;
+        let lock = self.relation_store.lock_for_write(who).await;
         let place = self.owned(who, &ask.path).await?;
         check_directory(&place)?;
         let stop = Tuple::new(file(&place), STOP, file(&place));
@@ -101,14 +101,14 @@ impl Shares {
             Change::Write(stop)
         }];
         let own = &place.inodes[place.inodes.len() - 1..];
-        if !ask.lift && self.standing(who, |standing| standing.access(own) < Access::Own)? {
+        if !ask.lift && self.with_access(who, |effective| effective.access(own) < Access::Own)? {
             changes.push(Change::Write(Tuple::new(
                 file(&place),
                 Role::Owner.as_str(),
                 caller(who),
             )));
         }
-        turn.change(changes).await?;
+        lock.change(changes).await?;
         self.sharing(&place)
     }
 
@@ -179,8 +179,8 @@ impl Shares {
 
     fn verdict(&self, place: &Place, asked: &Object, role: Role) -> Result<Verdict> {
         let wanted = access_of(role)?;
-        let is_maker = self.is_makers(place, &shown(asked))?;
-        let index = self.ledger.index()?;
+        let is_maker = self.owns_as_creator(place, &shown(asked))?;
+        let index = self.relation_store.index()?;
         let rights = index.rights(Principal::parse(&asked.to_string())?, self.clock.now());
         let (access, found) = (
             rights.access_given(&place.inodes, UNRESTRICTED),
@@ -221,14 +221,14 @@ impl Shares {
     }
 
     pub(super) fn owns(&self, who: &Context, place: &Place) -> Result<bool> {
-        let access = self.standing(who, |standing| standing.access(&place.inodes))?;
-        Ok(access == Access::Own || self.is_makers(place, &who.principal.actor())?)
+        let access = self.with_access(who, |effective| effective.access(&place.inodes))?;
+        Ok(access == Access::Own || self.owns_as_creator(place, &who.principal.actor())?)
     }
 
     /// Returns whether `actor` owns a file by having created it. Where nothing is restricted, users
     /// own what they create. In another user's restricted directory they do not, or an editor could
     /// take over part of it. Agents own only what they are given.
-    fn is_makers(&self, place: &Place, actor: &str) -> Result<bool> {
+    fn owns_as_creator(&self, place: &Place, actor: &str) -> Result<bool> {
         let is_person = actor.starts_with(PrincipalKind::User.as_str());
         Ok(is_person
             && !self.is_common(&place.path)
@@ -237,7 +237,10 @@ impl Shares {
     }
 
     fn is_restricted(&self, place: &Place) -> Result<bool> {
-        let tuples = self.ledger.index()?.grants(&place.inodes, self.clock.now());
+        let tuples = self
+            .relation_store
+            .index()?
+            .grants(&place.inodes, self.clock.now());
         Ok(tuples.iter().any(|tuple| tuple.relation == STOP))
     }
 
@@ -280,7 +283,7 @@ impl Shares {
             ..Filter::default()
         };
         let all = self
-            .ledger
+            .relation_store
             .index()?
             .engine()
             .read(&filter, Paging::ALL)?
@@ -293,7 +296,7 @@ impl Shares {
     }
 
     pub(super) fn sharing(&self, place: &Place) -> Result<Sharing> {
-        let index = self.ledger.index()?;
+        let index = self.relation_store.index()?;
         let (mut restricted_at, mut grants) = (None, Vec::new());
         for tuple in index.grants(&place.inodes, self.clock.now()) {
             let (path, bearer) = (path_of(place, &tuple.object), &tuple.subject.object);

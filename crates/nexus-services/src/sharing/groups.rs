@@ -20,7 +20,7 @@ impl Shares {
     /// `PermissionDenied` if the caller may not administer the zone. `NotFound` for an unknown
     /// name, or for removing a subject that is not a member.
     pub async fn change_group(&self, who: &Context, ask: ChangeGroup) -> Result<Group> {
-        let turn = self.ledger.turn(who).await;
+        let lock = self.relation_store.lock_for_write(who).await;
         self.administer(who).await?;
         let name = ask
             .name
@@ -55,7 +55,7 @@ impl Shares {
         for joining in &ask.add {
             changes.push(Change::Write(membership(joining)?));
         }
-        turn.change(changes).await?;
+        lock.change(changes).await?;
         Ok(Group {
             members: members()?,
             name,
@@ -84,7 +84,7 @@ impl Shares {
         };
         let mut groups = BTreeMap::<_, Vec<_>>::new();
         for (tuple, _) in self
-            .ledger
+            .relation_store
             .index()?
             .engine()
             .read(&filter, Paging::ALL)?

@@ -7,7 +7,7 @@ use nexus_kernel::{Error, Result};
 use nexus_relations::{EVERYONE, Filter, Object, Paging, Subject};
 use nexus_service_api::{KeyInfo, KeyService, PrincipalKind};
 
-use super::ledger::Ledger;
+use super::relation_store::RelationStore;
 
 pub(super) const GROUP: &str = "group";
 pub(super) const MEMBER: &str = "member";
@@ -55,13 +55,13 @@ pub(super) fn shown(object: &Object) -> String {
 }
 
 /// Resolves names to the users, agents and groups that exist in the zone.
-pub(super) struct Known<'a> {
+pub(super) struct SubjectResolver<'a> {
     pub keys: Vec<KeyInfo>,
     pub people: &'a dyn KeyService,
-    pub ledger: &'a Ledger,
+    pub relation_store: &'a RelationStore,
 }
 
-impl Known<'_> {
+impl SubjectResolver<'_> {
     /// Resolves a name to its subjects. The name may be `everyone`.
     pub(super) fn some(&self, name: &str) -> Result<Vec<Subject>> {
         match name {
@@ -124,7 +124,7 @@ impl Known<'_> {
             return Ok(true);
         }
         let (kind, id) = (Some(object.kind.as_str()), Some(object.id.as_str()));
-        let index = self.ledger.index()?;
+        let index = self.relation_store.index()?;
         let any = |filter| {
             Ok(!index
                 .engine()

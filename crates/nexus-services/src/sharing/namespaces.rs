@@ -55,7 +55,7 @@ impl Shares {
     /// Returns the built-in namespaces for files and groups, and the namespaces that were set.
     pub async fn namespaces(&self, who: &Context) -> Result<Vec<Namespace>> {
         self.administer(who).await?;
-        let index = self.ledger.index()?;
+        let index = self.relation_store.index()?;
         let own = found_in(index.definitions()).map(|(namespace, _)| namespace);
         Ok(built_in().chain(own).collect())
     }
@@ -74,7 +74,7 @@ impl Shares {
         object_type: &str,
         config: Option<Map<String, Value>>,
     ) -> Result<bool> {
-        let turn = self.ledger.turn(who).await;
+        let lock = self.relation_store.lock_for_write(who).await;
         self.administer(who).await?;
         let of_it = |error: Error| error.with("namespace", shown(object_type));
         if BUILT_IN.contains(&object_type) {
@@ -88,7 +88,7 @@ impl Shares {
         });
         let text = namespace.as_ref().map(text_of).transpose();
         let text = text.map_err(of_it)?.unwrap_or_default();
-        let before = self.ledger.index()?.definitions().to_owned();
+        let before = self.relation_store.index()?.definitions().to_owned();
         let old = found_in(&before).find(|(old, _)| old.object_type == object_type);
         let now = match &old {
             Some((_, old)) => before.replacen(old, &text, 1),
@@ -102,7 +102,7 @@ impl Shares {
             None => format!("{}\n\n{text}", before.trim_end()),
         };
         if now != before {
-            turn.define(now).await.map_err(of_it)?;
+            lock.define(now).await.map_err(of_it)?;
         }
         Ok(old.is_some())
     }

@@ -21,7 +21,7 @@ impl Shares {
         to: Target<'_>,
         is_directory: bool,
     ) -> Result<Vec<String>> {
-        let has_no_roles = self.ledger.index()?.engine().is_empty();
+        let has_no_roles = self.relation_store.index()?.engine().is_empty();
         if has_no_roles && self.links_to(to.path).is_empty()
             || self.run_forks_on(to.inodes).await?.is_some()
         {
@@ -71,7 +71,7 @@ impl Shares {
                 .sharing_with_links(&path, &inodes)?
                 .restricted_at
                 .is_some()
-                && self.standing(who, |standing| standing.access(&inodes) >= Access::View)?
+                && self.with_access(who, |effective| effective.access(&inodes) >= Access::View)?
             {
                 warnings.push(format!(
                     "{path} is restricted, but can now be read by anyone who has the \

@@ -18,10 +18,10 @@ use nexus_service_api::{
     Settings, Target,
 };
 
+use super::effective_access::CLOSED;
 use super::files::STOP;
 use super::names::{escaped, subject};
 use super::shares::Shares;
-use super::standing::CLOSED;
 
 const ROOT_NAMES: [&str; 2] = ["memories", "trajectories"];
 const SKILLS: &str = "/skills";
@@ -239,7 +239,7 @@ impl Shares {
             Action::Stat | Action::Read => Access::View,
             _ => Access::Edit,
         };
-        let access = (self.ledger.index()?)
+        let access = (self.relation_store.index()?)
             .rights(
                 relations::Principal::User(&escaped(&user)),
                 self.clock.now(),
@@ -273,7 +273,7 @@ impl Shares {
         let agents = delegation.into_iter().flat_map(|chain| chain.agents);
         let mut all =
             (agents.map(|id| (PrincipalKind::Agent, id))).chain([(holder.kind, holder.id)]);
-        let (index, now) = (self.ledger.index()?, self.clock.now());
+        let (index, now) = (self.relation_store.index()?, self.clock.now());
         Ok(all.any(|(kind, id)| {
             let id = escaped(&id);
             let principal = match kind {
@@ -315,8 +315,8 @@ impl Shares {
             }
         }
         if !tuples.is_empty() {
-            let turn = self.ledger.turn(&Context::system()).await;
-            turn.change(tuples).await?;
+            let lock = self.relation_store.lock_for_write(&Context::system()).await;
+            lock.change(tuples).await?;
         }
         Ok(())
     }
@@ -426,7 +426,10 @@ impl Shares {
 
     /// Returns whether any of these directories is restricted or has a denial.
     pub(super) fn restricts(&self, inodes: &[u64]) -> Result<bool> {
-        let tuples = self.ledger.index()?.grants(inodes, self.clock.now());
+        let tuples = self
+            .relation_store
+            .index()?
+            .grants(inodes, self.clock.now());
         let keeps_out = |tuple: &Tuple| [STOP, Role::Denied.as_str()].contains(&&*tuple.relation);
         Ok(tuples.iter().any(keeps_out))
     }

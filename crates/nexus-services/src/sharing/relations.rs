@@ -27,21 +27,21 @@ impl Shares {
         self.administer(who).await?;
         Ok(RelationSchema {
             built_in: FILES_SCHEMA.into(),
-            definitions: self.ledger.index()?.definitions().into(),
+            definitions: self.relation_store.index()?.definitions().into(),
         })
     }
 
     /// Replaces the zone's own definitions.
     pub async fn set_schema(&self, who: &Context, ask: SetRelationSchema) -> Result<Revision> {
-        let turn = self.ledger.turn(who).await;
+        let lock = self.relation_store.lock_for_write(who).await;
         self.administer(who).await?;
-        turn.define(ask.definitions.trim_start_matches('\u{feff}').to_owned())
+        lock.define(ask.definitions.trim_start_matches('\u{feff}').to_owned())
             .await
     }
 
     /// Writes and deletes relationships.
     pub async fn write(&self, who: &Context, ask: WriteRelations) -> Result<Revision> {
-        let turn = self.ledger.turn(who).await;
+        let lock = self.relation_store.lock_for_write(who).await;
         self.administer(who).await?;
         let written = ask.write.iter().map(|text| match text.parse::<Tuple>()? {
             tuple if tuple.object.kind == "file" => Err(Error::invalid(
@@ -54,7 +54,7 @@ impl Shares {
             .iter()
             .map(|text| text.parse().map(Change::Delete));
         let changes = deleted.chain(written).collect::<Result<_>>()?;
-        turn.change(changes).await
+        lock.change(changes).await
     }
 
     /// Returns stored relationships, without evaluating permissions.
@@ -73,7 +73,7 @@ impl Shares {
             ..Filter::default()
         };
         let page = self
-            .ledger
+            .relation_store
             .index()?
             .engine()
             .read(&filter, paging(ask.limit, ask.cursor.as_deref()))?;
@@ -97,7 +97,11 @@ impl Shares {
                     .with("most", QUESTIONS_MAX),
             );
         }
-        let (facts, now, index) = (facts(ask.facts)?, self.clock.now(), self.ledger.index()?);
+        let (facts, now, index) = (
+            facts(ask.facts)?,
+            self.clock.now(),
+            self.relation_store.index()?,
+        );
         let verdicts = ask.questions.iter().map(|text| {
             let Tuple {
                 object,
@@ -130,11 +134,11 @@ impl Shares {
         let (object, permission) = parts.ok_or_else(|| {
             Error::invalid("expected an object and a permission, such as report:plan#read")
         })?;
-        let tree =
-            self.ledger
-                .index()?
-                .engine()
-                .expand(&object.parse()?, permission, self.clock.now())?;
+        let tree = self.relation_store.index()?.engine().expand(
+            &object.parse()?,
+            permission,
+            self.clock.now(),
+        )?;
         Ok(RelationExpansion {
             expression: spelled(&tree),
         })
@@ -144,7 +148,7 @@ impl Shares {
     pub async fn changed(&self, after: Revision) {
         // This cannot fail, because the relationship store holds the sender and outlives this call.
         _ = self
-            .ledger
+            .relation_store
             .changed
             .subscribe()
             .wait_for(|last| *last > after)
@@ -166,7 +170,11 @@ impl Shares {
                      report:plan#read@user",
                 )
             })?;
-        let (facts, now, index) = (&facts(ask.facts)?, self.clock.now(), self.ledger.index()?);
+        let (facts, now, index) = (
+            &facts(ask.facts)?,
+            self.clock.now(),
+            self.relation_store.index()?,
+        );
         let paging = paging(ask.limit, ask.cursor.as_deref());
         let mut page = RelationPage::default();
         let mut add = |name: String, decision| match decision {

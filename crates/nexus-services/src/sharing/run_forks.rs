@@ -11,8 +11,8 @@ use nexus_kernel::{Error, Result};
 use nexus_relations::Access;
 use nexus_service_api::{Action, Context, Place, Rights, RunForkPath, Target};
 
+use super::effective_access::{CLOSED, EffectiveAccess};
 use super::shares::Shares;
-use super::standing::{CLOSED, Standing};
 
 /// A path inside a run fork, translated for checking one caller's roles.
 pub(super) struct InRunFork {
@@ -40,9 +40,14 @@ impl InRunFork {
     /// Returns whether the creator may do this beyond the roles on the originals. The creator may
     /// remove the fork, and may change a fork of a directory that they can only view. Such a fork
     /// cannot be merged.
-    pub(super) fn allows(&self, standing: &Standing<'_>, action: Action, exists: bool) -> bool {
-        let is_scratch = standing.access(&self.inodes[..=self.top]) == Access::View
-            && standing.access(&self.inodes) >= Access::View;
+    pub(super) fn allows(
+        &self,
+        effective: &EffectiveAccess<'_>,
+        action: Action,
+        exists: bool,
+    ) -> bool {
+        let is_scratch = effective.access(&self.inodes[..=self.top]) == Access::View
+            && effective.access(&self.inodes) >= Access::View;
         match action {
             Action::Delete => is_scratch || exists && self.is_own_top(),
             Action::Write | Action::Create => is_scratch,

@@ -8,11 +8,11 @@ use nexus_macros::compile_once;
 use nexus_relations::{Files, Object};
 use nexus_service_api::{Clock, Context, KeyService, Places, PrincipalKind, Rights};
 
-use super::ledger::Ledger;
-use super::names::{Known, unescaped};
+use super::effective_access::EffectiveAccess;
+use super::grant_ancestors::GrantAncestors;
+use super::names::{SubjectResolver, unescaped};
 use super::personal::Personal;
-use super::standing::Standing;
-use super::ways::Ways;
+use super::relation_store::RelationStore;
 use crate::authorizer::{KeyAuthorizer, administer};
 
 /// The roles, groups and relationships of a zone.
@@ -23,14 +23,14 @@ use crate::authorizer::{KeyAuthorizer, administer};
 /// A change that has started runs to completion even if its future is dropped.
 #[derive(nexus_macros::SendSync)]
 pub struct Shares {
-    pub(super) ledger: Arc<Ledger>,
+    pub(super) relation_store: Arc<RelationStore>,
     /// `None` if personal directories are not private.
     pub(super) personal: Option<Personal>,
     pub(super) places: Arc<dyn Places>,
     pub(super) keys: Arc<dyn KeyService>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) by_key: KeyAuthorizer,
-    pub(super) ways: Ways,
+    pub(super) ancestors: GrantAncestors,
     pub(crate) links: OnceLock<LinksTo>,
 }
 
@@ -50,29 +50,29 @@ impl Shares {
     }
 
     /// Calls `ask` with a consistent view of the caller's effective access.
-    pub(super) fn standing<T>(
+    pub(super) fn with_access<T>(
         &self,
         who: &Context,
-        ask: impl FnOnce(&Standing<'_>) -> T,
+        ask: impl FnOnce(&EffectiveAccess<'_>) -> T,
     ) -> Result<T> {
-        let index = self.ledger.index()?;
-        Ok(ask(&self.standing_in(&index, who)))
+        let index = self.relation_store.index()?;
+        Ok(ask(&self.effective_access_in(&index, who)))
     }
 
     /// Like `with_access`, but returns `None` in a zone without relationships, where keys alone
     /// decide.
-    pub(super) fn standing_if_any<T>(
+    pub(super) fn with_access_if_any<T>(
         &self,
         who: &Context,
-        ask: impl FnOnce(&Standing<'_>) -> T,
+        ask: impl FnOnce(&EffectiveAccess<'_>) -> T,
     ) -> Result<Option<T>> {
-        let index = self.ledger.index()?;
-        Ok((!index.engine().is_empty()).then(|| ask(&self.standing_in(&index, who))))
+        let index = self.relation_store.index()?;
+        Ok((!index.engine().is_empty()).then(|| ask(&self.effective_access_in(&index, who))))
     }
 
-    fn standing_in<'a>(&self, index: &'a Files, who: &Context) -> Standing<'a> {
+    fn effective_access_in<'a>(&self, index: &'a Files, who: &Context) -> EffectiveAccess<'a> {
         let delegation = self.keys.delegation(&who.principal);
-        Standing::new(index, &who.principal, delegation.as_ref(), self.clock.now())
+        EffectiveAccess::new(index, &who.principal, delegation.as_ref(), self.clock.now())
     }
 
     /// Returns the maximum rights that a subject's account allows, or `None` if the subject is
@@ -85,16 +85,16 @@ impl Shares {
         })
     }
 
-    pub(super) async fn known(&self) -> Result<Known<'_>> {
+    pub(super) async fn known(&self) -> Result<SubjectResolver<'_>> {
         let keys = self
             .keys
             .list(&Context::system(), usize::MAX, None)
             .await?
             .keys;
-        Ok(Known {
+        Ok(SubjectResolver {
             keys,
             people: &*self.keys,
-            ledger: &self.ledger,
+            relation_store: &self.relation_store,
         })
     }
 }

@@ -3,7 +3,7 @@
 use nexus_kernel::Revision;
 use nexus_store_api::{Cell, ServiceTable, tables};
 
-use super::ledger::{RELATIONS, tuple_of};
+use super::relation_store::{RELATIONS, tuple_of};
 
 /// The definition from which the projector builds the SQL table `relationships`.
 pub const TABLE: ServiceTable = ServiceTable {

@@ -3,7 +3,7 @@ use super::*;
 /// Grows over the limit of an array and back, like a set of the standard library.
 #[test]
 fn it_is_a_sorted_set_at_every_size() {
-    for count in [1, 2, RUN_MAX as u64 + 1, 1_000] {
+    for count in [1, 2, CHUNK_MAX as u64 + 1, 1_000] {
         // Upwards, downwards and scattered.
         for step in [1, 1_008, 7_919] {
             let keys = Vec::from_iter((0..count).map(|at| at * step % 1_009));

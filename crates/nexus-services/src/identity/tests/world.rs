@@ -15,7 +15,7 @@ use nexus_service_api::{
 use tokio::sync::{Notify, OwnedRwLockWriteGuard, RwLock};
 
 use crate::authorizer::KeyAuthorizer;
-use crate::identity::shelf::setting;
+use crate::identity::storage::setting;
 use crate::identity::{KeyParts, Keys};
 
 pub(super) const DAY: i64 = 86_400_000_000_000;

@@ -12,7 +12,7 @@ impl Schema {
     /// Compiles both texts into one schema. Its source is `own`, and error positions refer to
     /// `own`. The permissions of the built-in type `chained` depend on parents that are not stored
     /// as tuples, so nothing in `own` may depend on those permissions.
-    pub(crate) fn beside(built_in: &str, chained: &str, own: &str) -> Result<Self> {
+    pub(crate) fn with_built_in(built_in: &str, chained: &str, own: &str) -> Result<Self> {
         let (mut whole, added) = (read(built_in)?, read(own)?);
         let first_own = whole.definitions.len();
         for definition in added.definitions {

@@ -14,14 +14,14 @@ const KEYS: Service = Service {
 /// The prefix of a key's name in a settings store.
 const FOLDER: &str = "key/";
 
-pub(super) enum Shelf {
+pub(super) enum KeyStorage {
     /// The service rows of a zone.
     Rows(Arc<dyn ServiceRows>),
     /// The settings store of a program that embeds the service and provides no service rows.
     Settings(Arc<dyn Settings>),
 }
 
-impl Shelf {
+impl KeyStorage {
     /// Opens the storage. Zones up to format 5 store their keys as settings, which this migrates to
     /// rows.
     pub(super) async fn open(settings: &Arc<dyn Settings>) -> Result<Self> {

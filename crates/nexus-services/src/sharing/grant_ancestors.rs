@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use super::shares::Shares;
 
 /// The cache is cleared when it would exceed this many callers and inodes in total.
-const REMEMBERED_MAX: usize = 1_000_000;
+const CACHED_MAX: usize = 1_000_000;
 
 /// Maps each ancestor directory to the inodes below it that have a grant for one caller.
 type Below = HashMap<u64, Vec<u64>>;
@@ -26,16 +26,16 @@ type Below = HashMap<u64, Vec<u64>>;
 type Stamp = (Revision, u64);
 
 #[derive(Default)]
-pub(super) struct Ways(Mutex<Remembered>);
+pub(super) struct GrantAncestors(Mutex<AncestorCache>);
 
 #[derive(Default)]
-struct Remembered {
+struct AncestorCache {
     stamp: Stamp,
     by_caller: HashMap<String, Arc<Below>>,
     size: usize,
 }
 
-impl Ways {
+impl GrantAncestors {
     fn recall(&self, stamp: Stamp, caller: &str) -> Option<Arc<Below>> {
         let known = self.0.lock();
         let below = known.by_caller.get(caller);
@@ -45,10 +45,10 @@ impl Ways {
     fn remember(&self, stamp: Stamp, caller: String, below: Arc<Below>) {
         let size = 1 + below.values().map(Vec::len).sum::<usize>();
         let mut known = self.0.lock();
-        if known.stamp != stamp || known.size + size > REMEMBERED_MAX {
-            *known = Remembered {
+        if known.stamp != stamp || known.size + size > CACHED_MAX {
+            *known = AncestorCache {
                 stamp,
-                ..Remembered::default()
+                ..AncestorCache::default()
             };
         }
         known.size += size;
@@ -59,24 +59,28 @@ impl Ways {
 impl Shares {
     /// Returns those of `inodes` that are ancestors of something shared with the caller. The result
     /// may include other such ancestors too.
-    pub(super) async fn ways_among(&self, who: &Context, inodes: &[u64]) -> Result<HashSet<u64>> {
+    pub(super) async fn grant_ancestors_among(
+        &self,
+        who: &Context,
+        inodes: &[u64],
+    ) -> Result<HashSet<u64>> {
         let below = self.grants_below(who).await?;
-        let mut ways = HashSet::new();
+        let mut ancestors = HashSet::new();
         for directory in inodes {
             for granted in below.get(directory).into_iter().flatten() {
-                if ways.contains(directory) {
+                if ancestors.contains(directory) {
                     break;
                 }
                 if let Some((_, mut way)) = self.places.way_to(*granted).await?
-                    && self.standing(who, |standing| standing.access(&way) >= Access::View)?
+                    && self.with_access(who, |effective| effective.access(&way) >= Access::View)?
                     && self.run_forks_on(&way).await?.is_none()
                 {
                     way.pop();
-                    ways.extend(way);
+                    ancestors.extend(way);
                 }
             }
         }
-        Ok(ways)
+        Ok(ancestors)
     }
 
     async fn grants_below(&self, who: &Context) -> Result<Arc<Below>> {
@@ -84,19 +88,19 @@ impl Shares {
             clippy::redundant_closure_for_method_calls,
             reason = "the method would be that of one lifetime"
         )]
-        let has_roles = self.standing(who, |standing| standing.has_roles())?;
+        let has_roles = self.with_access(who, |effective| effective.has_roles())?;
         if !has_roles {
             return Ok(Arc::default());
         }
         // Read the stamp first, so that a change during the walk invalidates the cached result.
-        let revision = self.ledger.index()?.engine().revision();
+        let revision = self.relation_store.index()?.engine().revision();
         let stamp = self.places.moves().map(|moves| (revision, moves));
         let caller = who.principal.actor();
-        if let Some(below) = stamp.and_then(|stamp| self.ways.recall(stamp, &caller)) {
+        if let Some(below) = stamp.and_then(|stamp| self.ancestors.recall(stamp, &caller)) {
             return Ok(below);
         }
         let mut below = Below::new();
-        for granted in self.standing(who, |standing| Vec::from_iter(standing.granted()))? {
+        for granted in self.with_access(who, |effective| Vec::from_iter(effective.granted()))? {
             let (_, mut way) = self.places.way_to(granted).await?.unwrap_or_default();
             way.pop();
             for directory in way {
@@ -105,7 +109,7 @@ impl Shares {
         }
         let below = Arc::new(below);
         if let Some(stamp) = stamp {
-            self.ways.remember(stamp, caller, Arc::clone(&below));
+            self.ancestors.remember(stamp, caller, Arc::clone(&below));
         }
         Ok(below)
     }

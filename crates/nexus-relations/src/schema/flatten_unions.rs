@@ -1,6 +1,6 @@
 //! Flattens nested unions in a compiled schema, so that a check visits each object once.
 
-use super::rules::{Arrow, How, Rule, RuleId, Union};
+use super::rules::{Arrow, Rule, RuleBody, RuleId, Union};
 
 pub(super) fn unions(rules: &mut [Rule]) {
     let ids =
@@ -8,13 +8,13 @@ pub(super) fn unions(rules: &mut [Rule]) {
     let dissolved: Vec<Option<Union>> = ids.map(|id| dissolved(rules, id)).collect();
     for (rule, union) in rules.iter_mut().zip(dissolved) {
         if let Some(union) = union {
-            rule.how = How::Union(union);
+            rule.how = RuleBody::Union(union);
         }
     }
     for id in 0..rules.len() {
-        if let How::Union(union) = &rules[id].how {
+        if let RuleBody::Union(union) = &rules[id].how {
             let needed = needed_arrows(rules, &union.arrows);
-            if let How::Union(union) = &mut rules[id].how {
+            if let RuleBody::Union(union) = &mut rules[id].how {
                 union.arrows = needed;
             }
         }
@@ -22,21 +22,21 @@ pub(super) fn unions(rules: &mut [Rule]) {
 }
 
 fn dissolved(rules: &[Rule], id: RuleId) -> Option<Union> {
-    let How::Union(_) = &rules[id.index()].how else {
+    let RuleBody::Union(_) = &rules[id.index()].how else {
         return None;
     };
     let mut whole = Union::default();
     let mut named = vec![id];
     while let Some(id) = named.pop() {
         match &rules[id.index()].how {
-            How::Union(part) if !whole.includes.contains(&id) => {
+            RuleBody::Union(part) if !whole.includes.contains(&id) => {
                 whole.includes.push(id);
                 whole.itself |= part.itself;
                 add_new(&mut whole.direct, &part.direct);
                 add_new(&mut whole.arrows, &part.arrows);
                 named.extend(&part.others);
             }
-            How::Union(_) => {}
+            RuleBody::Union(_) => {}
             _ => add_new(&mut whole.others, &[id]),
         }
     }
@@ -71,7 +71,7 @@ fn needed_arrows(rules: &[Rule], arrows: &[Arrow]) -> Vec<Arrow> {
 
 fn covers(rules: &[Rule], wide: &Arrow, narrow: &Arrow) -> bool {
     let gives = |wide: RuleId, narrow| match &rules[wide.index()].how {
-        How::Union(union) => union.includes.contains(&narrow),
+        RuleBody::Union(union) => union.includes.contains(&narrow),
         _ => wide == narrow,
     };
     let mut targets = narrow.targets.iter();

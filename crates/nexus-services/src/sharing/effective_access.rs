@@ -13,7 +13,7 @@ pub(super) const UNRESTRICTED: Access = Access::Edit;
 /// real inode has this number.
 pub(super) const CLOSED: u64 = u64::MAX;
 
-pub(super) struct Standing<'a> {
+pub(super) struct EffectiveAccess<'a> {
     /// The roles of the caller or its delegator. `None` for an administrator, whom roles do not
     /// limit.
     roles: Option<relations::Rights<'a>>,
@@ -21,7 +21,7 @@ pub(super) struct Standing<'a> {
     agents: Vec<relations::Rights<'a>>,
 }
 
-impl<'a> Standing<'a> {
+impl<'a> EffectiveAccess<'a> {
     pub(super) fn new(
         index: &'a Files,
         who: &Principal,

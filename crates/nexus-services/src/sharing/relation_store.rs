@@ -13,7 +13,7 @@ use nexus_service_api::{Context, Expect, RowChange, Service, ServiceRows, Settin
 use parking_lot::{RwLock, RwLockReadGuard};
 use tokio::sync::{Mutex, OwnedMutexGuard, watch};
 
-use crate::task::to_the_end;
+use crate::task::run_to_completion;
 
 pub(super) const RELATIONS: Service = Service {
     name: "relations",
@@ -28,25 +28,25 @@ const PAGE: usize = 1_000;
 const RELATIONSHIPS_MAX: usize = 10_000_000;
 
 #[derive(nexus_macros::SendSync)]
-pub(super) struct Ledger {
+pub(super) struct RelationStore {
     rows: Arc<dyn ServiceRows>,
     index: RwLock<Files>,
     /// Set when the outcome of a commit is unknown, so that memory may differ from storage.
     in_doubt: AtomicBool,
-    turns: Arc<Mutex<()>>,
+    write_lock: Arc<Mutex<()>>,
     /// The revision of the last commit since the store was opened.
     pub(super) changed: watch::Sender<Revision>,
 }
 
 /// The exclusive lock for making a change. Anything that is checked while it is held is still true
 /// at the commit.
-pub(super) struct Turn {
-    ledger: Arc<Ledger>,
+pub(super) struct WriteLock {
+    relation_store: Arc<RelationStore>,
     who: Context,
     _held: OwnedMutexGuard<()>,
 }
 
-impl Ledger {
+impl RelationStore {
     pub(super) async fn open(settings: &dyn Settings) -> Result<Self> {
         let rows = settings.rows(RELATIONS);
         let rows =
@@ -75,7 +75,7 @@ impl Ledger {
             rows,
             index: RwLock::new(index.finish()),
             in_doubt: AtomicBool::new(false),
-            turns: Arc::default(),
+            write_lock: Arc::default(),
             changed: watch::Sender::default(),
         })
     }
@@ -90,22 +90,22 @@ impl Ledger {
         Ok(self.index.read())
     }
 
-    pub(super) async fn turn(self: &Arc<Self>, who: &Context) -> Turn {
-        Turn {
-            ledger: Arc::clone(self),
+    pub(super) async fn lock_for_write(self: &Arc<Self>, who: &Context) -> WriteLock {
+        WriteLock {
+            relation_store: Arc::clone(self),
             who: who.clone(),
-            _held: Arc::clone(&self.turns).lock_owned().await,
+            _held: Arc::clone(&self.write_lock).lock_owned().await,
         }
     }
 }
 
-impl Turn {
+impl WriteLock {
     pub(super) async fn change(self, changes: Vec<Change>) -> Result<Revision> {
-        self.ledger.index()?.validate(&changes)?;
+        self.relation_store.index()?.validate(&changes)?;
         let adds = changes
             .iter()
             .any(|change| matches!(change, Change::Write(_)));
-        if adds && self.ledger.index()?.engine().len() >= RELATIONSHIPS_MAX {
+        if adds && self.relation_store.index()?.engine().len() >= RELATIONSHIPS_MAX {
             return Err(
                 Error::limit("the zone has too many relationships; delete some")
                     .with("most", RELATIONSHIPS_MAX),
@@ -117,7 +117,9 @@ impl Turn {
     }
 
     pub(super) async fn define(self, definitions: String) -> Result<Revision> {
-        self.ledger.index()?.validate_definitions(&definitions)?;
+        self.relation_store
+            .index()?
+            .validate_definitions(&definitions)?;
         let row = RowChange {
             name: SCHEMA.into(),
             value: Some(definitions.clone().into()),
@@ -134,22 +136,30 @@ impl Turn {
         rows: Vec<RowChange>,
         apply: impl FnOnce(&mut Files, Revision) -> Result<()> + Send + 'static,
     ) -> Result<Revision> {
-        to_the_end(async move {
-            let Self { ledger, who, _held } = self;
-            let done = ledger.rows.commit(&who, &rows).await.and_then(|revision| {
-                let mut index = ledger.index.write();
-                // If nothing changed, no commit was made.
-                if revision > index.engine().revision() {
-                    apply(&mut index, revision).map_err(Error::outcome_unknown)?;
-                    ledger.changed.send_replace(revision);
-                }
-                Ok(revision)
-            });
+        run_to_completion(async move {
+            let Self {
+                relation_store,
+                who,
+                _held,
+            } = self;
+            let done = relation_store
+                .rows
+                .commit(&who, &rows)
+                .await
+                .and_then(|revision| {
+                    let mut index = relation_store.index.write();
+                    // If nothing changed, no commit was made.
+                    if revision > index.engine().revision() {
+                        apply(&mut index, revision).map_err(Error::outcome_unknown)?;
+                        relation_store.changed.send_replace(revision);
+                    }
+                    Ok(revision)
+                });
             if done
                 .as_ref()
                 .is_err_and(|error| error.outcome() == Outcome::Unknown)
             {
-                ledger.in_doubt.store(true, Ordering::Release);
+                relation_store.in_doubt.store(true, Ordering::Release);
             }
             done
         })
