@@ -30,15 +30,7 @@ pub(super) fn type_of(node: &Node, scope: &mut Scope) -> Found {
     let at = node.at;
     match &node.what {
         NodeKind::Literal(value) => Ok(of_literal(value)),
-        NodeKind::Name(name) => {
-            let known = scope.iter().rev().find(|(known, _)| known == name);
-            known.map(|(_, of)| of.clone()).ok_or_else(|| {
-                expression_error(
-                    at,
-                    format!("`{name}` is not defined; add it to the parameters of the caveat"),
-                )
-            })
-        }
+        NodeKind::Name(name) => of_variable(at, name, scope),
         NodeKind::List(items) => Ok(Type::List(Box::new(common(items, scope)?))),
         NodeKind::Map(items) => {
             for (key, _) in items {
@@ -99,6 +91,16 @@ pub(super) fn type_of(node: &Node, scope: &mut Scope) -> Found {
             ]))
         }
     }
+}
+
+fn of_variable(at: usize, name: &str, scope: &Scope) -> Found {
+    let known = scope.iter().rev().find(|(known, _)| known == name);
+    known.map(|(_, of)| of.clone()).ok_or_else(|| {
+        expression_error(
+            at,
+            format!("`{name}` is not defined; add it to the parameters of the caveat"),
+        )
+    })
 }
 
 fn of_literal(value: &Value) -> Type {
