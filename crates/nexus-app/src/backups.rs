@@ -24,16 +24,16 @@ use crate::zones::{OpenZone, Zones};
 #[async_trait]
 pub trait Backups: Send + Sync + 'static {
     /// Backs up all zones.
-    async fn create(&self, zones: &ServedZones, ask: CreateBackup) -> Result<BackupInfo>;
+    async fn create(&self, zones: &ServedZones, request: CreateBackup) -> Result<BackupInfo>;
 
     /// Lists the backups at a destination.
-    async fn list(&self, ask: ListBackups) -> Result<Vec<BackupInfo>>;
+    async fn list(&self, request: ListBackups) -> Result<Vec<BackupInfo>>;
 
     /// Removes old backups.
-    async fn prune(&self, zones: &ServedZones, ask: PruneBackups) -> Result<PrunedBackups>;
+    async fn prune(&self, zones: &ServedZones, request: PruneBackups) -> Result<PrunedBackups>;
 
     /// Restores a backup into a scratch folder, and verifies it.
-    async fn check(&self, ask: CheckBackup) -> Result<Vec<RestoreReport>>;
+    async fn check(&self, request: CheckBackup) -> Result<Vec<RestoreReport>>;
 
     /// Restores the archive of one zone into a scratch folder, and verifies it.
     async fn check_archive(&self, zone: &str, archive: ByteStream) -> Result<RestoreReport>;
@@ -43,7 +43,7 @@ pub trait Backups: Send + Sync + 'static {
         &self,
         zones: &ServedZones,
         who: &Context,
-        ask: RestoreZone,
+        request: RestoreZone,
     ) -> Result<RestoreReport>;
 
     /// Returns the backup status, including when the last backup was made.
@@ -75,8 +75,8 @@ impl ServedZones {
     ///
     /// Returns `Unavailable` if this node no longer serves the zones.
     pub async fn listed(&self) -> Result<Vec<Arc<ListedZone>>> {
-        if let Some(gate) = &self.root.services.gate {
-            gate.pass().await?;
+        if let Some(barrier) = &self.root.services.gate {
+            barrier.pass().await?;
         }
         let listed = async { Ok(self.zones.entries().all()) };
         self.root.until_closing(listed).await
@@ -128,14 +128,14 @@ impl ServedZones {
     pub async fn import(
         &self,
         who: &Context,
-        ask: ImportZone,
+        request: ImportZone,
         archive: ByteStream,
     ) -> Result<RestoreReport> {
         let closing = self.root.app.closing.clone().cancelled_owned();
         let archive = archive.take_until(closing).boxed();
         let zones = Arc::clone(&self.zones);
         let report = zones
-            .restore(self.root.clone(), who.clone(), ask, archive)
+            .restore(self.root.clone(), who.clone(), request, archive)
             .await?;
         // Open the zone now, so that its workflows and other background work resume without waiting
         // for a request.

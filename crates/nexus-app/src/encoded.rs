@@ -65,7 +65,8 @@ pub struct Answer {
     pub revision: Option<Revision>,
 }
 
-/// Encodes a gRPC message straight into the transport's buffer, so that file data in it is copied only once.
+/// Encodes a gRPC message straight into the transport's buffer, so that file data in it is copied
+/// only once.
 pub type Reply = Box<dyn FnOnce(&mut EncodeBuf<'_>) + Send>;
 
 /// The encoded items of a streamed response.

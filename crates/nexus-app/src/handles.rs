@@ -163,7 +163,8 @@ impl Handles {
 async fn close(handle: Handle) {
     let ino = handle.ino();
     if let Err(error) = handle.close().await {
-        tracing::error!(%ino, ?error, "failed to save a client's unflushed writes while closing its file");
+        tracing::error!(%ino, ?error, "failed to save a client's unflushed writes while closing \
+             its file");
     }
 }
 

@@ -14,14 +14,14 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
-use book::Book;
+use registry::Registry;
 
-mod book;
-mod ticket;
+mod job_handle;
+mod registry;
 mod work;
 
-pub(crate) use book::Wish;
-pub(crate) use ticket::Ticket;
+pub(crate) use job_handle::JobHandle;
+pub(crate) use registry::JobAction;
 pub(crate) use work::{tables, verify};
 
 /// The longest time that a request may wait for a job.
@@ -33,7 +33,7 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 /// zone.
 #[derive(nexus_macros::SendSync)]
 pub struct Jobs {
-    book: Arc<Book>,
+    registry: Arc<Registry>,
     zone: Zone,
     records: Option<Arc<Records>>,
     entropy: Arc<dyn Entropy>,
@@ -54,13 +54,13 @@ impl Jobs {
         entropy: Arc<dyn Entropy>,
     ) -> Result<Self> {
         let jobs = Self {
-            book: Arc::new(Book::open(zone.settings(), clock).await?),
+            registry: Arc::new(Registry::open(zone.settings(), clock).await?),
             zone,
             records,
             entropy,
             tasks: Mutex::new(Some(JoinSet::new())),
         };
-        for entry in jobs.book.unended() {
+        for entry in jobs.registry.unended() {
             jobs.run_in_background(entry);
         }
         Ok(jobs)
@@ -74,33 +74,33 @@ impl Jobs {
         }
     }
 
-    pub(crate) async fn start(&self, who: &Context, ask: StartJob) -> Result<Job> {
-        check(&ask)?;
-        if ask.kind == JobKind::RebuildRecords {
+    pub(crate) async fn start(&self, who: &Context, request: StartJob) -> Result<Job> {
+        check(&request)?;
+        if request.kind == JobKind::RebuildRecords {
             work::tables(self.records.as_deref())?;
         }
-        let mut job = self.new_job(who, ask);
+        let mut job = self.new_job(who, request);
         job.background = true;
-        let entry = self.book.record(job.clone()).await?;
+        let entry = self.registry.record(job.clone()).await?;
         self.run_in_background(entry);
         Ok(job)
     }
 
     /// Lists work that runs inside a request as a job, until the returned handle is dropped.
-    pub(crate) fn attend(
+    pub(crate) fn track(
         &self,
         who: &Context,
-        ask: StartJob,
+        request: StartJob,
         closing: CancellationToken,
-    ) -> Ticket {
-        let entry = self.book.enter(self.new_job(who, ask));
-        Ticket::new(Arc::clone(&self.book), entry, closing)
+    ) -> JobHandle {
+        let entry = self.registry.enter(self.new_job(who, request));
+        JobHandle::new(Arc::clone(&self.registry), entry, closing)
     }
 
     /// Lists a requested rebuild as a job, until the SQL tables are usable.
-    pub(crate) fn attend_rebuild(&self, ticket: Ticket, records: Arc<Records>) {
+    pub(crate) fn track_rebuild(&self, job_handle: JobHandle, records: Arc<Records>) {
         self.spawn(async move {
-            if let Err(error) = ticket.run(work::rebuilt(&records, &ticket)).await {
+            if let Err(error) = job_handle.run(work::rebuilt(&records, &job_handle)).await {
                 tracing::warn!(
                     ?error,
                     "the rebuild of the SQL tables continues, but is no longer listed as a job"
@@ -110,7 +110,7 @@ impl Jobs {
     }
 
     pub(crate) fn list(&self) -> Vec<Job> {
-        self.book.list()
+        self.registry.list()
     }
 
     /// Returns a job after waiting up to `wait` for it to finish or pause.
@@ -122,34 +122,34 @@ impl Jobs {
             )
             .with("wait_ms", wait.as_millis()));
         }
-        let mut job = self.book.find(id)?.subscribe();
+        let mut job = self.registry.find(id)?.subscribe();
         let rests = job.wait_for(|job| job.state == JobState::Paused || job.state.has_ended());
         _ = tokio::time::timeout(wait, rests).await;
         Ok(job.borrow().clone())
     }
 
-    pub(crate) async fn steer(&self, id: &str, wish: Wish) -> Result<Job> {
-        self.book.steer(id, wish).await
+    pub(crate) async fn control(&self, id: &str, action: JobAction) -> Result<Job> {
+        self.registry.control(id, action).await
     }
 
     /// Returns whether a job is running, in which case the zone must stay open.
     pub(crate) fn is_busy(&self) -> bool {
-        let unended = self.book.unended();
+        let unended = self.registry.unended();
         unended
             .iter()
             .any(|entry| entry.borrow().state != JobState::Paused)
     }
 
-    fn new_job(&self, who: &Context, ask: StartJob) -> Job {
+    fn new_job(&self, who: &Context, request: StartJob) -> Job {
         Job {
             id: format!("{:012x}", self.entropy.id() & 0xffff_ffff_ffff),
-            kind: ask.kind,
-            path: ask.path,
-            dry_run: ask.dry_run,
+            kind: request.kind,
+            path: request.path,
+            dry_run: request.dry_run,
             background: false,
             state: JobState::Running,
             started_by: who.principal.actor(),
-            started: self.book.now(),
+            started: self.registry.now(),
             ended: None,
             progress: [].into(),
             problems: Vec::new(),
@@ -159,16 +159,20 @@ impl Jobs {
 
     /// Runs the job as the system principal, because the key that started it may no longer exist
     /// after a restart.
-    fn run_in_background(&self, entry: book::Entry) {
+    fn run_in_background(&self, entry: registry::Entry) {
         let job = entry.borrow().clone();
         let span = tracing::info_span!(parent: None, "job", id = job.id, kind = job.kind.as_str());
         let (files, records) = (self.zone.session(Context::system()), self.records.clone());
-        let book = Arc::clone(&self.book);
-        let ticket = Ticket::new(Arc::clone(&book), entry.clone(), CancellationToken::new());
+        let registry = Arc::clone(&self.registry);
+        let job_handle = JobHandle::new(
+            Arc::clone(&registry),
+            entry.clone(),
+            CancellationToken::new(),
+        );
         let run = async move {
-            let work = Box::pin(work::all_of(&job, &files, records.as_deref(), &ticket));
-            let outcome = ticket.unless_cancelled(work).await;
-            book.end(&entry, outcome).await;
+            let work = Box::pin(work::all_of(&job, &files, records.as_deref(), &job_handle));
+            let outcome = job_handle.unless_cancelled(work).await;
+            registry.end(&entry, outcome).await;
         };
         self.spawn(run.instrument(span));
     }
@@ -181,8 +185,8 @@ impl Jobs {
     }
 }
 
-fn check(ask: &StartJob) -> Result<()> {
-    let wrong = match (ask.kind, &ask.path) {
+fn check(request: &StartJob) -> Result<()> {
+    let wrong = match (request.kind, &request.path) {
         (JobKind::SyncStore, None) => "this job needs a path: the directory of an attached store",
         (JobKind::SyncStore, Some(path)) if path.len() > PATH_BYTES_MAX => {
             "the path is longer than 4096 bytes"
@@ -190,8 +194,8 @@ fn check(ask: &StartJob) -> Result<()> {
         (kind, Some(_)) if kind != JobKind::SyncStore => {
             "this kind of job applies to the whole zone; omit the path"
         }
-        (kind, _) if ask.dry_run && kind != JobKind::Gc => "only gc jobs support a dry run",
+        (kind, _) if request.dry_run && kind != JobKind::Gc => "only gc jobs support a dry run",
         _ => return Ok(()),
     };
-    Err(Error::invalid(wrong).with("kind", ask.kind.as_str()))
+    Err(Error::invalid(wrong).with("kind", request.kind.as_str()))
 }

@@ -20,7 +20,6 @@ use crate::local::Call;
 
 mod automation;
 mod backups;
-mod care;
 mod changes;
 mod content;
 mod erase;
@@ -32,6 +31,7 @@ mod jobs;
 mod keys;
 mod knowledge;
 mod locks;
+mod maintenance;
 mod metadata;
 mod people;
 mod public;
@@ -67,7 +67,7 @@ pub(crate) static TABLE: LazyLock<Table> = LazyLock::new(|| {
     uploads::serve(&mut table);
     public::serve(&mut table);
     keys::serve(&mut table);
-    care::serve(&mut table);
+    maintenance::serve(&mut table);
     erase::serve(&mut table);
     jobs::serve(&mut table);
     people::serve(&mut table);

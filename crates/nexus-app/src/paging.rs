@@ -7,8 +7,8 @@ use nexus_kernel::{Error, Result};
 const PAGE_LIMIT: usize = 1_000;
 
 /// Validates the requested page size. `None` and 0 select the default.
-pub fn page_limit(asked: Option<usize>) -> Result<usize> {
-    match asked {
+pub fn page_limit(requested: Option<usize>) -> Result<usize> {
+    match requested {
         None | Some(0) => Ok(PAGE_LIMIT),
         Some(limit) if limit <= ListOptions::LIMIT_MAX => Ok(limit),
         Some(limit) => Err(Error::limit(

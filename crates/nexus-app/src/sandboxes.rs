@@ -34,7 +34,7 @@ pub struct Sandboxes {
 
 pub(crate) struct Sandbox {
     id: String,
-    asked: NewSandbox,
+    settings: NewSandbox,
     owner: Arc<Principal>,
     created: Timestamp,
     state: Mutex<State>,
@@ -93,20 +93,20 @@ impl Sandboxes {
         shared: &ServedZone,
         context: &Context,
         bearer: Bearer,
-        asked: NewSandbox,
+        settings: NewSandbox,
     ) -> Result<Arc<Sandbox>> {
         let files = shared.files(context.clone());
         // Check the directory here to get a specific error kind, which a failing child process
         // cannot provide.
-        if !files.stat(&asked.directory, At::Latest).await?.is_dir() {
+        if !files.stat(&settings.directory, At::Latest).await?.is_dir() {
             let message =
                 "a sandbox works in a fork of a directory, so template_id must name a directory";
-            return Err(Error::wrong_type(message).with("path", asked.directory));
+            return Err(Error::wrong_type(message).with("path", settings.directory));
         }
-        let sandbox = Arc::new(Sandbox::new(shared, context, asked));
+        let sandbox = Arc::new(Sandbox::new(shared, context, settings));
         let busy = Arc::clone(&sandbox.busy).lock_owned().await;
         self.add(&sandbox)?;
-        tokio::spawn(Arc::clone(self).outlive(shared.clone(), Arc::clone(&sandbox)));
+        tokio::spawn(Arc::clone(self).remove_when_ended(shared.clone(), Arc::clone(&sandbox)));
         let (this, shared) = (Arc::clone(self), shared.clone());
         to_its_end(async move {
             let _busy = busy;
@@ -125,11 +125,11 @@ impl Sandboxes {
     fn add(&self, new: &Arc<Sandbox>) -> Result<()> {
         let mut all = self.all.lock();
         let own = || all.values().filter(|sandbox| sandbox.is_of(&new.owner));
-        if own().any(|sandbox| sandbox.asked.name == new.asked.name) {
+        if own().any(|sandbox| sandbox.settings.name == new.settings.name) {
             return Err(Error::already_exists(
                 "this key already has a sandbox with this name; use it, or stop it first",
             )
-            .with("name", new.asked.name.escape_debug()));
+            .with("name", new.settings.name.escape_debug()));
         }
         if own().count() >= OF_CALLER_MAX || all.len() >= OF_NODE_MAX {
             return Err(Error::limit(format!(
@@ -168,7 +168,7 @@ impl Sandboxes {
 
     /// Waits until the sandbox is stopped or has been idle for too long, then removes its folder
     /// and its fork.
-    async fn outlive(self: Arc<Self>, shared: ServedZone, sandbox: Arc<Sandbox>) {
+    async fn remove_when_ended(self: Arc<Self>, shared: ServedZone, sandbox: Arc<Sandbox>) {
         let _ended = sandbox.ended.clone().drop_guard();
         let _busy = loop {
             let idle = tokio::time::sleep_until(sandbox.state().idle_until);
@@ -193,7 +193,7 @@ impl Sandboxes {
 }
 
 impl Sandbox {
-    fn new(shared: &ServedZone, context: &Context, asked: NewSandbox) -> Self {
+    fn new(shared: &ServedZone, context: &Context, settings: NewSandbox) -> Self {
         let now = shared.app.clock.now();
         Self {
             id: run_forks::sandbox_id(shared.app.entropy.id() as u64),
@@ -203,9 +203,9 @@ impl Sandbox {
                 fork: None,
                 paused: None,
                 last_active: now,
-                idle_until: Instant::now() + asked.ttl,
+                idle_until: Instant::now() + settings.ttl,
             }),
-            asked,
+            settings,
             busy: Arc::default(),
             ending: shared.app.closing.child_token(),
             ended: CancellationToken::new(),
@@ -228,7 +228,7 @@ impl Sandbox {
         let state = self.state();
         SandboxInfo {
             id: self.id.clone(),
-            settings: self.asked.clone(),
+            settings: self.settings.clone(),
             fork: state.fork,
             created: self.created,
             last_active: state.last_active,
@@ -240,7 +240,7 @@ impl Sandbox {
     /// Records activity, which restarts the sandbox's time to live.
     pub(crate) fn touch(&self, now: Timestamp) {
         let mut state = self.state.lock();
-        (state.last_active, state.idle_until) = (now, Instant::now() + self.asked.ttl);
+        (state.last_active, state.idle_until) = (now, Instant::now() + self.settings.ttl);
     }
 
     pub(crate) fn set_paused(&self, since: Option<Timestamp>) {
@@ -254,7 +254,7 @@ impl Sandbox {
     }
 
     fn fork_places(&self) -> [String; 2] {
-        run_forks::paths(&self.asked.directory, &self.id)
+        run_forks::paths(&self.settings.directory, &self.id)
     }
 
     /// Removes the fork as the system principal, because the owner's key is not stored and may have

@@ -17,8 +17,8 @@ use crate::app::offered;
 use crate::audit::Reason;
 use crate::handles::{Handles, SWEEP_EVERY};
 use crate::local::{Local, session};
+use crate::observability::ZoneGauges;
 use crate::sandboxes::ForWorkflows;
-use crate::watching::ZoneGauges;
 use crate::{App, Gauges, Services, Zones};
 
 /// A zone with its services. Clones share one state.

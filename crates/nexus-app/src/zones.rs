@@ -21,7 +21,7 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use crate::gate::Passage;
+use crate::read_barrier::ConsistencyLevel;
 use crate::{App, ServedZone, Services};
 
 mod open_zone;
@@ -31,12 +31,12 @@ pub use open_zone::OpenZone;
 
 /// The suffix added to the id of a root administrator who acts in another zone. No key of that zone
 /// can have such an id.
-pub const VISITOR: &str = "@root";
+pub const ROOT_ADMINISTRATOR_SUFFIX: &str = "@root";
 
 /// Returns whether the caller is an administrator of the root zone who is acting in another zone.
 #[must_use]
-pub fn is_visitor(who: &Principal) -> bool {
-    who.id.ends_with(VISITOR)
+pub fn is_root_administrator(who: &Principal) -> bool {
+    who.id.ends_with(ROOT_ADMINISTRATOR_SUFFIX)
 }
 
 /// Provides the stores of zones. The host must close the zones that are still open when serving
@@ -102,7 +102,7 @@ pub struct Zones {
     /// The open zones, by name.
     open: RwLock<HashMap<String, OpenZone>>,
     /// One lock for each zone that is being opened, changed or erased, by name.
-    turns: parking_lot::Mutex<HashMap<String, Arc<Mutex<Failed>>>>,
+    zone_locks: parking_lot::Mutex<HashMap<String, Arc<Mutex<Failed>>>>,
 }
 
 /// The time and error of the last failure to open a zone. Requests that waited for that attempt get
@@ -119,7 +119,7 @@ impl Zones {
             host,
             rates,
             open: RwLock::default(),
-            turns: parking_lot::Mutex::default(),
+            zone_locks: parking_lot::Mutex::default(),
         }
     }
 
@@ -130,7 +130,7 @@ impl Zones {
         all.retain(|zone| zone.destroyed || zone.unfinished || !self.host.is_replicated());
         all.sort_by_key(|zone| zone.destroyed);
         for zone in all {
-            let _turn = self.turn(&zone.name).await;
+            let _guard = self.zone_lock(&zone.name).await;
             let Some(zone) = self
                 .list
                 .all()
@@ -190,7 +190,7 @@ impl Zones {
             return Ok(());
         };
         let may_answer = match &idle.services.gate {
-            Some(gate) => gate.pass_for_now().await.is_ok(),
+            Some(barrier) => barrier.pass_for_now().await.is_ok(),
             None => true,
         };
         if may_answer && !idle.app.zone.finish_work().await? {
@@ -198,7 +198,7 @@ impl Zones {
         }
         let (zones, name) = (Arc::clone(self), name.to_owned());
         to_the_end(async move {
-            let (_turn, zone) = (zones.turn(&name).await, zones.list.find(&name)?);
+            let (_guard, zone) = (zones.zone_lock(&name).await, zones.list.find(&name)?);
             let unused = {
                 let mut open = zones.open.write();
                 open.get(&name)
@@ -224,27 +224,28 @@ impl Zones {
         self: &Arc<Self>,
         root: &ServedZone,
         name: &str,
-        passage: Option<Passage>,
+        consistency: Option<ConsistencyLevel>,
     ) -> Result<Option<OpenZone>> {
         if self.list.find(name).is_err() {
             return Ok(None);
         }
         let open = self.open.read().get(name).cloned();
         if let Some(open_zone) = &open
-            && open_zone.may_answer(passage).await
+            && open_zone.may_answer(consistency).await
         {
             return Ok(open);
         }
         let (zones, root, name) = (Arc::clone(self), root.clone(), name.to_owned());
         to_the_end(async move {
-            let asked = Instant::now();
-            let mut failed = zones.turn(&name).await;
-            if let Some((_, kind, message)) = failed.as_ref().filter(|(at, ..)| *at > asked) {
+            let requested_at = Instant::now();
+            let mut failed = zones.zone_lock(&name).await;
+            if let Some((_, kind, message)) = failed.as_ref().filter(|(at, ..)| *at > requested_at)
+            {
                 return Err(Error::new(*kind, message.clone()).with("zone", name));
             }
             let open = zones.open.read().get(&name).cloned();
             if let Some(open_zone) = open
-                && !open_zone.may_answer(passage).await
+                && !open_zone.may_answer(consistency).await
             {
                 zones.shut(&name).await;
             }
@@ -302,13 +303,13 @@ impl Zones {
         self: Arc<Self>,
         root: ServedZone,
         who: Context,
-        ask: CreateZone,
+        request: CreateZone,
     ) -> Result<CreatedKey> {
         to_the_end(async move {
-            let _turn = self.turn(&ask.name).await;
+            let _guard = self.zone_lock(&request.name).await;
             let zone = self
                 .list
-                .begin(&who, ask, self.host.bucket(), self.host.is_replicated())
+                .begin(&who, request, self.host.bucket(), self.host.is_replicated())
                 .await?;
             let opened = async {
                 self.host.lay_out(&zone).await?;
@@ -349,7 +350,7 @@ impl Zones {
         Ok(all
             .iter()
             .filter(|zone| !zone.destroyed && !zone.is_staged())
-            .map(|zone| self.told(zone))
+            .map(|zone| self.info(zone))
             .collect())
     }
 
@@ -363,15 +364,19 @@ impl Zones {
             self.list.permit(who).await?;
         }
         self.enter(root, name, None).await?;
-        Ok(self.told(&*self.list.find(name)?))
+        Ok(self.info(&*self.list.find(name)?))
     }
 
-    pub(crate) async fn update(self: Arc<Self>, who: Context, ask: UpdateZone) -> Result<ZoneInfo> {
+    pub(crate) async fn update(
+        self: Arc<Self>,
+        who: Context,
+        request: UpdateZone,
+    ) -> Result<ZoneInfo> {
         to_the_end(async move {
-            let _turn = self.turn(&ask.name).await;
-            let zone = self.list.update(&who, ask).await?;
+            let _guard = self.zone_lock(&request.name).await;
+            let zone = self.list.update(&who, request).await?;
             self.metered(&zone, |meter| meter.set_quota(zone.quota));
-            Ok(self.told(&zone))
+            Ok(self.info(&zone))
         })
         .await
     }
@@ -379,26 +384,26 @@ impl Zones {
     pub(crate) async fn destroy(
         self: Arc<Self>,
         who: Context,
-        ask: DestroyZone,
+        request: DestroyZone,
     ) -> Result<ZoneInfo> {
         to_the_end(async move {
-            let _turn = self.turn(&ask.name).await;
-            let zone = self.list.destroy(&who, &ask).await?;
-            let told = self.told(&zone);
+            let _guard = self.zone_lock(&request.name).await;
+            let zone = self.list.destroy(&who, &request).await?;
+            let info = self.info(&zone);
             self.erase(&zone).await?;
-            Ok(told)
+            Ok(info)
         })
         .await
     }
 
     /// Takes the zone's life-cycle lock. Requests to an open zone do not wait for this lock.
-    async fn turn(&self, name: &str) -> OwnedMutexGuard<Failed> {
-        let turn = {
-            let mut turns = self.turns.lock();
-            turns.retain(|_, turn| Arc::strong_count(turn) > 1);
-            Arc::clone(turns.entry(name.to_owned()).or_default())
+    async fn zone_lock(&self, name: &str) -> OwnedMutexGuard<Failed> {
+        let zone_lock = {
+            let mut zone_locks = self.zone_locks.lock();
+            zone_locks.retain(|_, zone_lock| Arc::strong_count(zone_lock) > 1);
+            Arc::clone(zone_locks.entry(name.to_owned()).or_default())
         };
-        turn.lock_owned().await
+        zone_lock.lock_owned().await
     }
 
     /// Opens the zone if it is closed. The caller must hold the zone's lock.
@@ -441,7 +446,7 @@ impl Zones {
             .map(with)
     }
 
-    fn told(&self, zone: &ListedZone) -> ZoneInfo {
+    fn info(&self, zone: &ListedZone) -> ZoneInfo {
         let (files, bytes) = self.metered(zone, nexus_fs::Meter::used).unzip();
         ZoneInfo {
             name: zone.name.clone(),

@@ -21,15 +21,15 @@ pub(crate) struct Register {
     generate_api_key: Option<bool>,
 }
 
-pub(crate) async fn register(call: &Call, ask: Register) -> Outcome {
+pub(crate) async fn register(call: &Call, request: Register) -> Outcome {
     let new = ask!(RegisterAgent {
-        name: ask.agent_id,
-        title: ask.name,
-        description: ask.description
+        name: request.agent_id,
+        title: request.name,
+        description: request.description
     });
     let agent = call.run(new).await?;
     let mut reply = described(&agent);
-    if ask.generate_api_key == Some(true) {
+    if request.generate_api_key == Some(true) {
         let until = in_days(call, KEY_DAYS)?;
         let all = ask!(Delegate {
             agent: agent.name,
@@ -52,8 +52,8 @@ pub(crate) struct Named {
     agent_id: String,
 }
 
-pub(crate) async fn get(call: &Call, ask: Named) -> Outcome {
-    Reply::of(&find(call, &ask.agent_id).await?.as_ref().map(described))
+pub(crate) async fn get(call: &Call, request: Named) -> Outcome {
+    Reply::of(&find(call, &request.agent_id).await?.as_ref().map(described))
 }
 
 /// Returns the agent with this name, if it is visible to the caller.
@@ -62,8 +62,12 @@ pub(crate) async fn find(call: &Call, name: &str) -> Result<Option<Agent>> {
     Ok(agents.into_iter().find(|agent| agent.name == name))
 }
 
-pub(crate) async fn delete(call: &Call, ask: Named) -> Outcome {
-    let removed = call.run(ask!(RemoveAgent { name: ask.agent_id })).await;
+pub(crate) async fn delete(call: &Call, request: Named) -> Outcome {
+    let removed = call
+        .run(ask!(RemoveAgent {
+            name: request.agent_id
+        }))
+        .await;
     Reply::of(&if_found(removed)?.is_some())
 }
 

@@ -23,19 +23,22 @@ pub(crate) struct ReadBulk {
 
 /// Returns the contents by path. A path that is missing or unreadable maps to `null`, unless
 /// `skip_errors` is false.
-pub(crate) async fn read(call: &Call, ask: ReadBulk) -> Outcome {
-    call.check_entries(ask.paths.len())?;
+pub(crate) async fn read(call: &Call, request: ReadBulk) -> Outcome {
+    call.check_entries(request.paths.len())?;
     let mut files = BTreeMap::new();
     let mut bytes = 0;
-    for path in ask.paths {
-        let file = match read_file(call, path.clone(), part(ask.at.clone(), 0, None)).await {
+    for path in request.paths {
+        let file = match read_file(call, path.clone(), part(request.at.clone(), 0, None)).await {
             Ok(file) => Some(file),
-            Err(error) if ask.skip_errors.unwrap_or(true) && is_about_the_path(&error) => None,
+            Err(error) if request.skip_errors.unwrap_or(true) && is_about_the_path(&error) => None,
             Err(error) => return Err(error.into()),
         };
         bytes += file.as_ref().map_or(0, |file| file.bytes.len());
         call.check_bytes(bytes)?;
-        files.insert(path, file.map(|it| Contents::of(it, ask.return_metadata)));
+        files.insert(
+            path,
+            file.map(|it| Contents::of(it, request.return_metadata)),
+        );
     }
     Reply::of(&files)
 }
@@ -55,12 +58,12 @@ pub(crate) struct WriteBatch {
 }
 
 /// Writes all files atomically, in one commit.
-pub(crate) async fn write(call: &Call, ask: WriteBatch) -> Outcome {
-    if ask.files.is_empty() {
+pub(crate) async fn write(call: &Call, request: WriteBatch) -> Outcome {
+    if request.files.is_empty() {
         return Reply::of(&json!([]));
     }
     let mut steps = Vec::new();
-    for (path, content) in ask.files {
+    for (path, content) in request.files {
         steps.push(BatchStep::Write {
             path,
             content: content.decode(None)?,
@@ -79,11 +82,11 @@ pub(crate) struct DeleteBulk {
 }
 
 /// Deletes each path independently, so that one failure does not stop the others.
-pub(crate) async fn delete(call: &Call, ask: DeleteBulk) -> Outcome {
-    call.check_entries(ask.paths.len())?;
-    let recursive = ask.recursive.unwrap_or(false);
+pub(crate) async fn delete(call: &Call, request: DeleteBulk) -> Outcome {
+    call.check_entries(request.paths.len())?;
+    let recursive = request.recursive.unwrap_or(false);
     let mut results = BTreeMap::new();
-    for path in ask.paths {
+    for path in request.paths {
         let remove = ask!(Remove {
             path: path.clone(),
             recursive
@@ -100,10 +103,10 @@ pub(crate) struct RenameBulk {
 }
 
 /// Renames each path independently. The results are keyed by the old path.
-pub(crate) async fn rename(call: &Call, ask: RenameBulk) -> Outcome {
-    call.check_entries(ask.renames.len())?;
+pub(crate) async fn rename(call: &Call, request: RenameBulk) -> Outcome {
+    call.check_entries(request.renames.len())?;
     let mut results = BTreeMap::new();
-    for (from, to) in ask.renames {
+    for (from, to) in request.renames {
         let renamed = move_to(call, from.clone(), to.clone()).await;
         let renamed = renamed
             .map(|warnings| with_warnings(json!({ "success": true, "new_path": to }), warnings));
@@ -123,11 +126,11 @@ pub(crate) struct Paths {
     at: Point,
 }
 
-pub(crate) async fn content_ids(call: &Call, ask: Paths) -> Outcome {
-    call.check_entries(ask.paths.len())?;
+pub(crate) async fn content_ids(call: &Call, request: Paths) -> Outcome {
+    call.check_entries(request.paths.len())?;
     let mut etags = BTreeMap::new();
-    for path in ask.paths {
-        let stat = existing(call, &path, ask.at.0.clone()).await?;
+    for path in request.paths {
+        let stat = existing(call, &path, request.at.0.clone()).await?;
         etags.insert(path, stat.and_then(|stat| stat.etag));
     }
     Reply::of(&etags)

@@ -49,7 +49,8 @@ impl Call {
         self.zone.call(request)
     }
 
-    /// Collects all pages. `request` takes a cursor, and `split` returns a page's items and the next cursor.
+    /// Collects all pages. `request` takes a cursor, and `split` returns a page's items and the
+    /// next cursor.
     pub(crate) async fn all_pages<R: Request, T>(
         &self,
         request: impl Fn(Option<String>) -> R,

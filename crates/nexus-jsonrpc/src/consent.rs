@@ -37,38 +37,41 @@ pub(crate) struct Public {
     resource: Object,
 }
 
-pub(crate) async fn grant(call: &Call, ask: Grant) -> Outcome {
-    let (object, end) = (consent_of(&ask.from_subject.0)?, end(ask.expires_at)?);
+pub(crate) async fn grant(call: &Call, request: Grant) -> Outcome {
+    let (object, end) = (
+        consent_of(&request.from_subject.0)?,
+        end(request.expires_at)?,
+    );
     if !is_defined(call).await? {
         let config = Map::from_iter([("relations".to_owned(), json!({ FINDER: {} }))]);
         call.run(SetNamespace(CONSENT.into(), Some(config))).await?;
     }
-    let triple = (ask.to_subject, FINDER.into(), object);
+    let triple = (request.to_subject, FINDER.into(), object);
     Reply::of(&call.run(Relate(triple, end)).await?.0)
 }
 
-pub(crate) async fn revoke(call: &Call, ask: Revoke) -> Outcome {
-    let (object, mut any) = (consent_of(&ask.from_subject.0)?, false);
+pub(crate) async fn revoke(call: &Call, request: Revoke) -> Outcome {
+    let (object, mut any) = (consent_of(&request.from_subject.0)?, false);
     if is_defined(call).await? {
-        for given in given(call, &ask.to_subject, &object).await? {
+        for given in given(call, &request.to_subject, &object).await? {
             any |= call.run(Unrelate(given.id)).await?;
         }
     }
     Reply::of(&any)
 }
 
-pub(crate) async fn make_public(call: &Call, ask: Public) -> Outcome {
+pub(crate) async fn make_public(call: &Call, request: Public) -> Outcome {
     let to_everyone = Grant {
-        from_subject: ask.resource,
+        from_subject: request.resource,
         to_subject: Entity::new(EVERYONE, EVERYONE),
         expires_at: None,
     };
     grant(call, to_everyone).await
 }
 
-pub(crate) async fn make_private(call: &Call, ask: Public) -> Outcome {
+pub(crate) async fn make_private(call: &Call, request: Public) -> Outcome {
     let from_everyone = Revoke {
-        from_subject: ask.resource,
+        from_subject: request.resource,
         to_subject: Entity::new(EVERYONE, EVERYONE),
     };
     revoke(call, from_everyone).await
@@ -82,15 +85,15 @@ pub(crate) struct Expand {
     requester: Option<Entity>,
 }
 
-pub(crate) async fn expand(call: &Call, ask: Expand) -> Outcome {
-    let found = holders(call, &ask.permission, &ask.object.0).await?;
-    if ask.respect_consent == Some(false) {
+pub(crate) async fn expand(call: &Call, request: Expand) -> Outcome {
+    let found = holders(call, &request.permission, &request.object.0).await?;
+    if request.respect_consent == Some(false) {
         return Reply::of(&found);
     }
-    let (caller, requester) = (call.caller(), ask.requester);
+    let (caller, requester) = (call.caller(), request.requester);
     let requester = requester.unwrap_or_else(|| Entity::new(caller.kind.as_str(), &caller.id));
     let (is_defined, everyone) = (is_defined(call).await?, Entity::new(EVERYONE, EVERYONE));
-    let mut told = Vec::new();
+    let mut visible = Vec::new();
     for [kind, id] in found {
         tokio::task::coop::consume_budget().await;
         let holder = Entity::new(&kind, &id);
@@ -102,10 +105,10 @@ pub(crate) async fn expand(call: &Call, ask: Expand) -> Outcome {
                 && (!given(call, &everyone, &object).await?.is_empty()
                     || call.run(Decide(question, None)).await?.allowed)
         {
-            told.push([kind, id]);
+            visible.push([kind, id]);
         }
     }
-    Reply::of(&told)
+    Reply::of(&visible)
 }
 
 /// Returns whether the namespace `consent` exists. Fails unless the caller is an administrator.

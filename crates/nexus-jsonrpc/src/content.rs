@@ -25,17 +25,17 @@ pub(crate) struct Read {
     at: Point,
 }
 
-pub(crate) async fn read(call: &Call, ask: Read) -> Outcome {
+pub(crate) async fn read(call: &Call, request: Read) -> Outcome {
     if let Some(is_cached) = &call.is_cached {
-        let etag = call.stat(&ask.path, ask.at.0.clone()).await?.etag;
+        let etag = call.stat(&request.path, request.at.0.clone()).await?.etag;
         if is_cached(etag.as_deref())? {
             return Ok(Reply { json: None, etag });
         }
     }
-    let options = part(ask.at, ask.offset.unwrap_or(0), ask.count);
-    let file = read_file(call, ask.path, options).await?;
+    let options = part(request.at, request.offset.unwrap_or(0), request.count);
+    let file = read_file(call, request.path, options).await?;
     let etag = file.stat.etag.clone();
-    let reply = Reply::of(&Contents::of(file, ask.return_metadata))?;
+    let reply = Reply::of(&Contents::of(file, request.return_metadata))?;
     Ok(Reply { etag, ..reply })
 }
 
@@ -90,12 +90,14 @@ pub(crate) struct ReadRange {
     at: Point,
 }
 
-pub(crate) async fn read_range(call: &Call, ask: ReadRange) -> Outcome {
-    let Some(length) = ask.end.checked_sub(ask.start) else {
+pub(crate) async fn read_range(call: &Call, request: ReadRange) -> Outcome {
+    let Some(length) = request.end.checked_sub(request.start) else {
         return Err(RpcError::bad_params("end must not come before start"));
     };
-    let options = part(ask.at, ask.start, Some(length));
-    Reply::of(&TypedBytes(read_file(call, ask.path, options).await?.bytes))
+    let options = part(request.at, request.start, Some(length));
+    Reply::of(&TypedBytes(
+        read_file(call, request.path, options).await?.bytes,
+    ))
 }
 
 /// The attributes reported for a file that was written.
@@ -159,15 +161,18 @@ pub(crate) struct Write {
     metadata: Option<BTreeMap<String, Value>>,
 }
 
-pub(crate) async fn write(call: &Call, ask: Write) -> Outcome {
-    let content = ask.content.decode(ask.encoding.as_deref())?;
-    let (create_only, force) = (ask.if_none_match == Some(true), ask.force == Some(true));
-    let precondition = call.precondition(&ask.path, ask.if_match, create_only, force);
+pub(crate) async fn write(call: &Call, request: Write) -> Outcome {
+    let content = request.content.decode(request.encoding.as_deref())?;
+    let (create_only, force) = (
+        request.if_none_match == Some(true),
+        request.force == Some(true),
+    );
+    let precondition = call.precondition(&request.path, request.if_match, create_only, force);
     let mut options = with_parents(precondition.await?);
-    for (key, value) in ask.metadata.unwrap_or_default() {
+    for (key, value) in request.metadata.unwrap_or_default() {
         options.metadata.push((key, as_text(value).into()));
     }
-    write_file(call, ask.path, content, options).await
+    write_file(call, request.path, content, options).await
 }
 
 /// Returns write options that create missing parent directories.
@@ -184,9 +189,9 @@ pub(crate) struct WriteStream {
     chunks: Chunks,
 }
 
-pub(crate) async fn write_stream(call: &Call, ask: WriteStream) -> Outcome {
+pub(crate) async fn write_stream(call: &Call, request: WriteStream) -> Outcome {
     let options = with_parents(Precondition::None);
-    write_file(call, ask.path, ask.chunks.decode()?, options).await
+    write_file(call, request.path, request.chunks.decode()?, options).await
 }
 
 #[derive(Deserialize)]
@@ -197,18 +202,23 @@ pub(crate) struct AppendTo {
     force: Option<bool>,
 }
 
-pub(crate) async fn append(call: &Call, ask: AppendTo) -> Outcome {
-    let precondition = call.precondition(&ask.path, ask.if_match, false, ask.force == Some(true));
+pub(crate) async fn append(call: &Call, request: AppendTo) -> Outcome {
+    let precondition = call.precondition(
+        &request.path,
+        request.if_match,
+        false,
+        request.force == Some(true),
+    );
     let options = with_parents(precondition.await?);
-    let content = ask.content.decode(None)?;
-    let append = ask!(Append { content, options, ..ask.{path} });
+    let content = request.content.decode(None)?;
+    let append = ask!(Append { content, options, ..request.{path} });
     Reply::of(&written(call.run(append).await?))
 }
 
 #[derive(Deserialize)]
 pub(crate) struct Edits {
     path: String,
-    edits: Vec<AskedEdit>,
+    edits: Vec<EditParameters>,
     if_match: Option<String>,
     fuzzy_threshold: Option<f64>,
     preview: Option<bool>,
@@ -217,7 +227,7 @@ pub(crate) struct Edits {
 /// One edit, given as an object or as an array of its fields.
 #[derive(Deserialize)]
 #[serde(expecting = "an edit as [old, new], or as an object with old_str and new_str")]
-struct AskedEdit {
+struct EditParameters {
     old_str: String,
     new_str: String,
     #[serde(default)]
@@ -226,8 +236,8 @@ struct AskedEdit {
     allow_multiple: Option<bool>,
 }
 
-impl From<AskedEdit> for Edit {
-    fn from(edit: AskedEdit) -> Self {
+impl From<EditParameters> for Edit {
+    fn from(edit: EditParameters) -> Self {
         Self {
             old: edit.old_str,
             new: edit.new_str,
@@ -237,11 +247,11 @@ impl From<AskedEdit> for Edit {
     }
 }
 
-pub(crate) async fn edit(call: &Call, ask: Edits) -> Outcome {
-    let preview = ask.preview.unwrap_or(false);
-    let if_match = call.if_match(&ask.path, ask.if_match).await?;
-    let edits = ask.edits.into_iter().map(Edit::from).collect();
-    let edit = ask!(EditFile { edits, if_match, preview, ..ask.{path, fuzzy_threshold} });
+pub(crate) async fn edit(call: &Call, request: Edits) -> Outcome {
+    let preview = request.preview.unwrap_or(false);
+    let if_match = call.if_match(&request.path, request.if_match).await?;
+    let edits = request.edits.into_iter().map(Edit::from).collect();
+    let edit = ask!(EditFile { edits, if_match, preview, ..request.{path, fuzzy_threshold} });
     let edited = call.run(edit).await?;
     let applied_count = edited.matches.iter().filter(|found| found.applied).count();
     let stat = Written::from(edited.stat);

@@ -18,23 +18,23 @@ use crate::value::{TypedBytes, TypedTime};
 /// The number of versions read per request.
 const PAGE: usize = 10_000;
 
-pub(crate) async fn list_versions(call: &Call, ask: OnlyPath) -> Outcome {
+pub(crate) async fn list_versions(call: &Call, request: OnlyPath) -> Outcome {
     let mut all: Vec<(Version, Option<LineageEntry>)> = Vec::new();
     let mut has_more = true;
     while has_more {
-        let request = ListVersionSources {
-            path: ask.path.clone(),
+        let list_request = ListVersionSources {
+            path: request.path.clone(),
             limit: PAGE,
             before: all.last().map(|(oldest, _)| oldest.version),
         };
-        let page = call.run(request).await?;
+        let page = call.run(list_request).await?;
         has_more = page.len() == PAGE;
         all.extend(page);
         call.check_entries(all.len())?;
     }
     let described = all.iter().enumerate().map(|(index, (version, source))| {
         let older = all.get(index + 1).map(|(older, _)| older);
-        listed(&ask.path, version, older, source.as_ref())
+        listed(&request.path, version, older, source.as_ref())
     });
     Reply::of(&described.collect::<Vec<_>>())
 }
@@ -72,14 +72,15 @@ pub(crate) struct OfVersion {
     version: u64,
 }
 
-pub(crate) async fn get_version(call: &Call, ask: OfVersion) -> Outcome {
-    let version = Some(ask.version);
-    let file = read_file(call, ask.path, ask!(ReadOptions { version })).await?;
+pub(crate) async fn get_version(call: &Call, request: OfVersion) -> Outcome {
+    let version = Some(request.version);
+    let file = read_file(call, request.path, ask!(ReadOptions { version })).await?;
     Reply::of(&TypedBytes(file.bytes))
 }
 
-pub(crate) async fn rollback(call: &Call, ask: OfVersion) -> Outcome {
-    call.run(ask!(Rollback { ..ask.{path, version} })).await?;
+pub(crate) async fn rollback(call: &Call, request: OfVersion) -> Outcome {
+    call.run(ask!(Rollback { ..request.{path, version} }))
+        .await?;
     Reply::of(&Value::Null)
 }
 
@@ -91,16 +92,19 @@ pub(crate) struct Diff {
     mode: Option<String>,
 }
 
-pub(crate) async fn diff(call: &Call, ask: Diff) -> Outcome {
-    match ask.mode.as_deref() {
+pub(crate) async fn diff(call: &Call, request: Diff) -> Outcome {
+    match request.mode.as_deref() {
         None | Some("metadata") => {
-            let old = version(call, &ask, ask.v1).await?;
-            let new = version(call, &ask, ask.v2).await?;
-            Reply::of(&compared(&ask.path, &old, &new))
+            let old = version(call, &request, request.v1).await?;
+            let new = version(call, &request, request.v2).await?;
+            Reply::of(&compared(&request.path, &old, &new))
         }
         Some("content") => {
-            let (from, to) = (VersionAt::Version(ask.v1), VersionAt::Version(ask.v2));
-            let diff = ask!(DiffFiles { from, to, ..ask.{path} });
+            let (from, to) = (
+                VersionAt::Version(request.v1),
+                VersionAt::Version(request.v2),
+            );
+            let diff = ask!(DiffFiles { from, to, ..request.{path} });
             Reply::of(&call.run(diff).await?.text)
         }
         Some(_) => Err(RpcError::bad_params(
@@ -109,18 +113,18 @@ pub(crate) async fn diff(call: &Call, ask: Diff) -> Outcome {
     }
 }
 
-async fn version(call: &Call, ask: &Diff, number: u64) -> Result<Version, Error> {
-    let request = ask!(ListVersions {
-        path: ask.path.clone(),
+async fn version(call: &Call, request: &Diff, number: u64) -> Result<Version, Error> {
+    let list_request = ask!(ListVersions {
+        path: request.path.clone(),
         limit: Some(1),
         before: number.checked_add(1)
     });
-    let newest = call.run(request).await?.pop();
+    let newest = call.run(list_request).await?.pop();
     newest
         .filter(|version| version.version == number)
         .ok_or_else(|| {
             Error::not_found("the file has no such version; list its versions")
-                .with("path", &ask.path)
+                .with("path", &request.path)
                 .with("version", number)
         })
 }

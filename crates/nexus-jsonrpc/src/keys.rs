@@ -25,19 +25,19 @@ pub(crate) struct Create {
     subject_id: Option<String>,
 }
 
-pub(crate) async fn create(call: &Call, ask: Create) -> Outcome {
-    let kind = principal_kind(ask.subject_type.as_deref().unwrap_or("user"))?;
-    if let (Some(user), Some(subject)) = (&ask.user_id, &ask.subject_id) {
+pub(crate) async fn create(call: &Call, request: Create) -> Outcome {
+    let kind = principal_kind(request.subject_type.as_deref().unwrap_or("user"))?;
+    if let (Some(user), Some(subject)) = (&request.user_id, &request.subject_id) {
         check_user(call, user, kind, subject).await?;
     }
-    let id = ask.subject_id.or(ask.user_id);
-    let days = ask.expires_days;
+    let id = request.subject_id.or(request.user_id);
+    let days = request.expires_days;
     let new = ask!(CreateKey {
         kind,
         id: id.ok_or_else(|| Error::invalid("specify the key's holder as user_id or subject_id"))?,
-        rights: named_rights(ask.rights.as_deref(), ask.is_admin)?.unwrap_or(Rights::ReadWrite),
+        rights: named_rights(request.rights.as_deref(), request.is_admin)?.unwrap_or(Rights::ReadWrite),
         expires: days.map(|days| in_days(call, days)).transpose()?,
-        ..ask.{name, prefix}
+        ..request.{name, prefix}
     });
     let created = call.run(new).await?;
     let mut reply = described(&created.key);
@@ -59,7 +59,8 @@ async fn check_user(call: &Call, user: &str, kind: PrincipalKind, subject: &str)
     };
     match owner {
         Some(owner) if owner != user => Err(Error::invalid(
-            "`user_id` is neither the user in `subject_id` nor the owner of that agent; correct one of them",
+            "`user_id` is neither the user in `subject_id` nor the owner of that agent; correct \
+                 one of them",
         )),
         _ => Ok(()),
     }
@@ -130,12 +131,12 @@ impl List {
     }
 }
 
-pub(crate) async fn list(call: &Call, ask: List) -> Outcome {
+pub(crate) async fn list(call: &Call, request: List) -> Outcome {
     // A filter that names a zone which the caller cannot access matches no key.
     let mut is_elsewhere = false;
     for (parameter, named) in zone::PARAMETERS
         .into_iter()
-        .zip([&ask.zone_id, &ask.tenant_id])
+        .zip([&request.zone_id, &request.tenant_id])
     {
         let Some(named) = named else { continue };
         if zone::can_enter(call, named).await {
@@ -145,7 +146,8 @@ pub(crate) async fn list(call: &Call, ask: List) -> Outcome {
     }
     let now = call.clock.now();
     let shown = |mut page: KeyPage| {
-        page.keys.retain(|key| !is_elsewhere && ask.shows(key, now));
+        page.keys
+            .retain(|key| !is_elsewhere && request.shows(key, now));
         (page.keys.iter().map(described).collect(), page.next)
     };
     let keys = call.all_pages(|cursor| ask!(ListKeys { cursor }), shown);
@@ -157,16 +159,26 @@ pub(crate) struct OfKey {
     key_id: String,
 }
 
-pub(crate) async fn get(call: &Call, ask: OfKey) -> Outcome {
-    let key = call.run(ask!(GetKey { key_id: ask.key_id })).await?;
+pub(crate) async fn get(call: &Call, request: OfKey) -> Outcome {
+    let key = call
+        .run(ask!(GetKey {
+            key_id: request.key_id
+        }))
+        .await?;
     let mut reply = described(&key);
     // The current Python client reads the nested `key`; other clients read the top-level fields.
     reply["key"] = described(&key);
     Reply::of(&reply)
 }
 
-pub(crate) async fn revoke(call: &Call, ask: OfKey) -> Outcome {
-    changed(&call.run(ask!(RevokeKey { key_id: ask.key_id })).await?)
+pub(crate) async fn revoke(call: &Call, request: OfKey) -> Outcome {
+    changed(
+        &call
+            .run(ask!(RevokeKey {
+                key_id: request.key_id
+            }))
+            .await?,
+    )
 }
 
 fn changed(key: &Key) -> Outcome {
@@ -185,15 +197,15 @@ pub(crate) struct Update {
     expires_days: Option<f64>,
 }
 
-pub(crate) async fn update(call: &Call, ask: Update) -> Outcome {
-    let expires = ask.expires_days.map(|days| in_days(call, days));
+pub(crate) async fn update(call: &Call, request: Update) -> Outcome {
+    let expires = request.expires_days.map(|days| in_days(call, days));
     let update = KeyUpdate {
-        name: ask.name,
+        name: request.name,
         expires: expires.transpose()?.map(Some),
-        rights: named_rights(ask.rights.as_deref(), ask.is_admin)?,
-        rights_max: (ask.is_admin == Some(false)).then_some(Rights::ReadWrite),
+        rights: named_rights(request.rights.as_deref(), request.is_admin)?,
+        rights_max: (request.is_admin == Some(false)).then_some(Rights::ReadWrite),
     };
-    changed(&call.run(ChangeKey(ask.key_id, update)).await?)
+    changed(&call.run(ChangeKey(request.key_id, update)).await?)
 }
 
 /// Parses the kind of principal that a key can belong to.

@@ -25,10 +25,10 @@ pub(crate) struct Start {
     task_type: Option<String>,
 }
 
-pub(crate) async fn start(call: &Call, ask: Start) -> Outcome {
+pub(crate) async fn start(call: &Call, request: Start) -> Outcome {
     let new = ask!(StartTrajectory {
-        task: ask.task_description,
-        kind: ask.task_type
+        task: request.task_description,
+        kind: request.task_type
     });
     Reply::of(&json!({"trajectory_id": call.run(new).await?.id}))
 }
@@ -56,15 +56,15 @@ pub(crate) struct Step {
     result: Option<Value>,
 }
 
-pub(crate) async fn step(call: &Call, ask: Step) -> Outcome {
+pub(crate) async fn step(call: &Call, request: Step) -> Outcome {
     let event = TrajectoryEvent {
         kind: Happened::Step,
-        label: ask.step_type,
-        text: ask.description,
-        data: ask.result,
+        label: request.step_type,
+        text: request.description,
+        data: request.result,
         ..TrajectoryEvent::default()
     };
-    add(call, ask.trajectory_id, event).await
+    add(call, request.trajectory_id, event).await
 }
 
 #[derive(Deserialize)]
@@ -78,16 +78,16 @@ pub(crate) struct Complete {
     result: Option<Value>,
 }
 
-pub(crate) async fn complete(call: &Call, ask: Complete) -> Outcome {
+pub(crate) async fn complete(call: &Call, request: Complete) -> Outcome {
     let event = TrajectoryEvent {
         kind: Happened::End,
-        label: ask.status,
-        text: ask.error_message,
-        score: ask.success_score,
-        data: ask.result,
+        label: request.status,
+        text: request.error_message,
+        score: request.success_score,
+        data: request.result,
         ..TrajectoryEvent::default()
     };
-    add(call, ask.trajectory_id, event).await
+    add(call, request.trajectory_id, event).await
 }
 
 #[derive(Deserialize)]
@@ -100,16 +100,16 @@ pub(crate) struct Feedback {
     metrics: Option<Value>,
 }
 
-pub(crate) async fn add_feedback(call: &Call, ask: Feedback) -> Outcome {
+pub(crate) async fn add_feedback(call: &Call, request: Feedback) -> Outcome {
     let event = TrajectoryEvent {
         kind: Happened::Feedback,
-        label: ask.feedback_type,
-        text: ask.message,
-        score: ask.score,
-        data: Some(json!({"source": ask.source, "metrics": ask.metrics})),
+        label: request.feedback_type,
+        text: request.message,
+        score: request.score,
+        data: Some(json!({"source": request.source, "metrics": request.metrics})),
         ..TrajectoryEvent::default()
     };
-    add(call, ask.trajectory_id, event).await
+    add(call, request.trajectory_id, event).await
 }
 
 #[derive(Deserialize)]
@@ -119,14 +119,14 @@ pub(crate) struct Mark {
     priority: Option<u32>,
 }
 
-pub(crate) async fn mark(call: &Call, ask: Mark) -> Outcome {
+pub(crate) async fn mark(call: &Call, request: Mark) -> Outcome {
     let event = TrajectoryEvent {
         kind: Happened::Relearn,
-        text: ask.reason,
-        data: Some(json!({"priority": ask.priority})),
+        text: request.reason,
+        data: Some(json!({"priority": request.priority})),
         ..TrajectoryEvent::default()
     };
-    add(call, ask.trajectory_id, event).await
+    add(call, request.trajectory_id, event).await
 }
 
 #[derive(Deserialize)]
@@ -140,11 +140,11 @@ async fn feedback_on(call: &Call, id: &str) -> Result<(Vec<TrajectoryEvent>, Opt
     Ok((one.events, one.score))
 }
 
-pub(crate) async fn feedback(call: &Call, ask: Named) -> Outcome {
-    let all = feedback_on(call, &ask.trajectory_id).await?.0.into_iter().map(|event| {
+pub(crate) async fn feedback(call: &Call, request: Named) -> Outcome {
+    let all = feedback_on(call, &request.trajectory_id).await?.0.into_iter().map(|event| {
         let data = event.data.clone().unwrap_or_default();
         json!({
-            "feedback_id": feedback_id(&ask.trajectory_id, &event), "trajectory_id": ask.trajectory_id, "feedback_type": event.label,
+            "feedback_id": feedback_id(&request.trajectory_id, &event), "trajectory_id": request.trajectory_id, "feedback_type": event.label,
             "score": event.score, "revised_score": event.score, "message": event.text, "source": data["source"], "metrics": data["metrics"],
             "created_at": event.time.map(iso8601),
         })
@@ -160,8 +160,8 @@ pub(crate) struct Score {
 
 /// Returns a trajectory's effective score. The strategy `weighted` gives the n-th feedback a weight
 /// of n.
-pub(crate) async fn score(call: &Call, ask: Score) -> Outcome {
-    let (events, latest) = feedback_on(call, &ask.trajectory_id).await?;
+pub(crate) async fn score(call: &Call, request: Score) -> Outcome {
+    let (events, latest) = feedback_on(call, &request.trajectory_id).await?;
     let mean = |weight: fn(u32) -> f64| {
         let scores = (1..)
             .map(weight)
@@ -171,7 +171,7 @@ pub(crate) async fn score(call: &Call, ask: Score) -> Outcome {
             .reduce(|a, b| (a.0 + b.0, a.1 + b.1))
             .map(|(weights, sum)| sum / weights)
     };
-    let score = match ask.strategy.as_deref() {
+    let score = match request.strategy.as_deref() {
         None | Some("latest") => None,
         Some("average") => mean(|_| 1.0),
         Some("weighted") => mean(f64::from),
@@ -190,10 +190,15 @@ pub(crate) struct Query {
     limit: Option<usize>,
 }
 
-async fn chosen(call: &Call, ask: Query, needs_relearning: bool) -> Result<Vec<Trajectory>, Error> {
-    let (by, kind) = (ask.agent_id, ask.task_type);
-    let request = ask!(ListTrajectories { by, kind, needs_relearning, ..ask.{status, limit} });
-    Ok(call.run(request).await?.trajectories)
+async fn chosen(
+    call: &Call,
+    request: Query,
+    needs_relearning: bool,
+) -> Result<Vec<Trajectory>, Error> {
+    let (by, kind) = (request.agent_id, request.task_type);
+    let list_request =
+        ask!(ListTrajectories { by, kind, needs_relearning, ..request.{status, limit} });
+    Ok(call.run(list_request).await?.trajectories)
 }
 
 fn summary(one: &Trajectory) -> Value {
@@ -203,17 +208,17 @@ fn summary(one: &Trajectory) -> Value {
     })
 }
 
-async fn summaries(call: &Call, ask: Query) -> Result<Vec<Value>, Error> {
-    let all = chosen(call, ask, false).await?;
+async fn summaries(call: &Call, request: Query) -> Result<Vec<Value>, Error> {
+    let all = chosen(call, request, false).await?;
     Ok(all.iter().map(summary).collect())
 }
 
-pub(crate) async fn query(call: &Call, ask: Query) -> Outcome {
-    Reply::of(&json!({"trajectories": summaries(call, ask).await?}))
+pub(crate) async fn query(call: &Call, request: Query) -> Outcome {
+    Reply::of(&json!({"trajectories": summaries(call, request).await?}))
 }
 
-pub(crate) async fn list(call: &Call, ask: Query) -> Outcome {
-    Reply::of(&summaries(call, ask).await?)
+pub(crate) async fn list(call: &Call, request: Query) -> Outcome {
+    Reply::of(&summaries(call, request).await?)
 }
 
 async fn lessons_of(call: &Call, trajectory: &Trajectory) -> Result<Vec<String>, Error> {
@@ -222,9 +227,12 @@ async fn lessons_of(call: &Call, trajectory: &Trajectory) -> Result<Vec<String>,
     Ok(lessons.into_iter().map(|memory| memory.path).collect())
 }
 
-pub(crate) async fn relearn(call: &Call, ask: Query) -> Outcome {
-    let (limit, mut results) = (Some(ask.limit.unwrap_or(10).min(REFLECTED_MAX)), Vec::new());
-    for one in chosen(call, Query { limit, ..ask }, true).await? {
+pub(crate) async fn relearn(call: &Call, request: Query) -> Outcome {
+    let (limit, mut results) = (
+        Some(request.limit.unwrap_or(10).min(REFLECTED_MAX)),
+        Vec::new(),
+    );
+    for one in chosen(call, Query { limit, ..request }, true).await? {
         results.push(json!({"trajectory_id": one.id, "success": true, "reflection_ids": lessons_of(call, &one).await?}));
     }
     Reply::of(&json!({"results": results}))
@@ -247,14 +255,14 @@ fn parse_since(text: &str) -> Result<Timestamp, Error> {
 
 /// Reflects on finished trajectories that have no reflection yet, provided that there are at least
 /// `min_trajectories` of them.
-pub(crate) async fn reflect(call: &Call, ask: BatchReflect) -> Outcome {
+pub(crate) async fn reflect(call: &Call, request: BatchReflect) -> Outcome {
     call.run(CheckLanguageModel).await?;
-    let since = ask.since.as_deref().map(parse_since).transpose()?;
-    let least = ask.min_trajectories.unwrap_or(10);
+    let since = request.since.as_deref().map(parse_since).transpose()?;
+    let least = request.min_trajectories.unwrap_or(10);
     let query = Query {
-        agent_id: ask.agent_id,
-        status: ask.status,
-        task_type: ask.task_type,
+        agent_id: request.agent_id,
+        status: request.status,
+        task_type: request.task_type,
         limit: Some(1_000),
     };
     let mut all = chosen(call, query, false).await?;
@@ -306,37 +314,37 @@ async fn find_playbook(call: &Call, name: String) -> Result<Option<Playbook>, Er
     if_found(call.run(ask!(GetPlaybook { name })).await)
 }
 
-pub(crate) async fn playbook(call: &Call, ask: Book) -> Outcome {
-    let book = find_playbook(call, ask.name.unwrap_or_else(|| DEFAULT.into())).await?;
+pub(crate) async fn playbook(call: &Call, request: Book) -> Outcome {
+    let book = find_playbook(call, request.name.unwrap_or_else(|| DEFAULT.into())).await?;
     Reply::of(&book.as_ref().map(described))
 }
 
-async fn all_playbooks(call: &Call, ask: Books) -> Result<Vec<Value>, Error> {
+async fn all_playbooks(call: &Call, request: Books) -> Result<Vec<Value>, Error> {
     let mut all = call.run(ListPlaybooks::default()).await?.playbooks;
-    all.truncate(ask.limit.unwrap_or(50));
+    all.truncate(request.limit.unwrap_or(50));
     Ok(all.iter().map(described).collect())
 }
 
-pub(crate) async fn query_playbooks(call: &Call, ask: Books) -> Outcome {
-    Reply::of(&json!({"playbooks": all_playbooks(call, ask).await?}))
+pub(crate) async fn query_playbooks(call: &Call, request: Books) -> Outcome {
+    Reply::of(&json!({"playbooks": all_playbooks(call, request).await?}))
 }
 
-pub(crate) async fn list_playbooks(call: &Call, ask: Books) -> Outcome {
-    Reply::of(&all_playbooks(call, ask).await?)
+pub(crate) async fn list_playbooks(call: &Call, request: Books) -> Outcome {
+    Reply::of(&all_playbooks(call, request).await?)
 }
 
-pub(crate) async fn create_playbook(call: &Call, ask: NewBook) -> Outcome {
+pub(crate) async fn create_playbook(call: &Call, request: NewBook) -> Outcome {
     let new = ask!(UpdatePlaybook {
-        name: ask.name.unwrap_or_else(|| DEFAULT.into()),
-        description: ask.description
+        name: request.name.unwrap_or_else(|| DEFAULT.into()),
+        description: request.description
     });
     Reply::of(&described(&call.run(new).await?))
 }
 
 /// Adds each memory to the playbook as an entry, unless an entry with the same words exists.
-pub(crate) async fn curate(call: &Call, ask: Curate) -> Outcome {
-    let (name, mut deltas) = (ask.name.unwrap_or_else(|| DEFAULT.into()), Vec::new());
-    for path in ask.reflection_memory_ids.unwrap_or_default() {
+pub(crate) async fn curate(call: &Call, request: Curate) -> Outcome {
+    let (name, mut deltas) = (request.name.unwrap_or_else(|| DEFAULT.into()), Vec::new());
+    for path in request.reflection_memory_ids.unwrap_or_default() {
         let text = Some(call.run(GetMemory { path }).await?.text);
         deltas.push(PlaybookDelta {
             kind: DeltaKind::Add,

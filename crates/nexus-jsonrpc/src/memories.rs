@@ -86,12 +86,12 @@ pub(crate) struct Store {
     tags: Option<Vec<String>>,
 }
 
-pub(crate) async fn store(call: &Call, ask: Store) -> Outcome {
-    let text = match ask.content {
+pub(crate) async fn store(call: &Call, request: Store) -> Outcome {
+    let text = match request.content {
         Value::String(text) => text,
         other => format!("{other:#}"),
     };
-    let name = match (ask.namespace, ask.path_key) {
+    let name = match (request.namespace, request.path_key) {
         (Some(namespace), key) => Some(format!(
             "{}/{}",
             namespace.trim_matches('/'),
@@ -99,7 +99,7 @@ pub(crate) async fn store(call: &Call, ask: Store) -> Outcome {
         )),
         (None, key) => key,
     };
-    if ask.state == Some(State::All) {
+    if request.state == Some(State::All) {
         return Err(
             Error::invalid("the `state` of a new memory must be active or inactive").into(),
         );
@@ -107,11 +107,11 @@ pub(crate) async fn store(call: &Call, ask: Store) -> Outcome {
     let new = ask!(Remember {
         text,
         name,
-        scope: scope(ask.scope.as_deref())?,
-        pending: ask.state == Some(State::Inactive),
-        tags: ask.tags.unwrap_or_default(),
-        kind: ask.memory_type,
-        importance: ask.importance
+        scope: scope(request.scope.as_deref())?,
+        pending: request.state == Some(State::Inactive),
+        tags: request.tags.unwrap_or_default(),
+        kind: request.memory_type,
+        importance: request.importance
     });
     Reply::of(&json!({"memory_id": call.run(new).await?.memory.path}))
 }
@@ -130,27 +130,30 @@ pub(crate) struct Query {
 
 /// Queries memories. A call without parameters lists the registered directories instead, as the
 /// older method of this name did.
-pub(crate) async fn list(call: &Call, ask: Query) -> Outcome {
-    match ask == Query::default() {
+pub(crate) async fn list(call: &Call, request: Query) -> Outcome {
+    match request == Query::default() {
         true => registered(call, NoParameters {}).await,
-        false => query(call, ask).await,
+        false => query(call, request).await,
     }
 }
 
-pub(crate) async fn query(call: &Call, ask: Query) -> Outcome {
-    if ask.namespace.is_some() && ask.namespace_prefix.is_some() {
+pub(crate) async fn query(call: &Call, request: Query) -> Outcome {
+    if request.namespace.is_some() && request.namespace_prefix.is_some() {
         let message = "`namespace` and `namespace_prefix` cannot be combined; send one";
         return Err(Error::invalid(message).into());
     }
-    let scope = scope(ask.scope.as_deref())?;
-    let limit = ask.limit.unwrap_or(LIMIT).min(Recall::LIMIT_MAX);
-    let states: &[_] = match ask.state {
+    let scope = scope(request.scope.as_deref())?;
+    let limit = request.limit.unwrap_or(LIMIT).min(Recall::LIMIT_MAX);
+    let states: &[_] = match request.state {
         None | Some(State::Active) => &[MemoryState::Active],
         Some(State::Inactive) => &[MemoryState::Pending],
         Some(State::All) => &[MemoryState::Active, MemoryState::Pending],
     };
     // A namespace is a directory in each scope.
-    let namespace = ask.namespace.as_ref().or(ask.namespace_prefix.as_ref());
+    let namespace = request
+        .namespace
+        .as_ref()
+        .or(request.namespace_prefix.as_ref());
     let namespace = namespace.map(|namespace| namespace.trim_matches('/'));
     let directories: Vec<_> = match namespace {
         None => vec![None],
@@ -166,9 +169,9 @@ pub(crate) async fn query(call: &Call, ask: Query) -> Outcome {
     for state in states {
         for directory in &directories {
             let recall = ask!(Recall {
-                query: ask.query.clone(),
-                kind: ask.memory_type.clone(),
-                mode: mode(ask.search_mode),
+                query: request.query.clone(),
+                kind: request.memory_type.clone(),
+                mode: mode(request.search_mode),
                 scope,
                 state: *state,
                 directory: directory.clone(),
@@ -178,7 +181,7 @@ pub(crate) async fn query(call: &Call, ask: Query) -> Outcome {
             memories.extend(call.run(recall).await?.memories);
         }
     }
-    memories.retain(|memory| ask.namespace.is_none() || name_of(memory).0 == namespace);
+    memories.retain(|memory| request.namespace.is_none() || name_of(memory).0 == namespace);
     Reply::of(&json!({"memories": memories.iter().take(limit).map(described).collect::<Vec<_>>()}))
 }
 
@@ -189,12 +192,12 @@ pub(crate) struct Retrieve {
     path: Option<String>,
 }
 
-pub(crate) async fn retrieve(call: &Call, ask: Retrieve) -> Outcome {
-    if ask.path.is_some() && (ask.namespace.is_some() || ask.path_key.is_some()) {
+pub(crate) async fn retrieve(call: &Call, request: Retrieve) -> Outcome {
+    if request.path.is_some() && (request.namespace.is_some() || request.path_key.is_some()) {
         let message = "`path` is the full name; omit `namespace` and `path_key`";
         return Err(Error::invalid(message).into());
     }
-    let parts = [ask.path, ask.namespace, ask.path_key];
+    let parts = [request.path, request.namespace, request.path_key];
     let name = parts.into_iter().flatten().collect::<Vec<_>>().join("/");
     let locate = LocateMemory(name.trim_matches('/').into(), SCOPES.into());
     let mut paths = call.run(locate).await?;
@@ -239,10 +242,15 @@ async fn change(call: &Call, path: &str, state: Option<MemoryState>) -> Result<b
     }
 }
 
-async fn change_all(call: &Call, ask: Several, state: Option<MemoryState>, word: &str) -> Outcome {
-    call.check_entries(ask.memory_ids.len())?;
+async fn change_all(
+    call: &Call,
+    request: Several,
+    state: Option<MemoryState>,
+    word: &str,
+) -> Outcome {
+    call.check_entries(request.memory_ids.len())?;
     let (mut done, mut failed) = (Vec::new(), Vec::new());
-    for id in ask.memory_ids {
+    for id in request.memory_ids {
         match change(call, &id, state).await? {
             true => done.push(id),
             false => failed.push(id),
@@ -255,12 +263,12 @@ async fn change_all(call: &Call, ask: Several, state: Option<MemoryState>, word:
 
 macro_rules! changes {
     ($($one:ident, $all:ident: $state:expr, $word:literal;)*) => {$(
-        pub(crate) async fn $one(call: &Call, ask: One) -> Outcome {
-            Reply::of(&json!({$word: change(call, &ask.memory_id, $state).await?}))
+        pub(crate) async fn $one(call: &Call, request: One) -> Outcome {
+            Reply::of(&json!({$word: change(call, &request.memory_id, $state).await?}))
         }
 
-        pub(crate) async fn $all(call: &Call, ask: Several) -> Outcome {
-            change_all(call, ask, $state, $word).await
+        pub(crate) async fn $all(call: &Call, request: Several) -> Outcome {
+            change_all(call, request, $state, $word).await
         }
     )*};
 }
@@ -283,9 +291,9 @@ async fn directories(call: &Call) -> Result<Vec<MemoryDirectory>, Error> {
     Ok(listed.directories)
 }
 
-pub(crate) async fn register(call: &Call, ask: Directory) -> Outcome {
-    let path = ask.path.clone();
-    let new = ask!(RegisterMemories { ..ask.{path, name, description} });
+pub(crate) async fn register(call: &Call, request: Directory) -> Outcome {
+    let path = request.path.clone();
+    let new = ask!(RegisterMemories { ..request.{path, name, description} });
     call.run(new).await?;
     info(call, OnlyPath { path }).await
 }
@@ -299,7 +307,7 @@ pub(crate) async fn registered(call: &Call, _: NoParameters) -> Outcome {
     Reply::of(&directories(call).await?)
 }
 
-pub(crate) async fn info(call: &Call, ask: OnlyPath) -> Outcome {
-    let (all, path) = (directories(call).await?, ask.path.trim_end_matches('/'));
+pub(crate) async fn info(call: &Call, request: OnlyPath) -> Outcome {
+    let (all, path) = (directories(call).await?, request.path.trim_end_matches('/'));
     Reply::of(&all.iter().find(|one| one.path == path))
 }

@@ -13,12 +13,12 @@ pub(crate) struct Register {
     namespace: Namespace,
 }
 
-pub(crate) async fn register(call: &Call, ask: Register) -> Outcome {
-    create(call, ask.namespace).await
+pub(crate) async fn register(call: &Call, request: Register) -> Outcome {
+    create(call, request.namespace).await
 }
 
-pub(crate) async fn create(call: &Call, ask: Namespace) -> Outcome {
-    let set = call.run(SetNamespace(ask.object_type, Some(ask.config)));
+pub(crate) async fn create(call: &Call, request: Namespace) -> Outcome {
+    let set = call.run(SetNamespace(request.object_type, Some(request.config)));
     set.await.map_err(as_invalid)?;
     Reply::of(&())
 }
@@ -28,13 +28,16 @@ pub(crate) struct Named {
     object_type: String,
 }
 
-pub(crate) async fn get(call: &Call, ask: Named) -> Outcome {
+pub(crate) async fn get(call: &Call, request: Named) -> Outcome {
     let all = call.run(ListNamespaces).await?;
-    Reply::of(&all.iter().find(|one| one.object_type == ask.object_type))
+    Reply::of(
+        &all.iter()
+            .find(|one| one.object_type == request.object_type),
+    )
 }
 
-pub(crate) async fn delete(call: &Call, ask: Named) -> Outcome {
-    let removed = call.run(SetNamespace(ask.object_type, None));
+pub(crate) async fn delete(call: &Call, request: Named) -> Outcome {
+    let removed = call.run(SetNamespace(request.object_type, None));
     Reply::of(&removed.await.map_err(as_invalid)?)
 }
 
@@ -48,7 +51,7 @@ fn as_invalid(error: Error) -> Error {
     if error.kind() != Kind::Conflict {
         return error;
     }
-    let told = Error::invalid(error.message().to_owned());
+    let invalid = Error::invalid(error.message().to_owned());
     let facts = error.context().iter();
-    facts.fold(told, |told, (fact, value)| told.with(fact, value))
+    facts.fold(invalid, |invalid, (fact, value)| invalid.with(fact, value))
 }

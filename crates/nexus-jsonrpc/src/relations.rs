@@ -26,9 +26,9 @@ pub(crate) struct Create {
     expires_at: Option<String>,
 }
 
-pub(crate) async fn create(call: &Call, ask: Create) -> Outcome {
-    let triple = triple(ask.subject, &ask.relation, ask.object.0);
-    let (id, revision) = call.run(Relate(triple, end(ask.expires_at)?)).await?;
+pub(crate) async fn create(call: &Call, request: Create) -> Outcome {
+    let triple = triple(request.subject, &request.relation, request.object.0);
+    let (id, revision) = call.run(Relate(triple, end(request.expires_at)?)).await?;
     Reply::of(
         &json!({ "tuple_id": id, "revision": revision.0, "consistency_token": format!("v{}", revision.0) }),
     )
@@ -48,8 +48,8 @@ enum Id {
     Created { tuple_id: String },
 }
 
-pub(crate) async fn delete(call: &Call, ask: Delete) -> Outcome {
-    let (Id::Bare(id) | Id::Created { tuple_id: id }) = ask.tuple_id;
+pub(crate) async fn delete(call: &Call, request: Delete) -> Outcome {
+    let (Id::Bare(id) | Id::Created { tuple_id: id }) = request.tuple_id;
     Reply::of(&call.run(Unrelate(id)).await?)
 }
 
@@ -89,9 +89,9 @@ async fn verdict(
     call.run(Decide(question, None)).await
 }
 
-pub(crate) async fn check(call: &Call, ask: Check) -> Outcome {
-    reach(call, ask.min_revision).await?;
-    let verdict = verdict(call, ask.subject, &ask.permission, ask.object.0).await?;
+pub(crate) async fn check(call: &Call, request: Check) -> Outcome {
+    reach(call, request.min_revision).await?;
+    let verdict = verdict(call, request.subject, &request.permission, request.object.0).await?;
     Reply::of(&verdict.allowed)
 }
 
@@ -111,17 +111,17 @@ struct BatchedCheck {
     tenant_id: Option<String>,
 }
 
-pub(crate) async fn check_batch(call: &Call, ask: Checks) -> Outcome {
-    if ask.checks.len() > CHECKS_MAX {
+pub(crate) async fn check_batch(call: &Call, request: Checks) -> Outcome {
+    if request.checks.len() > CHECKS_MAX {
         return Err(
             Error::limit("too many checks in one call; split them into several calls")
                 .with("most", CHECKS_MAX)
                 .into(),
         );
     }
-    reach(call, ask.min_revision).await?;
+    reach(call, request.min_revision).await?;
     let mut answers = Vec::new();
-    for check in ask.checks {
+    for check in request.checks {
         tokio::task::coop::consume_budget().await;
         if let Some(named) = &check.tenant_id {
             zone::check(call, "zone_id", named)?;
@@ -132,9 +132,9 @@ pub(crate) async fn check_batch(call: &Call, ask: Checks) -> Outcome {
     Reply::of(&answers)
 }
 
-pub(crate) async fn explain(call: &Call, ask: Check) -> Outcome {
-    reach(call, ask.min_revision).await?;
-    let verdict = verdict(call, ask.subject, &ask.permission, ask.object.0);
+pub(crate) async fn explain(call: &Call, request: Check) -> Outcome {
+    reach(call, request.min_revision).await?;
+    let verdict = verdict(call, request.subject, &request.permission, request.object.0);
     let Verdict { allowed, reasons } = verdict.await?;
     let path = json!({ "granted": allowed, "steps": reasons });
     Reply::of(&json!({
@@ -152,8 +152,8 @@ pub(crate) struct Expand {
     object: Object,
 }
 
-pub(crate) async fn expand(call: &Call, ask: Expand) -> Outcome {
-    Reply::of(&holders(call, &ask.permission, &ask.object.0).await?)
+pub(crate) async fn expand(call: &Call, request: Expand) -> Outcome {
+    Reply::of(&holders(call, &request.permission, &request.object.0).await?)
 }
 
 /// Returns the agents and users that have a permission on an object.
@@ -177,9 +177,9 @@ pub(crate) struct ListObjects {
     object_type: Option<String>,
 }
 
-pub(crate) async fn list_objects(call: &Call, ask: ListObjects) -> Outcome {
-    let sought = Entity::new(ask.object_type.as_deref().unwrap_or("file"), "");
-    Reply::of(&search(call, triple(ask.subject, &ask.permission, sought)).await?)
+pub(crate) async fn list_objects(call: &Call, request: ListObjects) -> Outcome {
+    let sought = Entity::new(request.object_type.as_deref().unwrap_or("file"), "");
+    Reply::of(&search(call, triple(request.subject, &request.permission, sought)).await?)
 }
 
 async fn search(call: &Call, question: Triple) -> Result<Vec<[String; 2]>> {
@@ -195,18 +195,19 @@ pub(crate) struct ListTuples {
     object: Option<Object>,
 }
 
-pub(crate) async fn list_tuples(call: &Call, ask: ListTuples) -> Outcome {
-    let (subject, object) = (ask.subject.clone(), ask.object.map(|it| it.0));
+pub(crate) async fn list_tuples(call: &Call, request: ListTuples) -> Outcome {
+    let (subject, object) = (request.subject.clone(), request.object.map(|it| it.0));
     let mut found = call.run(ListRelationships { subject, object }).await?;
-    if let Some(relation) = ask.subject.and_then(|subject| subject.relation) {
+    if let Some(relation) = request.subject.and_then(|subject| subject.relation) {
         found.retain(|one| one.subject.relation.as_ref() == Some(&relation));
     }
     found.retain(|one| {
-        ask.relation
+        request
+            .relation
             .as_ref()
-            .is_none_or(|asked| ours(&one.object, asked) == one.relation)
+            .is_none_or(|requested| native_relation(&one.object, requested) == one.relation)
     });
-    let told = found.iter().map(|one| {
+    let tuples = found.iter().map(|one| {
         let direct = if one.object.kind == "file" && one.relation != "denied" {
             "direct_"
         } else {
@@ -224,15 +225,19 @@ pub(crate) async fn list_tuples(call: &Call, ask: ListTuples) -> Outcome {
             "expires_at": one.expires.map(iso8601),
         })
     });
-    Reply::of(&told.collect::<Vec<_>>())
+    Reply::of(&tuples.collect::<Vec<_>>())
 }
 
 pub(crate) fn triple(subject: Entity, relation: &str, object: Entity) -> Triple {
-    (subject, ours(&object, relation).to_owned(), object)
+    (
+        subject,
+        native_relation(&object, relation).to_owned(),
+        object,
+    )
 }
 
 /// Translates the Python names of file and group relations to the names that Nexus uses.
-fn ours<'a>(object: &Entity, relation: &'a str) -> &'a str {
+fn native_relation<'a>(object: &Entity, relation: &'a str) -> &'a str {
     match (object.kind.as_str(), relation) {
         ("file", _) => relation
             .trim_start_matches("direct_")

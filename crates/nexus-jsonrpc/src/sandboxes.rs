@@ -62,19 +62,19 @@ impl Create {
     }
 }
 
-pub(crate) async fn create(call: &Call, ask: Create) -> Outcome {
+pub(crate) async fn create(call: &Call, request: Create) -> Outcome {
     // Report that the caller may not use sandboxes before reporting any invalid parameter.
     call.run(ListSandboxes).await?;
-    made(call, ask.checked(call)?).await
+    made(call, request.checked(call)?).await
 }
 
-pub(crate) async fn get_or_create(call: &Call, ask: Create) -> Outcome {
-    let names_directory = ask.template_id.is_some();
-    let (own, new) = (call.run(ListSandboxes).await?, ask.checked(call)?);
+pub(crate) async fn get_or_create(call: &Call, request: Create) -> Outcome {
+    let names_directory = request.template_id.is_some();
+    let (own, new) = (call.run(ListSandboxes).await?, request.checked(call)?);
     match own.iter().find(|sandbox| sandbox.settings.name == new.name) {
         Some(sandbox) if names_directory && sandbox.settings.directory != new.directory => {
-            let message = "a sandbox with this name exists with a different `template_id`; stop it, or \
-                 choose another name";
+            let message = "a sandbox with this name exists with a different `template_id`; stop \
+                 it, or choose another name";
             Err(Error::invalid(message)
                 .with("sandbox_id", &sandbox.id)
                 .into())
@@ -131,11 +131,11 @@ impl Run {
     }
 }
 
-pub(crate) async fn run(call: &Call, ask: Run) -> Outcome {
-    let id = ask.sandbox_id.clone();
+pub(crate) async fn run(call: &Call, request: Run) -> Outcome {
+    let id = request.sandbox_id.clone();
     // Report a missing sandbox before reporting any invalid parameter.
     control(call, id.clone(), SandboxAction::Inspect).await?;
-    let run = RunInSandbox(id, bearer(call)?, ask.checked()?);
+    let run = RunInSandbox(id, bearer(call)?, request.checked()?);
     let ran = call.run(run).await?;
     Reply::of(&json!({
         "stdout": ran.stdout,
@@ -152,20 +152,20 @@ pub(crate) struct Named {
     sandbox_id: String,
 }
 
-pub(crate) async fn status(call: &Call, ask: Named) -> Outcome {
-    control(call, ask.sandbox_id, SandboxAction::Inspect).await
+pub(crate) async fn status(call: &Call, request: Named) -> Outcome {
+    control(call, request.sandbox_id, SandboxAction::Inspect).await
 }
 
-pub(crate) async fn pause(call: &Call, ask: Named) -> Outcome {
-    control(call, ask.sandbox_id, SandboxAction::Pause).await
+pub(crate) async fn pause(call: &Call, request: Named) -> Outcome {
+    control(call, request.sandbox_id, SandboxAction::Pause).await
 }
 
-pub(crate) async fn resume(call: &Call, ask: Named) -> Outcome {
-    control(call, ask.sandbox_id, SandboxAction::Resume).await
+pub(crate) async fn resume(call: &Call, request: Named) -> Outcome {
+    control(call, request.sandbox_id, SandboxAction::Resume).await
 }
 
-pub(crate) async fn stop(call: &Call, ask: Named) -> Outcome {
-    control(call, ask.sandbox_id, SandboxAction::Stop).await
+pub(crate) async fn stop(call: &Call, request: Named) -> Outcome {
+    control(call, request.sandbox_id, SandboxAction::Stop).await
 }
 
 /// Filters on the caller's own sandboxes.
@@ -176,11 +176,11 @@ pub(crate) struct List {
     status: Option<String>,
 }
 
-pub(crate) async fn list(call: &Call, ask: List) -> Outcome {
+pub(crate) async fn list(call: &Call, request: List) -> Outcome {
     let wanted = [
-        ("user_id", ask.user_id),
-        ("agent_id", ask.agent_id),
-        ("status", ask.status),
+        ("user_id", request.user_id),
+        ("agent_id", request.agent_id),
+        ("status", request.status),
     ];
     let own = call.run(ListSandboxes).await?;
     let mut all: Vec<_> = own.iter().map(|one| described(call, one)).collect();
@@ -191,8 +191,8 @@ pub(crate) async fn list(call: &Call, ask: List) -> Outcome {
 }
 
 pub(crate) async fn connect(_: &Call, _: IgnoredAny) -> Outcome {
-    let message = "sandboxes of other providers cannot be connected, and a local sandbox already has \
-         its files; on other machines use `nexus mount`";
+    let message = "sandboxes of other providers cannot be connected, and a local sandbox already \
+         has its files; on other machines use `nexus mount`";
     Err(Error::unsupported(message).into())
 }
 

@@ -40,8 +40,9 @@ pub(crate) struct Search {
     search_mode: Option<Mode>,
 }
 
-pub(crate) async fn search(call: &Call, ask: Search) -> Outcome {
-    let search = ask!(SearchPassages { mode: mode(ask.search_mode), ..ask.{query, path, limit} });
+pub(crate) async fn search(call: &Call, request: Search) -> Outcome {
+    let search =
+        ask!(SearchPassages { mode: mode(request.search_mode), ..request.{query, path, limit} });
     let hits = call.run(search).await?.hits.into_iter().map(|hit| {
         json!({
             "path": hit.path, "chunk_text": hit.text, "score": hit.score, "vector_score": hit.similarity,
@@ -57,8 +58,8 @@ pub(crate) struct Index {
 }
 
 /// Waits for indexing to catch up. The node indexes all files automatically.
-pub(crate) async fn index(call: &Call, ask: Index) -> Outcome {
-    let path = ask.path.unwrap_or_else(|| "/".to_owned());
+pub(crate) async fn index(call: &Call, request: Index) -> Outcome {
+    let path = request.path.unwrap_or_else(|| "/".to_owned());
     let status = status(call, Some(path.clone()), INDEXED_WITHIN_MS).await?;
     Reply::of(&json!({ path: status.passages }))
 }

@@ -22,17 +22,21 @@ pub(crate) struct Share {
     expires_at: Option<String>,
 }
 
-pub(crate) async fn share(call: &Call, ask: Share) -> Outcome {
-    if let Some(named) = &ask.user_tenant_id
+pub(crate) async fn share(call: &Call, request: Share) -> Outcome {
+    if let Some(named) = &request.user_tenant_id
         && !zone::is_current(call, named)
     {
         let message =
             "`user_tenant_id` names another zone; use a public link to share with other zones";
         return Err(nexus_kernel::Error::unsupported(message).into());
     }
-    let relation = ask.relation.as_deref().unwrap_or("viewer");
-    let triple = triple(Entity::new(USER, &ask.user_id), relation, ask.resource.0);
-    Reply::of(&call.run(Relate(triple, end(ask.expires_at)?)).await?.0)
+    let relation = request.relation.as_deref().unwrap_or("viewer");
+    let triple = triple(
+        Entity::new(USER, &request.user_id),
+        relation,
+        request.resource.0,
+    );
+    Reply::of(&call.run(Relate(triple, end(request.expires_at)?)).await?.0)
 }
 
 #[derive(Deserialize)]
@@ -41,9 +45,9 @@ pub(crate) struct Revoke {
     user_id: String,
 }
 
-pub(crate) async fn revoke(call: &Call, ask: Revoke) -> Outcome {
+pub(crate) async fn revoke(call: &Call, request: Revoke) -> Outcome {
     let mut any = false;
-    for share in shares(call, Some(ask.user_id), Some(ask.resource)).await? {
+    for share in shares(call, Some(request.user_id), Some(request.resource)).await? {
         any |= call.run(Unrelate(share.id)).await?;
     }
     Reply::of(&any)
@@ -57,13 +61,13 @@ pub(crate) struct List {
     offset: Option<usize>,
 }
 
-pub(crate) async fn list(call: &Call, ask: List) -> Outcome {
-    let all = shares(call, ask.user_id, ask.resource).await?;
+pub(crate) async fn list(call: &Call, request: List) -> Outcome {
+    let all = shares(call, request.user_id, request.resource).await?;
     let page = all
         .iter()
-        .skip(ask.offset.unwrap_or(0))
-        .take(ask.limit.unwrap_or(100));
-    let told = page.map(|share| {
+        .skip(request.offset.unwrap_or(0))
+        .take(request.limit.unwrap_or(100));
+    let entries = page.map(|share| {
         json!({
             "share_id": share.id,
             "resource_type": share.object.kind,
@@ -74,7 +78,7 @@ pub(crate) async fn list(call: &Call, ask: List) -> Outcome {
             "expires_at": share.expires.map(iso8601),
         })
     });
-    Reply::of(&told.collect::<Vec<_>>())
+    Reply::of(&entries.collect::<Vec<_>>())
 }
 
 /// Returns the matching shares. Denials are excluded, so that revoking a share does not lift a

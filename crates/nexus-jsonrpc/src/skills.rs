@@ -65,26 +65,26 @@ pub(crate) struct Create {
     metadata: Option<Map<String, Value>>,
 }
 
-pub(crate) async fn create(call: &Call, ask: Create) -> Outcome {
+pub(crate) async fn create(call: &Call, request: Create) -> Outcome {
     let mut metadata = Map::new();
-    for (name, value) in ask.metadata.unwrap_or_default() {
+    for (name, value) in request.metadata.unwrap_or_default() {
         metadata.insert(name, as_text(value).into());
     }
-    for (name, value) in [("author", ask.author), ("source", ask.source_url)] {
+    for (name, value) in [("author", request.author), ("source", request.source_url)] {
         metadata.extend(value.map(|value| (name.to_owned(), value.into())));
     }
-    let heading = || format!("# {}\n\n{}", ask.name, ask.description);
-    let body = ask.content.unwrap_or_else(heading);
+    let heading = || format!("# {}\n\n{}", request.name, request.description);
+    let body = request.content.unwrap_or_else(heading);
     let mut front_matter = Map::new();
-    front_matter.insert("name".into(), ask.name.into());
-    front_matter.insert("description".into(), ask.description.into());
+    front_matter.insert("name".into(), request.name.into());
+    front_matter.insert("description".into(), request.description.into());
     if !metadata.is_empty() {
         front_matter.insert("metadata".into(), metadata.into());
     }
     let new = CreateSkill {
         front_matter,
         body,
-        tier: tier(ask.tier).unwrap_or_default(),
+        tier: tier(request.tier).unwrap_or_default(),
     };
     first(&call.run(new).await?)
 }
@@ -104,15 +104,15 @@ pub(crate) struct List {
     limit: Option<usize>,
 }
 
-pub(crate) async fn list(call: &Call, ask: List) -> Outcome {
-    let field = if ask.query.is_some() {
+pub(crate) async fn list(call: &Call, request: List) -> Outcome {
+    let field = if request.query.is_some() {
         "results"
     } else {
         "skills"
     };
-    let (query, tier) = (ask.query, tier(ask.tier));
+    let (query, tier) = (request.query, tier(request.tier));
     let mut found = call.run(ask!(ListSkills { query, tier })).await?.skills;
-    found.truncate(ask.limit.unwrap_or(usize::MAX));
+    found.truncate(request.limit.unwrap_or(usize::MAX));
     let found: Vec<_> = found.iter().map(described).collect();
     Reply::of(&json!({"count": found.len(), field: found}))
 }
@@ -124,8 +124,8 @@ pub(crate) struct Named {
     tier: Option<Tier>,
 }
 
-pub(crate) async fn info(call: &Call, ask: Named) -> Outcome {
-    let (name, tier) = (ask.skill_name, tier(ask.tier));
+pub(crate) async fn info(call: &Call, request: Named) -> Outcome {
+    let (name, tier) = (request.skill_name, tier(request.tier));
     Reply::of(&described(&call.run(ask!(GetSkill { name, tier })).await?))
 }
 
@@ -138,11 +138,11 @@ pub(crate) struct Fork {
     tier: Option<Tier>,
 }
 
-pub(crate) async fn fork(call: &Call, ask: Fork) -> Outcome {
+pub(crate) async fn fork(call: &Call, request: Fork) -> Outcome {
     let copy = ask!(InstallSkill {
-        name: ask.skill_name,
-        rename: ask.target_name,
-        tier: tier(ask.tier).unwrap_or_default()
+        name: request.skill_name,
+        rename: request.target_name,
+        tier: tier(request.tier).unwrap_or_default()
     });
     first(&call.run(copy).await?)
 }
@@ -158,14 +158,14 @@ pub(crate) struct Publish {
 
 /// Publishes a skill immediately, which only an administrator may do. Other callers submit it for
 /// approval.
-pub(crate) async fn publish(call: &Call, ask: Publish) -> Outcome {
+pub(crate) async fn publish(call: &Call, request: Publish) -> Outcome {
     let source = ask!(GetSkill {
-        name: ask.skill_name,
-        tier: tier(ask.source_tier)
+        name: request.skill_name,
+        tier: tier(request.source_tier)
     });
     let copy = ask!(InstallSkill {
         name: call.run(source).await?.path,
-        tier: tier(ask.tier).unwrap_or(SkillTier::Shared),
+        tier: tier(request.tier).unwrap_or(SkillTier::Shared),
         replace: true
     });
     first(&call.run(copy).await?)
@@ -177,14 +177,14 @@ pub(crate) struct Export {
     include_dependencies: Option<bool>,
 }
 
-pub(crate) async fn export(call: &Call, ask: Export) -> Outcome {
+pub(crate) async fn export(call: &Call, request: Export) -> Outcome {
     let wanted = ask!(ExportSkill {
-        name: ask.skill_name.clone(),
-        dependencies: ask.include_dependencies == Some(true)
+        name: request.skill_name.clone(),
+        dependencies: request.include_dependencies == Some(true)
     });
     let zip = call.run(wanted).await?.zip;
     Reply::of(
-        &json!({"skill_name": ask.skill_name, "zip_data": STANDARD.encode(&zip), "size_bytes": zip.len(), "format": "generic"}),
+        &json!({"skill_name": request.skill_name, "zip_data": STANDARD.encode(&zip), "size_bytes": zip.len(), "format": "generic"}),
     )
 }
 
@@ -216,10 +216,10 @@ pub(crate) struct Submit {
     comments: Option<String>,
 }
 
-pub(crate) async fn submit(call: &Call, ask: Submit) -> Outcome {
+pub(crate) async fn submit(call: &Call, request: Submit) -> Outcome {
     let proposal = ask!(PublishSkill {
-        name: ask.skill_name,
-        comment: with_name(call, ask.comments, ask.submitted_by)
+        name: request.skill_name,
+        comment: with_name(call, request.comments, request.submitted_by)
     });
     Reply::of(&approval(&call.run(proposal).await?))
 }
@@ -232,25 +232,25 @@ pub(crate) struct Review {
     comments: Option<String>,
 }
 
-async fn decide(call: &Call, ask: Review, approve: bool) -> Outcome {
-    let reviewer = match (ask.reviewed_by, ask.reviewer_type) {
+async fn decide(call: &Call, request: Review, approve: bool) -> Outcome {
+    let reviewer = match (request.reviewed_by, request.reviewer_type) {
         (Some(name), Some(kind)) if !name.contains(':') => Some(format!("{kind}:{name}")),
         (name, _) => name,
     };
     let decision = ask!(DecideSkill {
-        id: ask.approval_id,
-        reason: with_name(call, ask.comments, reviewer),
+        id: request.approval_id,
+        reason: with_name(call, request.comments, reviewer),
         approve
     });
     Reply::of(&approval(&call.run(decision).await?))
 }
 
-pub(crate) async fn approve(call: &Call, ask: Review) -> Outcome {
-    decide(call, ask, true).await
+pub(crate) async fn approve(call: &Call, request: Review) -> Outcome {
+    decide(call, request, true).await
 }
 
-pub(crate) async fn reject(call: &Call, ask: Review) -> Outcome {
-    decide(call, ask, false).await
+pub(crate) async fn reject(call: &Call, request: Review) -> Outcome {
+    decide(call, request, false).await
 }
 
 #[derive(Deserialize)]
@@ -259,13 +259,17 @@ pub(crate) struct Approvals {
     skill_name: Option<String>,
 }
 
-pub(crate) async fn approvals(call: &Call, ask: Approvals) -> Outcome {
+pub(crate) async fn approvals(call: &Call, request: Approvals) -> Outcome {
     let mut all = call.run(ListSkillProposals::default()).await?.proposals;
     all.retain(|one| {
-        ask.status
+        request
+            .status
             .as_ref()
             .is_none_or(|status| *status == one.status)
-            && ask.skill_name.as_ref().is_none_or(|name| *name == one.name)
+            && request
+                .skill_name
+                .as_ref()
+                .is_none_or(|name| *name == one.name)
     });
     Reply::of(
         &json!({"approvals": all.iter().map(approval).collect::<Vec<_>>(), "count": all.len()}),
@@ -279,20 +283,20 @@ pub(crate) struct Import {
     allow_overwrite: Option<bool>,
 }
 
-async fn unpacked(call: &Call, ask: Import, dry_run: bool) -> Result<Vec<Skill>, Error> {
+async fn unpacked(call: &Call, request: Import, dry_run: bool) -> Result<Vec<Skill>, Error> {
     let malformed = |why| Error::invalid("`zip_data` is not base64").with("problem", why);
-    let zip = Bytes::from(STANDARD.decode(ask.zip_data).map_err(malformed)?);
+    let zip = Bytes::from(STANDARD.decode(request.zip_data).map_err(malformed)?);
     let import = ask!(ImportSkills {
         zip,
         dry_run,
-        tier: tier(ask.tier).unwrap_or_default(),
-        replace: ask.allow_overwrite == Some(true)
+        tier: tier(request.tier).unwrap_or_default(),
+        replace: request.allow_overwrite == Some(true)
     });
     Ok(call.run(import).await?.skills)
 }
 
-pub(crate) async fn import(call: &Call, ask: Import) -> Outcome {
-    let skills = unpacked(call, ask, false).await?;
+pub(crate) async fn import(call: &Call, request: Import) -> Outcome {
+    let skills = unpacked(call, request, false).await?;
     let all: Vec<_> = skills.iter().map(described).collect();
     let each = |field: &str| all.iter().map(|skill| &skill[field]).collect::<Vec<_>>();
     Reply::of(
@@ -305,13 +309,13 @@ pub(crate) struct Validate {
     zip_data: String,
 }
 
-pub(crate) async fn validate(call: &Call, ask: Validate) -> Outcome {
-    let ask = Import {
-        zip_data: ask.zip_data,
+pub(crate) async fn validate(call: &Call, request: Validate) -> Outcome {
+    let request = Import {
+        zip_data: request.zip_data,
         tier: None,
         allow_overwrite: None,
     };
-    let (all, refusal) = match unpacked(call, ask, true).await {
+    let (all, refusal) = match unpacked(call, request, true).await {
         Ok(all) => (all, None),
         Err(error) => (Vec::new(), Some(error.to_string())),
     };

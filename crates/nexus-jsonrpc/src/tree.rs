@@ -31,9 +31,10 @@ pub(crate) struct Delete {
     if_match: Option<String>,
 }
 
-pub(crate) async fn delete(call: &Call, ask: Delete) -> Outcome {
-    let if_match = call.if_match(&ask.path, ask.if_match).await?;
-    call.run(ask!(Remove { if_match, ..ask.{path} })).await?;
+pub(crate) async fn delete(call: &Call, request: Delete) -> Outcome {
+    let if_match = call.if_match(&request.path, request.if_match).await?;
+    call.run(ask!(Remove { if_match, ..request.{path} }))
+        .await?;
     Reply::of(&json!({ "deleted": true }))
 }
 
@@ -43,8 +44,8 @@ pub(crate) struct Move {
     new_path: String,
 }
 
-pub(crate) async fn rename(call: &Call, ask: Move) -> Outcome {
-    let warnings = move_to(call, ask.old_path, ask.new_path).await?;
+pub(crate) async fn rename(call: &Call, request: Move) -> Outcome {
+    let warnings = move_to(call, request.old_path, request.new_path).await?;
     Reply::of(&with_warnings(json!({ "renamed": true }), warnings))
 }
 
@@ -73,10 +74,10 @@ pub(crate) struct CopyTo {
     dst_path: String,
 }
 
-pub(crate) async fn copy(call: &Call, ask: CopyTo) -> Outcome {
+pub(crate) async fn copy(call: &Call, request: CopyTo) -> Outcome {
     let copy = ask!(Copy {
-        from: ask.src_path,
-        to: ask.dst_path,
+        from: request.src_path,
+        to: request.dst_path,
         parents: true
     });
     let warnings = call.run(copy).await?.warnings;
@@ -90,9 +91,12 @@ pub(crate) struct Mkdir {
     exist_ok: Option<bool>,
 }
 
-pub(crate) async fn mkdir(call: &Call, ask: Mkdir) -> Outcome {
-    let (parents, exist_ok) = (ask.parents == Some(true), ask.exist_ok == Some(true));
-    let mkdir = ask!(MakeDirectory { parents, exist_ok, ..ask.{path} });
+pub(crate) async fn mkdir(call: &Call, request: Mkdir) -> Outcome {
+    let (parents, exist_ok) = (
+        request.parents == Some(true),
+        request.exist_ok == Some(true),
+    );
+    let mkdir = ask!(MakeDirectory { parents, exist_ok, ..request.{path} });
     call.run(mkdir).await?;
     Reply::of(&json!({ "created": true }))
 }
@@ -103,18 +107,18 @@ pub(crate) struct Rmdir {
     recursive: Option<bool>,
 }
 
-pub(crate) async fn rmdir(call: &Call, ask: Rmdir) -> Outcome {
-    let (path, recursive) = (ask.path, ask.recursive.unwrap_or(false));
+pub(crate) async fn rmdir(call: &Call, request: Rmdir) -> Outcome {
+    let (path, recursive) = (request.path, request.recursive.unwrap_or(false));
     call.run(RemoveDirectory { path, recursive }).await?;
     Reply::of(&json!({ "removed": true }))
 }
 
-pub(crate) async fn exists(call: &Call, ask: OfPath) -> Outcome {
-    Reply::of(&json!({ "exists": existing(call, &ask.path, ask.at.0).await?.is_some() }))
+pub(crate) async fn exists(call: &Call, request: OfPath) -> Outcome {
+    Reply::of(&json!({ "exists": existing(call, &request.path, request.at.0).await?.is_some() }))
 }
 
-pub(crate) async fn is_directory(call: &Call, ask: OfPath) -> Outcome {
-    let stat = existing(call, &ask.path, ask.at.0).await?;
+pub(crate) async fn is_directory(call: &Call, request: OfPath) -> Outcome {
+    let stat = existing(call, &request.path, request.at.0).await?;
     Reply::of(&json!({ "is_directory": stat.is_some_and(|stat| stat.is_dir()) }))
 }
 
@@ -132,8 +136,8 @@ fn is_missing(error: &Error) -> bool {
     matches!(error.kind(), Kind::NotFound | Kind::WrongType) && error.fact("path").is_some()
 }
 
-pub(crate) async fn stat(call: &Call, ask: OfPath) -> Outcome {
-    let stat = call.stat(&ask.path, ask.at.0).await?;
+pub(crate) async fn stat(call: &Call, request: OfPath) -> Outcome {
+    let stat = call.stat(&request.path, request.at.0).await?;
     Reply::of(&json!({
         "size": stat.size,
         "etag": stat.etag,
@@ -143,22 +147,22 @@ pub(crate) async fn stat(call: &Call, ask: OfPath) -> Outcome {
     }))
 }
 
-pub(crate) async fn get_etag(call: &Call, ask: OfPath) -> Outcome {
-    let stat = existing(call, &ask.path, ask.at.0).await?;
+pub(crate) async fn get_etag(call: &Call, request: OfPath) -> Outcome {
+    let stat = existing(call, &request.path, request.at.0).await?;
     Reply::of(&json!({ "etag": stat.and_then(|stat| stat.etag) }))
 }
 
-pub(crate) async fn get_metadata(call: &Call, ask: OfPath) -> Outcome {
-    let Some(stat) = existing(call, &ask.path, ask.at.0.clone()).await? else {
+pub(crate) async fn get_metadata(call: &Call, request: OfPath) -> Outcome {
+    let Some(stat) = existing(call, &request.path, request.at.0.clone()).await? else {
         return Reply::of(&json!({ "metadata": null }));
     };
-    let (path, at) = (ask.path.clone(), ask.at.0);
+    let (path, at) = (request.path.clone(), request.at.0);
     let pairs = call.run(ask!(GetMetadata { path, at })).await?.metadata;
     let pairs = pairs.into_iter().map(|(key, value)| (key, shown(value)));
     Reply::of(&json!({ "metadata": {
-        "path": ask.path,
+        "path": request.path,
         "size": stat.size,
-        "mime_type": mime_type(&ask.path, stat.kind),
+        "mime_type": mime_type(&request.path, stat.kind),
         "etag": stat.etag,
         "version": stat.version,
         "created_at": TypedTime(stat.created),
@@ -204,13 +208,16 @@ pub(crate) struct List {
 /// Lists a directory. With a limit, the result is one page; without one, it is the whole listing or
 /// an error. A recursive listing includes directories only with `details`, where each entry states
 /// its type.
-pub(crate) async fn list(call: &Call, ask: List) -> Outcome {
-    let (path, at) = (ask.path.unwrap_or_else(|| "/".into()), ask.at.0);
-    let (recursive, details) = (ask.recursive.unwrap_or(true), ask.details.unwrap_or(false));
-    let listing = ask!(ListDirectory { path, at, recursive, details, ..ask.{limit, cursor} });
+pub(crate) async fn list(call: &Call, request: List) -> Outcome {
+    let (path, at) = (request.path.unwrap_or_else(|| "/".into()), request.at.0);
+    let (recursive, details) = (
+        request.recursive.unwrap_or(true),
+        request.details.unwrap_or(false),
+    );
+    let listing = ask!(ListDirectory { path, at, recursive, details, ..request.{limit, cursor} });
     let page = listed(call, listing).await?;
     let shown = |entry: &&DirEntry| {
-        let named = ask
+        let named = request
             .prefix
             .as_ref()
             .is_none_or(|prefix| entry.path.starts_with(prefix));
@@ -221,7 +228,7 @@ pub(crate) async fn list(call: &Call, ask: List) -> Outcome {
         true => entries.map(detailed).collect(),
         false => entries.map(|entry| json!(entry.path)).collect(),
     };
-    let complete = page.next.is_none() && ask.limit.is_none();
+    let complete = page.next.is_none() && request.limit.is_none();
     Reply::of(&json!({
         "total_count": complete.then_some(files.len()),
         "files": files,
@@ -293,13 +300,17 @@ pub(crate) struct FindPaths {
 
 /// Returns the matching files and links, newest first. If the pattern's base directory does not
 /// exist, the response has a note that reports this.
-pub(crate) async fn glob(call: &Call, ask: FindPaths) -> Outcome {
-    let (pattern, path, at) = (ask.pattern, start_of_search(ask.path)?, ask.at.0);
+pub(crate) async fn glob(call: &Call, request: FindPaths) -> Outcome {
+    let (pattern, path, at) = (
+        request.pattern,
+        start_of_search(request.path)?,
+        request.at.0,
+    );
     let glob = ask!(Glob {
         pattern,
         path,
         at,
-        ignore: ask.ignore.unwrap_or(false)
+        ignore: request.ignore.unwrap_or(false)
     });
     let mut found = call.zone.stream(glob.clone()).await?;
     let mut matches = Vec::new();
@@ -351,19 +362,19 @@ pub(crate) struct FindLines {
 
 /// Returns the matching lines. If some files could not be searched, the response reports that in
 /// `not_searched`.
-pub(crate) async fn grep(call: &Call, ask: FindLines) -> Outcome {
+pub(crate) async fn grep(call: &Call, request: FindLines) -> Outcome {
     let grep = ask!(Grep {
-        path: start_of_search(ask.path)?,
-        ignore_case: ask.ignore_case.unwrap_or(false),
-        ignore: ask.ignore.unwrap_or(false),
-        text: ask.text.unwrap_or(false),
-        at: ask.at.0,
-        ..ask.{pattern, file_pattern}
+        path: start_of_search(request.path)?,
+        ignore_case: request.ignore_case.unwrap_or(false),
+        ignore: request.ignore.unwrap_or(false),
+        text: request.text.unwrap_or(false),
+        at: request.at.0,
+        ..request.{pattern, file_pattern}
     });
     let mut found = call.zone.stream(grep).await?;
     let mut results = Vec::new();
     let mut bytes = 0;
-    while results.len() < ask.max_results.unwrap_or(usize::MAX) {
+    while results.len() < request.max_results.unwrap_or(usize::MAX) {
         let found = match found.try_next().await {
             Ok(Some(found)) => found,
             Ok(None) => break,

@@ -54,14 +54,14 @@ impl TimeDelta {
     }
 }
 
-pub(crate) async fn register(call: &Call, ask: Register) -> Outcome {
-    let metadata = ask.metadata.unwrap_or_default().into_iter();
+pub(crate) async fn register(call: &Call, request: Register) -> Outcome {
+    let metadata = request.metadata.unwrap_or_default().into_iter();
     let new = ask!(RegisterWorkspace {
-        tags: ask.tags.unwrap_or_default(),
+        tags: request.tags.unwrap_or_default(),
         metadata: metadata.map(|(key, value)| (key, as_text(value))).collect(),
-        session: ask.session_id,
-        ttl_ms: ask.ttl.map(|ttl| ttl.millis()).transpose()?,
-        ..ask.{path, name, description}
+        session: request.session_id,
+        ttl_ms: request.ttl.map(|ttl| ttl.millis()).transpose()?,
+        ..request.{path, name, description}
     });
     let made = match call.run(new.clone()).await {
         // Python clients register a workspace before its directory exists.
@@ -90,8 +90,8 @@ pub(crate) async fn info(call: &Call, OnlyPath { path }: OnlyPath) -> Outcome {
 }
 
 pub(crate) async fn list(call: &Call, _: NoParameters) -> Outcome {
-    let request = |cursor| ask!(ListWorkspaces { cursor });
-    let all = call.all_pages(request, |page| (page.workspaces, page.next));
+    let page_request = |cursor| ask!(ListWorkspaces { cursor });
+    let all = call.all_pages(page_request, |page| (page.workspaces, page.next));
     Reply::of(&all.await?.iter().map(workspace).collect::<Vec<_>>())
 }
 
@@ -116,11 +116,11 @@ pub(crate) struct MakeSnapshot {
     tags: Option<Vec<String>>,
 }
 
-pub(crate) async fn snapshot(call: &Call, ask: MakeSnapshot) -> Outcome {
+pub(crate) async fn snapshot(call: &Call, request: MakeSnapshot) -> Outcome {
     let new = ask!(CreateSnapshot {
-        path: named(ask.workspace_path)?,
-        description: ask.description.unwrap_or_default(),
-        tags: ask.tags.unwrap_or_default()
+        path: named(request.workspace_path)?,
+        description: request.description.unwrap_or_default(),
+        tags: request.tags.unwrap_or_default()
     });
     Reply::of(&described(call, &call.run(new).await?).await?)
 }
@@ -165,16 +165,16 @@ pub(crate) struct Log {
     limit: Option<usize>,
 }
 
-pub(crate) async fn log(call: &Call, ask: Log) -> Outcome {
-    let path = named(ask.workspace_path)?;
-    let limit = ask.limit.unwrap_or(100);
-    let request = |cursor| {
+pub(crate) async fn log(call: &Call, request: Log) -> Outcome {
+    let path = named(request.workspace_path)?;
+    let limit = request.limit.unwrap_or(100);
+    let page_request = |cursor| {
         ask!(ListSnapshots {
             path: Some(path.clone()),
             cursor
         })
     };
-    let all = call.all_pages(request, |page| (page.snapshots, page.next));
+    let all = call.all_pages(page_request, |page| (page.snapshots, page.next));
     let mut all = all.await?;
     all.sort_by_key(|snapshot| std::cmp::Reverse(snapshot.number));
     let mut listed = Vec::new();
@@ -190,9 +190,9 @@ pub(crate) struct RestoreSnapshot {
     workspace_path: Option<String>,
 }
 
-pub(crate) async fn restore(call: &Call, ask: RestoreSnapshot) -> Outcome {
-    let path = named(ask.workspace_path)?;
-    let snapshot = numbered(call, &path, ask.snapshot_number).await?;
+pub(crate) async fn restore(call: &Call, request: RestoreSnapshot) -> Outcome {
+    let path = named(request.workspace_path)?;
+    let snapshot = numbered(call, &path, request.snapshot_number).await?;
     let at = point(&snapshot);
     let effects = call.run(ask!(Restore { path, at })).await?.effects;
     let deleted = effects
@@ -213,12 +213,12 @@ pub(crate) struct Diff {
     workspace_path: Option<String>,
 }
 
-pub(crate) async fn diff(call: &Call, ask: Diff) -> Outcome {
-    let path = named(ask.workspace_path)?;
-    let old = numbered(call, &path, ask.snapshot_1).await?;
-    let new = numbered(call, &path, ask.snapshot_2).await?;
+pub(crate) async fn diff(call: &Call, request: Diff) -> Outcome {
+    let path = named(request.workspace_path)?;
+    let old = numbered(call, &path, request.snapshot_1).await?;
+    let new = numbered(call, &path, request.snapshot_2).await?;
     let after = usage(call, &new).await?.files;
-    let request = |cursor| {
+    let page_request = |cursor| {
         ask!(DiffTrees {
             path: old.path.clone(),
             from: point(&old),
@@ -229,7 +229,7 @@ pub(crate) async fn diff(call: &Call, ask: Diff) -> Outcome {
             cursor
         })
     };
-    let changes = call.all_pages(request, |page| (page.changes, page.next));
+    let changes = call.all_pages(page_request, |page| (page.changes, page.next));
     let (mut added, mut removed, mut modified) = (Vec::new(), Vec::new(), Vec::new());
     for change in changes.await? {
         let old_path = change.old_path.as_ref().unwrap_or(&change.path);

@@ -12,7 +12,7 @@ use http::HeaderMap;
 use http::request::Parts;
 use http_body_util::Limited;
 use nexus_api::{AgentState, CALL_HEADER, ROOT_ZONE};
-use nexus_app::{VISITOR, is_visitor, zone_of_key};
+use nexus_app::{ROOT_ADMINISTRATOR_SUFFIX, is_root_administrator, zone_of_key};
 use nexus_dispatch::Idempotency;
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_service_api::{
@@ -21,15 +21,15 @@ use nexus_service_api::{
 use percent_encoding::percent_decode;
 
 use crate::credential::{bearer, checked_session, needs_no_key};
-use crate::door::Door;
 use crate::observe::RequestId;
+use crate::protocol::Protocol;
 use crate::shared::Shared;
 use crate::{audit, tickets};
 
 /// The maximum length of a session name or a request id, in bytes.
 pub(crate) const NAME_BYTES_MAX: usize = 128;
 /// The maximum body size of a request without a credential.
-const STRANGER_BYTES_MAX: usize = 16 << 10;
+const ANONYMOUS_BYTES_MAX: usize = 16 << 10;
 /// The header that names the principal for whom an administrator's key acts.
 const ON_BEHALF_OF: &str = "x-nexus-on-behalf-of";
 /// The header from the IETF draft of the same name, except that quotes are optional and are part of
@@ -51,8 +51,8 @@ pub(crate) async fn require_key(
 ) -> Response {
     let (mut parts, mut body) = request.into_parts();
     let context = if needs_no_key(parts.uri.path()) {
-        body = Body::new(Limited::new(body, STRANGER_BYTES_MAX));
-        stranger(&shared, &parts.headers)
+        body = Body::new(Limited::new(body, ANONYMOUS_BYTES_MAX));
+        anonymous_context(&shared, &parts.headers)
     } else {
         context(&shared, &parts).await
     };
@@ -64,7 +64,7 @@ pub(crate) async fn require_key(
             parts.extensions.insert(context);
             next.run(Request::from_parts(parts, body)).await
         }
-        Err(error) => Door::of(parts.uri.path()).refuse(error),
+        Err(error) => Protocol::of(parts.uri.path()).refuse(error),
     }
 }
 
@@ -72,14 +72,14 @@ async fn context(shared: &Shared, parts: &Parts) -> Result<Context> {
     let headers = &parts.headers;
     let principal = Arc::new(principal(shared, parts).await?);
     audit::note_caller(&principal);
-    in_turn(headers, || shared.app.keys.admit(&principal)).await?;
+    apply_rate_limit(headers, || shared.app.keys.admit(&principal)).await?;
     check_zone(shared, &principal, headers)?;
     // A root administrator is exempt from the zone's rate limit, so that they can revoke a runaway
     // key.
-    if !is_visitor(&principal) {
-        in_turn(headers, || shared.admit()).await?;
+    if !is_root_administrator(&principal) {
+        apply_rate_limit(headers, || shared.admit()).await?;
     }
-    let agent = their_agent(shared, &principal, headers)?;
+    let agent = check_agent(shared, &principal, headers)?;
     let delegation = shared.app.keys.delegation(&principal);
     let delegator = delegation.map(|chain| chain.from.actor().into());
     let on_behalf_of = on_behalf_of(&principal, delegator, headers)?;
@@ -108,7 +108,7 @@ fn named_change(shared: &Shared, parts: &Parts) -> Result<Option<Idempotency>> {
 
 /// Counts a request against a rate limit. A request with the header `x-nexus-patient` waits instead
 /// of failing, so that it need not send its body again.
-async fn in_turn(headers: &HeaderMap, admit: impl Fn() -> Result<()>) -> Result<()> {
+async fn apply_rate_limit(headers: &HeaderMap, admit: impl Fn() -> Result<()>) -> Result<()> {
     let mut patience_ms: u64 = 600_000;
     while let Err(refusal) = admit() {
         let wait = refusal.fact(RETRY_AFTER_MS).and_then(|ms| ms.parse().ok());
@@ -124,7 +124,7 @@ async fn in_turn(headers: &HeaderMap, admit: impl Fn() -> Result<()>) -> Result<
 
 /// Returns the context of an anonymous caller on a route that needs no key. The caller belongs to
 /// no zone, and therefore has no access.
-fn stranger(shared: &Shared, headers: &HeaderMap) -> Result<Context> {
+fn anonymous_context(shared: &Shared, headers: &HeaderMap) -> Result<Context> {
     if let Some(zone) = other_zone(shared, headers)? {
         return Err(
             Error::not_found("there is no such zone; check the URL").with("zone", shown(zone))
@@ -151,9 +151,10 @@ async fn principal(shared: &Shared, parts: &Parts) -> Result<Principal> {
         })?,
     };
     match (zone_of_key(secret), shared.root(), &shared.services.people) {
-        (Some(ROOT_ZONE), Some(root), _) => {
-            Ok(visiting(root.app.keys.authenticate(secret).await?, shared))
-        }
+        (Some(ROOT_ZONE), Some(root), _) => Ok(as_root_administrator(
+            root.app.keys.authenticate(secret).await?,
+            shared,
+        )),
         (None, _, Some(people)) if people.has_provider() => {
             Box::pin(people.authenticate(secret)).await
         }
@@ -163,9 +164,9 @@ async fn principal(shared: &Shared, parts: &Parts) -> Result<Principal> {
 
 /// Makes an administrator of the root zone an administrator of this zone, under an id with the
 /// suffix `@root`.
-fn visiting(mut who: Principal, shared: &Shared) -> Principal {
+fn as_root_administrator(mut who: Principal, shared: &Shared) -> Principal {
     if who.rights == Rights::Admin && who.zone == ROOT_ZONE {
-        who.id += VISITOR;
+        who.id += ROOT_ADMINISTRATOR_SUFFIX;
         who.zone.clone_from(&shared.app.zone_id);
     }
     who
@@ -176,11 +177,11 @@ fn visiting(mut who: Principal, shared: &Shared) -> Principal {
 fn check_zone(shared: &Shared, principal: &Principal, headers: &HeaderMap) -> Result<()> {
     let own = &*shared.app.zone_id;
     match other_zone(shared, headers)?.or((principal.zone != own).then_some(own)) {
-        Some(asked) => Err(Error::denied(
+        Some(requested) => Err(Error::denied(
             "the key belongs to another zone, or there is no such zone; use a key of the \
              requested zone",
         )
-        .with("zone", shown(asked))),
+        .with("zone", shown(requested))),
         None => Ok(()),
     }
 }
@@ -190,12 +191,12 @@ fn other_zone<'a>(shared: &Shared, headers: &'a HeaderMap) -> Result<Option<&'a 
     Ok(one?
         .into_iter()
         .chain(other?)
-        .find(|asked| *asked != shared.app.zone_id))
+        .find(|requested| *requested != shared.app.zone_id))
 }
 
 /// Validates `X-Agent-ID`. An agent's key may name its own agent. A user's key may name one of the
 /// user's registered agents, which is returned so that it is recorded as the program.
-fn their_agent<'a>(
+fn check_agent<'a>(
     shared: &Shared,
     who: &Principal,
     headers: &'a HeaderMap,

@@ -18,8 +18,8 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
 use crate::credential::AUTHZEN_CONFIGURATION;
-use crate::door;
 use crate::error_table::codes;
+use crate::protocol;
 use crate::rest::{Answer, Json, Zone};
 use crate::shared::Shared;
 
@@ -37,17 +37,17 @@ pub(crate) fn router() -> Router<Shared> {
         .route(EVALUATIONS, post(evaluations))
         .route(
             SUBJECTS,
-            post(|zone, ask| search(zone, ask, |ask| &mut ask.subject)),
+            post(|zone, request| search(zone, request, |request| &mut request.subject)),
         )
         .route(
             RESOURCES,
-            post(|zone, ask| search(zone, ask, |ask| &mut ask.resource)),
+            post(|zone, request| search(zone, request, |request| &mut request.resource)),
         )
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Ask {
+struct AccessRequest {
     subject: Option<Entity>,
     action: Option<Action>,
     resource: Option<Entity>,
@@ -84,7 +84,7 @@ struct Page {
     limit: Option<usize>,
 }
 
-impl Ask {
+impl AccessRequest {
     fn question(&self, or: &Self) -> Result<Triple> {
         let subject = self.subject.as_ref().or(or.subject.as_ref());
         let action = self.action.as_ref().or(or.action.as_ref());
@@ -135,13 +135,13 @@ async fn configuration(State(shared): State<Shared>) -> Answer<Json<Value>> {
     })))
 }
 
-async fn evaluation(Zone(zone): Zone, Json(ask): Json<Ask>) -> Answer<Json<Value>> {
-    Ok(Json(ask.decide(&ask, &zone).await?))
+async fn evaluation(Zone(zone): Zone, Json(request): Json<AccessRequest>) -> Answer<Json<Value>> {
+    Ok(Json(request.decide(&request, &zone).await?))
 }
 
-async fn evaluations(Zone(zone): Zone, Json(ask): Json<Ask>) -> Answer<Json<Value>> {
-    match ask.evaluations.len() {
-        0 => return Ok(Json(ask.decide(&ask, &zone).await?)),
+async fn evaluations(Zone(zone): Zone, Json(request): Json<AccessRequest>) -> Answer<Json<Value>> {
+    match request.evaluations.len() {
+        0 => return Ok(Json(request.decide(&request, &zone).await?)),
         1..=EVALUATIONS_MAX => {}
         _ => {
             return Err(Error::limit(
@@ -152,17 +152,17 @@ async fn evaluations(Zone(zone): Zone, Json(ask): Json<Ask>) -> Answer<Json<Valu
         }
     }
     let mut answers = Vec::new();
-    for one in &ask.evaluations {
+    for one in &request.evaluations {
         tokio::task::coop::consume_budget().await;
-        let answer = one.decide(&ask, &zone).await.unwrap_or_else(|error| {
-            door::log(&error);
+        let answer = one.decide(&request, &zone).await.unwrap_or_else(|error| {
+            protocol::log(&error);
             let status = codes(error.kind()).http.as_u16();
             json!({ "decision": false, "context": { "error": { "status": status, "message": error.to_string() } } })
         });
         let allowed = answer["decision"] == true;
         answers.push(answer);
         if let (Semantic::DenyOnFirstDeny, false) | (Semantic::PermitOnFirstPermit, true) =
-            (ask.options.evaluations_semantic, allowed)
+            (request.options.evaluations_semantic, allowed)
         {
             break;
         }
@@ -172,18 +172,18 @@ async fn evaluations(Zone(zone): Zone, Json(ask): Json<Ask>) -> Answer<Json<Valu
 
 async fn search(
     Zone(zone): Zone,
-    Json(mut ask): Json<Ask>,
-    sought: fn(&mut Ask) -> &mut Option<Entity>,
+    Json(mut request): Json<AccessRequest>,
+    sought: fn(&mut AccessRequest) -> &mut Option<Entity>,
 ) -> Answer<Json<Value>> {
-    if let Some(entity) = sought(&mut ask) {
+    if let Some(entity) = sought(&mut request) {
         entity.id.clear();
     }
     let page = ask!(LookUpRelations {
-        facts: ask.facts(&ask)?,
-        limit: Some(page_limit(ask.page.limit)?),
-        cursor: ask.page.token.clone().filter(|token| !token.is_empty()),
+        facts: request.facts(&request)?,
+        limit: Some(page_limit(request.page.limit)?),
+        cursor: request.page.token.clone().filter(|token| !token.is_empty()),
     });
-    let search = SearchEntities(ask.question(&ask)?, page);
+    let search = SearchEntities(request.question(&request)?, page);
     let (results, next) = zone.call(search).await?;
     Ok(Json(
         json!({ "page": { "next_token": next.unwrap_or_default() }, "results": results }),

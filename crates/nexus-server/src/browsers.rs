@@ -37,10 +37,10 @@ async fn login(State(shared): State<Shared>, request: Request) -> Answer<Respons
         )
         .into());
     }
-    let Json(ask) = Json::from_request(request, &shared).await?;
-    let key = shared.services.people()?.sign_in(ask).await?;
-    let told = told(&key.info.id, &key.info.zone, &key.secret);
-    Ok(([set_cookie(&shared, SESSION, &key.secret)], told).into_response())
+    let Json(sign_in) = Json::from_request(request, &shared).await?;
+    let key = shared.services.people()?.sign_in(sign_in).await?;
+    let login_response = login_response(&key.info.id, &key.info.zone, &key.secret);
+    Ok(([set_cookie(&shared, SESSION, &key.secret)], login_response).into_response())
 }
 
 async fn to_provider(State(shared): State<Shared>) -> Answer<Response> {
@@ -85,7 +85,7 @@ async fn from_provider(
 
 async fn about(Zone(zone): Zone, headers: HeaderMap) -> Answer<Response> {
     let who = &zone.context().principal;
-    Ok(told(&who.id, &who.zone, signed_in(&headers)?))
+    Ok(login_response(&who.id, &who.zone, signed_in(&headers)?))
 }
 
 async fn logout(
@@ -110,7 +110,7 @@ fn signed_in(headers: &HeaderMap) -> Result<&str> {
     })
 }
 
-fn told(user: &str, zone: &str, secret: &str) -> Response {
+fn login_response(user: &str, zone: &str, secret: &str) -> Response {
     let body = json!({ "user": user, "zone": zone, "csrf_token": csrf_token(secret).to_string() });
     ([(CACHE_CONTROL, "no-store")], Json(body)).into_response()
 }

@@ -11,7 +11,7 @@ use nexus_api::{Operation, SignIn};
 use nexus_app::csrf_token;
 use nexus_kernel::{Error, Result};
 
-use crate::door::Door;
+use crate::protocol::Protocol;
 
 pub(crate) const LOGIN: &str = "/auth/login";
 pub(crate) const OIDC: &str = "/auth/oidc";
@@ -67,7 +67,10 @@ pub(crate) fn checked_session(parts: &Parts) -> Result<Option<&str>> {
     };
     let header = |name: &str| parts.headers.get(name)?.to_str().ok();
     let only_reads = matches!(parts.method, Method::GET | Method::HEAD)
-        && matches!(Door::of(parts.uri.path()), Door::Rest | Door::Plain)
+        && matches!(
+            Protocol::of(parts.uri.path()),
+            Protocol::Rest | Protocol::Plain
+        )
         && !parts.headers.contains_key(UPGRADE);
     // Another site could embed a file as a script or an image. Fetch Metadata request headers
     // reveal such a request.

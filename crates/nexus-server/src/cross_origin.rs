@@ -23,12 +23,12 @@ pub(crate) async fn allow(
     request: Request,
     next: Next,
 ) -> Response {
-    let asked = [
+    let names = [
         ORIGIN,
         ACCESS_CONTROL_REQUEST_METHOD,
         ACCESS_CONTROL_REQUEST_HEADERS,
     ];
-    let [origin, method, headers] = asked.map(|name| request.headers().get(name).cloned());
+    let [origin, method, headers] = names.map(|name| request.headers().get(name).cloned());
     let origin = origin.filter(|origin| origins.iter().any(|allowed| origin == allowed));
     let method = method.filter(|_| request.method() == Method::OPTIONS);
     let mut response = match method.filter(|_| origin.is_some()) {

@@ -22,11 +22,11 @@ use hyper_util::service::TowerToHyperService;
 use nexus_api::MEMBER_HEADER;
 use nexus_kernel::Kind;
 
-use crate::asked::Asked;
-use crate::door::ERROR_HEADER;
 use crate::front::dispatch;
-use crate::gate::has_failed_as;
-use crate::prompt::Prompt;
+use crate::handshake_timeout::HandshakeTimeout;
+use crate::protocol::ERROR_HEADER;
+use crate::read_barrier::has_failed_as;
+use crate::request_class::RequestClass;
 use crate::router::routes;
 use crate::serve::builder;
 use crate::shared::Shared;
@@ -69,7 +69,7 @@ impl Reader {
             Err(body) => return Err(Box::new(Request::from_parts(head, body))),
         };
         let request = Request::from_parts(head.clone(), body.clone().into());
-        let Ok(answer) = dispatch(self.root, self.router, request, Some(Asked::Read)).await;
+        let Ok(answer) = dispatch(self.root, self.router, request, Some(RequestClass::Read)).await;
         // A rate-limited key must not get a second attempt at the leader.
         if answer.headers().contains_key(ERROR_HEADER)
             && !has_failed_as(&answer, Kind::LimitExceeded)
@@ -109,8 +109,8 @@ pub(crate) async fn serve(
     let leader = Arc::new(leader);
     let service = tower::service_fn(move |request: http::Request<_>| {
         let (mut request, leader) = (request.map(Body::new), Arc::clone(&leader));
-        let asked = Asked::of(&request);
-        let reader = (asked == Asked::Read).then(&reader).flatten();
+        let class = RequestClass::of(&request);
+        let reader = (class == RequestClass::Read).then(&reader).flatten();
         async move {
             if let Some(reader) = reader {
                 match Box::pin(reader.answer(request)).await {
@@ -118,12 +118,12 @@ pub(crate) async fn serve(
                     Err(unanswered) => request = *unanswered,
                 }
             }
-            Ok::<_, Infallible>(leader.ask(request, asked).await)
+            Ok::<_, Infallible>(leader.forward(request, class).await)
         }
     });
     let (builder, client) = (
         builder(silence_max),
-        TokioIo::new(Prompt::new(client, silence_max)),
+        TokioIo::new(HandshakeTimeout::new(client, silence_max)),
     );
     let mut connection =
         pin!(builder.serve_connection_with_upgrades(client, TowerToHyperService::new(service)));

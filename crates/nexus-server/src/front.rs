@@ -18,11 +18,11 @@ use nexus_app::{OpenZone, zone_of_key};
 use nexus_kernel::{Error, Result};
 use tower::ServiceExt;
 
-use crate::asked::{Asked, passage_of};
 use crate::auth::ZONE_HEADERS;
 use crate::credential;
-use crate::door::Door;
-use crate::gate::{as_member, leave, turn_away};
+use crate::protocol::Protocol;
+use crate::read_barrier::{as_member, check_response, reject_unhandled};
+use crate::request_class::{RequestClass, consistency_of};
 use crate::router::routes;
 use crate::shared::Shared;
 
@@ -32,12 +32,12 @@ pub(crate) async fn dispatch(
     root: Shared,
     router: Router,
     request: Request,
-    asked: Option<Asked>,
+    class: Option<RequestClass>,
 ) -> Result<Response, Infallible> {
-    let door = Door::of(request.uri().path());
-    let answer = enter(&root, router, request, door, asked)
+    let protocol = Protocol::of(request.uri().path());
+    let answer = enter(&root, router, request, protocol, class)
         .await
-        .unwrap_or_else(|error| door.refuse(error));
+        .unwrap_or_else(|error| protocol.refuse(error));
     Ok(match root.services.gate {
         Some(_) => as_member(answer),
         None => answer,
@@ -48,8 +48,8 @@ async fn enter(
     root: &Shared,
     router: Router,
     mut request: Request,
-    door: Door,
-    asked: Option<Asked>,
+    protocol: Protocol,
+    class: Option<RequestClass>,
 ) -> Result<Response> {
     let mut other = None;
     if let Some(zones) = &root.services.zones {
@@ -58,18 +58,18 @@ async fn enter(
             .filter(|name| *name != ROOT_ZONE)
             .map(|name| (zones, name.to_owned()));
     }
-    let mut passage = None;
-    if let Some(gate) = &root.services.gate {
-        let own = *passage.insert(passage_of(&request, asked)?);
+    let mut consistency = None;
+    if let Some(barrier) = &root.services.gate {
+        let own = *consistency.insert(consistency_of(&request, class)?);
         if let Err(error) = if other.is_some() { own.through() } else { own }
-            .enter(&**gate)
+            .enter(&**barrier)
             .await
         {
-            return Ok(turn_away(door, &error));
+            return Ok(reject_unhandled(protocol, &error));
         }
     }
     let open = match other {
-        Some((zones, name)) => zones.enter(root, &name, passage).await?,
+        Some((zones, name)) => zones.enter(root, &name, consistency).await?,
         None => None,
     };
     // Keep the zone in use even if the request is cancelled before it has a response.
@@ -81,25 +81,27 @@ async fn enter(
         }
         None => (&root.zone, router),
     };
-    let door = Door::of(request.uri().path());
+    let protocol = Protocol::of(request.uri().path());
     let Ok(answer) = router.oneshot(request).await;
-    let (Some(passage), Some(gate)) = (passage, &zone.services.gate) else {
+    let (Some(consistency), Some(barrier)) = (consistency, &zone.services.gate) else {
         return Ok(answer);
     };
-    let answer = leave(passage, &**gate, door, answer).await;
+    let answer = check_response(consistency, &**barrier, protocol, answer).await;
     Ok(match &open {
-        Some(open) => keep_open_for(open, door, answer),
+        Some(open) => keep_open_for(open, protocol, answer),
         None => answer,
     })
 }
 
 /// Keeps the zone open until the response has been sent, and longer for MCP, whose connections
 /// outlive their requests.
-fn keep_open_for(zone: &OpenZone, door: Door, answer: Response) -> Response {
-    let in_use = zone.in_use(match door == Door::Mcp && answer.status().is_success() {
-        true => nexus_mcp::SESSION_IDLE_MAX,
-        false => Duration::ZERO,
-    });
+fn keep_open_for(zone: &OpenZone, protocol: Protocol, answer: Response) -> Response {
+    let in_use = zone.in_use(
+        match protocol == Protocol::Mcp && answer.status().is_success() {
+            true => nexus_mcp::SESSION_IDLE_MAX,
+            false => Duration::ZERO,
+        },
+    );
     answer.map(|body| {
         Body::new(body.map_err(move |error| {
             let _held = &in_use;

@@ -20,8 +20,8 @@ use tonic::server::Grpc;
 use tonic::{Code, Response, Status};
 use tonic_prost::ProstCodec;
 
-use crate::door::{self, ERROR_HEADER};
 use crate::error_table::codes;
+use crate::protocol::{self, ERROR_HEADER};
 use crate::shared::Shared;
 
 mod archive;
@@ -52,7 +52,7 @@ macro_rules! methods {
     ($router:expr; $($name:literal: $kind:ident, $codec:expr, $bytes_max:expr, $handler:path;)*) => {
         $router$(.route(concat!("/nexus.v1.", $name), any(
             |State(shared): State<Shared>, request: http::Request<Body>| async move {
-                let service = tower::service_fn(|ask| $handler(shared.clone(), ask).map(reply));
+                let service = tower::service_fn(|message| $handler(shared.clone(), message).map(reply));
                 let mut server = server(&shared, $codec, $bytes_max);
                 let response = server.$kind(service, request).boxed();
                 response.await.map(Body::new)
@@ -112,7 +112,7 @@ pub(crate) fn operation(route: &str) -> Option<&str> {
 
 /// Logs an error and converts it to a gRPC status.
 pub(crate) fn status(error: Error) -> Status {
-    door::log(&error);
+    protocol::log(&error);
     let context = error.context().iter().map(|(name, value)| Fact {
         name: (*name).into(),
         value: cut(value, FACT_BYTES_MAX),
@@ -130,12 +130,12 @@ pub(crate) fn status(error: Error) -> Status {
 /// Returns the status for an internal server error.
 pub(crate) fn internal() -> Status {
     let detail = ErrorDetail {
-        kind: door::INTERNAL.into(),
-        message: door::INTERNAL_MESSAGE.into(),
+        kind: protocol::INTERNAL.into(),
+        message: protocol::INTERNAL_MESSAGE.into(),
         context: Vec::new(),
         outcome_unknown: true,
     };
-    with_detail(Code::Internal, door::INTERNAL_MESSAGE.into(), &detail)
+    with_detail(Code::Internal, protocol::INTERNAL_MESSAGE.into(), &detail)
 }
 
 fn with_detail(code: Code, message: String, detail: &ErrorDetail) -> Status {

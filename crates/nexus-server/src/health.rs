@@ -48,7 +48,7 @@ async fn ready(State(shared): State<Shared>) -> Response {
     match answer.unwrap_or_else(late) {
         Ok(revision) => Json(json!({ "status": "ready", "revision": revision.0 })).into_response(),
         Err(error) => {
-            crate::door::log(&error);
+            crate::protocol::log(&error);
             let body = json!({ "status": "not ready", "reason": error.message() });
             (StatusCode::SERVICE_UNAVAILABLE, Json(body)).into_response()
         }

@@ -8,7 +8,6 @@
 //! [`error_table`], gives the code of each error kind in each protocol.
 #![deny(missing_docs)]
 
-mod asked;
 mod auth;
 mod authzen;
 mod base64;
@@ -16,19 +15,20 @@ mod browsers;
 mod checksums;
 mod credential;
 mod cross_origin;
-mod door;
 pub mod error_table;
 mod following;
 mod front;
-mod gate;
 mod grpc;
+mod handshake_timeout;
 mod health;
 mod mcp;
 mod metrics;
 mod observe;
-mod prompt;
+mod protocol;
+mod read_barrier;
 mod refusal;
 mod relay;
+mod request_class;
 mod request_headers;
 mod rest;
 mod router;
@@ -44,13 +44,17 @@ use nexus_service_api::wrong_json;
 
 pub use following::Reader;
 pub use nexus_app::{
-    App, Backups, Figure, Gate, Gauges, Jobs, Limits, Runner, Sample, Sandboxes, ServedZones,
-    Services, SystemFiles, Tls, Tracer, Watching, ZoneHost, Zones,
+    App, Backups, Gauges, Jobs, Limits, MetricValue, ReadBarrier, Runner, Sample, Sandboxes,
+    ServedZones, Services, SystemFiles, Tls, Tracer, Watching, ZoneHost, Zones,
 };
 pub use relay::{Relay, relay};
 pub use router::router;
 pub use serve::{serve, serve_relayed, serve_with};
 pub use tls::Stream;
+
+// Former names, kept for compatibility.
+#[doc(hidden)]
+pub use nexus_app::{MetricValue as Figure, ReadBarrier as Gate};
 
 /// Not part of the API. These items are exported for the integration tests, so that the crate need
 /// not be compiled again for unit tests.
@@ -59,8 +63,8 @@ pub mod for_tests {
     pub use crate::auth::{deadline, named};
     pub use crate::credential::bearer;
     pub use crate::grpc::watch::{Messages, encoded};
-    pub use crate::mcp::halves::replaced;
-    pub use crate::prompt::{PREFACE, Prompt};
+    pub use crate::handshake_timeout::{HandshakeTimeout, PREFACE};
+    pub use crate::mcp::surrogates::replaced;
     pub use crate::rest::conditions::{if_match, not_modified, precondition, range_applies};
     pub use crate::rest::events::parse_wait;
     pub use crate::rest::range::{Wanted, wanted};

@@ -16,14 +16,14 @@ use nexus_mcp::{Endpoint, Operations, Profile};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::door::{self, MCP};
 use crate::error_table::{JSON_RPC_INTERNAL, codes};
+use crate::protocol::{self, MCP};
 use crate::rest::whole;
 use crate::shared::Shared;
 use catalog::Catalog;
 
 mod catalog;
-pub(crate) mod halves;
+pub(crate) mod surrogates;
 
 const INVALID_REQUEST: i32 = -32600;
 /// The maximum number of bytes that are read and discarded from a rejected message.
@@ -50,14 +50,14 @@ async fn answer(service: Endpoint, shared: Shared, request: Request) -> Response
     let (parts, body) = request.into_parts();
     let mut pieces = body.into_data_stream();
     let sent = match whole(&parts.headers, &mut pieces, &shared).await {
-        Ok(sent) => halves::replaced(sent),
+        Ok(sent) => surrogates::replaced(sent),
         Err(error) => {
-            door::log(&error);
-            heard_out(pieces).await;
+            protocol::log(&error);
+            drain(pieces).await;
             return refusal(codes(error.kind()).http, None, &error.to_string());
         }
     };
-    let asked = sent.clone();
+    let envelope = sent.clone();
     let request = Request::from_parts(parts, Full::new(sent));
     let answer = service.handle(request).await.map(Body::new);
     let is_refusal = answer.status().as_u16() >= 400;
@@ -67,12 +67,12 @@ async fn answer(service: Endpoint, shared: Shared, request: Request) -> Response
     let status = answer.status();
     let reason = axum::body::to_bytes(answer.into_body(), REASON_BYTES_MAX).await;
     let reason = reason.unwrap_or_default();
-    refusal(status, id_of(&asked), &String::from_utf8_lossy(&reason))
+    refusal(status, id_of(&envelope), &String::from_utf8_lossy(&reason))
 }
 
 /// Reads and discards the rest of a body, because clients finish sending before they read the
 /// error.
-async fn heard_out(mut pieces: BodyDataStream) {
+async fn drain(mut pieces: BodyDataStream) {
     let mut left = HEARD_BYTES_MAX;
     while let Some(Ok(piece)) = pieces.next().await {
         let Some(less) = left.checked_sub(piece.len()) else {
@@ -103,9 +103,9 @@ fn refusal(status: StatusCode, id: Option<Value>, reason: &str) -> Response {
 
 fn id_of(message: &[u8]) -> Option<Value> {
     #[derive(Deserialize)]
-    struct Asked {
+    struct Envelope {
         id: Value,
     }
-    let asked: Asked = serde_json::from_slice(message).ok()?;
-    Some(asked.id).filter(|id| id.is_string() || id.is_number())
+    let envelope: Envelope = serde_json::from_slice(message).ok()?;
+    Some(envelope.id).filter(|id| id.is_string() || id.is_number())
 }

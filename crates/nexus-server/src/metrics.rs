@@ -6,7 +6,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_app::{Figure, Gauges, Sample};
+use nexus_app::{Gauges, MetricValue, Sample};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet, EncodeMetric};
 use prometheus_client::metrics::counter::{ConstCounter, Counter};
@@ -15,10 +15,11 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
 
-use crate::door::Door;
+use crate::protocol::Protocol;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct Request {
+    /// The protocol. The field name is the name of a released label.
     door: &'static str,
     operation: Cow<'static, str>,
     outcome: Cow<'static, str>,
@@ -64,12 +65,12 @@ impl Metrics {
     /// Counts one request.
     pub(crate) fn request(
         &self,
-        door: Door,
+        protocol: Protocol,
         operation: Cow<'static, str>,
         outcome: Cow<'static, str>,
         elapsed: Duration,
     ) {
-        let door = door.as_str();
+        let door = protocol.as_str();
         let latency = Operation {
             door,
             operation: operation.clone(),
@@ -85,7 +86,7 @@ impl Metrics {
         self.requests.get_or_create(&request).inc();
     }
 
-    /// Encodes all metrics in the OpenMetrics text format.
+    /// Encodes all metrics in the text format that Prometheus scrapes.
     pub(crate) fn text(&self) -> Result<String, fmt::Error> {
         let mut text = String::new();
         prometheus_client::encoding::text::encode(&mut text, &self.registry)?;
@@ -111,10 +112,12 @@ impl Collector for Stores {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         for Sample { name, help, figure } in self.0.sample() {
             match figure {
-                Figure::Counter(value) => {
+                MetricValue::Counter(value) => {
                     encode(&mut encoder, name, help, &ConstCounter::new(value))
                 }
-                Figure::Gauge(value) => encode(&mut encoder, name, help, &ConstGauge::new(value)),
+                MetricValue::Gauge(value) => {
+                    encode(&mut encoder, name, help, &ConstGauge::new(value))
+                }
             }?;
         }
         Ok(())

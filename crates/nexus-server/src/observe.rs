@@ -16,7 +16,7 @@ use tracing::Instrument;
 use tracing::field::Empty;
 
 use crate::auth::named;
-use crate::door::{Door, ERROR_HEADER};
+use crate::protocol::{ERROR_HEADER, Protocol};
 use crate::shared::Shared;
 use crate::stopwatch::Stopwatch;
 use crate::{audit, grpc, rpc};
@@ -34,13 +34,13 @@ pub(crate) async fn observe(
     next: Next,
 ) -> Response {
     let started = Instant::now();
-    let door = Door::of(request.uri().path());
-    let operation = operation(door, &request);
+    let protocol = Protocol::of(request.uri().path());
+    let operation = operation(protocol, &request);
     let (id, refusal) = match request_id(&shared, &request) {
         Ok(id) => (id, None),
         Err(error) => (fresh_id(&shared), Some(error)),
     };
-    let span = tracing::info_span!("request", id = %id, door = door.as_str(), %operation, otel.name = Empty, otel.kind = Empty);
+    let span = tracing::info_span!("request", id = %id, door = protocol.as_str(), %operation, otel.name = Empty, otel.kind = Empty);
     let watching = &shared.services.watching;
     if let Some(tracer) = &watching.tracer {
         let parent = request.headers().get(TRACEPARENT);
@@ -56,14 +56,14 @@ pub(crate) async fn observe(
             slow: watching.slow,
             started,
             zone: &shared.app.zone_id,
-            door: door.as_str(),
+            protocol: protocol.as_str(),
             operation: &operation,
             request_id: &id,
             outcome: None,
         };
         let response = match refusal {
-            Some(error) => door.refuse(error),
-            None => caught(door, next.run(request)).await,
+            Some(error) => protocol.refuse(error),
+            None => caught(protocol, next.run(request)).await,
         };
         stopwatch.stop(outcome(&response));
         response
@@ -85,7 +85,9 @@ pub(crate) async fn observe(
         let actor = noted.who.map(|who| who.actor());
         tracer.end(&span, actor.as_deref(), &outcome);
     }
-    shared.metrics.request(door, operation, outcome, elapsed);
+    shared
+        .metrics
+        .request(protocol, operation, outcome, elapsed);
     response
 }
 
@@ -100,7 +102,7 @@ fn fresh_id(shared: &Shared) -> Arc<str> {
 
 /// Converts a handler's panic into an internal error response, so that other requests are
 /// unaffected.
-async fn caught(door: Door, answer: impl Future<Output = Response>) -> Response {
+async fn caught(protocol: Protocol, answer: impl Future<Output = Response>) -> Response {
     match AssertUnwindSafe(answer).catch_unwind().await {
         Ok(response) => response,
         Err(panic) => {
@@ -109,23 +111,23 @@ async fn caught(door: Door, answer: impl Future<Output = Response>) -> Response 
                 .copied()
                 .or_else(|| panic.downcast_ref::<String>().map(String::as_str));
             tracing::error!(message, "a handler panicked");
-            door.failed()
+            protocol.failed()
         }
     }
 }
 
 /// Returns the name of the requested operation. The set of names is bounded, so they are safe as
 /// metric labels.
-fn operation(door: Door, request: &Request) -> Cow<'static, str> {
+fn operation(protocol: Protocol, request: &Request) -> Cow<'static, str> {
     let path = request.uri().path();
     let route = request.extensions().get::<MatchedPath>();
-    match door {
-        Door::Grpc => match route.and_then(|route| grpc::operation(route.as_str())) {
+    match protocol {
+        Protocol::Grpc => match route.and_then(|route| grpc::operation(route.as_str())) {
             Some(method) => method.to_owned().into(),
             None => "unknown".into(),
         },
-        Door::JsonRpc => rpc::operation(path).into(),
-        Door::Rest | Door::Mcp | Door::Plain => match route {
+        Protocol::JsonRpc => rpc::operation(path).into(),
+        Protocol::Rest | Protocol::Mcp | Protocol::Plain => match route {
             Some(matched) => format!("{} {}", known(request.method()), matched.as_str()).into(),
             None => "unknown".into(),
         },

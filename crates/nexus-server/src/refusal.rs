@@ -7,10 +7,10 @@ use http::header::RETRY_AFTER;
 use nexus_kernel::{Error, Kind};
 use nexus_service_api::RETRY_AFTER_MS;
 
-use crate::door::Door;
+use crate::protocol::Protocol;
 use crate::{grpc, rest, rpc};
 
-impl Door {
+impl Protocol {
     /// Returns the response to a request that is rejected before it reaches its handler.
     pub(crate) fn refuse(self, error: Error) -> Response {
         let wait = error.fact(RETRY_AFTER_MS).and_then(|ms| ms.parse().ok());

@@ -17,9 +17,9 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use crate::Limits;
-use crate::door::Door;
 use crate::following::{self, Reader, Upstream};
-use crate::gate::{as_member, turn_away};
+use crate::protocol::Protocol;
+use crate::read_barrier::{as_member, reject_unhandled};
 use crate::serve::{accept, builder};
 use crate::tls::{self, Stream, Tls};
 
@@ -121,7 +121,10 @@ async fn refuse(
 ) -> Result<(), BoxError> {
     let why = Arc::new(why);
     let refuse = tower::service_fn(move |request: http::Request<_>| {
-        ok::<_, Infallible>(as_member(turn_away(Door::of(request.uri().path()), &why)))
+        ok::<_, Infallible>(as_member(reject_unhandled(
+            Protocol::of(request.uri().path()),
+            &why,
+        )))
     });
     let builder = builder(silence_max);
     let refusing = builder.serve_connection(TokioIo::new(stream), TowerToHyperService::new(refuse));

@@ -10,27 +10,27 @@ use nexus_kernel::{Error, Result};
 
 use crate::auth::ZONE_HEADERS;
 use crate::checksums::{Checksum, UPLOAD_CHECKSUM, Verification};
-use crate::door::Door;
+use crate::protocol::Protocol;
 use crate::rest::{METHOD_OVERRIDE, Problem, TUS_RESUMABLE, TUS_SPOKEN, refuse_conditions};
 
 /// The status that tus defines for a checksum that does not match.
 const CHECKSUM_MISMATCH: u16 = 460;
 
 pub(crate) async fn check(request: Request, next: Next) -> Response {
-    let door = Door::of(request.uri().path());
-    let checked = refuse_misspelt_zone(request.headers()).and_then(|()| match door {
-        Door::Grpc => refuse_conditions(request.headers()).map(|()| Vec::new()),
-        Door::Rest | Door::JsonRpc => {
+    let protocol = Protocol::of(request.uri().path());
+    let checked = refuse_misspelt_zone(request.headers()).and_then(|()| match protocol {
+        Protocol::Grpc => refuse_conditions(request.headers()).map(|()| Vec::new()),
+        Protocol::Rest | Protocol::JsonRpc => {
             refuse_unsupported(&request)?;
             Checksum::all(request.headers())
         }
-        Door::Mcp | Door::Plain => Ok(Vec::new()),
+        Protocol::Mcp | Protocol::Plain => Ok(Vec::new()),
     });
     let is_tus = request.headers().contains_key(TUS_RESUMABLE);
     let mut response = match checked {
         Ok(checksums) if checksums.is_empty() => return next.run(request).await,
         Ok(checksums) => run_verified(request, next, checksums).await,
-        Err(error) => door.refuse(error),
+        Err(error) => protocol.refuse(error),
     };
     if is_tus {
         response.headers_mut().insert(TUS_RESUMABLE, TUS_SPOKEN);

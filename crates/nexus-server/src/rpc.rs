@@ -16,7 +16,7 @@ use nexus_service_api::Rights;
 use serde_json::json;
 
 use crate::credential;
-use crate::door::{self, ERROR_HEADER, INTERNAL, INTERNAL_MESSAGE};
+use crate::protocol::{self, ERROR_HEADER, INTERNAL, INTERNAL_MESSAGE};
 use crate::rest::{Name, Zone, not_modified, refuse_conditions, refuse_query, whole_body};
 use crate::shared::Shared;
 
@@ -138,7 +138,7 @@ pub(crate) fn internal() -> Response {
 
 fn refusal(id: &str, error: &RpcError) -> Response {
     if let Some(cause) = &error.cause {
-        door::log(cause);
+        protocol::log(cause);
     }
     let mut response = enveloped(envelope::error(id, error));
     response

@@ -19,9 +19,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-use crate::door::Door;
 use crate::front::dispatch;
-use crate::prompt::Prompt;
+use crate::handshake_timeout::HandshakeTimeout;
+use crate::protocol::Protocol;
 use crate::router::routes;
 use crate::shared::Shared;
 use crate::tls;
@@ -144,7 +144,9 @@ impl Port {
         };
         let (root, router) = (self.root.clone(), self.router.clone());
         let service = tower::service_fn(move |request: http::Request<_>| match is_refused {
-            true => Either::Left(ok(Door::of(request.uri().path()).refuse(tls::required()))),
+            true => Either::Left(ok(
+                Protocol::of(request.uri().path()).refuse(tls::required())
+            )),
             false => Either::Right(dispatch(
                 root.clone(),
                 router.clone(),
@@ -152,7 +154,7 @@ impl Port {
                 None,
             )),
         });
-        let stream = TokioIo::new(Prompt::new(stream, app.limits.silence_max));
+        let stream = TokioIo::new(HandshakeTimeout::new(stream, app.limits.silence_max));
         let service = TowerToHyperService::new(service);
         let connection = self.builder.serve_connection_with_upgrades(stream, service);
         watcher.watch(connection.into_owned()).await

@@ -11,7 +11,7 @@ pub(crate) struct Stopwatch<'a> {
     pub slow: Option<Duration>,
     pub started: Instant,
     pub zone: &'a str,
-    pub door: &'a str,
+    pub protocol: &'a str,
     pub operation: &'a str,
     pub request_id: &'a str,
     /// The outcome, or `None` until the request has a response.
@@ -33,7 +33,7 @@ impl Drop for Stopwatch<'_> {
         }
         tracing::warn!(
             zone = self.zone,
-            door = self.door,
+            door = self.protocol,
             operation = self.operation,
             actor = audit::actor(),
             request_id = self.request_id,

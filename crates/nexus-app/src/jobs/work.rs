@@ -12,7 +12,7 @@ use nexus_kernel::{Error, Result};
 use nexus_service_api::Context;
 use nexus_services::records::Records;
 
-use super::ticket::Ticket;
+use super::job_handle::JobHandle;
 
 /// The interval at which a rebuild is polled. A rebuild that has a waiter no longer yields to
 /// writers, so the job polls it instead of waiting.
@@ -23,14 +23,14 @@ pub(super) async fn all_of(
     job: &Job,
     files: &Session,
     records: Option<&Records>,
-    ticket: &Ticket,
+    job_handle: &JobHandle,
 ) -> Result<()> {
-    ticket.rest().await?;
-    ticket.begin();
+    job_handle.wait_while_paused().await?;
+    job_handle.begin();
     match job.kind {
-        JobKind::Gc => files.gc_with(job.dry_run, ticket).await.map(drop),
+        JobKind::Gc => files.gc_with(job.dry_run, job_handle).await.map(drop),
         JobKind::Verify => {
-            let mut reports = pin!(verify(files, ticket));
+            let mut reports = pin!(verify(files, job_handle));
             let mut problems = 0;
             while let Some(report) = reports.try_next().await? {
                 problems += u64::from(report.problem.is_some());
@@ -40,19 +40,19 @@ pub(super) async fn all_of(
         JobKind::RebuildRecords => {
             let records = tables(records)?;
             records.rebuild(files.context()).await?;
-            rebuilt(records, ticket).await
+            rebuilt(records, job_handle).await
         }
         JobKind::SyncStore => {
             let path = job.path.as_deref().unwrap_or_default();
-            let found = files.sync_store_with(path, ticket).await?;
-            count_names(ticket, &found);
+            let found = files.sync_store_with(path, job_handle).await?;
+            count_names(job_handle, &found);
             Ok(())
         }
     }
 }
 
 #[async_trait]
-impl Checkpoint<GcProgress> for Ticket {
+impl Checkpoint<GcProgress> for JobHandle {
     async fn reached(&self, so_far: &GcProgress) -> Result<()> {
         let GcReport {
             rows,
@@ -68,20 +68,20 @@ impl Checkpoint<GcProgress> for Ticket {
             ("blobs", blobs),
             ("bytes", bytes),
         ]);
-        self.rest().await
+        self.wait_while_paused().await
     }
 }
 
 #[async_trait]
-impl Checkpoint<StoreSync> for Ticket {
+impl Checkpoint<StoreSync> for JobHandle {
     async fn reached(&self, so_far: &StoreSync) -> Result<()> {
         count_names(self, so_far);
-        self.rest().await
+        self.wait_while_paused().await
     }
 }
 
-fn count_names(ticket: &Ticket, found: &StoreSync) {
-    ticket.count(&[
+fn count_names(job_handle: &JobHandle, found: &StoreSync) {
+    job_handle.count(&[
         ("names", found.names),
         ("added", found.added),
         ("changed", found.changed),
@@ -93,16 +93,16 @@ fn count_names(ticket: &Ticket, found: &StoreSync) {
 /// Verifies the zone and streams the progress reports. The stream waits while the job is paused.
 pub(crate) fn verify(
     files: &Session,
-    ticket: &Ticket,
+    job_handle: &JobHandle,
 ) -> impl Stream<Item = Result<VerifyProgress>> + Send {
     async_stream::try_stream! {
         let (mut reports, mut problems) = (files.verify(), 0);
-        while let Some(report) = ticket.unless_cancelled(reports.try_next()).await? {
+        while let Some(report) = job_handle.unless_cancelled(reports.try_next()).await? {
             if let Some(problem) = &report.problem {
                 problems += 1;
-                ticket.found(problem);
+                job_handle.found(problem);
             }
-            ticket.count(&[
+            job_handle.count(&[
                 ("checked_metadata_bytes", report.checked_metadata_bytes),
                 ("checked_files", report.checked_files),
                 ("checked_blobs", report.checked_blobs),
@@ -110,11 +110,11 @@ pub(crate) fn verify(
                 ("problems", problems),
             ]);
             if report.done {
-                ticket.finish(damage(problems).as_ref());
+                job_handle.finish(damage(problems).as_ref());
             } else if report.checked_files > 0 {
                 // Before the first file is checked, verification holds a metastore snapshot and
                 // must not pause.
-                ticket.rest().await?;
+                job_handle.wait_while_paused().await?;
             }
             yield report;
         }
@@ -129,12 +129,12 @@ fn damage(problems: u64) -> Option<Error> {
 }
 
 /// Waits until the SQL tables are usable again, even across an outage of their database.
-pub(super) async fn rebuilt(records: &Records, ticket: &Ticket) -> Result<()> {
+pub(super) async fn rebuilt(records: &Records, job_handle: &JobHandle) -> Result<()> {
     let before = records.figures();
     loop {
         let status = records.status(&Context::system()).await?;
         let now = records.figures();
-        ticket.count(&[
+        job_handle.count(&[
             ("edits", now.edits - before.edits),
             ("failures", now.failures - before.failures),
         ]);

@@ -18,9 +18,9 @@ use crate::audit::note_wait;
 
 /// Registers one handler per line, written as `Request => expression;`.
 macro_rules! serve {
-    ($table:ident, $how:ident, |$it:ident, $files:ident, $ask:ident| $($request:ty => $run:expr;)*) => {$(
-        $table.serve(|call, $ask: $request| $how(call, $ask, |$it, $files, $ask| Box::pin(async move {
-            let _ = &$ask;
+    ($table:ident, $how:ident, |$it:ident, $files:ident, $request:ident| $($operation:ty => $run:expr;)*) => {$(
+        $table.serve(|call, $request: $operation| $how(call, $request, |$it, $files, $request| Box::pin(async move {
+            let _ = &$request;
             $run.await
         })));
     )*};
@@ -28,10 +28,10 @@ macro_rules! serve {
 
 type Run<O, A> = for<'a> fn(&'a Automation, &'a Session, O) -> BoxFuture<'a, Result<A>>;
 
-async fn asked<O, A>(call: Call, ask: O, run: Run<O, A>) -> Result<A> {
+async fn run_handler<O, A>(call: Call, request: O, run: Run<O, A>) -> Result<A> {
     let automation = call.services()?.automation()?;
     call.zone()?
-        .until_closing(run(automation, &call.files, ask))
+        .until_closing(run(automation, &call.files, request))
         .await
 }
 
@@ -39,10 +39,10 @@ async fn asked<O, A>(call: Call, ask: O, run: Run<O, A>) -> Result<A> {
 /// background task could disagree.
 async fn changed<O: Send + 'static, A: Send + 'static>(
     call: Call,
-    ask: O,
+    request: O,
     run: Run<O, A>,
 ) -> Result<A> {
-    to_the_end(asked(call, ask, run)).await
+    to_the_end(run_handler(call, request, run)).await
 }
 
 pub(super) fn serve(table: &mut Table) {
@@ -50,35 +50,35 @@ pub(super) fn serve(table: &mut Table) {
         let automation = call.services()?.automation()?;
         Ok(automation.workflows.tools(&call.files).await)
     });
-    serve! { table, asked, |it, files, ask|
-        ListWorkflows => it.workflows.list(files, ask);
-        RunWorkflow => { note_wait(ask.wait_ms > 0); it.workflows.run(files, ask) };
-        TestWorkflow => it.workflows.test(files, ask);
-        ListRuns => it.workflows.runs(files, ask);
-        GetRun => { note_wait(ask.wait_ms > 0); it.workflows.get(files, ask.id, ask.wait_ms) };
-        CancelRun => it.workflows.cancel(files, ask.id);
-        RetryRun => it.workflows.retry(files, ask.id);
-        DeleteRun => it.workflows.delete(files, ask.id);
+    serve! { table, run_handler, |it, files, request|
+        ListWorkflows => it.workflows.list(files, request);
+        RunWorkflow => { note_wait(request.wait_ms > 0); it.workflows.run(files, request) };
+        TestWorkflow => it.workflows.test(files, request);
+        ListRuns => it.workflows.runs(files, request);
+        GetRun => { note_wait(request.wait_ms > 0); it.workflows.get(files, request.id, request.wait_ms) };
+        CancelRun => it.workflows.cancel(files, request.id);
+        RetryRun => it.workflows.retry(files, request.id);
+        DeleteRun => it.workflows.delete(files, request.id);
         ListWebhooks => it.webhooks.list(files);
-        ListDeliveries => it.webhooks.deliveries(files, ask);
+        ListDeliveries => it.webhooks.deliveries(files, request);
         ListExporters => it.exporters.list(files);
         ListHooks => it.hooks.list(files);
         ListPlugins => it.hooks.list_plugins(files);
-        CallPlugin => it.hooks.call_plugin(files, ask);
+        CallPlugin => it.hooks.call_plugin(files, request);
     }
-    serve! { table, changed, |it, files, ask|
-        EnableWorkflow => it.workflows.enable(files, ask);
-        DisableWorkflow => it.workflows.disable(files, &ask.workflow);
-        AllowCommands => it.workflows.allow_commands(files, ask);
-        CreateWebhook => it.webhooks.create(files, ask);
-        RemoveWebhook => it.webhooks.remove(files, &ask.name);
-        RotateWebhookSecret => it.webhooks.rotate(files, ask);
-        ReplayWebhook => it.webhooks.replay(files, ask);
-        CreateExporter => it.exporters.create(files, ask);
-        RemoveExporter => it.exporters.remove(files, &ask.name);
-        AddHook => it.hooks.add(files, ask);
-        RemoveHook => it.hooks.remove(files, &ask.name);
-        EnablePlugin => it.hooks.enable_plugin(files, ask);
-        DisablePlugin => it.hooks.disable_plugin(files, &ask.name);
+    serve! { table, changed, |it, files, request|
+        EnableWorkflow => it.workflows.enable(files, request);
+        DisableWorkflow => it.workflows.disable(files, &request.workflow);
+        AllowCommands => it.workflows.allow_commands(files, request);
+        CreateWebhook => it.webhooks.create(files, request);
+        RemoveWebhook => it.webhooks.remove(files, &request.name);
+        RotateWebhookSecret => it.webhooks.rotate(files, request);
+        ReplayWebhook => it.webhooks.replay(files, request);
+        CreateExporter => it.exporters.create(files, request);
+        RemoveExporter => it.exporters.remove(files, &request.name);
+        AddHook => it.hooks.add(files, request);
+        RemoveHook => it.hooks.remove(files, &request.name);
+        EnablePlugin => it.hooks.enable_plugin(files, request);
+        DisablePlugin => it.hooks.disable_plugin(files, &request.name);
     }
 }

@@ -8,56 +8,58 @@ use nexus_kernel::Error;
 use super::Table;
 
 pub(super) fn serve(table: &mut Table) {
-    table.serve(|call, ask| async move {
+    table.serve(|call, request| async move {
         let (backups, zones) = call.zone()?.backups(call.context()).await?;
         call.zone()?
-            .until_closing(backups.create(&zones, ask))
+            .until_closing(backups.create(&zones, request))
             .await
     });
-    table.serve(|call, ask| async move {
+    table.serve(|call, request| async move {
         let (backups, _) = call.zone()?.backups(call.context()).await?;
-        call.zone()?.until_closing(backups.list(ask)).await
+        call.zone()?.until_closing(backups.list(request)).await
     });
-    table.serve(|call, ask| async move {
+    table.serve(|call, request| async move {
         let (backups, zones) = call.zone()?.backups(call.context()).await?;
-        call.zone()?.until_closing(backups.prune(&zones, ask)).await
+        call.zone()?
+            .until_closing(backups.prune(&zones, request))
+            .await
     });
-    table.serve(|call, ask| async move {
+    table.serve(|call, request| async move {
         let (backups, _) = call.zone()?.backups(call.context()).await?;
-        call.zone()?.until_closing(backups.check(ask)).await
+        call.zone()?.until_closing(backups.check(request)).await
     });
-    table.serve(|call, ask| async move {
+    table.serve(|call, request| async move {
         let (backups, zones) = call.zone()?.backups(call.context()).await?;
-        let restore = backups.restore(&zones, call.context(), ask);
+        let restore = backups.restore(&zones, call.context(), request);
         call.zone()?.until_closing(restore).await
     });
     table.serve(|call, _: GetBackupStatus| async move {
         let (backups, _) = call.zone()?.backups(call.context()).await?;
         backups.status().await
     });
-    table.serve(|call, ask: RecordBackup| async move {
+    table.serve(|call, request: RecordBackup| async move {
         let (backups, _) = call.zone()?.backups(call.context()).await?;
-        backups.record(call.context(), ask.backup).await?;
+        backups.record(call.context(), request.backup).await?;
         backups.status().await
     });
-    table.handle(|call, ask: ExportArchive| async move {
-        match ask {
+    table.handle(|call, request: ExportArchive| async move {
+        match request {
             ExportArchive::Whole { secrets } => {
                 call.files.export_zone(ExportOptions { secrets }).await
             }
             ExportArchive::Rest(progress, blobs) => call.files.export_rest(progress, blobs).await,
         }
     });
-    table.handle(|call, ImportArchive(ask, archive)| async move {
+    table.handle(|call, ImportArchive(request, archive)| async move {
         let (backups, zones) = call.zone()?.backups(call.context()).await?;
         let work = async {
-            match (ask.check, ask.replace) {
+            match (request.check, request.replace) {
                 (true, true) => Err(Error::invalid(
                     "`check` and `replace` cannot be combined, because a check replaces \
                      nothing",
                 )),
-                (true, false) => backups.check_archive(&ask.name, archive).await,
-                (false, _) => zones.import(call.context(), ask, archive).await,
+                (true, false) => backups.check_archive(&request.name, archive).await,
+                (false, _) => zones.import(call.context(), request, archive).await,
             }
         };
         call.zone()?.until_closing(work).await

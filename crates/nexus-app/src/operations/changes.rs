@@ -15,28 +15,33 @@ use nexus_kernel::{Durability, Result};
 use super::Table;
 
 pub(super) fn serve(table: &mut Table) {
-    table.change(|call, ask: MakeDirectory| async move {
-        let options = convert!(MkdirOptions { ..ask.{parents, exist_ok, mode, durability} });
-        call.files.mkdir(&ask.path, options).await.map(Into::into)
+    table.change(|call, request: MakeDirectory| async move {
+        let options = convert!(MkdirOptions { ..request.{parents, exist_ok, mode, durability} });
+        call.files
+            .mkdir(&request.path, options)
+            .await
+            .map(Into::into)
     });
-    table.change(|call, ask: Rename| async move {
-        let options = convert!(MoveOptions { ..ask.{replace, parents, durability} });
-        let renamed = call.files.rename(&ask.from, &ask.to, options);
+    table.change(|call, request: Rename| async move {
+        let options = convert!(MoveOptions { ..request.{replace, parents, durability} });
+        let renamed = call.files.rename(&request.from, &request.to, options);
         renamed.await.map(Into::into)
     });
-    table.change(|call, ask: Copy| async move {
-        let options = convert!(MoveOptions { ..ask.{replace, parents, durability} });
-        let copied = call.files.copy(&ask.from, &ask.to, options);
+    table.change(|call, request: Copy| async move {
+        let options = convert!(MoveOptions { ..request.{replace, parents, durability} });
+        let copied = call.files.copy(&request.from, &request.to, options);
         copied.await.map(Into::into)
     });
-    table.change(|call, ask: MakeSymlink| async move {
-        let made = call.files.symlink(&ask.target, &ask.path, ask.durability);
-        made.await.map(Into::into)
-    });
-    table.change(|call, ask: MakeHardLink| async move {
+    table.change(|call, request: MakeSymlink| async move {
         let made = call
             .files
-            .hard_link(&ask.existing, &ask.path, ask.durability);
+            .symlink(&request.target, &request.path, request.durability);
+        made.await.map(Into::into)
+    });
+    table.change(|call, request: MakeHardLink| async move {
+        let made = call
+            .files
+            .hard_link(&request.existing, &request.path, request.durability);
         made.await.map(Into::into)
     });
     table.handle(|call, RemoveDirectory { path, recursive }| async move {
@@ -49,50 +54,58 @@ pub(super) fn serve(table: &mut Table) {
 /// Registers the operations that edit, append to or remove files, change their attributes, or apply
 /// a batch.
 fn contents(table: &mut Table) {
-    table.serve(|call, ask: EditFile| async move {
+    table.serve(|call, request: EditFile| async move {
         let defaults = EditOptions::default();
         let options = EditOptions {
-            if_match: ask.if_match.as_deref().map(expected_etag).transpose()?,
-            fuzzy_threshold: ask.fuzzy_threshold.unwrap_or(defaults.fuzzy_threshold),
-            preview: ask.preview,
-            durability: ask.durability,
+            if_match: request.if_match.as_deref().map(expected_etag).transpose()?,
+            fuzzy_threshold: request.fuzzy_threshold.unwrap_or(defaults.fuzzy_threshold),
+            preview: request.preview,
+            durability: request.durability,
         };
-        let edited = call.files.edit(&ask.path, &ask.edits, options);
+        let edited = call.files.edit(&request.path, &request.edits, options);
         edited.await.map(Into::into)
     });
-    table.serve(|call, ask: Batch| async move {
-        let steps = ask.steps.into_iter().map(|one| step(one, ask.durability));
+    table.serve(|call, request: Batch| async move {
+        let steps = request
+            .steps
+            .into_iter()
+            .map(|one| step(one, request.durability));
         let steps = steps.collect::<Result<_>>()?;
-        let changes = call.files.batch(steps, ask.durability).await?;
+        let changes = call.files.batch(steps, request.durability).await?;
         Ok(BatchChanged {
             changes: changes.into_iter().map(Into::into).collect(),
         })
     });
-    table.serve_message(|call, ask: Append| async move {
-        let options = write_options(ask.options)?;
-        let appended = call.files.append(&ask.path, ask.content, options);
+    table.serve_message(|call, request: Append| async move {
+        let options = write_options(request.options)?;
+        let appended = call.files.append(&request.path, request.content, options);
         appended.await.map(Into::into)
     });
-    table.serve_message(|call, ask: WriteBasedOn| async move {
-        let base = expected_etag(&ask.based_on)?;
-        let options = write_options(ask.options)?;
+    table.serve_message(|call, request: WriteBasedOn| async move {
+        let base = expected_etag(&request.based_on)?;
+        let options = write_options(request.options)?;
         let written = call
             .files
-            .write_based_on(&ask.path, ask.content, base, options);
+            .write_based_on(&request.path, request.content, base, options);
         let written = written.await?;
         Ok(MergedWrite::new(written.changed.into(), written.merged))
     });
-    table.serve_message(|call, ask: Remove| async move {
+    table.serve_message(|call, request: Remove| async move {
         let options = RemoveOptions {
-            recursive: ask.recursive,
-            if_match: ask.if_match.as_deref().map(expected_etag).transpose()?,
-            durability: ask.durability,
+            recursive: request.recursive,
+            if_match: request.if_match.as_deref().map(expected_etag).transpose()?,
+            durability: request.durability,
         };
-        call.files.remove(&ask.path, options).await.map(Into::into)
+        call.files
+            .remove(&request.path, options)
+            .await
+            .map(Into::into)
     });
-    table.serve_message(|call, ask: ChangeAttributes| async move {
-        let set = ask!(SetAttributes { ..ask.{mode, uid, gid, modified, size} });
-        let changed = call.files.set_attributes(&ask.path, set, ask.durability);
+    table.serve_message(|call, request: ChangeAttributes| async move {
+        let set = ask!(SetAttributes { ..request.{mode, uid, gid, modified, size} });
+        let changed = call
+            .files
+            .set_attributes(&request.path, set, request.durability);
         changed.await.map(Into::into)
     });
 }

@@ -33,11 +33,15 @@ pub(super) fn serve(table: &mut Table) {
             bytes: file.bytes,
         })
     });
-    table.handle(|call, ask: WriteFile| async move {
-        let options = write_options(ask.options)?;
-        let changed = match ask.body {
-            Body::Whole(bytes) => call.files.write(&ask.path, bytes, options).await?,
-            Body::Streamed(body) => call.files.write_stream(&ask.path, body, options).await?,
+    table.handle(|call, request: WriteFile| async move {
+        let options = write_options(request.options)?;
+        let changed = match request.body {
+            Body::Whole(bytes) => call.files.write(&request.path, bytes, options).await?,
+            Body::Streamed(body) => {
+                call.files
+                    .write_stream(&request.path, body, options)
+                    .await?
+            }
         };
         Ok(changed.into())
     });

@@ -18,26 +18,26 @@ const OUT_OF_REACH: [&str; 3] = [
 
 pub(super) fn serve(table: &mut Table) {
     // The erasure must run to completion even if the caller disconnects.
-    table.serve(|call, ask: ErasePath| to_the_end(erase(call, ask)));
+    table.serve(|call, request: ErasePath| to_the_end(erase(call, request)));
 }
 
-async fn erase(call: Call, ask: ErasePath) -> Result<EraseReport> {
+async fn erase(call: Call, request: ErasePath) -> Result<EraseReport> {
     let (files, services) = (&call.files, &call.services()?);
     files.check_administers().await?;
-    if !ask.dry_run && ask.confirm != ask.path {
+    if !request.dry_run && request.confirm != request.path {
         return Err(Error::invalid(
             "an erasure cannot be undone; repeat the path in `confirm`, or set `dry_run`",
         )
-        .with("path", ask.path));
+        .with("path", request.path));
     }
-    let mut erasure = files.erase_tree(&ask.path, ask.dry_run).await?;
+    let mut erasure = files.erase_tree(&request.path, request.dry_run).await?;
     // From here on, a failed step does not stop the remaining steps.
     let mut steps = Vec::new();
     if let Some(automation) = &services.automation {
         let done = automation.workflows.erase(files, &mut erasure).await;
         steps.push(("workflow runs", done.map(|()| Vec::new())));
     }
-    if !ask.dry_run {
+    if !request.dry_run {
         if let Some(knowledge) = &services.knowledge {
             let done = knowledge.erase(&erasure.erased).await;
             steps.push(("search index", done.map(|()| Vec::new())));

@@ -16,32 +16,39 @@ use crate::paging::page_limit;
 
 pub(super) fn serve(table: &mut Table) {
     table.handle(watch);
-    table.serve(|call, ask: CreateCursor| async move {
-        let name = ask.name.parse()?;
-        call.files.create_cursor(&name, ask.position).await
+    table.serve(|call, request: CreateCursor| async move {
+        let name = request.name.parse()?;
+        call.files.create_cursor(&name, request.position).await
     });
-    table.serve(|call, ask: ListCursors| async move {
-        let of = match (ask.all, ask.owner) {
+    table.serve(|call, request: ListCursors| async move {
+        let of = match (request.all, request.owner) {
             (true, _) => CursorOwner::Anyone,
             (false, Some(owner)) => CursorOwner::Principal(owner),
             (false, None) => CursorOwner::Caller,
         };
-        let limit = page_limit(ask.limit)?;
-        call.files.cursors(&of, limit, ask.cursor.as_deref()).await
-    });
-    table.serve(|call, ask: GetCursor| async move { call.files.cursor(&ask.name.parse()?).await });
-    table.serve(|call, ask: DeleteCursor| async move {
-        call.files.delete_cursor(&ask.name.parse()?).await.map(drop)
-    });
-    table.serve(|call, ask: AcknowledgeCursor| async move {
-        let name = ask.name.parse()?;
+        let limit = page_limit(request.limit)?;
         call.files
-            .acknowledge(&name, ask.position, ask.durability)
+            .cursors(&of, limit, request.cursor.as_deref())
             .await
     });
-    table.serve(|call, ask: RewindCursor| async move {
-        let name = ask.name.parse()?;
-        call.files.rewind_cursor(&name, ask.position).await
+    table.serve(|call, request: GetCursor| async move {
+        call.files.cursor(&request.name.parse()?).await
+    });
+    table.serve(|call, request: DeleteCursor| async move {
+        call.files
+            .delete_cursor(&request.name.parse()?)
+            .await
+            .map(drop)
+    });
+    table.serve(|call, request: AcknowledgeCursor| async move {
+        let name = request.name.parse()?;
+        call.files
+            .acknowledge(&name, request.position, request.durability)
+            .await
+    });
+    table.serve(|call, request: RewindCursor| async move {
+        let name = request.name.parse()?;
+        call.files.rewind_cursor(&name, request.position).await
     });
 }
 

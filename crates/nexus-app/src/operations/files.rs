@@ -10,64 +10,71 @@ use super::Table;
 use crate::paging::page_limit;
 
 pub(super) fn serve(table: &mut Table) {
-    table.serve(|call, ask: StatPath| async move {
-        let at = At::try_from(&ask.at)?;
-        let stat = match ask.no_follow {
-            false => call.files.stat(&ask.path, at).await?,
-            true => call.files.lstat(&ask.path, at).await?,
+    table.serve(|call, request: StatPath| async move {
+        let at = At::try_from(&request.at)?;
+        let stat = match request.no_follow {
+            false => call.files.stat(&request.path, at).await?,
+            true => call.files.lstat(&request.path, at).await?,
         };
         Ok(stat.into())
     });
-    table.serve(|call, ask: ListDirectory| async move {
+    table.serve(|call, request: ListDirectory| async move {
         let options = convert!(ListOptions {
-            at: At::try_from(&ask.at)?,
-            limit: page_limit(ask.limit)?,
-            ..ask.{recursive, details, cursor}
+            at: At::try_from(&request.at)?,
+            limit: page_limit(request.limit)?,
+            ..request.{recursive, details, cursor}
         });
-        call.files.list(&ask.path, options).await.map(Into::into)
+        call.files
+            .list(&request.path, options)
+            .await
+            .map(Into::into)
     });
-    table.serve(|call, ask: MeasureUsage| async move {
-        call.files.usage(&ask.path, At::try_from(&ask.at)?).await
+    table.serve(|call, request: MeasureUsage| async move {
+        call.files
+            .usage(&request.path, At::try_from(&request.at)?)
+            .await
     });
-    table.serve(|call, ask: FindDuplicates| async move {
-        let limit = page_limit(ask.limit)?;
-        let sets = call.files.duplicates(&ask.path, ask.min_bytes, limit);
+    table.serve(|call, request: FindDuplicates| async move {
+        let limit = page_limit(request.limit)?;
+        let sets = call
+            .files
+            .duplicates(&request.path, request.min_bytes, limit);
         Ok(sets.await?.into_iter().map(Into::into).collect())
     });
     searches(table);
 }
 
 fn searches(table: &mut Table) {
-    table.handle(|call, ask: FindMissingGlobBase| async move {
+    table.handle(|call, request: FindMissingGlobBase| async move {
         // A malformed glob is treated as a literal path, which has no base directory to check.
-        let Ok(pattern) = PathPattern::new(&ask.pattern, &ask.path) else {
+        let Ok(pattern) = PathPattern::new(&request.pattern, &request.path) else {
             return Ok(None);
         };
         let base = pattern.base_dir();
-        let exists = call.files.exists(&base, At::try_from(&ask.at)?).await?;
+        let exists = call.files.exists(&base, At::try_from(&request.at)?).await?;
         Ok((!exists).then_some(base))
     });
-    table.stream(|call, Items(ask): Items<Glob>| async move {
+    table.stream(|call, Items(request): Items<Glob>| async move {
         let found = call.files.glob(GlobQuery {
-            pattern: ask.pattern,
-            path: or_root(ask.path),
-            at: At::try_from(&ask.at)?,
-            ignore: ask.ignore,
+            pattern: request.pattern,
+            path: or_root(request.path),
+            at: At::try_from(&request.at)?,
+            ignore: request.ignore,
         });
         Ok(found.map(|entry| entry.map(Into::into)).boxed())
     });
-    table.stream(|call, Items(ask): Items<Grep>| async move {
+    table.stream(|call, Items(request): Items<Grep>| async move {
         let query = convert!(GrepQuery {
-            at: At::try_from(&ask.at)?,
-            path: or_root(ask.path),
-            file_bytes_max: ask.file_bytes_max.unwrap_or(u64::MAX),
-            ..ask.{
+            at: At::try_from(&request.at)?,
+            path: or_root(request.path),
+            file_bytes_max: request.file_bytes_max.unwrap_or(u64::MAX),
+            ..request.{
                 pattern, file_pattern, ignore_case, literal, multi_line, before, after,
                 max_per_file, ignore,
             }
         });
-        let results_max = ask.max_results.unwrap_or(u64::MAX);
-        let found = match ask.text {
+        let results_max = request.max_results.unwrap_or(u64::MAX);
+        let found = match request.text {
             true => call.files.grep_text(query),
             false => call.files.grep(query),
         };

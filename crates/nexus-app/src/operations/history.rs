@@ -15,14 +15,17 @@ use super::Table;
 use crate::paging::page_limit;
 
 pub(super) fn serve(table: &mut Table) {
-    table.serve(|call, ask: ListVersions| async move {
-        let limit = page_limit(ask.limit)?;
-        let versions = call.files.versions(&ask.path, limit, ask.before).await?;
+    table.serve(|call, request: ListVersions| async move {
+        let limit = page_limit(request.limit)?;
+        let versions = call
+            .files
+            .versions(&request.path, limit, request.before)
+            .await?;
         Ok(versions.into_iter().map(Into::into).collect())
     });
-    table.handle(|call, ask: ListVersionSources| async move {
-        let (files, path) = (&call.files, &ask.path);
-        let versions = files.versions(path, ask.limit, ask.before).await?;
+    table.handle(|call, request: ListVersionSources| async move {
+        let (files, path) = (&call.files, &request.path);
+        let versions = files.versions(path, request.limit, request.before).await?;
         let mut sources = files.version_sources(path, &versions).await?;
         let paired = versions.into_iter().map(|version| {
             let source = sources.remove(&version.version);
@@ -30,51 +33,56 @@ pub(super) fn serve(table: &mut Table) {
         });
         Ok(paired.collect())
     });
-    table.change(|call, ask: Rollback| async move {
-        let changed = call.files.rollback(&ask.path, ask.version, ask.durability);
+    table.change(|call, request: Rollback| async move {
+        let changed = call
+            .files
+            .rollback(&request.path, request.version, request.durability);
         changed.await.map(Into::into)
     });
-    table.serve(|call, ask: ReadLog| async move {
-        let page = match ask.in_parts {
-            true => call.files.log_in_parts(log_query(ask)?).await,
-            false => call.files.log(log_query(ask)?).await,
+    table.serve(|call, request: ReadLog| async move {
+        let page = match request.in_parts {
+            true => call.files.log_in_parts(log_query(request)?).await,
+            false => call.files.log(log_query(request)?).await,
         };
         page.map(Into::into)
     });
-    table.stream(|call, Items(ask): Items<ReadLog>| async move {
-        let records = call.files.log_stream(log_query(ask)?);
+    table.stream(|call, Items(request): Items<ReadLog>| async move {
+        let records = call.files.log_stream(log_query(request)?);
         Ok(records.map(|record| record.map(Into::into)).boxed())
     });
     table.serve(|call, _: GetRevision| async move { call.files.revision().await.map(Into::into) });
     table.serve(|call, _: Sync| async move { call.files.sync().await.map(Into::into) });
-    table.serve(|call, ask: DiffFiles| async move {
-        let (from, to) = (side(ask.from)?, side(ask.to)?);
-        let to_path = ask.to_path.as_deref().unwrap_or(&ask.path);
+    table.serve(|call, request: DiffFiles| async move {
+        let (from, to) = (side(request.from)?, side(request.to)?);
+        let to_path = request.to_path.as_deref().unwrap_or(&request.path);
         let diff = call
             .files
-            .diff_files((&ask.path, from), (to_path, to), ask.mode);
+            .diff_files((&request.path, from), (to_path, to), request.mode);
         diff.await.map(Into::into)
     });
-    table.serve(|call, ask: DiffTrees| async move {
+    table.serve(|call, request: DiffTrees| async move {
         let query = convert!(TreeDiffQuery {
-            from: At::try_from(&ask.from)?,
-            to: At::try_from(&ask.to)?,
-            options: DiffTreeOptions { expand: ask.expand },
-            limit: ask.limit.unwrap_or(0),
-            ..ask.{path, to_path, cursor}
+            from: At::try_from(&request.from)?,
+            to: At::try_from(&request.to)?,
+            options: DiffTreeOptions { expand: request.expand },
+            limit: request.limit.unwrap_or(0),
+            ..request.{path, to_path, cursor}
         });
         call.files.diff_tree_page(query).await.map(Into::into)
     });
-    table.serve(|call, ask: TraceLineage| async move {
-        let direction = ask.direction.as_deref().map(str::parse).transpose()?;
+    table.serve(|call, request: TraceLineage| async move {
+        let direction = request.direction.as_deref().map(str::parse).transpose()?;
         let query = LineageQuery {
-            at: At::try_from(&ask.at)?,
+            at: At::try_from(&request.at)?,
             direction: direction.unwrap_or(LineageDirection::Both),
-            depth: ask.depth.unwrap_or(0),
-            limit: ask.limit.unwrap_or(0),
-            cursor: ask.cursor,
+            depth: request.depth.unwrap_or(0),
+            limit: request.limit.unwrap_or(0),
+            cursor: request.cursor,
         };
-        call.files.lineage(&ask.path, query).await.map(Into::into)
+        call.files
+            .lineage(&request.path, query)
+            .await
+            .map(Into::into)
     });
 }
 
@@ -85,14 +93,14 @@ fn side(side: nexus_api::VersionAt) -> Result<VersionAt> {
     })
 }
 
-fn log_query(ask: ReadLog) -> Result<LogQuery> {
-    let kinds = ask.kinds.iter().map(|kind| kind.as_str().parse());
+fn log_query(request: ReadLog) -> Result<LogQuery> {
+    let kinds = request.kinds.iter().map(|kind| kind.as_str().parse());
     Ok(convert!(LogQuery {
         kinds: kinds.collect::<Result<_>>()?,
-        since: ask.since.as_ref().map(At::try_from).transpose()?,
-        until: ask.until.as_ref().map(At::try_from).transpose()?,
-        limit: page_limit(ask.limit)?,
-        ..ask.{
+        since: request.since.as_ref().map(At::try_from).transpose()?,
+        until: request.until.as_ref().map(At::try_from).transpose()?,
+        limit: page_limit(request.limit)?,
+        ..request.{
             path_prefix, actor, on_behalf_of, key_id, program, session, request_id, operation,
             newest_first, cursor,
         }

@@ -26,26 +26,32 @@ pub(super) fn serve(table: &mut Table) {
 }
 
 fn reads(table: &mut Table) {
-    table.serve_message(|call, Raw(ask): Raw<LookupRequest>| async move {
-        let (files, parent) = (call.files, Ino(ask.parent));
-        let found = match past(&ask.at)? {
-            None => files.lookup(parent, &ask.name).await?,
-            Some(at) => files.as_of(at).await?.lookup(parent, &ask.name).await?,
+    table.serve_message(|call, Raw(request): Raw<LookupRequest>| async move {
+        let (files, parent) = (call.files, Ino(request.parent));
+        let found = match past(&request.at)? {
+            None => files.lookup(parent, &request.name).await?,
+            Some(at) => files.as_of(at).await?.lookup(parent, &request.name).await?,
         };
         Ok(found.into())
     });
-    table.serve_message(|call, Raw(ask): Raw<GetAttributesRequest>| async move {
-        let found = match past(&ask.at)? {
-            None => call.files.getattr(Ino(ask.ino)).await?,
-            Some(at) => call.files.as_of(at).await?.getattr(Ino(ask.ino)).await?,
+    table.serve_message(|call, Raw(request): Raw<GetAttributesRequest>| async move {
+        let found = match past(&request.at)? {
+            None => call.files.getattr(Ino(request.ino)).await?,
+            Some(at) => {
+                call.files
+                    .as_of(at)
+                    .await?
+                    .getattr(Ino(request.ino))
+                    .await?
+            }
         };
         Ok(found.into())
     });
-    table.serve_message(|call, Raw(ask): Raw<ReadDirectoryRequest>| async move {
-        let (ino, details) = (Ino(ask.ino), ask.details);
-        let after = (!ask.after.is_empty()).then_some(ask.after.as_str());
-        let limit = (ask.limit as usize).min(PAGE_ENTRIES_MAX);
-        let entries = match past(&ask.at)? {
+    table.serve_message(|call, Raw(request): Raw<ReadDirectoryRequest>| async move {
+        let (ino, details) = (Ino(request.ino), request.details);
+        let after = (!request.after.is_empty()).then_some(request.after.as_str());
+        let limit = (request.limit as usize).min(PAGE_ENTRIES_MAX);
+        let entries = match past(&request.at)? {
             None if details => call.files.readdir_plus(ino, after, limit).await?,
             None => call.files.readdir(ino, after, limit).await?,
             Some(at) => {
@@ -56,16 +62,22 @@ fn reads(table: &mut Table) {
         let entries = entries.into_iter().map(messages::entry).collect();
         Ok(Raw(DirectoryPage { entries }))
     });
-    table.serve_message(|call, Raw(ask): Raw<ParentOfRequest>| async move {
-        let parent = match past(&ask.at)? {
-            None => call.files.parent_of(Ino(ask.ino)).await?,
-            Some(at) => call.files.as_of(at).await?.parent_of(Ino(ask.ino)).await?,
+    table.serve_message(|call, Raw(request): Raw<ParentOfRequest>| async move {
+        let parent = match past(&request.at)? {
+            None => call.files.parent_of(Ino(request.ino)).await?,
+            Some(at) => {
+                call.files
+                    .as_of(at)
+                    .await?
+                    .parent_of(Ino(request.ino))
+                    .await?
+            }
         };
         Ok(Raw(ParentOfResponse { ino: parent.0 }))
     });
-    table.serve_message(|call, Raw(ask): Raw<InodeVersionsRequest>| async move {
-        let (ino, limit) = (Ino(ask.ino), page_limit(Some(ask.limit as usize))?);
-        let versions = match past(&ask.at)? {
+    table.serve_message(|call, Raw(request): Raw<InodeVersionsRequest>| async move {
+        let (ino, limit) = (Ino(request.ino), page_limit(Some(request.limit as usize))?);
+        let versions = match past(&request.at)? {
             None => call.files.versions_of(ino, limit).await?,
             Some(at) => call.files.as_of(at).await?.versions(ino, limit).await?,
         };
@@ -73,79 +85,96 @@ fn reads(table: &mut Table) {
         let versions = versions.into_iter().map(message).collect();
         Ok(Raw(InodeVersionsResponse { versions }))
     });
-    table.serve_message(|call, Raw(ask): Raw<AsOfRequest>| async move {
-        let revision = call.files.as_of(at(&ask.at)?).await?.revision().0;
+    table.serve_message(|call, Raw(request): Raw<AsOfRequest>| async move {
+        let revision = call.files.as_of(at(&request.at)?).await?.revision().0;
         Ok(Raw(AsOfResponse { revision }))
     });
 }
 
 fn metadata(table: &mut Table) {
-    table.serve_message(|call, Raw(ask): Raw<GetMetadataValueRequest>| async move {
-        let (files, ino, key) = (call.files, Ino(ask.ino), ask.key.as_str());
-        let value = match past(&ask.at)? {
-            None => files.metadata_value(ino, key).await?,
-            Some(at) => files.as_of(at).await?.metadata_value(ino, key).await?,
-        };
-        Ok(Raw(MetadataValue { value }))
-    });
-    table.serve_message(|call, Raw(ask): Raw<ListMetadataKeysRequest>| async move {
-        let keys = match past(&ask.at)? {
-            None => call.files.metadata_keys(Ino(ask.ino)).await?,
-            Some(at) => {
-                call.files
-                    .as_of(at)
-                    .await?
-                    .metadata_keys(Ino(ask.ino))
-                    .await?
-            }
-        };
-        Ok(Raw(MetadataKeys { keys }))
-    });
-    table.serve_message(|call, Raw(ask): Raw<SetMetadataValueRequest>| async move {
-        let (files, must) = (call.files, messages::presence(ask.must)?);
-        let (ino, durability) = (Ino(ask.ino), value("durability", ask.durability)?);
-        let set = files.set_metadata_value(ino, &ask.key, ask.value, must, durability);
-        set.await.map(Into::into)
-    });
+    table.serve_message(
+        |call, Raw(request): Raw<GetMetadataValueRequest>| async move {
+            let (files, ino, key) = (call.files, Ino(request.ino), request.key.as_str());
+            let value = match past(&request.at)? {
+                None => files.metadata_value(ino, key).await?,
+                Some(at) => files.as_of(at).await?.metadata_value(ino, key).await?,
+            };
+            Ok(Raw(MetadataValue { value }))
+        },
+    );
+    table.serve_message(
+        |call, Raw(request): Raw<ListMetadataKeysRequest>| async move {
+            let keys = match past(&request.at)? {
+                None => call.files.metadata_keys(Ino(request.ino)).await?,
+                Some(at) => {
+                    call.files
+                        .as_of(at)
+                        .await?
+                        .metadata_keys(Ino(request.ino))
+                        .await?
+                }
+            };
+            Ok(Raw(MetadataKeys { keys }))
+        },
+    );
+    table.serve_message(
+        |call, Raw(request): Raw<SetMetadataValueRequest>| async move {
+            let (files, must) = (call.files, messages::presence(request.must)?);
+            let (ino, durability) = (Ino(request.ino), value("durability", request.durability)?);
+            let set = files.set_metadata_value(ino, &request.key, request.value, must, durability);
+            set.await.map(Into::into)
+        },
+    );
 }
 
 fn changes(table: &mut Table) {
     table.serve_message(
-        |call, Raw(ask): Raw<SetInodeAttributesRequest>| async move {
-            let (ino, durability) = (Ino(ask.ino), value("durability", ask.durability)?);
-            let set = messages::attributes(&ask);
+        |call, Raw(request): Raw<SetInodeAttributesRequest>| async move {
+            let (ino, durability) = (Ino(request.ino), value("durability", request.durability)?);
+            let set = messages::attributes(&request);
             Ok(call.files.setattr(ino, set, durability).await?.into())
         },
     );
     table.serve_message(make);
-    table.serve_message(|call, Raw(ask): Raw<RemoveNameRequest>| async move {
-        let (parent, durability) = (Ino(ask.parent), value("durability", ask.durability)?);
-        let removed = match ask.directory {
-            true => call.files.rmdir_at(parent, &ask.name, durability).await?,
-            false => call.files.unlink_at(parent, &ask.name, durability).await?,
+    table.serve_message(|call, Raw(request): Raw<RemoveNameRequest>| async move {
+        let (parent, durability) = (
+            Ino(request.parent),
+            value("durability", request.durability)?,
+        );
+        let removed = match request.directory {
+            true => {
+                call.files
+                    .rmdir_at(parent, &request.name, durability)
+                    .await?
+            }
+            false => {
+                call.files
+                    .unlink_at(parent, &request.name, durability)
+                    .await?
+            }
         };
         Ok(removed.into())
     });
-    table.serve_message(|call, Raw(ask): Raw<RenameNameRequest>| async move {
-        let from = (Ino(ask.from_parent), ask.from_name.as_str());
-        let to = (Ino(ask.to_parent), ask.to_name.as_str());
-        let replace = value("replace", ask.replace)?;
-        let durability = value("durability", ask.durability)?;
+    table.serve_message(|call, Raw(request): Raw<RenameNameRequest>| async move {
+        let from = (Ino(request.from_parent), request.from_name.as_str());
+        let to = (Ino(request.to_parent), request.to_name.as_str());
+        let replace = value("replace", request.replace)?;
+        let durability = value("durability", request.durability)?;
         let renamed = call.files.rename_at(from, to, replace, durability);
         renamed.await.map(Into::into)
     });
-    table.serve_message(|call, Raw(ask): Raw<LinkNameRequest>| async move {
-        let (ino, parent) = (Ino(ask.ino), Ino(ask.parent));
-        let durability = value("durability", ask.durability)?;
-        let linked = call.files.link_at(ino, parent, &ask.name, durability);
+    table.serve_message(|call, Raw(request): Raw<LinkNameRequest>| async move {
+        let (ino, parent) = (Ino(request.ino), Ino(request.parent));
+        let durability = value("durability", request.durability)?;
+        let linked = call.files.link_at(ino, parent, &request.name, durability);
         linked.await.map(Into::into)
     });
 }
 
-async fn make(call: Call, Raw(ask): Raw<MakeRequest>) -> Result<Raw<Opened>> {
-    let (parent, open) = (Ino(ask.parent), ask.open);
-    let durability = value("durability", ask.durability)?;
-    let (name, new) = messages::new_inode(ask)?;
+async fn make(call: Call, Raw(request): Raw<MakeRequest>) -> Result<Raw<Opened>> {
+    let (parent, open) = (Ino(request.parent), request.open);
+    let durability = value("durability", request.durability)?;
+    let (name, new) = messages::new_inode(request)?;
     if open && new.kind != NewKind::File {
         return Err(Error::invalid("only a file can be opened"));
     }

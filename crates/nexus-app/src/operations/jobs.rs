@@ -9,26 +9,26 @@ use nexus_services::task::to_the_end;
 
 use super::{Call, Table};
 use crate::audit::note_wait;
-use crate::jobs::{Jobs, Ticket, Wish};
+use crate::jobs::{JobAction, JobHandle, Jobs};
 
 pub(super) fn serve(table: &mut Table) {
-    table.serve(|call, ask: StartJob| {
-        to_the_end(async move { jobs(&call).await?.start(call.context(), ask).await })
+    table.serve(|call, request: StartJob| {
+        to_the_end(async move { jobs(&call).await?.start(call.context(), request).await })
     });
     table.serve(|call, _: ListJobs| async move { Ok(jobs(&call).await?.list()) });
-    table.serve(|call, ask: GetJob| async move {
-        let wait = Duration::from_millis(ask.wait_ms.unwrap_or(0));
+    table.serve(|call, request: GetJob| async move {
+        let wait = Duration::from_millis(request.wait_ms.unwrap_or(0));
         note_wait(!wait.is_zero());
-        let job = jobs(&call).await?.get(&ask.id, wait);
+        let job = jobs(&call).await?.get(&request.id, wait);
         call.zone()?.until_closing(job).await
     });
-    table.serve(|call, ask: PauseJob| steer(call, ask.id, Wish::Pause));
-    table.serve(|call, ask: ResumeJob| steer(call, ask.id, Wish::Resume));
-    table.serve(|call, ask: CancelJob| steer(call, ask.id, Wish::Cancel));
+    table.serve(|call, request: PauseJob| control(call, request.id, JobAction::Pause));
+    table.serve(|call, request: ResumeJob| control(call, request.id, JobAction::Resume));
+    table.serve(|call, request: CancelJob| control(call, request.id, JobAction::Cancel));
 }
 
-async fn steer(call: Call, id: String, wish: Wish) -> Result<Job> {
-    to_the_end(async move { jobs(&call).await?.steer(&id, wish).await }).await
+async fn control(call: Call, id: String, action: JobAction) -> Result<Job> {
+    to_the_end(async move { jobs(&call).await?.control(&id, action).await }).await
 }
 
 async fn jobs(call: &Call) -> Result<&Arc<Jobs>> {
@@ -42,11 +42,11 @@ async fn jobs(call: &Call) -> Result<&Arc<Jobs>> {
 }
 
 /// Lists work that runs inside a request as a job, for as long as the returned handle is kept.
-pub(super) async fn attend(call: &Call, work: StartJob) -> Result<Ticket> {
+pub(super) async fn track(call: &Call, work: StartJob) -> Result<JobHandle> {
     call.files.check_administers().await?;
     let closing = call.zone()?.app.closing.clone();
     Ok(match &call.services()?.jobs {
-        Some(jobs) => jobs.attend(call.context(), work, closing),
-        None => Ticket::default(),
+        Some(jobs) => jobs.track(call.context(), work, closing),
+        None => JobHandle::default(),
     })
 }

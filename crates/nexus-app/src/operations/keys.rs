@@ -26,54 +26,58 @@ pub(super) fn serve(table: &mut Table) {
             now: Some(call.zone()?.app.clock.now()),
         })
     });
-    table.serve(|call, ask: CreateKey| async move {
-        if ask.kind == PrincipalKind::System {
+    table.serve(|call, request: CreateKey| async move {
+        if request.kind == PrincipalKind::System {
             return Err(
                 Error::invalid("a key must belong to a user or an agent").with("kind", "system")
             );
         }
-        let zone = ask.zone.filter(|zone| !zone.is_empty());
+        let zone = request.zone.filter(|zone| !zone.is_empty());
         let new = convert!(nexus_service_api::NewKey {
             zone: zone.unwrap_or_else(|| call.context().principal.zone.clone()),
-            prefix: join_prefixes(ask.prefix.iter().chain(&ask.other_prefixes)),
-            ..ask.{name, kind, id, rights, expires}
+            prefix: join_prefixes(request.prefix.iter().chain(&request.other_prefixes)),
+            ..request.{name, kind, id, rights, expires}
         });
         let created = call.keys()?.create(call.context(), new).await?;
-        Ok(told(created))
+        Ok(to_new_key(created))
     });
     delegations(table);
-    table.serve(|call, ask: ListKeys| async move {
-        let (keys, limit) = (call.keys()?, page_limit(ask.limit)?);
-        keys.list(call.context(), limit, ask.cursor.as_deref())
+    table.serve(|call, request: ListKeys| async move {
+        let (keys, limit) = (call.keys()?, page_limit(request.limit)?);
+        keys.list(call.context(), limit, request.cursor.as_deref())
             .await
     });
-    table.serve(
-        |call, ask: GetKey| async move { call.keys()?.get(call.context(), &ask.key_id).await },
-    );
-    table.serve(|call, ask: UpdateKey| async move {
+    table.serve(|call, request: GetKey| async move {
+        call.keys()?.get(call.context(), &request.key_id).await
+    });
+    table.serve(|call, request: UpdateKey| async move {
         let update = convert!(KeyUpdate {
             rights_max: None,
-            ..ask.{name, rights, expires}
+            ..request.{name, rights, expires}
         });
         let keys = call.keys()?;
-        keys.update(call.context(), &ask.key_id, update).await
+        keys.update(call.context(), &request.key_id, update).await
     });
     table.handle(|call, ChangeKey(id, update)| async move {
         let keys = call.keys()?;
         keys.update(call.context(), &id, update).await
     });
-    table.serve(|call, ask: LimitKey| async move {
+    table.serve(|call, request: LimitKey| async move {
         let keys = call.keys()?;
-        keys.limit(call.context(), &ask.key_id, ask.rate).await
+        keys.limit(call.context(), &request.key_id, request.rate)
+            .await
     });
-    table.serve(|call, ask: RevokeKey| async move {
-        call.keys()?.revoke(call.context(), &ask.key_id).await
+    table.serve(|call, request: RevokeKey| async move {
+        call.keys()?.revoke(call.context(), &request.key_id).await
     });
 }
 
 fn delegations(table: &mut Table) {
-    table.serve(|call, ask: Delegate| async move {
-        call.keys()?.delegate(call.context(), ask).await.map(told)
+    table.serve(|call, request: Delegate| async move {
+        call.keys()?
+            .delegate(call.context(), request)
+            .await
+            .map(to_new_key)
     });
     table.serve(|call, _: ListDelegations| async move {
         let keys = call.keys()?.delegations(&call.context().principal);
@@ -81,7 +85,7 @@ fn delegations(table: &mut Table) {
     });
 }
 
-pub(super) fn told(created: CreatedKey) -> NewKey {
+pub(super) fn to_new_key(created: CreatedKey) -> NewKey {
     NewKey {
         key: created.info,
         secret: created.secret,

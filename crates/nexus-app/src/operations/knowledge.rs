@@ -19,9 +19,9 @@ use super::{Call, Table};
 /// Registers one handler per line, written as `Request => expression;`. A handler may wait for the
 /// index, a parser or a model.
 macro_rules! serve {
-    ($table:ident.$add:ident, |$knowledge:ident, $asker:ident, $ask:ident| $($request:ty => $run:expr;)*) => {$(
-        $table.$add(|call, $ask: $request| done(call, $ask, |$knowledge, $asker, $ask| Box::pin(async move {
-            let _ = (&$knowledge, &$ask);
+    ($table:ident.$add:ident, |$knowledge:ident, $asker:ident, $request:ident| $($operation:ty => $run:expr;)*) => {$(
+        $table.$add(|call, $request: $operation| done(call, $request, |$knowledge, $asker, $request| Box::pin(async move {
+            let _ = (&$knowledge, &$request);
             $run.await
         })));
     )*};
@@ -31,51 +31,51 @@ macro_rules! serve {
 /// which also work on a node without an index.
 type Run<O, A> = for<'a> fn(Result<&'a Knowledge>, &'a Asker, O) -> BoxFuture<'a, Result<A>>;
 
-async fn done<O, A>(call: Call, ask: O, run: Run<O, A>) -> Result<A> {
+async fn done<O, A>(call: Call, request: O, run: Run<O, A>) -> Result<A> {
     let zone = call.zone()?;
     let asker = zone.asker(&call.files);
-    let work = run(zone.services.knowledge(), &asker, ask);
+    let work = run(zone.services.knowledge(), &asker, request);
     zone.until_closing(work).await
 }
 
 pub(super) fn serve(table: &mut Table) {
-    serve! { table.serve, |knowledge, asker, ask|
-        SearchPassages => knowledge?.search(&asker.files, ask);
+    serve! { table.serve, |knowledge, asker, request|
+        SearchPassages => knowledge?.search(&asker.files, request);
         GetSearchStatus => {
-            crate::audit::note_wait(ask.wait_ms.is_some_and(|wait| wait > 0));
-            knowledge?.status(&asker.files, ask)
+            crate::audit::note_wait(request.wait_ms.is_some_and(|wait| wait > 0));
+            knowledge?.status(&asker.files, request)
         };
-        ReadText => knowledge?.text(&asker.files, ask);
-        Remember => knowledge?.remember(asker, ask);
-        Recall => knowledge?.recall(asker, ask);
-        UpdateMemory => knowledge?.update_memory(&asker.files, ask);
-        Forget => knowledge?.forget(&asker.files, &ask.path);
-        GetMemoryGraph => knowledge?.memory_graph(asker, ask);
-        RegisterMemories => knowledge?.register_memories(&asker.files, ask);
-        UnregisterMemories => knowledge?.unregister_memories(&asker.files, &ask.path);
+        ReadText => knowledge?.text(&asker.files, request);
+        Remember => knowledge?.remember(asker, request);
+        Recall => knowledge?.recall(asker, request);
+        UpdateMemory => knowledge?.update_memory(&asker.files, request);
+        Forget => knowledge?.forget(&asker.files, &request.path);
+        GetMemoryGraph => knowledge?.memory_graph(asker, request);
+        RegisterMemories => knowledge?.register_memories(&asker.files, request);
+        UnregisterMemories => knowledge?.unregister_memories(&asker.files, &request.path);
         ListMemoryDirectories => knowledge?.memory_directories(&asker.files);
-        StartTrajectory => knowledge?.start_trajectory(&asker.files, ask);
-        AddToTrajectory => knowledge?.add_to_trajectory(&asker.files, ask);
-        GetTrajectory => knowledge?.trajectory(&asker.files, &ask.id);
-        ListTrajectories => knowledge?.trajectories(&asker.files, ask);
-        Reflect => knowledge?.reflect(asker, &ask.id);
-        UpdatePlaybook => playbooks::update(&asker.files, ask);
-        GetPlaybook => playbooks::get(&asker.files, &ask.name);
+        StartTrajectory => knowledge?.start_trajectory(&asker.files, request);
+        AddToTrajectory => knowledge?.add_to_trajectory(&asker.files, request);
+        GetTrajectory => knowledge?.trajectory(&asker.files, &request.id);
+        ListTrajectories => knowledge?.trajectories(&asker.files, request);
+        Reflect => knowledge?.reflect(asker, &request.id);
+        UpdatePlaybook => playbooks::update(&asker.files, request);
+        GetPlaybook => playbooks::get(&asker.files, &request.name);
         ListPlaybooks => playbooks::list(&asker.files);
-        ListSkills => skills::list(&asker.files, ask);
-        GetSkill => skills::get(&asker.files, ask);
-        InstallSkill => skills::install(&asker.files, ask);
-        ImportSkills => skills::import(&asker.files, ask);
-        ExportSkill => skills::export(&asker.files, ask);
-        PublishSkill => skills::publish(asker, ask);
+        ListSkills => skills::list(&asker.files, request);
+        GetSkill => skills::get(&asker.files, request);
+        InstallSkill => skills::install(&asker.files, request);
+        ImportSkills => skills::import(&asker.files, request);
+        ExportSkill => skills::export(&asker.files, request);
+        PublishSkill => skills::publish(asker, request);
         ListSkillProposals => skills::proposals(&asker.files);
-        DecideSkill => skills::decide(asker, ask);
-        BuildContext => knowledge?.build_context(asker, ask);
+        DecideSkill => skills::decide(asker, request);
+        BuildContext => knowledge?.build_context(asker, request);
     }
-    serve! { table.handle, |knowledge, asker, ask|
-        GetMemory => knowledge?.memory(&asker.files, &ask.path);
-        CreateSkill => skills::create(&asker.files, ask.front_matter, ask.body, ask.tier);
-        LocateSkillFile => skills::locate_file(&asker.files, ask.tier, &ask.name, &ask.file);
+    serve! { table.handle, |knowledge, asker, request|
+        GetMemory => knowledge?.memory(&asker.files, &request.path);
+        CreateSkill => skills::create(&asker.files, request.front_matter, request.body, request.tier);
+        LocateSkillFile => skills::locate_file(&asker.files, request.tier, &request.name, &request.file);
     }
     table.handle(|call, CheckLanguageModel| async move {
         let knowledge = call.services()?.knowledge()?;

@@ -15,9 +15,9 @@ pub(super) fn serve(table: &mut Table) {
         call.files.revision().await
     });
     table.handle(list_linked);
-    table.handle(|call, ask: TriggerWorkflow| async move {
+    table.handle(|call, request: TriggerWorkflow| async move {
         let workflows = &call.services()?.automation()?.workflows;
-        let run = workflows.trigger(&ask.secret, &ask.body, ask.key.as_deref());
+        let run = workflows.trigger(&request.secret, &request.body, request.key.as_deref());
         call.zone()?.until_closing(run).await
     });
 }

@@ -6,14 +6,14 @@ use nexus_api::{
 use nexus_kernel::Result;
 use nexus_services::records::Records;
 
-use super::jobs::attend;
+use super::jobs::track;
 use super::{Call, Table};
 use crate::audit::note_wait;
 use crate::jobs::tables;
 
 pub(super) fn serve(table: &mut Table) {
-    table.serve(|call, ask: AskSql| async move {
-        let answer = records(&call)?.ask(call.context(), ask);
+    table.serve(|call, request: AskSql| async move {
+        let answer = records(&call)?.ask(call.context(), request);
         call.zone()?.until_closing(answer).await
     });
     table
@@ -21,14 +21,14 @@ pub(super) fn serve(table: &mut Table) {
     table.serve(
         |call, _: GetRecordsStatus| async move { records(&call)?.status(call.context()).await },
     );
-    table.serve(|call, ask: WaitForRecords| async move {
+    table.serve(|call, request: WaitForRecords| async move {
         note_wait(true);
-        let reached = records(&call)?.wait(call.context(), ask);
+        let reached = records(&call)?.wait(call.context(), request);
         call.zone()?.until_closing(reached).await
     });
     table.serve(|call, _: RebuildRecords| async move {
         let records = tables(call.services()?.records.clone())?;
-        let ticket = attend(
+        let job_handle = track(
             &call,
             ask!(StartJob {
                 kind: JobKind::RebuildRecords
@@ -37,7 +37,7 @@ pub(super) fn serve(table: &mut Table) {
         .await?;
         let status = records.rebuild(call.context()).await?;
         if let Some(jobs) = &call.services()?.jobs {
-            jobs.attend_rebuild(ticket, records);
+            jobs.track_rebuild(job_handle, records);
         }
         Ok(status)
     });

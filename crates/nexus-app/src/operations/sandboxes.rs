@@ -9,7 +9,7 @@ use nexus_kernel::{Error, Result};
 use nexus_service_api::Rights;
 
 use super::{Call, Table};
-use crate::{Sandboxes, is_visitor};
+use crate::{Sandboxes, is_root_administrator};
 
 pub(super) fn serve(table: &mut Table) {
     table.handle(|call, ListSandboxes| async move {
@@ -53,7 +53,7 @@ fn offered(call: &Call) -> Result<Arc<Sandboxes>> {
          with the setting `sandboxes.for`",
     )?;
     // The administrator of a zone other than the root zone has no rights on the machine.
-    let is_of_root = zone.root().is_none() || is_visitor(who);
+    let is_of_root = zone.root().is_none() || is_root_administrator(who);
     if who.rights < sandboxes.least || sandboxes.least == Rights::Admin && !is_of_root {
         return Err(Error::denied(
             "this key may not use sandboxes; the node's setting `sandboxes.for` controls \

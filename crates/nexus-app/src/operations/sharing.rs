@@ -19,24 +19,26 @@ use super::{Call, Table};
 use crate::paging::page_limit;
 
 pub(super) fn serve(table: &mut Table) {
-    table.serve(|call, ask| async move {
-        let sharing = shares(&call)?.share(call.context(), ask).await?;
+    table.serve(|call, request| async move {
+        let sharing = shares(&call)?.share(call.context(), request).await?;
         Ok(with_links(&call, sharing))
     });
-    table.serve(|call, ask| async move {
-        let sharing = shares(&call)?.unshare(call.context(), ask).await?;
+    table.serve(|call, request| async move {
+        let sharing = shares(&call)?.unshare(call.context(), request).await?;
         Ok(with_links(&call, sharing))
     });
-    table.serve(|call, ask| async move {
-        let sharing = shares(&call)?.restrict(call.context(), ask).await?;
+    table.serve(|call, request| async move {
+        let sharing = shares(&call)?.restrict(call.context(), request).await?;
         Ok(with_links(&call, sharing))
     });
-    table.serve(|call, ask| async move { shares(&call)?.who(call.context(), ask).await });
-    table.serve(|call, ask| async move { shares(&call)?.why(call.context(), ask).await });
-    table.serve(|call, ask| async move { shares(&call)?.change_group(call.context(), ask).await });
+    table.serve(|call, request| async move { shares(&call)?.who(call.context(), request).await });
+    table.serve(|call, request| async move { shares(&call)?.why(call.context(), request).await });
+    table.serve(|call, request| async move {
+        shares(&call)?.change_group(call.context(), request).await
+    });
     table.serve(|call, _: ListGroups| async move { shares(&call)?.groups(call.context()).await });
-    table.serve(|call, ask| async move {
-        let mut link = links(&call)?.create(call.context(), ask).await?;
+    table.serve(|call, request| async move {
+        let mut link = links(&call)?.create(call.context(), request).await?;
         if let (Some(address), Some(url)) = (&mut link.address, &call.services()?.public_url) {
             address.insert_str(0, url);
         }
@@ -45,8 +47,8 @@ pub(super) fn serve(table: &mut Table) {
     table.serve(|call, _: ListPublicLinks| async move {
         Ok(links(&call)?.list(&call.context().principal))
     });
-    table.serve(|call, ask: RevokePublicLink| async move {
-        links(&call)?.revoke(call.context(), &ask.id).await
+    table.serve(|call, request: RevokePublicLink| async move {
+        links(&call)?.revoke(call.context(), &request.id).await
     });
     relations(table);
     entities(table);
@@ -63,28 +65,29 @@ fn relations(table: &mut Table) {
     table.serve(
         |call, _: GetRelationSchema| async move { shares(&call)?.schema(call.context()).await },
     );
-    table.serve(|call, ask| async move {
+    table.serve(|call, request| async move {
         shares(&call)?
-            .set_schema(call.context(), ask)
+            .set_schema(call.context(), request)
             .await
             .map(CurrentRevision::from)
     });
-    table.serve(|call, ask| async move {
+    table.serve(|call, request| async move {
         shares(&call)?
-            .write(call.context(), ask)
+            .write(call.context(), request)
             .await
             .map(CurrentRevision::from)
     });
-    table.serve(|call, ask| async move { shares(&call)?.check(call.context(), ask).await });
-    table.serve(|call, mut ask: ReadRelations| async move {
-        ask.limit = Some(page_limit(ask.limit)?);
-        shares(&call)?.read(call.context(), ask).await
+    table.serve(|call, request| async move { shares(&call)?.check(call.context(), request).await });
+    table.serve(|call, mut request: ReadRelations| async move {
+        request.limit = Some(page_limit(request.limit)?);
+        shares(&call)?.read(call.context(), request).await
     });
-    table.serve(|call, mut ask: LookUpRelations| async move {
-        ask.limit = Some(page_limit(ask.limit)?);
-        shares(&call)?.look_up(call.context(), ask).await
+    table.serve(|call, mut request: LookUpRelations| async move {
+        request.limit = Some(page_limit(request.limit)?);
+        shares(&call)?.look_up(call.context(), request).await
     });
-    table.serve(|call, ask| async move { shares(&call)?.expand(call.context(), ask).await });
+    table
+        .serve(|call, request| async move { shares(&call)?.expand(call.context(), request).await });
     table.serve(watch);
 }
 
@@ -96,8 +99,8 @@ fn entities(table: &mut Table) {
     table.handle(
         |call, Unrelate(id)| async move { shares(&call)?.unrelate(call.context(), &id).await },
     );
-    table.handle(|call, ask: ListRelationships| async move {
-        let (subject, object) = (ask.subject.as_ref(), ask.object.as_ref());
+    table.handle(|call, request: ListRelationships| async move {
+        let (subject, object) = (request.subject.as_ref(), request.object.as_ref());
         let found = shares(&call)?.relationships(call.context(), subject, object);
         found.await
     });
@@ -122,11 +125,11 @@ fn parts((subject, relation, object): &Triple) -> (&Entity, &str, &Entity) {
     (subject, relation, object)
 }
 
-async fn watch(call: Call, ask: WatchRelations) -> Result<RelationChanges> {
+async fn watch(call: Call, request: WatchRelations) -> Result<RelationChanges> {
     const WAIT: Duration = Duration::from_secs(30);
     let shares = shares(&call)?;
     shares.administer(call.context()).await?;
-    let Some(after) = ask.after else {
+    let Some(after) = request.after else {
         return changes(&call, call.files.revision().await?).await;
     };
     let found = changes(&call, after).await?;

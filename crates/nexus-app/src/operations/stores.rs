@@ -11,40 +11,45 @@ use nexus_fs::NewStoreMount;
 use nexus_kernel::{Outcome, Result};
 use nexus_services::task::to_the_end;
 
-use super::jobs::attend;
+use super::jobs::track;
 use super::{Call, Table};
 
 pub(super) fn serve(table: &mut Table) {
-    table.serve(|call, ask: MountStore| async move {
-        let mut new = NewStoreMount::new(ask.store);
-        new.read_only = ask.read_only;
-        new.fresh = ask.fresh_ms.map_or(new.fresh, Duration::from_millis);
-        call.files.mount_store(&ask.path, new).await
+    table.serve(|call, request: MountStore| async move {
+        let mut new = NewStoreMount::new(request.store);
+        new.read_only = request.read_only;
+        new.fresh = request.fresh_ms.map_or(new.fresh, Duration::from_millis);
+        call.files.mount_store(&request.path, new).await
     });
     table.serve(|call, _: ListStores| async move { call.files.mounted_stores().await });
-    table.serve(|call, ask: UnmountStore| async move { call.files.unmount_store(&ask.path).await });
-    table.serve(|call, ask: SyncStore| async move {
-        let (kind, path) = (JobKind::SyncStore, Some(ask.path.clone()));
-        let ticket = attend(&call, ask!(StartJob { kind, path })).await?;
-        let sync = match ask.shallow {
-            true => call.files.sync_directory(&ask.path).boxed(),
-            false => call.files.sync_store_with(&ask.path, &ticket).boxed(),
-        };
-        ticket.run(sync).await
+    table.serve(|call, request: UnmountStore| async move {
+        call.files.unmount_store(&request.path).await
     });
-    table.serve(|call, ask| {
+    table.serve(|call, request: SyncStore| async move {
+        let (kind, path) = (JobKind::SyncStore, Some(request.path.clone()));
+        let job_handle = track(&call, ask!(StartJob { kind, path })).await?;
+        let sync = match request.shallow {
+            true => call.files.sync_directory(&request.path).boxed(),
+            false => call
+                .files
+                .sync_store_with(&request.path, &job_handle)
+                .boxed(),
+        };
+        job_handle.run(sync).await
+    });
+    table.serve(|call, request| {
         to_the_end(async move {
             let vault = call.services()?.vault()?;
-            reopened(&call, vault.set(call.context(), ask).await).await
+            reopened(&call, vault.set(call.context(), request).await).await
         })
     });
     table.serve(|call, _: ListCredentials| async move {
         call.services()?.vault()?.list(call.context()).await
     });
-    table.serve(|call, ask: RemoveCredential| {
+    table.serve(|call, request: RemoveCredential| {
         to_the_end(async move {
             let vault = call.services()?.vault()?;
-            reopened(&call, vault.remove(call.context(), &ask.name).await).await
+            reopened(&call, vault.remove(call.context(), &request.name).await).await
         })
     });
 }

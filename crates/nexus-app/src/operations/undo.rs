@@ -8,27 +8,27 @@ use nexus_service_api::check_actor;
 use super::Table;
 
 pub(super) fn serve(table: &mut Table) {
-    table.serve(|call, ask: Undo| async move {
+    table.serve(|call, request: Undo| async move {
         let options = convert!(UndoOptions {
-            what: what(&ask)?,
-            ..ask.{dry_run, on_conflict, path_prefix, durability}
+            what: what(&request)?,
+            ..request.{dry_run, on_conflict, path_prefix, durability}
         });
-        let undone = call.files.undo_discarding(options, &ask.discard);
+        let undone = call.files.undo_discarding(options, &request.discard);
         undone.await.map(Into::into)
     });
-    table.serve(|call, ask: Restore| async move {
-        let options = convert!(RestoreOptions { ..ask.{dry_run, paths, durability} });
+    table.serve(|call, request: Restore| async move {
+        let options = convert!(RestoreOptions { ..request.{dry_run, paths, durability} });
         let restored = call
             .files
-            .restore(&ask.path, At::try_from(&ask.at)?, options);
+            .restore(&request.path, At::try_from(&request.at)?, options);
         restored.await.map(Into::into)
     });
 }
 
-fn what(ask: &Undo) -> Result<UndoWhat> {
-    let bounds = ask.since.is_some() || ask.until.is_some();
-    let range = (ask.from, ask.to);
-    match (ask.operation, range, &ask.session, &ask.actor) {
+fn what(request: &Undo) -> Result<UndoWhat> {
+    let bounds = request.since.is_some() || request.until.is_some();
+    let range = (request.from, request.to);
+    match (request.operation, range, &request.session, &request.actor) {
         (Some(revision), (None, None), None, None) if !bounds => {
             Ok(UndoWhat::Operation(Revision(revision)))
         }
@@ -43,8 +43,8 @@ fn what(ask: &Undo) -> Result<UndoWhat> {
             check_actor(actor)?;
             Ok(UndoWhat::OfActor {
                 actor: actor.clone(),
-                since: ask.since.as_ref().map(At::try_from).transpose()?,
-                until: ask.until.as_ref().map(At::try_from).transpose()?,
+                since: request.since.as_ref().map(At::try_from).transpose()?,
+                until: request.until.as_ref().map(At::try_from).transpose()?,
             })
         }
         _ => Err(Error::invalid(

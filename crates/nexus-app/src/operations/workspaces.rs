@@ -12,40 +12,43 @@ use super::Table;
 use crate::paging::page_limit;
 
 pub(super) fn serve(table: &mut Table) {
-    table.serve(|call, ask: RegisterWorkspace| async move {
+    table.serve(|call, request: RegisterWorkspace| async move {
         let new = convert!(NewWorkspace {
-            ttl: ask.ttl_ms.map(Duration::from_millis),
-            ..ask.{name, description, tags, metadata, session}
+            ttl: request.ttl_ms.map(Duration::from_millis),
+            ..request.{name, description, tags, metadata, session}
         });
-        let registered = call.files.register_workspace(&ask.path, new);
+        let registered = call.files.register_workspace(&request.path, new);
         registered.await.map(Into::into)
     });
-    table.serve(|call, ask: UnregisterWorkspace| async move {
-        let was = call.files.unregister_workspace(&ask.path);
+    table.serve(|call, request: UnregisterWorkspace| async move {
+        let was = call.files.unregister_workspace(&request.path);
         was.await.map(Into::into)
     });
-    table.serve(|call, ask: GetWorkspace| async move {
-        call.files.workspace(&ask.path).await.map(Into::into)
+    table.serve(|call, request: GetWorkspace| async move {
+        call.files.workspace(&request.path).await.map(Into::into)
     });
-    table.serve(|call, ask: ListWorkspaces| async move {
-        let limit = page_limit(ask.limit)?;
-        let page = call.files.workspaces(limit, ask.cursor.as_deref());
+    table.serve(|call, request: ListWorkspaces| async move {
+        let limit = page_limit(request.limit)?;
+        let page = call.files.workspaces(limit, request.cursor.as_deref());
         page.await.map(Into::into)
     });
-    table.change(|call, ask: MakeFork| async move {
-        let options = convert!(ForkOptions { ..ask.{parents, durability} });
-        let made = call.files.fork(&ask.from, &ask.to, options);
+    table.change(|call, request: MakeFork| async move {
+        let options = convert!(ForkOptions { ..request.{parents, durability} });
+        let made = call.files.fork(&request.from, &request.to, options);
         made.await.map(Into::into)
     });
-    table.serve(|call, ask: ListForks| async move {
-        let limit = page_limit(ask.limit)?;
+    table.serve(|call, request: ListForks| async move {
+        let limit = page_limit(request.limit)?;
         let page = call
             .files
-            .forks(ask.of.as_deref(), limit, ask.cursor.as_deref());
+            .forks(request.of.as_deref(), limit, request.cursor.as_deref());
         page.await.map(Into::into)
     });
-    table.serve(|call, ask: Merge| async move {
-        let options = convert!(MergeOptions { ..ask.{into, strategy, dry_run, durability} });
-        call.files.merge(&ask.fork, options).await.map(Into::into)
+    table.serve(|call, request: Merge| async move {
+        let options = convert!(MergeOptions { ..request.{into, strategy, dry_run, durability} });
+        call.files
+            .merge(&request.fork, options)
+            .await
+            .map(Into::into)
     });
 }

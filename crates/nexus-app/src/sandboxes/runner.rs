@@ -59,7 +59,8 @@ impl Runner {
         };
         for left in fs::read_dir(&runner.folder).into_iter().flatten().flatten() {
             if let Err(error) = runner.forget(&left.file_name().to_string_lossy()).await {
-                tracing::warn!(%error, "failed to remove a sandbox left by an earlier start of the node");
+                tracing::warn!(%error, "failed to remove a sandbox left by an earlier start of \
+                     the node");
             }
         }
         runner
@@ -72,15 +73,15 @@ impl Runner {
         }
         let mut command = self.command(sandbox, bearer, BEGIN_WITHIN);
         command.args(["run", "-q", "--name", &sandbox.id, "--on"]);
-        command.arg(format!("nx:{}", sandbox.asked.directory));
+        command.arg(format!("nx:{}", sandbox.settings.directory));
         // These rules also apply to later commands in the same run.
         for path in self.hidden.iter().chain([&self.folder]) {
             command.arg("--hidden").arg(path);
         }
         command.args(["--", "true"]);
         let ran = finish(&mut command, sandbox, "", BEGIN_WITHIN).await?;
-        let message = "cannot create the sandbox; it needs a directory that the key may write to, and \
-             FUSE and user namespaces on the node's machine";
+        let message = "cannot create the sandbox; it needs a directory that the key may write to, \
+             and FUSE and user namespaces on the node's machine";
         match ran.status {
             0 => Ok(()),
             _ => Err(Error::unavailable(message).with("cause", ran.stderr.trim())),
@@ -167,8 +168,8 @@ async fn finish(
     };
     let ((), (stdout, more_out), (stderr, more_errors), status) = tokio::join!(
         feed,
-        beginning(stdout),
-        beginning(stderr),
+        read_output(stdout),
+        read_output(stderr),
         wait(&mut child, sandbox)
     );
     let (status, took) = (status.map_err(lost)?, started.elapsed());
@@ -197,7 +198,7 @@ async fn wait(child: &mut Child, sandbox: &Sandbox) -> io::Result<i32> {
 }
 
 /// Reads an output stream to its end. Returns the beginning, and whether it was truncated.
-async fn beginning(output: Option<impl AsyncRead + Unpin>) -> (String, bool) {
+async fn read_output(output: Option<impl AsyncRead + Unpin>) -> (String, bool) {
     let Some(mut output) = output else {
         return Default::default();
     };

@@ -91,7 +91,8 @@ async fn run(
             sandbox.stop().await;
         }
         if let Err(error) = keys.revoke(&owner, &key.info.key_id).await {
-            tracing::warn!(%error, "failed to revoke the key of a workflow command; the key will expire by itself");
+            tracing::warn!(%error, "failed to revoke the key of a workflow command; the key will \
+                 expire by itself");
         }
     });
     let new = NewSandbox {

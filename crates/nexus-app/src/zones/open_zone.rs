@@ -7,7 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::{Passage, ServedZone};
+use crate::{ConsistencyLevel, ServedZone};
 
 /// A zone stays open for at least this multiple of the time that it took to open.
 const OPENINGS: u32 = 20;
@@ -38,11 +38,11 @@ impl OpenZone {
         }
     }
 
-    pub(super) async fn may_answer(&self, passage: Option<Passage>) -> bool {
+    pub(super) async fn may_answer(&self, consistency: Option<ConsistencyLevel>) -> bool {
         match &self.zone.services.gate {
-            Some(gate) => passage
-                .unwrap_or_else(Passage::now)
-                .enter(&**gate)
+            Some(barrier) => consistency
+                .unwrap_or_else(ConsistencyLevel::now)
+                .enter(&**barrier)
                 .await
                 .is_ok(),
             None => true,

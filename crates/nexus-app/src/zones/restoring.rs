@@ -21,15 +21,17 @@ impl Zones {
         self: Arc<Self>,
         root: ServedZone,
         who: Context,
-        ask: ImportZone,
+        request: ImportZone,
         archive: ByteStream,
     ) -> Result<RestoreReport> {
         to_the_end(async move {
-            let staged = self.list.stage(&who, &ask, self.host.bucket()).await?;
-            let _turn = self.turn(&staged.name).await;
-            let filled = self.fill(&root, &who, &staged, &ask.name, archive).await;
+            let staged = self.list.stage(&who, &request, self.host.bucket()).await?;
+            let _guard = self.zone_lock(&staged.name).await;
+            let filled = self
+                .fill(&root, &who, &staged, &request.name, archive)
+                .await;
             let swapped = match &filled {
-                Ok(_) => self.swap(&who, &staged, &ask).await,
+                Ok(_) => self.swap(&who, &staged, &request).await,
                 Err(_) => Ok(()),
             };
             // If the outcome of the swap is unknown, the zone may use either set of stores. The
@@ -51,15 +53,16 @@ impl Zones {
         archive: ByteStream,
     ) -> Result<RestoreReport> {
         let present = self.enter(root, name, None).await.unwrap_or_else(|error| {
-            tracing::warn!(%error, zone = name, "cannot open the zone that is being replaced, so its revocations of keys and \
-                 links are not carried over");
+            tracing::warn!(%error, zone = name, "cannot open the zone that is being replaced, so \
+                 its revocations of keys and links are not carried over");
             None
         });
         let replaced = present.as_ref().map(|open_zone| &open_zone.zone.app.zone);
         let report = self.host.import(staged, name, archive, replaced).await?;
         if let (Some(problem), Ok(_)) = (report.problems.first(), self.list.find(name)) {
             return Err(Error::corrupt(
-                "the zone was not replaced, because its backup is incomplete; use another backup, or destroy the zone first",
+                "the zone was not replaced, because its backup is incomplete; use another backup, \
+                     or destroy the zone first",
             )
             .with("problem", problem));
         }
@@ -72,10 +75,10 @@ impl Zones {
 
     /// Replaces the zone's stores with the staged ones. New requests wait for the zone's lock, and
     /// then open the restored stores.
-    async fn swap(&self, who: &Context, staged: &ListedZone, ask: &ImportZone) -> Result<()> {
-        let _turn = self.turn(&ask.name).await;
-        self.shut(&ask.name).await;
-        self.list.swap(who, staged, ask).await
+    async fn swap(&self, who: &Context, staged: &ListedZone, request: &ImportZone) -> Result<()> {
+        let _guard = self.zone_lock(&request.name).await;
+        self.shut(&request.name).await;
+        self.list.swap(who, staged, request).await
     }
 
     /// Erases the stores of a failed restore, or those that a restore has replaced.

@@ -14,9 +14,9 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::io::{DuplexStream, copy_bidirectional, duplex};
 use tokio::sync::{Mutex, watch};
 
-use crate::asked::Asked;
-use crate::door::Door;
-use crate::gate::{as_member, unanswered};
+use crate::protocol::Protocol;
+use crate::read_barrier::{as_member, leader_lost};
+use crate::request_class::RequestClass;
 use crate::serve::STREAMS_MAX;
 use crate::tls::Stream;
 
@@ -41,16 +41,18 @@ impl Upstream {
         }
     }
 
-    pub(super) async fn ask(&self, request: Request, asked: Asked) -> Response {
-        let door = Door::of(request.uri().path());
+    pub(super) async fn forward(&self, request: Request, class: RequestClass) -> Response {
+        let protocol = Protocol::of(request.uri().path());
         let answer = match request.version() {
-            Version::HTTP_2 => self.ask_in_two(request).await,
-            _ => self.ask_in_one(request).await,
+            Version::HTTP_2 => self.forward_http2(request).await,
+            _ => self.forward_http1(request).await,
         };
         match answer {
             Ok(answer) => answer.map(Body::new),
-            Err(why) if asked == Asked::Read => as_member(door.refuse(unanswered().because(why))),
-            Err(why) => as_member(door.refuse(unanswered().because(why).outcome_unknown())),
+            Err(why) if class == RequestClass::Read => {
+                as_member(protocol.refuse(leader_lost().because(why)))
+            }
+            Err(why) => as_member(protocol.refuse(leader_lost().because(why).outcome_unknown())),
         }
     }
 
@@ -60,7 +62,7 @@ impl Upstream {
         TokioIo::new(own)
     }
 
-    async fn ask_in_one(&self, mut request: Request) -> hyper::Result<Response<Incoming>> {
+    async fn forward_http1(&self, mut request: Request) -> hyper::Result<Response<Incoming>> {
         let mut open = self.one.lock().await;
         let is_ready = match &mut *open {
             Some(sender) => sender.ready().await.is_ok(),
@@ -88,7 +90,7 @@ impl Upstream {
         Ok(answer)
     }
 
-    async fn ask_in_two(&self, request: Request) -> hyper::Result<Response<Incoming>> {
+    async fn forward_http2(&self, request: Request) -> hyper::Result<Response<Incoming>> {
         let mut open = self.two.lock().await;
         let mut sender = match open.as_ref().filter(|sender| !sender.is_closed()) {
             Some(sender) => sender.clone(),

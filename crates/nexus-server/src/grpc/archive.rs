@@ -15,7 +15,7 @@ use nexus_proto::v1::{
 use tonic::{Request, Status, Streaming};
 
 use super::Answers;
-use super::content::{broken_off, pieces};
+use super::content::{interrupted, pieces};
 use crate::shared::Shared;
 
 /// The maximum number of blob names in one message.
@@ -27,13 +27,13 @@ pub(super) async fn import(
 ) -> Result<RestoreReport> {
     let zone = shared.client_of(request.extensions(), None)?;
     let mut messages = request.into_inner();
-    let first = messages.message().await.map_err(broken_off)?;
+    let first = messages.message().await.map_err(interrupted)?;
     let Some(ImportPart::Begin(begin)) = first.and_then(|first| first.part) else {
         return Err(Error::invalid(
             "the first message of an import must name the zone",
         ));
     };
-    let archive = messages.map(|message| match message.map_err(broken_off)?.part {
+    let archive = messages.map(|message| match message.map_err(interrupted)?.part {
         Some(ImportPart::Data(data)) => Ok(data),
         _ => Err(Error::invalid(
             "all messages of an import after the first must contain data",
@@ -49,7 +49,7 @@ pub(super) async fn export(
 ) -> Result<Answers<ExportResponse>> {
     let zone = shared.client_of(request.extensions(), None)?;
     let mut messages = request.into_inner();
-    let first = messages.message().await.map_err(broken_off)?;
+    let first = messages.message().await.map_err(interrupted)?;
     let export = match first.and_then(|first| first.part) {
         Some(Part::Begin(ExportBegin { secrets })) => ExportArchive::Whole { secrets },
         Some(Part::Resume(resume)) => {
@@ -79,7 +79,7 @@ fn progress(resume: ExportResume) -> Result<Progress> {
 }
 
 fn names(message: Result<ExportRequest, Status>) -> Result<Vec<BlobName>> {
-    match message.map_err(broken_off)?.part {
+    match message.map_err(interrupted)?.part {
         Some(Part::Blobs(BlobNames { names })) if names.len() <= NAMES_MAX => {
             names.iter().map(|name| asked_name(name)).collect()
         }

@@ -22,14 +22,14 @@ pub(super) async fn read(
     request: Request<ReadRequest>,
 ) -> Result<Answers<ReadResponse>> {
     let zone = shared.client_of(request.extensions(), None)?;
-    let ask = request.into_inner();
+    let request = request.into_inner();
     let options = ReadOptions {
-        at: ask.at.into(),
-        offset: ask.offset,
-        length: ask.length,
-        version: ask.version,
+        at: request.at.into(),
+        offset: request.offset,
+        length: request.length,
+        version: request.version,
     };
-    let path = ask.path;
+    let path = request.path;
     let content = zone.call(OpenFile { path, options }).await?;
     let header = ReadPart::Header(ReadHeader {
         stat: Some(content.stat.into_message()),
@@ -47,13 +47,13 @@ pub(super) async fn write(
 ) -> Result<Changed> {
     let zone = shared.client_of(request.extensions(), None)?;
     let mut messages = request.into_inner();
-    let first = messages.message().await.map_err(broken_off)?;
+    let first = messages.message().await.map_err(interrupted)?;
     let Some(WritePart::Header(header)) = first.and_then(|first| first.part) else {
         return Err(Error::invalid(
             "the first message of a write must be its header",
         ));
     };
-    let pieces = messages.map(|message| match message.map_err(broken_off)?.part {
+    let pieces = messages.map(|message| match message.map_err(interrupted)?.part {
         Some(WritePart::Data(bytes)) => Ok(bytes),
         None => Ok(Bytes::new()),
         Some(WritePart::Header(_)) => Err(Error::invalid(
@@ -68,7 +68,7 @@ pub(super) async fn write(
     zone.call(write).await.map(Wire::into_message)
 }
 
-pub(super) fn broken_off(source: Status) -> Error {
+pub(super) fn interrupted(source: Status) -> Error {
     if source.code() == Code::OutOfRange {
         return too_large(&source);
     }

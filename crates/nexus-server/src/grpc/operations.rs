@@ -47,14 +47,17 @@ pub(super) fn router(table: &'static [Served]) -> Router<Shared> {
 async fn answer(shared: Shared, served: &'static Served, request: http::Request<Body>) -> Response {
     let response = match (&served.message, &served.message_items) {
         (Some(codec), _) => {
-            let service = service_fn(|ask| call(&shared, served, codec, ask).map(reply));
+            let service = service_fn(|message| call(&shared, served, codec, message).map(reply));
             let mut server = server_of(&shared, served, Replies);
             server.unary(service, request).boxed().await
         }
         (None, Some(codec)) => {
             let items = |items: encoded::EncodedItems| items.map_err(status).boxed();
-            let service =
-                service_fn(|ask| call(&shared, served, codec, ask).map_ok(items).map(reply));
+            let service = service_fn(|message| {
+                call(&shared, served, codec, message)
+                    .map_ok(items)
+                    .map(reply)
+            });
             let mut server = server_of(&shared, served, Encoded);
             server.server_streaming(service, request).boxed().await
         }

@@ -27,9 +27,9 @@ const MESSAGE_BYTES_MAX: usize = 4 << 20;
 /// Streams the commits of the feed, one message each, until the node stops.
 pub(super) async fn watch(shared: Shared, request: Request<Bytes>) -> Result<Answers<Bytes>> {
     let zone = shared.client_of(request.extensions(), None)?;
-    let Raw(ask) = Raw::<WatchRequest>::decode(request.into_inner())?;
-    let in_parts = ask.in_parts;
-    let feed = zone.call(parse(ask)?).await?;
+    let Raw(request) = Raw::<WatchRequest>::decode(request.into_inner())?;
+    let in_parts = request.in_parts;
+    let feed = zone.call(parse(request)?).await?;
     let batches = stream::try_unfold(feed, move |mut feed| async move {
         let batch = feed.next().await.map_err(status)?;
         let mut messages = encoded(&batch);
@@ -56,8 +56,8 @@ fn message(record: Record) -> Bytes {
     nexus_api::Record::from(record).encode()
 }
 
-fn parse(ask: WatchRequest) -> Result<Watch> {
-    let start = match (ask.after, ask.after_sequence, ask.cursor) {
+fn parse(request: WatchRequest) -> Result<Watch> {
+    let start = match (request.after, request.after_sequence, request.cursor) {
         (None, None, None) => WatchStart::Now,
         (Some(after), sequence, None) => WatchStart::After(FeedPosition {
             revision: Revision(after),
@@ -82,13 +82,13 @@ fn parse(ask: WatchRequest) -> Result<Watch> {
         name.to_lowercase().parse::<ChangeKind>().map(Into::into)
     };
     let query = WatchQuery {
-        patterns: ask.patterns,
-        kinds: ask.kinds.into_iter().map(kind).collect::<Result<_>>()?,
-        actor: ask.actor,
-        session: ask.session,
+        patterns: request.patterns,
+        kinds: request.kinds.into_iter().map(kind).collect::<Result<_>>()?,
+        actor: request.actor,
+        session: request.session,
         start,
-        durable: ask.durable,
+        durable: request.durable,
     };
-    let zone = ask.zone;
+    let zone = request.zone;
     Ok(Watch { query, zone })
 }

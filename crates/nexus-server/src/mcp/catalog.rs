@@ -14,7 +14,7 @@ use nexus_service_api::Context;
 use serde_json::{Map, Value};
 
 use crate::shared::Shared;
-use crate::{audit, door};
+use crate::{audit, protocol};
 
 /// The operations that have a single response in JSON.
 pub(crate) struct Catalog(pub(crate) Shared);
@@ -55,7 +55,7 @@ impl Operations for Catalog {
             // The other tools are still listed if workflows are not available or their node is
             // down.
             let tools = zone.call(ListWorkflowTools::default()).await;
-            tools.inspect_err(door::log).unwrap_or_default()
+            tools.inspect_err(protocol::log).unwrap_or_default()
         })
     }
 

@@ -10,7 +10,7 @@ use utoipa::IntoParams;
 
 use super::extract::{Query, Zone};
 use super::problem::{self, Answer};
-use crate::door;
+use crate::protocol;
 
 const MEDIA_TYPE: &str = "application/vnd.nexus.zone-archive";
 
@@ -43,7 +43,7 @@ pub(super) async fn archive(
     // Wait for the first block, so that an immediate failure is an error response and not a
     // truncated body.
     let first = blocks.try_next().await?;
-    let rest = blocks.inspect_err(door::log);
+    let rest = blocks.inspect_err(protocol::log);
     let body = Body::from_stream(stream::iter(first.map(Ok)).chain(rest));
     let headers = [
         (CONTENT_TYPE, MEDIA_TYPE),

@@ -87,7 +87,7 @@ pub(super) async fn read(
     headers: HeaderMap,
 ) -> Answer<Response> {
     let opened = open(&zone, &path, query.options(&headers)?, &headers).await?;
-    if let Some(response) = judged(&headers, opened.stat(), &path)? {
+    if let Some(response) = conditional_response(&headers, opened.stat(), &path)? {
         return Ok(response);
     }
     let (content, status) = match opened {
@@ -108,7 +108,7 @@ pub(super) async fn read(
 
 /// Returns a 304 or 412 response if the conditional headers call for one. They are evaluated in the
 /// order of RFC 9110, section 13.2.2.
-fn judged(headers: &HeaderMap, stat: &Stat, path: &str) -> Result<Option<Response>> {
+fn conditional_response(headers: &HeaderMap, stat: &Stat, path: &str) -> Result<Option<Response>> {
     if !is_as_expected(headers, stat)? {
         let error =
             Error::conflict("the file does not match the request's precondition; read it again");
@@ -245,7 +245,7 @@ pub(super) async fn head(
         Some(stat) => stat,
         None => content(&zone, &path, options).await?.stat,
     };
-    if let Some(response) = judged(&headers, &stat, &path)? {
+    if let Some(response) = conditional_response(&headers, &stat, &path)? {
         return Ok(response);
     }
     let mut answer = file_headers(&stat, &path);
@@ -416,13 +416,13 @@ async fn incoming(body: Body) -> Result<requests::Body> {
     Ok(match body.size_hint().exact() {
         Some(bytes) if bytes <= SMALL_BYTES_MAX => {
             let collected = http_body_util::BodyExt::collect(body).await;
-            requests::Body::Whole(collected.map_err(broken_off)?.to_bytes())
+            requests::Body::Whole(collected.map_err(interrupted)?.to_bytes())
         }
-        _ => requests::Body::Streamed(Box::pin(body.into_data_stream().map_err(broken_off))),
+        _ => requests::Body::Streamed(Box::pin(body.into_data_stream().map_err(interrupted))),
     })
 }
 
-fn broken_off(source: axum::Error) -> Error {
+fn interrupted(source: axum::Error) -> Error {
     Error::invalid("the request body was interrupted and nothing was changed; send it again")
         .because(source)
 }

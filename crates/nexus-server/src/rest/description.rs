@@ -15,8 +15,8 @@ pub(super) const REVISION: HeaderName = HeaderName::from_static("x-nexus-revisio
 
 /// Adds the operations to the OpenAPI document, with the schemas that they refer to.
 pub(super) fn describe(api: &mut Value, table: &'static [Served]) {
-    let mut asked = generator(Contract::Deserialize, false);
-    let mut answered = generator(Contract::Serialize, false);
+    let mut request_schemas = generator(Contract::Deserialize, false);
+    let mut response_schemas = generator(Contract::Serialize, false);
     for served in table.iter().filter(|served| !served.row.address.is_empty()) {
         let request = schema_of_request(served);
         let parameters = parameters(served, &request);
@@ -28,15 +28,16 @@ pub(super) fn describe(api: &mut Value, table: &'static [Served]) {
                 "content": { "application/json": { "schema": { "$ref": "#/components/schemas/Error" } } },
             } },
         });
-        tell(&mut operation, served, &request);
+        add_documentation(&mut operation, served, &request);
         // A request becomes a named schema only if all its fields are in the body.
-        let ask = match served.row.asks {
-            Asks::Body if parameters.is_empty() => request_schema(served, &mut asked),
+        let body_schema = match served.row.asks {
+            Asks::Body if parameters.is_empty() => request_schema(served, &mut request_schemas),
             _ => request,
         };
-        let answer = answer_schema(served, &mut answered);
+        let answer = answer_schema(served, &mut response_schemas);
         if served.row.asks == Asks::Body {
-            let content = json!({ "application/json": { "schema": without(ask, &parameters) } });
+            let content =
+                json!({ "application/json": { "schema": without(body_schema, &parameters) } });
             operation["requestBody"] = json!({ "required": true, "content": content });
         }
         let media_type = served.json.as_ref().map_or(NDJSON, |_| "application/json");
@@ -52,15 +53,15 @@ pub(super) fn describe(api: &mut Value, table: &'static [Served]) {
         }
         api["paths"][served.row.address][verb(served.row.verb)] = operation;
     }
-    let requests = asked.take_definitions(true).into_iter();
-    for (name, schema) in requests.chain(answered.take_definitions(true)) {
+    let requests = request_schemas.take_definitions(true).into_iter();
+    for (name, schema) in requests.chain(response_schemas.take_definitions(true)) {
         api["components"]["schemas"][name] = schema;
     }
 }
 
 /// Sets the summary and description from the request's doc comment. The first paragraph is the
 /// summary.
-fn tell(operation: &mut Value, served: &Served, request: &Schema) {
+fn add_documentation(operation: &mut Value, served: &Served, request: &Schema) {
     let text = request.get("description").and_then(Value::as_str);
     let text = text.unwrap_or_default();
     let (line, more) = text.split_once("\n\n").unwrap_or((text, ""));

@@ -20,7 +20,7 @@ use super::content::{self, ReadQuery};
 use super::extract::{FilePath, Query, Zone};
 use super::problem::{Answer, Problem};
 use crate::credential::{LINKS, authorization};
-use crate::door::Door;
+use crate::protocol::Protocol;
 use crate::shared::Shared;
 
 pub(crate) fn router() -> Router<Shared> {
@@ -42,7 +42,7 @@ async fn follow(
 ) -> Response {
     let shown = show(&shared, uri.path(), page, headers).await;
     let mut response =
-        shown.unwrap_or_else(|Problem(error)| Door::Plain.refuse(without_path(error)));
+        shown.unwrap_or_else(|Problem(error)| Protocol::Plain.refuse(without_path(error)));
     let headers = response.headers_mut();
     if let Some(challenge) = headers.get_mut(WWW_AUTHENTICATE) {
         *challenge = HeaderValue::from_static("Basic realm=\"link\", charset=\"UTF-8\"");
@@ -56,8 +56,8 @@ async fn follow(
 }
 
 async fn show(shared: &Shared, address: &str, page: Page, headers: HeaderMap) -> Answer<Response> {
-    let asked = &address[LINKS.len()..];
-    let (token, below) = asked.split_once('/').unwrap_or((asked, ""));
+    let suffix = &address[LINKS.len()..];
+    let (token, below) = suffix.split_once('/').unwrap_or((suffix, ""));
     let (top, zone) = shared.follow_link(token, password(&headers)).await?;
     let path = match percent_decode_str(below.trim_end_matches('/')).decode_utf8_lossy() {
         below if below.is_empty() => top,

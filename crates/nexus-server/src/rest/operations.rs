@@ -24,7 +24,7 @@ use crate::shared::Shared;
 use nexus_app::encoded::{Answer, Served, WRONG_JSON};
 
 /// The REST route of one operation.
-struct Place {
+struct Route {
     served: &'static Served,
     /// Converts URL parameters to the fields of the operation's request.
     parameters: Parameters,
@@ -33,11 +33,11 @@ struct Place {
 pub(super) fn add(mut router: Router<Shared>, table: &'static [Served]) -> Router<Shared> {
     let addresses = table.iter().filter(|served| !served.row.address.is_empty());
     for served in addresses {
-        let place = Arc::new(Place {
+        let route = Arc::new(Route {
             served,
             parameters: Parameters::of(served),
         });
-        let serve = move |State(shared), request| async move { place.serve(shared, request).await };
+        let serve = move |State(shared), request| async move { route.serve(shared, request).await };
         let address = served.row.address;
         router = router.route(address, on(filter(served.row.verb), serve));
     }
@@ -54,13 +54,13 @@ fn filter(verb: Verb) -> MethodFilter {
     }
 }
 
-impl Place {
+impl Route {
     async fn serve(&self, shared: Shared, request: Request) -> Result<Response, Problem> {
         let (mut parts, body) = request.into_parts();
         let named = self.named(&mut parts, &shared).await?;
         let extensions = std::mem::take(&mut parts.extensions);
         let lines = accepts(&parts.headers, NDJSON);
-        let asked = match self.served.row.asks {
+        let json = match self.served.row.asks {
             Asks::Query => {
                 let given = query::<Vec<(String, String)>>(&parts.uri)?;
                 if self.served.row.verb != Verb::Get {
@@ -75,19 +75,19 @@ impl Place {
                 self.parameters.beside(named, body)?
             }
         };
-        let zone = shared.client_of(&extensions, Some(&asked))?;
-        let answer = self.answer(&zone, asked, lines).await;
+        let zone = shared.client_of(&extensions, Some(&json))?;
+        let answer = self.answer(&zone, json, lines).await;
         answer.map_err(|error| match self.served.row.asks {
             Asks::Query => in_address(error).into(),
             Asks::Body => error.into(),
         })
     }
 
-    async fn answer(&self, zone: &ZoneClient, asked: Bytes, lines: bool) -> Result<Response> {
+    async fn answer(&self, zone: &ZoneClient, json: Bytes, lines: bool) -> Result<Response> {
         match (&self.served.json, &self.served.json_items) {
-            (Some(codec), None) => Ok(answered(codec.call(zone, asked).await?)),
-            (Some(codec), Some(_)) if !lines => Ok(answered(codec.call(zone, asked).await?)),
-            (_, Some(codec)) => ndjson(codec.call(zone, asked).await?).await,
+            (Some(codec), None) => Ok(answered(codec.call(zone, json).await?)),
+            (Some(codec), Some(_)) if !lines => Ok(answered(codec.call(zone, json).await?)),
+            (_, Some(codec)) => ndjson(codec.call(zone, json).await?).await,
             (None, None) => Err(Error::unsupported(
                 "this operation is not available over REST",
             )),

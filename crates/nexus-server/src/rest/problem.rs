@@ -10,8 +10,8 @@ use nexus_kernel::{Error, Kind, Outcome};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::door::{self, ERROR_HEADER};
 use crate::error_table::codes;
+use crate::protocol::{self, ERROR_HEADER};
 
 /// An error returned by a REST handler.
 #[derive(Debug)]
@@ -73,15 +73,15 @@ impl Body {
 
 /// Logs an error that ends a stream, and returns its JSON.
 pub(super) fn ending_stream(error: &Error) -> String {
-    door::log(error);
+    protocol::log(error);
     serde_json::to_string(&Body::of(error)).expect("an error always serialises to JSON")
 }
 
 /// Returns the response for an internal server error.
 pub(crate) fn internal() -> Response {
     let error = Details {
-        kind: door::INTERNAL,
-        message: door::INTERNAL_MESSAGE.to_owned(),
+        kind: protocol::INTERNAL,
+        message: protocol::INTERNAL_MESSAGE.to_owned(),
         context: BTreeMap::new(),
         outcome: "unknown",
     };
@@ -89,7 +89,7 @@ pub(crate) fn internal() -> Response {
         error,
         detail: None,
     };
-    let headers = [(ERROR_HEADER, door::INTERNAL)];
+    let headers = [(ERROR_HEADER, protocol::INTERNAL)];
     (StatusCode::INTERNAL_SERVER_ERROR, headers, Json(body)).into_response()
 }
 
@@ -97,7 +97,7 @@ impl Problem {
     /// Builds the error response with the given HTTP status.
     pub(crate) fn with_status(self, status: StatusCode) -> Response {
         let error = self.0;
-        door::log(&error);
+        protocol::log(&error);
         let kind = [(ERROR_HEADER, error.kind().as_str())];
         let is_anonymous = error.kind() == Kind::Unauthenticated;
         let challenge = is_anonymous.then_some([(WWW_AUTHENTICATE, "Bearer")]);

@@ -3,14 +3,14 @@
 use std::io;
 use std::time::Duration;
 
-use nexus_server::for_tests::{PREFACE, Prompt};
+use nexus_server::for_tests::{HandshakeTimeout, PREFACE};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 
 const WITHIN: Duration = Duration::from_secs(60);
 
-fn connection() -> (DuplexStream, Prompt<DuplexStream>) {
+fn connection() -> (DuplexStream, HandshakeTimeout<DuplexStream>) {
     let (client, server) = duplex(1024);
-    (client, Prompt::new(server, WITHIN))
+    (client, HandshakeTimeout::new(server, WITHIN))
 }
 
 /// Says this, byte by byte, and then nothing; tells how the other side sees that.

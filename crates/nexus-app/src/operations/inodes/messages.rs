@@ -29,20 +29,20 @@ pub(super) fn stat(stat: nexus_fs::Stat) -> Stat {
     api::Stat::from(stat).give()
 }
 
-pub(super) fn attributes(ask: &SetInodeAttributesRequest) -> SetAttributes {
+pub(super) fn attributes(request: &SetInodeAttributesRequest) -> SetAttributes {
     convert!(SetAttributes {
-        accessed: ask.accessed_ns.map(Timestamp),
-        modified: ask.modified_ns.map(Timestamp),
-        ..ask.{mode, uid, gid, size}
+        accessed: request.accessed_ns.map(Timestamp),
+        modified: request.modified_ns.map(Timestamp),
+        ..request.{mode, uid, gid, size}
     })
 }
 
 /// Returns the name and the description of the inode to create.
-pub(super) fn new_inode(ask: MakeRequest) -> Result<(String, NewInode)> {
-    let kind = match ask.kind() {
+pub(super) fn new_inode(request: MakeRequest) -> Result<(String, NewInode)> {
+    let kind = match request.kind() {
         FileKind::File => NewKind::File,
         FileKind::Directory => NewKind::Directory,
-        FileKind::Symlink => NewKind::Symlink(ask.target),
+        FileKind::Symlink => NewKind::Symlink(request.target),
         FileKind::Unspecified => {
             return Err(Error::invalid(
                 "`kind` is required: a file, a directory or a symbolic link",
@@ -51,9 +51,9 @@ pub(super) fn new_inode(ask: MakeRequest) -> Result<(String, NewInode)> {
     };
     let new = convert!(NewInode {
         kind,
-        ..ask.{mode, uid, gid}
+        ..request.{mode, uid, gid}
     });
-    Ok((ask.name, new))
+    Ok((request.name, new))
 }
 
 pub(super) fn entry(entry: nexus_fs::DirEntry) -> DirectoryEntry {

@@ -22,44 +22,47 @@ const LOCK_WAIT_MS_MAX: u32 = 60_000;
 const NAMED_MAX: usize = 16_384;
 
 pub(super) fn serve(table: &mut Table) {
-    table.serve_message(|call, Raw(ask): Raw<ReadPastRequest>| async move {
-        check_length(ask.length)?;
-        let then = call.files.as_of(at(&ask.at)?).await?;
-        let file = then.open(Ino(ask.ino)).await?;
-        let data = file.read(ask.offset, ask.length as usize).await?;
+    table.serve_message(|call, Raw(request): Raw<ReadPastRequest>| async move {
+        check_length(request.length)?;
+        let then = call.files.as_of(at(&request.at)?).await?;
+        let file = then.open(Ino(request.ino)).await?;
+        let data = file.read(request.offset, request.length as usize).await?;
         Ok(Raw(ReadHandleResponse { data }))
     });
-    table.serve_message(|call, Raw(ask): Raw<OpenRequest>| async move {
-        let mode = match ask.write {
+    table.serve_message(|call, Raw(request): Raw<OpenRequest>| async move {
+        let mode = match request.write {
             true => OpenMode::ReadWrite,
             false => OpenMode::Read,
         };
-        let mut opened = open(&call, Ino(ask.ino), mode).await?;
-        if let Some(number) = opened.handle.filter(|_| ask.head > 0) {
+        let mut opened = open(&call, Ino(request.ino), mode).await?;
+        if let Some(number) = opened.handle.filter(|_| request.head > 0) {
             let open = call.zone()?.handles.get(&call.files, number)?;
-            let length = ask.head.min(HEAD_BYTES_MAX);
+            let length = request.head.min(HEAD_BYTES_MAX);
             opened.head = open.handle.read(0, length as usize).await?;
         }
         Ok(Raw(opened))
     });
-    table.serve_message(|call, Raw(ask): Raw<ReadHandleRequest>| async move {
-        check_length(ask.length)?;
-        let open = call.zone()?.handles.get(&call.files, ask.handle)?;
-        let data = open.handle.read(ask.offset, ask.length as usize).await?;
+    table.serve_message(|call, Raw(request): Raw<ReadHandleRequest>| async move {
+        check_length(request.length)?;
+        let open = call.zone()?.handles.get(&call.files, request.handle)?;
+        let data = open
+            .handle
+            .read(request.offset, request.length as usize)
+            .await?;
         Ok(Raw(ReadHandleResponse { data }))
     });
     table.serve_message(write);
-    table.serve_message(|call, Raw(ask): Raw<CloseRequest>| async move {
-        check_named(&ask.handles)?;
+    table.serve_message(|call, Raw(request): Raw<CloseRequest>| async move {
+        check_named(&request.handles)?;
         let mut closed = Ok(());
-        for number in ask.handles {
+        for number in request.handles {
             closed = closed.and(call.zone()?.handles.close(&call.files, number).await);
         }
         closed.map(|()| Raw(CloseResponse {}))
     });
-    table.serve_message(|call, Raw(ask): Raw<KeepAliveRequest>| async move {
-        check_named(&ask.handles)?;
-        let (handles, mut unknown) = (&call.zone()?.handles, ask.handles);
+    table.serve_message(|call, Raw(request): Raw<KeepAliveRequest>| async move {
+        check_named(&request.handles)?;
+        let (handles, mut unknown) = (&call.zone()?.handles, request.handles);
         unknown.retain(|number| handles.get(&call.files, *number).is_err());
         Ok(Raw(KeepAliveResponse { unknown }))
     });
@@ -71,20 +74,35 @@ fn locks(table: &mut Table) {
         let locker = call.zone()?.handles.lockers.open(&call.files)?;
         Ok(Raw(OpenLockerResponse { locker }))
     });
-    table.serve_message(|call, Raw(ask): Raw<KeepLockerAliveRequest>| async move {
-        let found = call.zone()?.handles.lockers.get(&call.files, ask.locker);
-        let ended = found.is_err();
-        Ok(Raw(KeepLockerAliveResponse { ended }))
-    });
-    table.serve_message(|call, Raw(ask): Raw<WriteUnderLocksRequest>| async move {
-        call.zone()?.handles.lockers.get(&call.files, ask.locker)?;
-        write(call, Raw(ask.write.unwrap_or_default())).await
-    });
-    table.serve_message(|call, Raw(ask): Raw<SetFileLockRequest>| async move {
-        let open = call.zone()?.handles.get(&call.files, ask.handle)?;
-        let locker = call.zone()?.handles.lockers.get(&call.files, ask.locker)?;
-        let lock = messages::lock(ask.lock)?;
-        let (changed_until, holds) = match ask.unlock {
+    table.serve_message(
+        |call, Raw(request): Raw<KeepLockerAliveRequest>| async move {
+            let found = call
+                .zone()?
+                .handles
+                .lockers
+                .get(&call.files, request.locker);
+            let ended = found.is_err();
+            Ok(Raw(KeepLockerAliveResponse { ended }))
+        },
+    );
+    table.serve_message(
+        |call, Raw(request): Raw<WriteUnderLocksRequest>| async move {
+            call.zone()?
+                .handles
+                .lockers
+                .get(&call.files, request.locker)?;
+            write(call, Raw(request.write.unwrap_or_default())).await
+        },
+    );
+    table.serve_message(|call, Raw(request): Raw<SetFileLockRequest>| async move {
+        let open = call.zone()?.handles.get(&call.files, request.handle)?;
+        let locker = call
+            .zone()?
+            .handles
+            .lockers
+            .get(&call.files, request.locker)?;
+        let lock = messages::lock(request.lock)?;
+        let (changed_until, holds) = match request.unlock {
             true => (0, open.handle.unlock(&locker, &lock)?),
             false => (open.handle.lock(&locker, &lock).await?.0, true),
         };
@@ -93,10 +111,14 @@ fn locks(table: &mut Table) {
             holds,
         }))
     });
-    table.serve_message(|call, Raw(ask): Raw<TestFileLockRequest>| async move {
-        let open = call.zone()?.handles.get(&call.files, ask.handle)?;
-        let locker = call.zone()?.handles.lockers.get(&call.files, ask.locker)?;
-        let (lock, wait) = (messages::lock(ask.lock)?, lock_wait(ask.wait_ms)?);
+    table.serve_message(|call, Raw(request): Raw<TestFileLockRequest>| async move {
+        let open = call.zone()?.handles.get(&call.files, request.handle)?;
+        let locker = call
+            .zone()?
+            .handles
+            .lockers
+            .get(&call.files, request.locker)?;
+        let (lock, wait) = (messages::lock(request.lock)?, lock_wait(request.wait_ms)?);
         crate::audit::note_wait(!wait.is_zero());
         let found = open.handle.lock_in_the_way(&locker, &lock, wait);
         let found = call.zone()?.until_closing(found).await?;
@@ -120,10 +142,13 @@ pub(super) async fn open(call: &Call, ino: Ino, mode: OpenMode) -> Result<Opened
     })
 }
 
-async fn write(call: Call, Raw(ask): Raw<WriteHandleRequest>) -> Result<Raw<WriteHandleResponse>> {
-    let open = call.zone()?.handles.get(&call.files, ask.handle)?;
-    let finish = messages::finish(ask.finish)?;
-    let written = written(&open, ask.sequence, ask.pieces).await?;
+async fn write(
+    call: Call,
+    Raw(request): Raw<WriteHandleRequest>,
+) -> Result<Raw<WriteHandleResponse>> {
+    let open = call.zone()?.handles.get(&call.files, request.handle)?;
+    let finish = messages::finish(request.finish)?;
+    let written = written(&open, request.sequence, request.pieces).await?;
     match finish {
         Finish::Unspecified => {}
         Finish::Flush => open.handle.flush().await?,

@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout};
 
 use super::event::whole_page;
 use super::{EventsParams, open};
-use crate::door;
+use crate::protocol;
 use crate::rest::extract::{Query, Zone};
 use crate::rest::problem::{self, Answer};
 use crate::shared::Shared;
@@ -117,7 +117,7 @@ async fn converse(
 }
 
 fn failure(error: &Error) -> (u16, String) {
-    door::log(error);
+    protocol::log(error);
     let code = match error.kind() {
         Kind::Unavailable | Kind::Corrupt => close_code::ERROR,
         _ => close_code::POLICY,

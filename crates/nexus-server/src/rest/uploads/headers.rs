@@ -8,8 +8,8 @@ use nexus_kernel::{Error, Result};
 use crate::rest::content::SOURCE;
 use crate::rest::extract::refuse_query;
 
-const CONDITION: &str = "an upload does not support conditional headers; put if-match or if-none-match in \
-     Upload-Metadata";
+const CONDITION: &str = "an upload does not support conditional headers; put if-match or \
+     if-none-match in Upload-Metadata";
 
 pub(super) fn refuse_unsupported(request: &Request) -> Result<()> {
     let unsupported = [

@@ -26,30 +26,30 @@ pub(super) type Entry = watch::Sender<Job>;
 
 /// An action that an administrator requests on a job.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Wish {
+pub(crate) enum JobAction {
     Pause,
     Resume,
     Cancel,
 }
 
-pub(super) struct Book {
+pub(super) struct Registry {
     settings: Arc<dyn Settings>,
     clock: Arc<dyn Clock>,
     /// The jobs by id.
     entries: Mutex<HashMap<String, Entry>>,
     /// Held from a write to the settings until the in-memory entry matches it.
-    turn: tokio::sync::Mutex<()>,
+    write_lock: tokio::sync::Mutex<()>,
 }
 
-impl Book {
+impl Registry {
     pub(super) async fn open(settings: Arc<dyn Settings>, clock: Arc<dyn Clock>) -> Result<Self> {
-        let book = Self {
+        let registry = Self {
             settings,
             clock,
             entries: Mutex::default(),
-            turn: tokio::sync::Mutex::default(),
+            write_lock: tokio::sync::Mutex::default(),
         };
-        let mut page = book.settings.list(PREFIX, None, PAGE).await?;
+        let mut page = registry.settings.list(PREFIX, None, PAGE).await?;
         while let Some(last) = page.last() {
             for row in &page {
                 match serde_json::from_slice::<Job>(&row.value) {
@@ -57,17 +57,21 @@ impl Book {
                         if job.state == JobState::Pausing {
                             job.state = JobState::Paused;
                         }
-                        book.enter(job);
+                        registry.enter(job);
                     }
                     Err(error) => {
                         let name = &row.name;
-                        tracing::warn!(%error, name, "ignoring a stored job that this version cannot read");
+                        tracing::warn!(%error, name, "ignoring a stored job that this version \
+                             cannot read");
                     }
                 }
             }
-            page = book.settings.list(PREFIX, Some(&last.name), PAGE).await?;
+            page = registry
+                .settings
+                .list(PREFIX, Some(&last.name), PAGE)
+                .await?;
         }
-        Ok(book)
+        Ok(registry)
     }
 
     pub(super) fn now(&self) -> Timestamp {
@@ -94,7 +98,7 @@ impl Book {
 
     /// Stores a job durably, unless an unfinished background job does the same work.
     pub(super) async fn record(&self, job: Job) -> Result<Entry> {
-        let _turn = self.turn.lock().await;
+        let _guard = self.write_lock.lock().await;
         let mut unended = self.list();
         unended.retain(|other| other.background && !other.state.has_ended());
         let work = (job.kind, &job.path, job.dry_run);
@@ -144,11 +148,11 @@ impl Book {
         unended.cloned().collect()
     }
 
-    pub(super) async fn steer(&self, id: &str, wish: Wish) -> Result<Job> {
-        let _turn = self.turn.lock().await;
+    pub(super) async fn control(&self, id: &str, action: JobAction) -> Result<Job> {
+        let _guard = self.write_lock.lock().await;
         let entry = self.find(id)?;
         let mut job = entry.borrow().clone();
-        let state = next_state(&job, wish)?;
+        let state = next_state(&job, action)?;
         if state == job.state {
             return Ok(job);
         }
@@ -171,7 +175,7 @@ impl Book {
 
     /// Stores the outcome of a background job.
     pub(super) async fn end(&self, entry: &Entry, outcome: Result<()>) {
-        let _turn = self.turn.lock().await;
+        let _guard = self.write_lock.lock().await;
         let mut job = entry.borrow().clone();
         if job.state.has_ended() {
             return;
@@ -240,22 +244,22 @@ pub(super) fn cut(text: &str) -> &str {
 }
 
 /// Returns the state that follows an action. An action that is already in effect changes nothing.
-fn next_state(job: &Job, wish: Wish) -> Result<JobState> {
-    match (wish, job.state) {
-        (Wish::Cancel, JobState::Cancelled) => Ok(JobState::Cancelled),
+fn next_state(job: &Job, action: JobAction) -> Result<JobState> {
+    match (action, job.state) {
+        (JobAction::Cancel, JobState::Cancelled) => Ok(JobState::Cancelled),
         (_, state) if state.has_ended() => Err(Error::conflict(
             "the job has already ended; start a new one",
         )
         .with("job", &job.id)
         .with("state", state.as_str())),
-        (Wish::Resume, _) => Ok(JobState::Running),
+        (JobAction::Resume, _) => Ok(JobState::Running),
         _ if job.kind == JobKind::RebuildRecords => Err(Error::unsupported(
             "a rebuild cannot be paused or cancelled, because SQL queries wait for it; \
              let it finish",
         )
         .with("job", &job.id)),
-        (Wish::Pause, JobState::Paused) => Ok(JobState::Paused),
-        (Wish::Pause, _) => Ok(JobState::Pausing),
-        (Wish::Cancel, _) => Ok(JobState::Cancelled),
+        (JobAction::Pause, JobState::Paused) => Ok(JobState::Paused),
+        (JobAction::Pause, _) => Ok(JobState::Pausing),
+        (JobAction::Cancel, _) => Ok(JobState::Cancelled),
     }
 }

@@ -15,7 +15,7 @@ pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// A stream that fails with `TimedOut` unless the client reveals its HTTP version in time, by
 /// sending either the whole HTTP/2 preface or a byte that differs from it. The timeouts of HTTP
 /// itself apply only after that.
-pub struct Prompt<S> {
+pub struct HandshakeTimeout<S> {
     stream: S,
     opening: Option<Opening>,
 }
@@ -26,7 +26,7 @@ struct Opening {
     matched: usize,
 }
 
-impl<S> Prompt<S> {
+impl<S> HandshakeTimeout<S> {
     /// Wraps a stream. The timeout starts now.
     pub fn new(stream: S, within: Duration) -> Self {
         let opening = Opening {
@@ -50,7 +50,7 @@ impl Opening {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Prompt<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for HandshakeTimeout<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -77,7 +77,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Prompt<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Prompt<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for HandshakeTimeout<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,

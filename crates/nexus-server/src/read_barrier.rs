@@ -2,23 +2,23 @@
 
 use axum::response::{IntoResponse, Response};
 use nexus_api::MEMBER_HEADER;
-use nexus_app::{Gate, Passage};
+use nexus_app::{ConsistencyLevel, ReadBarrier};
 use nexus_kernel::{Error, Kind};
 use nexus_service_api::RETRY_AFTER_MS;
 
-use crate::door::{Door, ERROR_HEADER};
+use crate::protocol::{ERROR_HEADER, Protocol};
 
-pub(crate) async fn leave(
-    passage: Passage,
-    gate: &dyn Gate,
-    door: Door,
+pub(crate) async fn check_response(
+    consistency: ConsistencyLevel,
+    barrier: &dyn ReadBarrier,
+    protocol: Protocol,
     answer: Response,
 ) -> Response {
     // An `Unavailable` error exposes no data and already states its outcome.
-    if has_failed_as(&answer, Kind::Unavailable) || passage.may_leave(gate).await {
+    if has_failed_as(&answer, Kind::Unavailable) || consistency.may_leave(barrier).await {
         return answer;
     }
-    door.refuse(unanswered().outcome_unknown())
+    protocol.refuse(leader_lost().outcome_unknown())
 }
 
 pub(crate) fn has_failed_as(answer: &Response, kind: Kind) -> bool {
@@ -28,7 +28,7 @@ pub(crate) fn has_failed_as(answer: &Response, kind: Kind) -> bool {
         .is_some_and(|named| named == kind.as_str())
 }
 
-pub(crate) fn unanswered() -> Error {
+pub(crate) fn leader_lost() -> Error {
     Error::unavailable(
         "the cluster has lost its leader while handling this request; retry the request",
     )
@@ -39,9 +39,9 @@ pub(crate) fn as_member(response: Response) -> Response {
 }
 
 /// Rejects a request that has not reached a handler, and is therefore always safe to retry.
-pub(crate) fn turn_away(door: Door, why: &Error) -> Response {
+pub(crate) fn reject_unhandled(protocol: Protocol, why: &Error) -> Response {
     let error = Error::new(why.kind(), why.message().to_owned());
-    door.refuse(match why.kind() {
+    protocol.refuse(match why.kind() {
         Kind::Unavailable => error.with(RETRY_AFTER_MS, 100),
         _ => error,
     })

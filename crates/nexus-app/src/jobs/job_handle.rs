@@ -7,26 +7,26 @@ use nexus_api::{Job, JobState};
 use nexus_kernel::{Error, Result};
 use tokio_util::sync::CancellationToken;
 
-use super::book::{Book, Entry, cut, finish};
+use super::registry::{Entry, Registry, cut, finish};
 
 const PROBLEMS_MAX: usize = 20;
 
 /// Lets running work report progress, and be paused or cancelled. The default value does nothing,
 /// and is used on a server without jobs.
 #[derive(Default)]
-pub(crate) struct Ticket(Option<Listed>);
+pub(crate) struct JobHandle(Option<Listed>);
 
 struct Listed {
-    book: Arc<Book>,
+    registry: Arc<Registry>,
     entry: Entry,
     /// Interrupts a pause, so that a paused request cannot delay shutdown.
     closing: CancellationToken,
 }
 
-impl Ticket {
-    pub(super) fn new(book: Arc<Book>, entry: Entry, closing: CancellationToken) -> Self {
+impl JobHandle {
+    pub(super) fn new(registry: Arc<Registry>, entry: Entry, closing: CancellationToken) -> Self {
         Self(Some(Listed {
-            book,
+            registry,
             entry,
             closing,
         }))
@@ -51,8 +51,8 @@ impl Ticket {
         tokio::select! {
             biased;
             () = reach(entry, |state| state == JobState::Cancelled) => {
-                let message = "an administrator cancelled this job; the work that it had already done \
-                     is not reverted";
+                let message = "an administrator cancelled this job; the work that it had already \
+                     done is not reverted";
                 Err(Error::conflict(message).with("job", &entry.borrow().id).outcome_unknown())
             }
             outcome = work => outcome,
@@ -61,10 +61,13 @@ impl Ticket {
 
     /// Records the outcome of a job that runs inside a request. Does nothing for a background job.
     pub(super) fn finish(&self, failure: Option<&Error>) {
-        if let Some(Listed { book, entry, .. }) = &self.0 {
+        if let Some(Listed {
+            registry, entry, ..
+        }) = &self.0
+        {
             entry.send_modify(|job| {
                 if !job.background && !job.state.has_ended() {
-                    finish(job, failure, book.now());
+                    finish(job, failure, registry.now());
                 }
             });
         }
@@ -72,7 +75,7 @@ impl Ticket {
 
     /// Waits while the job is paused. Call this only where the job holds nothing that other work
     /// needs.
-    pub(super) async fn rest(&self) -> Result<()> {
+    pub(super) async fn wait_while_paused(&self) -> Result<()> {
         let Some(Listed { entry, closing, .. }) = &self.0 else {
             return Ok(());
         };
@@ -134,7 +137,7 @@ impl Drop for Listed {
     fn drop(&mut self) {
         let is_on_record = self.entry.borrow().background;
         if !is_on_record {
-            self.book.leave(&self.entry);
+            self.registry.leave(&self.entry);
         }
     }
 }

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 /// A check that runs for each request on a node whose in-memory state of the zone is valid only as
 /// long as the other members confirm it.
 #[async_trait]
-pub trait Gate: Send + Sync + 'static {
+pub trait ReadBarrier: Send + Sync + 'static {
     /// Waits until a request that has arrived by now may be served.
     async fn pass(&self) -> Result<()>;
 
@@ -29,7 +29,7 @@ pub trait Gate: Send + Sync + 'static {
 
 /// The consistency level of one request, which decides how it passes the read barrier.
 #[derive(Clone, Copy)]
-pub struct Passage {
+pub struct ConsistencyLevel {
     /// The response must reflect everything that was acknowledged before this time.
     since: Instant,
     /// A change passes the barrier after it has finished. After a commit, that needs no further
@@ -37,7 +37,7 @@ pub struct Passage {
     is_change: bool,
 }
 
-impl Passage {
+impl ConsistencyLevel {
     /// Returns the level at which the response reflects everything that was acknowledged before
     /// now.
     pub fn now() -> Self {
@@ -73,15 +73,15 @@ impl Passage {
     }
 
     /// Waits until the request may start.
-    pub async fn enter(self, gate: &dyn Gate) -> Result<()> {
+    pub async fn enter(self, barrier: &dyn ReadBarrier) -> Result<()> {
         match self.is_change {
-            true => gate.pass_for_now().await,
-            false => gate.pass_since(self.since).await,
+            true => barrier.pass_for_now().await,
+            false => barrier.pass_since(self.since).await,
         }
     }
 
     /// Returns whether the finished response may be sent. A change is checked only at this point.
-    pub async fn may_leave(self, gate: &dyn Gate) -> bool {
-        !self.is_change || gate.pass_since(self.since).await.is_ok()
+    pub async fn may_leave(self, barrier: &dyn ReadBarrier) -> bool {
+        !self.is_change || barrier.pass_since(self.since).await.is_ok()
     }
 }

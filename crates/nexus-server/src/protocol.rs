@@ -13,12 +13,12 @@ pub(crate) const MCP: &str = "/mcp";
 /// The error kind reported for an internal failure of the server.
 pub(crate) const INTERNAL: &str = "internal";
 /// The message reported for an internal failure of the server.
-pub(crate) const INTERNAL_MESSAGE: &str = "internal server error; report it with the request id in this response's x-request-id \
-     header";
+pub(crate) const INTERNAL_MESSAGE: &str = "internal server error; report it with the request id \
+     in this response's x-request-id header";
 
 /// The protocol that a request uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Door {
+pub(crate) enum Protocol {
     Grpc,
     Rest,
     JsonRpc,
@@ -27,7 +27,7 @@ pub(crate) enum Door {
     Plain,
 }
 
-impl Door {
+impl Protocol {
     pub(crate) const fn as_str(self) -> &'static str {
         match self {
             Self::Grpc => "grpc",

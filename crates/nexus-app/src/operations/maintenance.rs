@@ -6,15 +6,17 @@ use nexus_dispatch::Items;
 use nexus_dispatch::requests::CheckAdministrator;
 
 use super::Table;
-use super::jobs::attend;
+use super::jobs::track;
 use crate::jobs::verify;
 
 pub(super) fn serve(table: &mut Table) {
     table.handle(|call, _: CheckAdministrator| async move { call.files.check_administers().await });
-    table.serve(|call, ask: CollectGarbage| async move {
-        let (kind, dry_run) = (JobKind::Gc, ask.dry_run);
-        let ticket = attend(&call, ask!(StartJob { kind, dry_run })).await?;
-        let report = ticket.run(call.files.gc_with(dry_run, &ticket)).await?;
+    table.serve(|call, request: CollectGarbage| async move {
+        let (kind, dry_run) = (JobKind::Gc, request.dry_run);
+        let job_handle = track(&call, ask!(StartJob { kind, dry_run })).await?;
+        let report = job_handle
+            .run(call.files.gc_with(dry_run, &job_handle))
+            .await?;
         if let Some(automation) = call.services()?.automation.as_ref().filter(|_| !dry_run) {
             automation.workflows.expire(&call.files).await?;
         }
@@ -22,8 +24,8 @@ pub(super) fn serve(table: &mut Table) {
     });
     table.stream(|call, Items(_): Items<Verify>| async move {
         let reports = async_stream::try_stream! {
-            let ticket = attend(&call, ask!(StartJob { kind: JobKind::Verify })).await?;
-            for await report in verify(&call.files, &ticket) {
+            let job_handle = track(&call, ask!(StartJob { kind: JobKind::Verify })).await?;
+            for await report in verify(&call.files, &job_handle) {
                 yield report?;
             }
         };

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use http::Method;
 use nexus_api::{Operation, Policy, Retry, STALE_HEADER, Verb, split_zone};
-use nexus_app::Passage;
+use nexus_app::ConsistencyLevel;
 use nexus_app::encoded::{Served, catalog};
 use nexus_dispatch::requests::{OpenFile, WriteFile};
 use nexus_kernel::{Error, Result};
@@ -18,7 +18,7 @@ use crate::auth::named;
 const FILES: &str = "/api/v2/files/";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Asked {
+pub(crate) enum RequestClass {
     /// Any replica can serve the request.
     Read,
     /// The request only commits a change, so its commit proves that the leader was still the
@@ -27,29 +27,29 @@ pub(crate) enum Asked {
     Other,
 }
 
-const READ: Asked = Asked::by(OpenFile::POLICY);
-const WRITE: Asked = Asked::by(WriteFile::POLICY);
+const READ: RequestClass = RequestClass::by(OpenFile::POLICY);
+const WRITE: RequestClass = RequestClass::by(WriteFile::POLICY);
 
 /// The classes of `GET` and of `POST`, by URL path.
-static OPERATIONS: LazyLock<HashMap<String, [Asked; 2]>> = LazyLock::new(|| {
+static OPERATIONS: LazyLock<HashMap<String, [RequestClass; 2]>> = LazyLock::new(|| {
     let mut all = HashMap::new();
-    let mut note = |path: String, is_post: bool, asked| {
-        all.entry(path).or_insert([Asked::Other; 2])[usize::from(is_post)] = asked;
+    let mut note = |path: String, is_post: bool, class| {
+        all.entry(path).or_insert([RequestClass::Other; 2])[usize::from(is_post)] = class;
     };
     note("/nexus.v1.Files/Read".into(), true, READ);
     note("/nexus.v1.Files/Write".into(), true, WRITE);
     for Served { row, policy, .. } in catalog() {
-        let asked = Asked::by(*policy);
-        if asked == Asked::Other {
+        let class = RequestClass::by(*policy);
+        if class == RequestClass::Other {
             continue;
         }
-        note(row.address.into(), row.verb == Verb::Post, asked);
-        note(format!("/nexus.v1.{}", row.method), true, asked);
+        note(row.address.into(), row.verb == Verb::Post, class);
+        note(format!("/nexus.v1.{}", row.method), true, class);
     }
     all
 });
 
-impl Asked {
+impl RequestClass {
     const fn by(policy: Policy) -> Self {
         match policy.retry {
             _ if policy.replica => Self::Read,
@@ -68,14 +68,17 @@ impl Asked {
         ) {
             (&Method::GET | &Method::HEAD, true, _) => READ,
             (&Method::PUT | &Method::POST | &Method::PATCH | &Method::DELETE, true, _) => WRITE,
-            (&Method::GET, _, Some([asked, _])) | (&Method::POST, _, Some([_, asked])) => *asked,
+            (&Method::GET, _, Some([class, _])) | (&Method::POST, _, Some([_, class])) => *class,
             _ => Self::Other,
         }
     }
 }
 
 /// Returns the consistency level at which a request passes the read barrier.
-pub(crate) fn passage_of<B>(request: &http::Request<B>, known: Option<Asked>) -> Result<Passage> {
+pub(crate) fn consistency_of<B>(
+    request: &http::Request<B>,
+    known: Option<RequestClass>,
+) -> Result<ConsistencyLevel> {
     let allowed = named(request.headers(), STALE_HEADER)?
         .map_or(Ok(0), str::parse)
         .map_err(|_| {
@@ -85,9 +88,9 @@ pub(crate) fn passage_of<B>(request: &http::Request<B>, known: Option<Asked>) ->
             )
             .with("header", STALE_HEADER)
         })?;
-    Ok(match known.unwrap_or_else(|| Asked::of(request)) {
-        Asked::Read => Passage::behind_by(Duration::from_millis(allowed)),
-        Asked::Change => Passage::of_change(),
-        Asked::Other => Passage::now(),
+    Ok(match known.unwrap_or_else(|| RequestClass::of(request)) {
+        RequestClass::Read => ConsistencyLevel::behind_by(Duration::from_millis(allowed)),
+        RequestClass::Change => ConsistencyLevel::of_change(),
+        RequestClass::Other => ConsistencyLevel::now(),
     })
 }

@@ -11,7 +11,7 @@ const ESCAPE: usize = 6;
 
 /// Returns the JSON with each unpaired surrogate replaced by U+FFFD.
 pub fn replaced(json: Bytes) -> Bytes {
-    let mut halves = Vec::new();
+    let mut surrogates = Vec::new();
     let mut from = 0;
     while let Some(found) = json.get(from..).and_then(|rest| memchr(b'\\', rest)) {
         let at = from + found;
@@ -21,16 +21,16 @@ pub fn replaced(json: Bytes) -> Bytes {
                 at + 2 * ESCAPE
             }
             Some(_) => {
-                halves.push(at);
+                surrogates.push(at);
                 at + ESCAPE
             }
         };
     }
-    if halves.is_empty() {
+    if surrogates.is_empty() {
         return json;
     }
     let mut whole = json.to_vec();
-    for at in halves {
+    for at in surrogates {
         whole[at..at + ESCAPE].copy_from_slice(b"\\ufffd");
     }
     whole.into()
