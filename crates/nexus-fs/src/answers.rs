@@ -1,4 +1,4 @@
-//! Conversions of the features' results to the wire types of `nexus-api`.
+//! Conversions from this crate's result types to the wire types of `nexus-api`.
 
 use nexus_api::{self as api, conversions};
 
@@ -14,7 +14,7 @@ use crate::snapshots::{Snapshot, SnapshotPage};
 use crate::undo::{UndoEffect, UndoKind, UndoReport};
 use crate::workspaces::{Fork, Workspace};
 
-/// Each of a list.
+/// Converts every element of a list.
 fn each<T, U: From<T>>(list: Vec<T>) -> Vec<U> {
     list.into_iter().map(U::from).collect()
 }

@@ -1,10 +1,10 @@
-//! A whole zone as one stream of bytes, and back: rows with their revisions, then blobs.
-//! `docs/operations/archive.md` says what is in it.
+//! Export and import of a whole zone as one byte stream: the metastore rows with their revisions,
+//! followed by the blobs. `docs/operations/archive.md` describes the contents.
 //!
-//! An export reads one [snapshot](nexus_kernel::MetastoreSnapshot) of the metastore while others go
-//! on, and holds all [pins](crate::content) so that no blob of it is collected. An import restores
-//! into stores that hold nothing, row by row as they were, so that every revision, version and
-//! token means what it meant.
+//! An export reads one [snapshot](nexus_kernel::MetastoreSnapshot) of the metastore while the zone
+//! stays in use, and [pins](crate::content) all blobs so that garbage collection cannot remove
+//! them. An import restores the rows unchanged into empty stores, so every revision, version and
+//! token keeps its meaning.
 
 use std::time::Duration;
 
@@ -15,8 +15,8 @@ mod rows;
 pub use export::{EXPORTS_MAX, ExportOptions};
 pub use import::Imported;
 
-/// Rows read at a time: one can have a megabyte.
+/// The number of rows read at a time. It is small because one row can be a megabyte long.
 const PAGE: usize = 128;
 
-/// How long an export waits for whoever takes it, before it gives up what it holds.
+/// How long an export waits for its consumer before it fails and releases its snapshot and pins.
 const STALLED_MAX: Duration = Duration::from_secs(300);

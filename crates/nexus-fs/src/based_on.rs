@@ -1,5 +1,5 @@
-//! Writing a whole file that was made from what was read before: what others have written since is
-//! merged with it, or the write is refused. So nobody's change is lost to a stale copy.
+//! Whole-file writes that name the content they were derived from. Changes that other callers have
+//! made since are merged in, or the write is refused, so a stale copy never overwrites newer work.
 
 use bytes::Bytes;
 use nexus_kernel::{Error, Kind, Result, Revision};
@@ -12,30 +12,31 @@ use crate::session::Session;
 use crate::types::{At, Changed, FileBytes, Precondition, WriteOptions};
 use crate::writes::{REWRITES_MAX, busy};
 
-/// Changes of a path through which the content is looked for that a write stands on.
+/// How many recent changes of a path are searched for the content that a write is based on.
 pub const BASE_CHANGES_MAX: usize = 1_000;
 
-/// What became of a write that stands on an earlier content.
+/// The result of a write that is based on an earlier content.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MergedWrite {
     /// The commit.
     pub changed: Changed,
-    /// Others had changed the file since: it holds their lines too.
+    /// Whether the file had changed since the base content, so that the result is a merge.
     pub merged: bool,
 }
 
 #[compile_once]
 impl Session {
-    /// Replaces a file's content by one that was made from the content `base`. If others have
-    /// changed the file since, their lines and these are merged; `options.precondition` is not asked.
+    /// Replaces a file's content with `content`, which was derived from the content with the etag
+    /// `base`. If the file has changed since, both sets of changes are merged line by line.
+    /// `options.precondition` is ignored.
     ///
     /// # Errors
     ///
-    /// `Conflict`, with `current_etag`, if both changed the same lines, if one of the contents is not
-    /// UTF-8 text of at most [`MERGE_TEXT_BYTES_MAX`], or if `base` is not among the last
-    /// [`BASE_CHANGES_MAX`] changes of the path; `NotFound` if the file is gone; else as
-    /// [`write`](Self::write).
+    /// `Conflict`, with the fact `current_etag`, if both sides changed the same lines, if one of
+    /// the contents is not UTF-8 text of at most [`MERGE_TEXT_BYTES_MAX`] bytes, or if `base` is
+    /// not among the last [`BASE_CHANGES_MAX`] changes of the path. `NotFound` if the file no
+    /// longer exists. Otherwise the same as [`write`](Self::write).
     pub async fn write_based_on(
         &self,
         path: &str,
@@ -56,7 +57,7 @@ impl Session {
                     let merged = expected != base;
                     return Ok(MergedWrite { changed, merged });
                 }
-                // Somebody was faster.
+                // Another write committed first, so retry.
                 Err(error) if error.kind() == Kind::Conflict => tokio::task::yield_now().await,
                 Err(error) => return Err(error),
             }
@@ -64,7 +65,7 @@ impl Session {
         Err(busy(path))
     }
 
-    /// What is to be written over the content of a state, and the etag of that.
+    /// Returns the bytes to write over the file's state at `at`, and the etag of that state.
     async fn written_over(
         &self,
         path: &str,
@@ -78,7 +79,8 @@ impl Session {
         }
     }
 
-    /// The text with the changes of others since `base`, and the content that has these.
+    /// Merges `content` with the changes since `base`. Returns the result and the file's etag at
+    /// `at`.
     async fn merged(
         &self,
         path: &str,
@@ -96,28 +98,28 @@ impl Session {
         };
         let Some(before) = self.content_before(path, base).await? else {
             return Err(refused(
-                "others have changed the file since, and the content that this was made from is not in \
-                 its recent history; read it again",
+                "the file has changed, and the content that this write is based on is not \
+                 in its recent history; read the file again",
             ));
         };
         let texts = [&before.bytes, content, &theirs.bytes].map(|bytes| text_of(bytes));
         let [Some(before), Some(ours), Some(theirs)] = texts else {
             return Err(refused(
-                "others have changed the file since it was read, and it is no text that could be merged; \
-                 read it again",
+                "the file has changed since it was read, and cannot be merged because it \
+                 is not text or is too large; read it again",
             ));
         };
         match merge_texts(before, ours, theirs).await? {
             Some(Merged::Clean(text)) => Ok((text.into(), current)),
             _ => Err(refused(
-                "others have changed the same lines since the file was read; read it again and write what \
-                 both make",
+                "the same lines were changed by someone else after the file was read; \
+                 read it again and reapply your changes",
             )),
         }
     }
 
-    /// What a path held when its content was this one, if that is not long ago. A file that was removed
-    /// and made anew has no other history than the path's.
+    /// Finds the content with this etag in the path's recent history. The search uses the path
+    /// because a file that was deleted and created again has no earlier versions of its own.
     async fn content_before(&self, path: &str, etag: Etag) -> Result<Option<FileBytes>> {
         let changes = LogQuery {
             path_prefix: Some(path.to_owned()),

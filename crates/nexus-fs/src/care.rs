@@ -1,4 +1,4 @@
-//! Keeping the stores clean and sound: garbage collection, verification, duplicates.
+//! Store maintenance: garbage collection, verification, and the search for duplicate files.
 
 use std::collections::HashMap;
 
@@ -29,34 +29,35 @@ use damage::{ino_of, name_of, record_of};
 pub use duplicates::Duplicates;
 pub use nexus_api::{GcReport, VerifyProgress};
 
-/// How far a collection is.
+/// The progress of a garbage collection.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct GcProgress {
-    /// What it has removed.
+    /// What has been removed so far.
     pub report: GcReport,
-    /// Blobs that it has looked at.
+    /// The number of blobs examined so far.
     pub checked_blobs: u64,
 }
 
 #[compile_once]
 impl Session {
-    /// Removes what the policies of retention let go of history, and stored content that no file,
-    /// past or present, refers to: what uploads left behind that never got to their commit, and
-    /// what the collection of history released. Safe while others write.
+    /// Removes the history that the retention policies no longer keep, and the stored content that
+    /// no current or past file refers to. Such content comes from uploads that were never committed
+    /// and from the removed history. It is safe to call while other callers write.
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` without the right to administer; whatever the stores answer.
+    /// `PermissionDenied` without administrator rights, and any error from the stores.
     pub async fn gc(&self, dry_run: bool) -> Result<GcReport> {
         self.gc_with(dry_run, &()).await
     }
 
-    /// The same with a checkpoint after history, which is collected under a lock, and after each blob.
+    /// Works like [`gc`](Self::gc), but calls `checkpoint` once after history has been collected
+    /// (which happens under a lock) and then after each blob.
     ///
     /// # Errors
     ///
-    /// As [`gc`](Self::gc), and those of the checkpoint.
+    /// The same as [`gc`](Self::gc), and any error from the checkpoint.
     pub async fn gc_with(
         &self,
         dry_run: bool,
@@ -104,14 +105,14 @@ impl Session {
         }
     }
 
-    /// Removes one blob if nothing refers to it and nobody is about to. Once begun this goes on
-    /// though nobody waits for it any more: a removal that lands after its lock was given up would
-    /// take what has come into use again.
+    /// Removes one blob if it is neither referenced nor pinned. The removal runs on its own task so
+    /// that it cannot be cancelled: a delete that arrived after its lock was released could remove
+    /// a blob that is in use again.
     pub(crate) async fn collect(&self, etag: Etag, dry_run: bool) -> Result<bool> {
         let session = self.clone();
         let removal = tokio::spawn(async move { session.collect_locked(&etag, dry_run).await });
         removal.await.map_err(|why| {
-            Error::unavailable("the collection was interrupted; run it again").because(why)
+            Error::unavailable("garbage collection was interrupted; run it again").because(why)
         })?
     }
 
@@ -146,7 +147,7 @@ impl Session {
         content.objects.delete(&blob_key(etag)).await
     }
 
-    /// Removes the manifests that nothing refers to, and their references to chunks.
+    /// Removes unreferenced manifests and releases their references to chunks.
     pub(crate) async fn release_manifests(&self) -> Result<()> {
         let view = self.zone.view(At::Latest).await?;
         let mut range = keys::all_manifest_references();
@@ -164,7 +165,7 @@ impl Session {
         Ok(())
     }
 
-    /// Removes a count that is zero, unless it has changed; says whether it did.
+    /// Removes a reference count of zero unless it has changed. Returns whether it was removed.
     async fn drop_zero(&self, key: Bytes, count: &Value, mut ops: Vec<Op>) -> Result<bool> {
         let guards = vec![Guard::RevisionIs(key.clone(), count.revision)];
         ops.push(Op::Delete(key));
@@ -172,13 +173,14 @@ impl Session {
         Ok(committed.await?.is_some())
     }
 
-    /// Checks everything: the metastore, that its disk holds what was written; every inode, past and
-    /// present, that its content is there; every blob, that its hash is right; every name, that its
-    /// inode exists. Reports each problem by path and version, and how far it is now and then. A damaged
-    /// metastore ends it with `Corrupt`.
+    /// Verifies the whole zone. It checks that the metastore's disk holds what was written, that
+    /// the content of every current and past inode exists, that every blob matches its hash, and
+    /// that every directory entry refers to an existing inode. The stream reports each problem with
+    /// its path and version, and reports progress periodically. It ends with `Corrupt` if the
+    /// metastore is damaged.
     ///
-    /// Until it reports checked files it holds a snapshot of the metastore, of which there are few.
-    /// From then on it holds nothing between two reports.
+    /// Until the stream first reports checked files, it holds one of the few available metastore
+    /// snapshots. After that it holds no resources between two reports.
     #[must_use]
     pub fn verify(&self) -> BoxStream<'static, Result<VerifyProgress>> {
         let session = self.clone();
@@ -220,8 +222,8 @@ impl Session {
         stream.boxed()
     }
 
-    /// The last part of a verification. Damaged blobs are reported together, because finding their files
-    /// takes a pass over all inodes.
+    /// Verifies the blobs, which is the last phase. Damaged blobs are reported in batches, because
+    /// finding their files takes a pass over all inodes.
     fn verify_blobs(&self, mut progress: VerifyProgress) -> BoxStream<'_, Result<VerifyProgress>> {
         let stream = async_stream::try_stream! {
             let (mut range, mut damaged) = (keys::all_references(), HashMap::new());
@@ -254,7 +256,7 @@ impl Session {
         stream.boxed()
     }
 
-    /// Reads the blobs that these reference counts say are in use, and notes what is wrong with each.
+    /// Verifies each blob whose reference count is not zero, and records the damaged ones.
     async fn check_blobs(
         &self,
         counts: &[nexus_kernel::Entry],
@@ -268,7 +270,7 @@ impl Session {
                 Err(error) if error.kind() == Kind::Corrupt => {
                     damaged.insert(etag, error.to_string());
                 }
-                // It lost its last use since its count was read.
+                // The blob's last reference was removed after its count was read.
                 Err(error) if error.kind() == Kind::NotFound => {}
                 Err(error) => return Err(error),
             }
@@ -306,7 +308,7 @@ impl Session {
                 let whole = Etag::of(etag.algorithm, &record.inline) == etag;
                 return Ok((!whole).then_some("its content is damaged"));
             }
-            // That is for its store to keep.
+            // The attached store is responsible for this content.
             place::EXTERNAL => return Ok(None),
             place::BLOB => view.get(&keys::references(&etag)).await?,
             _ => {
@@ -322,7 +324,7 @@ impl Session {
             }
         };
         let counted = count.is_some_and(|count| !is_zero(&count));
-        Ok((!counted).then_some("nothing counts its use of its content"))
+        Ok((!counted).then_some("its content has no reference count"))
     }
 
     async fn check_dentries(&self, entries: Vec<nexus_kernel::Entry>) -> Result<Vec<String>> {
@@ -333,7 +335,7 @@ impl Session {
             if dentry.ino == 0 || has_inode(&view, dentry.ino).await? {
                 continue;
             }
-            // It may have gone between the two reads; then its name went with it.
+            // The inode may have been deleted between the two reads, and its entry with it.
             let still = view.get(&entry.key).await?;
             if still.is_some_and(|still| still.revision == entry.value.revision) {
                 let name = String::from_utf8_lossy(entry.key.get(9..).unwrap_or_default());
@@ -346,7 +348,7 @@ impl Session {
     }
 }
 
-/// Whether an inode is there, past the cache.
+/// Returns whether an inode exists, bypassing the cache.
 async fn has_inode(view: &View<'_>, ino: u64) -> Result<bool> {
     match view.get(&keys::inode(ino)).await? {
         Some(row) => Ok(row.bytes != WHITEOUT),

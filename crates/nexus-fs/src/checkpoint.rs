@@ -1,16 +1,16 @@
-//! Where long work tells how far it is.
+//! The callback through which long-running operations report progress and can be paused or stopped.
 
 use async_trait::async_trait;
 use nexus_kernel::Result;
 
-/// Called by long work between its steps, where it holds nothing that others need.
+/// A callback that a long-running operation calls between steps, while it blocks no other caller.
 #[async_trait]
 pub trait Checkpoint<T: Sync>: Sync {
-    /// The work waits for as long as this does, and ends with its error.
+    /// Receives the progress so far. The operation waits until this returns, and stops if it fails.
     async fn reached(&self, so_far: &T) -> Result<()>;
 }
 
-/// Nobody watches.
+/// A checkpoint that does nothing.
 #[async_trait]
 impl<T: Sync> Checkpoint<T> for () {
     async fn reached(&self, _: &T) -> Result<()> {

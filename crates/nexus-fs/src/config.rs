@@ -1,4 +1,4 @@
-//! How a zone is served.
+//! The configuration of a zone: content layout, cache sizes, background intervals and limits.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,32 +9,31 @@ use crate::content::{ChunkSizes, ContentConfig};
 use crate::etag::HashAlgorithm;
 use crate::tree::TreeConfig;
 
-/// How a zone is served.
+/// The configuration with which a zone is opened.
 #[derive(Clone)]
 pub struct ZoneConfig {
-    /// Tells the time of changes.
+    /// The clock that timestamps changes.
     pub clock: Arc<dyn Clock>,
-    /// The hash that names contents; takes effect when the zone is created.
+    /// The hash algorithm that identifies contents. It takes effect only when the zone is created.
     pub hash: HashAlgorithm,
-    /// Contents up to this many bytes lie in the inode itself.
+    /// Contents of up to this many bytes are stored in the inode itself.
     pub inline_bytes_max: usize,
-    /// Where larger contents are cut.
+    /// The sizes of the chunks that larger contents are split into.
     pub chunks: ChunkSizes,
-    /// Memory for inodes and dentries, in bytes.
+    /// The size of the cache of inodes and directory entries, in bytes.
     pub metadata_cache_bytes: u64,
-    /// Memory for file content, in bytes.
+    /// The size of the cache of file contents, in bytes.
     pub content_cache_bytes: u64,
-    /// Memory for what is written to open files and not flushed, in bytes. Beyond it the file
-    /// with the most is written back early.
+    /// The memory for unflushed writes to open files, in bytes. When it is full, the file with the
+    /// most unflushed data is written back early.
     pub draft_bytes_max: usize,
-    /// What is written to a file that stays open becomes a version of it by itself after so
-    /// long.
+    /// Unflushed writes to a file that stays open automatically become a version after this time.
     pub draft_age_max: Duration,
-    /// How long a zone waits between two collections of its history.
+    /// The interval between two background passes of retention.
     pub retention_every: Duration,
-    /// How long a collection in the background rests between two steps.
+    /// The pause between two steps of a background pass of retention.
     pub retention_pause: Duration,
-    /// Most change feeds at a time; one key has a share of them,
+    /// The maximum number of open change feeds. One API key may use only a share of them; see
     /// [`FEEDS_SHARE`](crate::FEEDS_SHARE).
     pub feeds_max: usize,
 }

@@ -1,20 +1,20 @@
-//! Texts as files hold them: UTF-8, or UTF-16 behind its byte order mark.
+//! Decodes and encodes the text of files, which is UTF-8, or UTF-16 with a byte order mark.
 
 use bytes::Bytes;
 use nexus_kernel::{Error, Result};
 
-/// How a file writes its text.
+/// The text encoding of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Encoding {
     Utf8,
-    /// Two bytes a unit, the low one first.
+    /// UTF-16, little-endian.
     Utf16Le,
-    /// Two bytes a unit, the high one first.
+    /// UTF-16, big-endian.
     Utf16Be,
 }
 
 impl Encoding {
-    /// By the byte order mark.
+    /// Detects the encoding from the byte order mark.
     pub(super) fn of(bytes: &[u8]) -> Self {
         match bytes {
             [0xff, 0xfe, ..] => Self::Utf16Le,
@@ -23,11 +23,11 @@ impl Encoding {
         }
     }
 
-    /// The text, its byte order mark included, and how it was written.
+    /// Returns the decoded text, including its byte order mark, and the encoding.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for bytes that are no such text.
+    /// `InvalidArgument` if the bytes are not valid in the detected encoding.
     pub(super) fn decode(bytes: Bytes) -> Result<(String, Self)> {
         let encoding = Self::of(&bytes);
         let unit = match encoding {
@@ -38,11 +38,11 @@ impl Encoding {
         let (units, rest) = bytes.as_chunks();
         let text: Result<String, _> = char::decode_utf16(units.iter().copied().map(unit)).collect();
         match text {
-            // What begins like this and goes on with a zero is UTF-32.
+            // A little-endian UTF-16 byte order mark followed by a zero unit is the mark of UTF-32.
             Ok(text) if rest.is_empty() && !text.starts_with("\u{feff}\0") => Ok((text, encoding)),
             _ => Err(Error::invalid(
-                "this begins like UTF-16 text and is none; convert it to UTF-8, or write the file \
-                 instead",
+                "the file has a UTF-16 byte order mark but is not valid UTF-16; convert \
+                 it to UTF-8, or write the whole file instead",
             )),
         }
     }
@@ -63,8 +63,8 @@ fn utf8(bytes: Bytes) -> Result<String> {
         let bytes = error.as_bytes();
         let line = bytes[..at].iter().filter(|&&byte| byte == b'\n').count() + 1;
         Error::invalid(
-            "this is not UTF-8 text; if it is text in another encoding, such as Latin-1, convert \
-             it to UTF-8, or write the file instead",
+            "the file is not UTF-8 text; if it uses another encoding, such as Latin-1, \
+             convert it to UTF-8, or write the whole file instead",
         )
         .with("line", line)
         .with("byte", format_args!("{:#04x}", bytes[at]))

@@ -1,8 +1,8 @@
-//! The change feed: every commit once, in order, as it happens.
+//! The change feed, which delivers each commit once, in order, as it happens.
 //!
-//! The feed is the operation log read forwards, so nothing has to agree with it. It is pulled:
-//! a [`Feed`] holds a position and reads what comes after it when it is asked to, so a slow
-//! reader holds up nobody. Those at the newest end share what one task reads (`tail`).
+//! The feed reads the operation log forwards, so there is no second copy to keep consistent. It is
+//! pull-based: a [`Feed`] holds a position and reads the commits after it on request, so a slow
+//! reader delays nobody else. Readers that have caught up share the work of one task (see `tail`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,55 +44,54 @@ use filter::Filter;
 use following::Reader;
 use tail::Found;
 
-/// How often a feed that has nothing to tell looks whether its credential still holds, and
-/// whether the store has something that its reader does not know of. One that has something
-/// looks each time.
+/// How often an idle feed checks that its credential is still valid and that the store has no
+/// commits that the shared reader has missed. A busy feed checks its credential on every read.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// Which changes to tell, and from where on. What is not given narrows nothing.
+/// Selects the changes that a feed delivers and where it starts. An empty field filters nothing.
 #[derive(Clone, Debug, Default)]
 pub struct FeedQuery {
-    /// Only changes whose new or old path matches one of these globs, or is below a directory that
-    /// one names; for a directory that went, moved or was copied, also when it holds a pattern's
-    /// base. At most [`FEED_PATTERNS_MAX`].
+    /// Selects changes whose new or old path matches one of these globs, or is below a directory
+    /// that one of them names. A directory that was deleted, moved or copied also matches if it
+    /// contains a pattern's base directory. At most [`FEED_PATTERNS_MAX`] patterns are allowed.
     pub patterns: Vec<String>,
     /// Only changes of these kinds.
     pub kinds: Vec<ChangeKind>,
-    /// Only by this actor, as `kind:id`.
+    /// Only changes by this actor, written as `kind:id`.
     pub actor: Option<String>,
-    /// Only of this agent run.
+    /// Only changes in this session.
     pub session: Option<String>,
-    /// The zone that is meant. A feed tells the changes of the caller's, and of no other.
+    /// The expected zone. A feed delivers only the caller's zone, so any other name is refused.
     pub zone: Option<String>,
-    /// Where to begin.
+    /// Where the feed starts.
     pub start: FeedStart,
-    /// Tells only what is durable, so that no loss of power takes back what was told. Costs a
-    /// flush for what is told of others who write without waiting for theirs.
+    /// Delivers only durable changes, so that a power loss cannot revert a delivered change. This
+    /// costs a flush when the writers did not wait for durability themselves.
     pub durable: bool,
 }
 
-/// Where a feed begins.
+/// Where a feed starts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum FeedStart {
-    /// With what happens from now on.
+    /// At the next commit.
     #[default]
     Now,
-    /// After a position.
+    /// After the given position.
     After(FeedPosition),
-    /// Where a cursor is.
+    /// At the stored position of a cursor.
     Cursor(CursorName),
 }
 
 impl From<Revision> for FeedStart {
-    /// After all of a commit.
+    /// Starts after the last change of the commit with this revision.
     fn from(revision: Revision) -> Self {
         Self::After(revision.into())
     }
 }
 
-/// The changes of a zone as one caller sees them, from a position on.
+/// The changes of a zone that are visible to one caller, starting at a position.
 ///
-/// It is pulled from: what is not asked for is not read, and takes no memory.
+/// The feed is pull-based: changes are read, and use memory, only when they are requested.
 pub struct Feed {
     session: Session,
     filter: Filter,
@@ -107,11 +106,11 @@ impl Session {
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for a pattern that is malformed or a position that is still to come,
-    /// `NotFound` for a position whose changes are kept no longer, with the `oldest_readable`
-    /// revision; `PermissionDenied` for another zone than the caller's; `LimitExceeded` for too
-    /// many patterns or too many feeds, of all or of the caller's key; what
-    /// [`cursor`](Self::cursor) answers.
+    /// `InvalidArgument` for a malformed pattern or a position in the future. `NotFound`, with the
+    /// fact `oldest_readable`, if retention has removed the changes after the position.
+    /// `PermissionDenied` for a zone other than the caller's. `LimitExceeded` for too many
+    /// patterns, or too many open feeds in the zone or for the caller's key. Also the errors of
+    /// [`cursor`](Self::cursor).
     pub async fn feed(&self, query: FeedQuery) -> Result<Feed> {
         self.caller
             .permit(Action::Stat, "/", &[Ino::ROOT.0])
@@ -138,15 +137,16 @@ impl Session {
         let own = &self.caller.context.principal.zone;
         match zone {
             Some(zone) if zone != own => Err(Error::denied(
-                "your key opens the feed of its own zone only; use a key of the zone you ask for",
+                "a key can open only the change feed of its own zone; use a key of the \
+                 requested zone",
             )
             .with("zone", shown(zone))),
             _ => Ok(()),
         }
     }
 
-    /// The change feed commit by commit: [`feed`](Self::feed), and then each commit that it
-    /// tells of. Ends only with an error, or when dropped.
+    /// Opens a [`feed`](Self::feed) and returns it as a stream of commits. The stream ends only
+    /// with an error or when it is dropped.
     #[must_use]
     pub fn watch(&self, query: FeedQuery) -> BoxStream<'static, Result<Record>> {
         let session = self.clone();
@@ -157,22 +157,23 @@ impl Session {
 
 #[compile_once]
 impl Feed {
-    /// Where it is: everything up to here was told, or is not asked for.
+    /// Returns the feed's position. Every change up to it has been delivered or filtered out.
     #[must_use]
     pub fn position(&self) -> FeedPosition {
         self.position
     }
 
-    /// The next changes, at least one; waits until there are some.
+    /// Waits for at least one change and returns the next batch.
     ///
     /// # Errors
     ///
-    /// `Unauthenticated` when the credential has ended; `NotFound` when it has fallen behind what
-    /// is kept, with the `oldest_readable` revision; whatever the store answers.
+    /// `Unauthenticated` if the credential has expired or was revoked. `NotFound`, with the fact
+    /// `oldest_readable`, if retention has removed changes that the feed has not read yet. Errors
+    /// from the store are passed on.
     ///
     /// # Cancel safety
     ///
-    /// May be dropped at will: what was not returned comes again.
+    /// The future can be dropped at any time. The next call returns the changes that were missed.
     pub async fn next(&mut self) -> Result<FeedBatch> {
         loop {
             if let Some(batch) = self.next_within(LOOK_EVERY).await? {
@@ -181,17 +182,17 @@ impl Feed {
         }
     }
 
-    /// The next changes, if there are some or come within that time. None when there are not, and
-    /// when so long a part of the log had none that is asked for: then
-    /// [`position`](Self::position) is further.
+    /// Returns the next batch of changes, waiting up to `wait` for one. Returns `None` if no change
+    /// arrives in time, or if the time was spent reading a part of the log in which nothing
+    /// matched. In that case [`position`](Self::position) has advanced.
     ///
     /// # Errors
     ///
-    /// As [`next`](Self::next).
+    /// The same as [`next`](Self::next).
     ///
     /// # Cancel safety
     ///
-    /// As [`next`](Self::next).
+    /// The same as [`next`](Self::next).
     pub async fn next_within(&mut self, wait: Duration) -> Result<Option<FeedBatch>> {
         let until = Instant::now() + wait;
         while let Some(segment) = self.read(until).await? {
@@ -211,7 +212,8 @@ impl Feed {
         Ok(None)
     }
 
-    /// The changes commit by commit. Ends only with an error, or when dropped.
+    /// Turns the feed into a stream of commits, which ends only with an error or when it is
+    /// dropped.
     #[must_use]
     pub fn records(mut self) -> BoxStream<'static, Result<Record>> {
         let stream = async_stream::try_stream! {
@@ -224,8 +226,8 @@ impl Feed {
         stream.boxed()
     }
 
-    /// The commits after the position; waits for some, for as long as the caller's credential is
-    /// in force.
+    /// Returns the commits after the position. Waits for one up to `until`, as long as the caller's
+    /// credential stays valid.
     async fn read(&mut self, until: Instant) -> Result<Option<Arc<Segment>>> {
         let after = self.position.whole_until();
         loop {
@@ -243,7 +245,7 @@ impl Feed {
             if more.await.is_ok() {
                 continue;
             }
-            // Nobody may have read it for the ring yet.
+            // The shared reader may not have put the newest commits into the ring yet.
             if self.session.zone.revision().await? > after {
                 return self.stored(after).await.map(Some);
             }
@@ -259,7 +261,7 @@ impl Feed {
         zone.own_segment(after, newest).await.map(Arc::new)
     }
 
-    /// The part of a segment that is after the position, visible and asked for.
+    /// Returns the changes of a segment that follow the position, are visible and match the filter.
     async fn told(&self, segment: Arc<Segment>) -> Result<FeedBatch> {
         let sees_all = self.session.sees_all().await?;
         let first = segment.records.first();
@@ -278,8 +280,8 @@ impl Feed {
         if !self.filter.takes_maker(record) {
             return Ok(None);
         }
-        // What the caller may know of a change is at its new or old path, so nothing that will
-        // pass is left out here, and little that will not is copied.
+        // Filter by path before cloning. A caller sees a change only at its new or old path, so
+        // this drops nothing that would pass later, and copies little that would not.
         let changes = record.changes.iter().filter(|change| {
             self.position.is_before(record.revision, change.sequence)
                 && self.filter.takes_place(change)
@@ -304,7 +306,7 @@ impl Feed {
 }
 
 impl Shared {
-    /// Refuses a position that is still to come, and one whose changes are kept no longer.
+    /// Refuses a position that is in the future or whose changes retention has removed.
     async fn check_position(&self, position: FeedPosition) -> Result<()> {
         self.check_reached(position.revision).await?;
         self.check_kept(position.whole_until())

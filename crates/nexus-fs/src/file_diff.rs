@@ -1,4 +1,4 @@
-//! How two contents differ: line by line, word by word, or in short.
+//! Compares two file contents by lines, by words, or as a summary.
 
 use bytes::Bytes;
 use nexus_kernel::{Error, Kind, Result};
@@ -14,52 +14,52 @@ use crate::types::{At, Stat};
 
 pub use nexus_api::{BinaryDiff, DiffMode};
 
-/// The largest content that is compared.
+/// The maximum size of a content that can be compared, in bytes.
 pub const DIFF_BYTES_MAX: u64 = 16 << 20;
-/// What stands for a side that is not there.
+/// The label of a side on which the file does not exist.
 const NOTHING: &str = "/dev/null";
 
-/// How two contents differ.
+/// The difference between two file contents.
 #[derive(Clone, Debug, PartialEq)]
 pub struct FileDiff {
-    /// The old file; none if there was none.
+    /// The attributes of the old file, or `None` if it did not exist.
     pub old: Option<Stat>,
-    /// The new one; none if there is none.
+    /// The attributes of the new file, or `None` if it does not exist.
     pub new: Option<Stat>,
-    /// Whether they differ.
+    /// Whether the contents differ.
     pub differs: bool,
-    /// The difference as asked for; empty if there is none, or if only a summary was. Of what is
-    /// not text, one line that says that it differs.
+    /// The diff in the requested format. It is empty if the contents are equal or only a summary
+    /// was requested. For binary contents it is one line that states that they differ.
     pub text: String,
-    /// Lines that only the new text has.
+    /// The number of lines added.
     pub added: u64,
-    /// Lines that only the old text has.
+    /// The number of lines removed.
     pub removed: u64,
-    /// Of contents that are not UTF-8 text, or too large to be compared as such, where they
-    /// differ.
+    /// Set if a content is not UTF-8 text, or is too large to compare as text.
     pub binary: Option<BinaryDiff>,
 }
 
 #[compile_once]
 impl Session {
-    /// The unified diff between two states of a file; of what is not text, a line that says so.
+    /// Returns the unified diff between two states of a file. For a binary file it returns one line
+    /// that states that the contents differ.
     ///
     /// # Errors
     ///
-    /// As [`diff_files`](Self::diff_files).
+    /// The same as [`diff_files`](Self::diff_files).
     pub async fn diff(&self, path: &str, from: VersionAt, to: VersionAt) -> Result<String> {
         let diff = self.diff_files((path, from), (path, to), DiffMode::Unified);
         Ok(diff.await?.text)
     }
 
-    /// How two files differ, or two states of one. A path that names nothing at its point counts
-    /// as an empty file, unless neither names anything.
+    /// Compares two files, or two states of one file. A file that exists on only one side is
+    /// compared with an empty file.
     ///
     /// # Errors
     ///
-    /// `NotFound` for a version that is not there, `WrongType` for a directory,
-    /// `LimitExceeded` for contents above [`DIFF_BYTES_MAX`], but not for a summary of them; as
-    /// [`read`](Self::read).
+    /// `NotFound` if a version does not exist or neither side exists. `WrongType` for a directory.
+    /// `LimitExceeded` for a content larger than [`DIFF_BYTES_MAX`], unless only a summary is
+    /// requested. Otherwise the same as [`read`](Self::read).
     pub async fn diff_files(
         &self,
         old: (&str, VersionAt),
@@ -88,7 +88,7 @@ impl Session {
         if let Some(size) = diff.too_large() {
             if mode != DiffMode::Summary {
                 return Err(Error::limit(
-                    "a content to compare has at most 16 MiB; ask for a summary",
+                    "cannot compare a file larger than 16 MiB; request a summary instead",
                 )
                 .with("size", size));
             }
@@ -107,7 +107,7 @@ impl Session {
         .await
     }
 
-    /// A side; none if nothing was there then.
+    /// Looks up one side of the comparison. Returns `None` if the path did not exist at that point.
     async fn side(&self, (path, at): &(&str, VersionAt)) -> Result<Option<Side>> {
         match at {
             VersionAt::Version(version) => {
@@ -139,7 +139,7 @@ impl Session {
     }
 }
 
-/// One of the two contents.
+/// One side of a comparison.
 struct Side {
     stat: Stat,
     record: InodeRecord,
@@ -172,7 +172,7 @@ impl FileDiff {
     }
 }
 
-/// What is the same at both ends.
+/// Measures the common prefix and suffix of two contents.
 fn same_ends(old: &[u8], new: &[u8]) -> BinaryDiff {
     let same = |(a, b): &(&u8, &u8)| a == b;
     let prefix = old.iter().zip(new).take_while(same).count();
@@ -194,7 +194,7 @@ fn label((path, at): &(&str, VersionAt), stat: &Option<Stat>) -> String {
 }
 
 fn nothing_to_compare(path: &str) -> Error {
-    Error::not_found("there is no such file at either of the two points")
+    Error::not_found("the file does not exist on either side of the comparison")
         .with("path", path::shown(path))
 }
 

@@ -1,10 +1,12 @@
-//! Locks that programs take on files, by `flock(2)`, and on ranges of them, by `fcntl(2)`.
+//! Whole-file locks (`flock(2)`) and byte-range locks (`fcntl(2)`) that programs take through a
+//! mount.
 //!
-//! They hold among all mounts of a zone, and are kept in memory: they belong to processes and open
-//! files, and end with them. Each mount takes them through a [`Locker`] of its own, and when that
-//! goes, so do its locks. Leases, which outlive a node, are another thing (`locks`).
+//! These locks apply across all mounts of a zone. They are kept only in memory, because they belong
+//! to processes and open files and end with them. Each mount takes its locks through its own
+//! [`Locker`], and dropping the locker releases them. Leases, which survive a restart of the node,
+//! are a separate feature in `locks`.
 //!
-//! The algorithm is apart from all waiting, in `ranges`.
+//! `ranges` contains the range algorithm, separate from the code that waits.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -25,17 +27,17 @@ pub(crate) mod table;
 pub use nexus_api::{FileLock, FileLockKind};
 use table::{News, Refused};
 
-/// Most locks of one mount.
+/// The maximum number of file locks that one mount may hold.
 pub const FILE_LOCKS_MAX: usize = 65_536;
 
-/// What holds the locks of one mount. They go with it.
+/// The owner of one mount's file locks. Dropping it releases them.
 pub struct Locker {
     zone: Arc<Shared>,
     number: u64,
 }
 
 impl Session {
-    /// For a mount to take locks with.
+    /// Creates a [`Locker`], through which a mount takes file locks.
     #[must_use]
     pub fn locker(&self) -> Locker {
         Locker {
@@ -47,18 +49,19 @@ impl Session {
 
 #[compile_once]
 impl Handle {
-    /// Takes a lock at once, in place of what its owner has on the same bytes. An `fcntl` lock that
-    /// is refused leaves the owner's as they were; a `flock` of the other sort is given up before,
-    /// as on Linux.
+    /// Takes a lock without waiting, replacing any lock that its owner has on the same bytes. A
+    /// refused `fcntl` lock leaves the owner's locks unchanged. As on Linux, converting a `flock`
+    /// lock between shared and exclusive releases the old lock first.
     ///
-    /// Answers up to which revision there may be changes that others made before they gave back
-    /// locks, where this locker has not heard of it: who goes by what it remembers looks at those
-    /// first.
+    /// If other lockers have released locks since this locker last took one, returns the zone's
+    /// current revision: a caller that caches data must catch up to that revision first. Otherwise
+    /// returns revision zero.
     ///
     /// # Errors
     ///
-    /// `Conflict` with the fact `locked` when others are in the way; `LimitExceeded` with
-    /// `locks_max`; `NotFound`; `PermissionDenied`: an exclusive lock takes the right to write.
+    /// `Conflict` with the fact `locked` if another owner holds a conflicting lock, `LimitExceeded`
+    /// with the fact `locks_max`, and `NotFound`. `PermissionDenied` without access; an exclusive
+    /// lock requires write access.
     pub async fn lock(&self, locker: &Locker, lock: &FileLock) -> Result<Revision> {
         let (session, ino) = (self.session(), self.ino());
         let action = match lock.exclusive {
@@ -74,28 +77,29 @@ impl Handle {
         }
     }
 
-    /// Gives back what `lock`'s owner holds in its range, if that is anything; says whether it has
-    /// others on the file.
+    /// Releases whatever `lock`'s owner holds in the range of `lock`. Returns whether the owner
+    /// still has other locks on the file.
     ///
     /// # Errors
     ///
-    /// `LimitExceeded` with `locks_max` where two locks would be left of one.
+    /// `LimitExceeded` with the fact `locks_max` if splitting a lock in two would exceed the limit.
     pub fn unlock(&self, locker: &Locker, lock: &FileLock) -> Result<bool> {
         let (locks, ino) = (&self.session().zone.file_locks, self.ino());
         let given_back = locks.give_back(locker.number, ino, lock);
         given_back.map_err(|refused| refused.of(ino))
     }
 
-    /// A lock that is in the way of this one, if there is any; waits so long for it to go.
+    /// Waits up to `wait` until no lock conflicts with `lock`. Returns a conflicting lock if one
+    /// remains.
     ///
     /// # Errors
     ///
-    /// `Conflict` with the fact `deadlock` when whoever is in the way waits for this lock's owner
-    /// in turn; `NotFound`, `PermissionDenied`.
+    /// `Conflict` with the fact `deadlock` if the conflicting holder is itself waiting for this
+    /// lock's owner. Also `NotFound` and `PermissionDenied`.
     ///
     /// # Cancel safety
     ///
-    /// May be dropped at will.
+    /// The future can be dropped at any time.
     pub async fn lock_in_the_way(
         &self,
         locker: &Locker,
@@ -124,14 +128,18 @@ impl Refused {
     fn of(self, ino: Ino) -> Error {
         let error = match self {
             Self::Locked => {
-                Error::conflict("somebody else holds a lock on these bytes").with("locked", true)
+                Error::conflict("another owner holds a conflicting lock on these bytes")
+                    .with("locked", true)
             }
             Self::Deadlock => Error::conflict(
-                "whoever holds a lock on these bytes waits for one of yours; give yours back first",
+                "deadlock: the holder of this lock is waiting for one of your locks; \
+                 release yours first",
             )
             .with("deadlock", true),
-            Self::TooMany => Error::limit("a mount has at most 65,536 locks; give some back")
-                .with("locks_max", FILE_LOCKS_MAX),
+            Self::TooMany => {
+                Error::limit("a mount can hold at most 65,536 file locks; release some")
+                    .with("locks_max", FILE_LOCKS_MAX)
+            }
         };
         error.with("on", ino)
     }
@@ -141,7 +149,7 @@ fn check_range(range: &Range<u64>) -> Result<()> {
     if range.start < range.end {
         return Ok(());
     }
-    Err(Error::invalid("a lock is on one byte at least")
+    Err(Error::invalid("a lock must cover at least one byte")
         .with("start", range.start)
         .with("end", range.end))
 }

@@ -1,11 +1,11 @@
-//! The inode-level interface that a mount stands on.
+//! The inode-level interface that mounts use: file handles, lookups and attributes.
 //!
-//! A file's writes gather in memory, shared by all handles of the inode, and become one
-//! version at [`Handle::flush`], [`Handle::fsync`] or [`Handle::close`]. An inode that loses
-//! its last name while it is open lives until its last handle closes.
+//! Writes to a file are buffered in memory, shared by all handles of the inode, and become one
+//! version at [`Handle::flush`], [`Handle::fsync`] or [`Handle::close`]. An inode that is unlinked
+//! while it is open exists until its last handle closes.
 //!
-//! Names are changed by the inode of their directory (`names`). Who may do what is decided by
-//! the path that an inode has; the commit insists that it still has it.
+//! Directory entries are changed by the inode of their directory (see `names`). Access is decided
+//! by an inode's path, and the commit is guarded by the inode still having that path.
 
 mod aging;
 mod draft;
@@ -47,18 +47,18 @@ use open_file::in_background;
 use open_inodes::{Closed, OpenInodes};
 pub use past::{PastFile, PastZone};
 
-/// An open file. Handles of one inode see each other's writes at once.
+/// An open file. Handles of one inode see each other's writes immediately.
 ///
-/// Dropped without [`close`](Self::close), it still writes back and releases the inode, in
-/// the background.
+/// A handle that is dropped without [`close`](Self::close) still writes back and releases the
+/// inode, in the background.
 #[derive(nexus_macros::SendSync)]
 pub struct Handle {
     session: Session,
     file: Arc<OpenFile>,
-    /// None if it may not write, and once it is closed.
+    /// `None` if the handle is read-only or closed.
     writing: Option<Writing>,
     mode: OpenMode,
-    /// The file's when it was opened.
+    /// The file's version when it was opened.
     version: u64,
     closed: bool,
 }
@@ -69,7 +69,7 @@ impl Session {
     ///
     /// # Errors
     ///
-    /// `NotFound` when the inode is gone, `WrongType` for a directory, `PermissionDenied`.
+    /// `NotFound` if the inode no longer exists, `WrongType` for a directory, `PermissionDenied`.
     pub async fn open_handle(&self, ino: Ino, mode: OpenMode) -> Result<Handle> {
         let actions: &[Action] = match mode {
             OpenMode::Read => &[Action::Read],
@@ -88,7 +88,7 @@ impl Session {
             version: 0,
             closed: false,
         };
-        // Registered first and looked at second, so that an unlink in between leaves it.
+        // Register the handle before reading the inode, so that a concurrent unlink keeps it.
         let inode = handle.file.refresh(&self.zone).await?;
         handle.version = inode.record.version;
         if actions.contains(&Action::Read) && self.caller.interceptor(true).is_some() {
@@ -114,7 +114,7 @@ impl Session {
         }
     }
 
-    /// The entry of that name in a directory.
+    /// Returns the attributes of the entry `name` in a directory.
     ///
     /// # Errors
     ///
@@ -136,14 +136,14 @@ impl Session {
             match self.attributes_of(dentry.ino).await? {
                 Some(stat) => return Ok(stat),
                 None if torn == TORN_MAX => return Err(not_found(&path)),
-                // Another has taken the name since it was read, as a rule.
+                // Usually another inode has replaced this one since the entry was read.
                 None => torn += 1,
             }
             tokio::task::yield_now().await;
         }
     }
 
-    /// The attributes of an inode; of an open file with what is not written back yet.
+    /// Returns the attributes of an inode, including an open file's unflushed writes.
     ///
     /// # Errors
     ///
@@ -155,7 +155,7 @@ impl Session {
         self.caller.without_unsafe_target(&path, stat).await
     }
 
-    /// None if there is no such inode.
+    /// Returns `None` if there is no such inode.
     async fn attributes_of(&self, ino: u64) -> Result<Option<Stat>> {
         if let Some(file) = self.zone.handles.get(ino) {
             return file.stat(&self.zone).await.map(Some);
@@ -167,7 +167,7 @@ impl Session {
         }
     }
 
-    /// Changes the attributes of an inode. The size of an open file changes in its handles.
+    /// Changes the attributes of an inode. An open file is resized through its handles.
     ///
     /// # Errors
     ///
@@ -184,7 +184,7 @@ impl Session {
         if set.modified.is_some()
             && let Some(file) = self.zone.handles.get(ino.0)
         {
-            // Written back later, what was written before would change the time again.
+            // Flush first, or a later write-back would overwrite the modification time.
             file.write_back(self).await?;
         }
         if set != SetAttributes::default() {
@@ -194,7 +194,7 @@ impl Session {
         self.getattr(ino).await
     }
 
-    /// Truncates or extends: an open file in its handles, any other in the store.
+    /// Truncates or extends a file: in its buffer if it is open, and in the store otherwise.
     async fn resize(&self, ino: Ino, size: u64, durability: Durability) -> Result<()> {
         let handle = self.open_for(ino, OpenMode::ReadWrite, &[Action::Write]);
         let handle = handle.await?;
@@ -202,8 +202,8 @@ impl Session {
         handle.leave(durability).await
     }
 
-    /// Up to `limit` entries of a directory after the name `after`, in byte order; none only
-    /// at the end.
+    /// Returns up to `limit` entries of a directory that follow the name `after`, in byte order.
+    /// The result is empty only at the end of the directory.
     ///
     /// # Errors
     ///
@@ -215,7 +215,7 @@ impl Session {
         limit: usize,
     ) -> Result<Vec<DirEntry>> {
         if limit == 0 {
-            return Err(Error::limit("a page has at least one entry"));
+            return Err(Error::limit("the limit must be at least 1"));
         }
         let (directory, chain) = self.caller.permit_inode(Action::Stat, dir).await?;
         let view = self.zone.view(At::Latest).await?;
@@ -229,7 +229,7 @@ impl Session {
             let entries = children.into_iter().map(|child| listed(&directory, child));
             let entries = entries.collect::<Result<_>>()?;
             let visible = crate::list::visible(self, &chain, entries).await?;
-            // Empty only at the end, whatever is hidden from this caller.
+            // An empty result means the end, so skip pages that are entirely hidden.
             if !visible.is_empty() || last.is_none() {
                 return Ok(visible);
             }
@@ -238,7 +238,7 @@ impl Session {
         }
     }
 
-    /// Whether somebody has a file open to write it.
+    /// Returns whether any handle has the file open for writing.
     ///
     /// # Errors
     ///
@@ -252,11 +252,11 @@ impl Session {
             .is_some_and(|file| file.writers() > 0))
     }
 
-    /// The present path of an inode: the first of its names.
+    /// Returns the current path of an inode, using the first of its names.
     ///
     /// # Errors
     ///
-    /// `NotFound` when it has none.
+    /// `NotFound` if the inode has no name.
     pub async fn path_of(&self, ino: Ino) -> Result<String> {
         let (path, _) = self.caller.permit_inode(Action::Stat, ino).await?;
         Ok(path)
@@ -265,7 +265,7 @@ impl Session {
 
 #[compile_once]
 impl Handle {
-    /// The inode.
+    /// Returns the file's inode number.
     #[must_use]
     pub fn ino(&self) -> Ino {
         Ino(self.file.ino())
@@ -275,27 +275,27 @@ impl Handle {
         &self.session
     }
 
-    /// The version that the file had when this handle was opened.
+    /// Returns the version that the file had when this handle was opened.
     #[must_use]
     pub fn version(&self) -> u64 {
         self.version
     }
 
-    /// The attributes, with what is not written back yet.
+    /// Returns the file's attributes, including unflushed writes.
     ///
     /// # Errors
     ///
-    /// Whatever the metastore answers.
+    /// Any error from the metastore.
     pub async fn stat(&self) -> Result<Stat> {
         self.file.stat(&self.session.zone).await
     }
 
-    /// How large the zone's quota lets it grow as things are; none without a quota of bytes. No room is
-    /// kept for it.
+    /// Returns the largest size that the zone's quota currently allows for this file, or `None` if
+    /// there is no byte quota. The space is not reserved.
     ///
     /// # Errors
     ///
-    /// Whatever the metastore answers.
+    /// Any error from the metastore.
     pub async fn size_max(&self) -> Result<Option<u64>> {
         let zone = &self.session.zone;
         let Some(room) = zone.meter.as_ref().and_then(|meter| meter.room()) else {
@@ -305,7 +305,7 @@ impl Handle {
         Ok(Some(stored.saturating_add(room)))
     }
 
-    /// Up to `length` bytes from `offset`; fewer at the end of the file, none beyond it.
+    /// Reads up to `length` bytes at `offset`. The result is shorter at the end of the file.
     ///
     /// # Errors
     ///
@@ -320,15 +320,15 @@ impl Handle {
             .await
     }
 
-    /// Writes at `offset`, or in [`OpenMode::Append`] at the end, which is that of the flush
-    /// if others make the file longer before it; a gap is filled with zeros. Says where the
-    /// write ended. Durable after [`fsync`](Self::fsync).
+    /// Writes at `offset`, filling any gap with zeros, and returns the offset at which the write
+    /// ended. In [`OpenMode::Append`] it writes at the end that the file has when it is flushed.
+    /// The data is durable after [`fsync`](Self::fsync).
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` for a handle opened to read, `LimitExceeded` beyond the largest
-    /// file. When so much has gathered that some must be written back first, as
-    /// [`flush`](Self::flush), and `LimitExceeded` if it cannot be; then nothing was written.
+    /// `PermissionDenied` for a read-only handle, `LimitExceeded` beyond the maximum file size. If
+    /// the write buffer is full, data is written back first, which can fail like
+    /// [`flush`](Self::flush) or with `LimitExceeded`; in that case nothing is written.
     pub async fn write(&self, offset: u64, bytes: Bytes) -> Result<u64> {
         self.put((self.mode != OpenMode::Append).then_some(offset), bytes)
             .await
@@ -341,7 +341,7 @@ impl Handle {
         self.file.write(&self.session, offset, bytes).await
     }
 
-    /// Writes at the end, wherever it is, as [`OpenMode::Append`] always does.
+    /// Writes at the end of the file, as every write does in [`OpenMode::Append`].
     ///
     /// # Errors
     ///
@@ -350,7 +350,7 @@ impl Handle {
         self.put(None, bytes).await
     }
 
-    /// Cuts the file, or extends it with zeros.
+    /// Truncates the file, or extends it with zeros.
     ///
     /// # Errors
     ///
@@ -361,30 +361,29 @@ impl Handle {
         self.file.truncate(&self.session, size).await
     }
 
-    /// Makes what was written a version of the file. Not yet durable.
+    /// Commits the buffered writes as a version of the file, without waiting for durability.
     ///
     /// # Errors
     ///
-    /// As [`Session::write`]; what was written stays and can be flushed again. `Conflict` also when
-    /// a lease that the session stands on was lost: what was written under it is in no version if
-    /// somebody else has written to the file since.
+    /// As [`Session::write`]; the writes stay buffered and can be flushed again. Also `Conflict` if
+    /// a lease that fences the `Session` was lost. The writes under that lease are then discarded
+    /// if another caller has written to the file since.
     ///
     /// # Cancel safety
     ///
-    /// Dropped, it goes on in the background.
+    /// If the future is dropped, the flush continues in the background.
     pub async fn flush(&self) -> Result<()> {
         self.file.write_back(&self.session).await?;
         check_leases(&self.session).await
     }
 
-    /// Makes what was written a version of the file, and it and all before it durable.
+    /// Commits the buffered writes as a version, and makes it and all earlier commits durable.
     ///
     /// # Errors
     ///
     /// As [`flush`](Self::flush).
     pub async fn fsync(&self) -> Result<()> {
-        // Others may see it before it is durable, and go on meanwhile: they need not wait for
-        // this flush.
+        // Sync separately, so that other callers can use the new version before it is durable.
         self.flush().await?;
         self.session.sync().await.map(drop)
     }
@@ -393,11 +392,11 @@ impl Handle {
     ///
     /// # Errors
     ///
-    /// As [`flush`](Self::flush); the handle is closed all the same.
+    /// As [`flush`](Self::flush). The handle is closed even on an error.
     ///
     /// # Cancel safety
     ///
-    /// Dropped, it goes on in the background.
+    /// If the future is dropped, closing continues in the background.
     pub async fn close(mut self) -> Result<()> {
         self.closed = true;
         in_background(self.closing()).await
@@ -408,8 +407,8 @@ impl Handle {
         close(session, file, self.writing.take())
     }
 
-    /// Closes, for one who has flushed: what others have written since is theirs to flush. The
-    /// last handle of a file that may write flushes all the same.
+    /// Closes a handle that has already been flushed, leaving later writes by other handles for
+    /// them to flush. The file's last writable handle still flushes.
     ///
     /// # Errors
     ///
@@ -430,8 +429,7 @@ impl Handle {
         Ok(())
     }
 
-    /// Closes. What was written and need not be durable is left to the other handles of the
-    /// file, if there are any.
+    /// Closes the handle. With relaxed durability, other open handles flush its writes.
     async fn leave(mut self, durability: Durability) -> Result<()> {
         if durability == Durability::Sync {
             let written = self.fsync().await;
@@ -444,7 +442,7 @@ impl Handle {
         self.close().await
     }
 
-    /// A role that is taken away closes the file to its holder.
+    /// Checks access again, so that revoking a role also affects files that are already open.
     async fn check_still_may(&self, action: Action) -> Result<()> {
         let caller = &self.session.caller;
         if caller.follows_inodes() {
@@ -456,14 +454,14 @@ impl Handle {
     fn check_writable(&self) -> Result<()> {
         if self.mode == OpenMode::Read {
             return Err(Error::denied(
-                "this handle was opened to read; open it to write",
+                "this handle is read-only; open the file for writing",
             ));
         }
         Ok(())
     }
 }
 
-/// Whether the leases are held that a session stands on, which may have nothing to commit any more.
+/// Checks that the leases fencing a `Session` are still held, even with nothing to commit.
 async fn check_leases(session: &Session) -> Result<()> {
     let now = session.zone.now();
     fence_guards(&session.caller, now).await.map(drop)
@@ -523,13 +521,13 @@ impl Drop for Handle {
         let (ino, closing) = (self.file.ino(), self.closing());
         runtime.spawn(async move {
             if let Err(error) = closing.await {
-                tracing::error!(?error, ino, "writing a dropped handle back failed");
+                tracing::error!(?error, ino, "failed to write back a dropped file handle");
             }
         });
     }
 }
 
-/// Removes the inodes that lost their last name while open, in a process that then ended.
+/// Removes the inodes that were unlinked while open in a process that has since ended.
 pub(crate) async fn remove_orphans(tree: &Arc<Tree>) -> Result<()> {
     let system = Caller::system(Arc::clone(tree));
     let view = tree.view(At::Latest).await?;
@@ -540,7 +538,7 @@ pub(crate) async fn remove_orphans(tree: &Arc<Tree>) -> Result<()> {
     Ok(())
 }
 
-/// Removes an inode that was open when its last name was to go, if it no longer is.
+/// Removes an inode that was open when it was unlinked, if it has been closed since.
 pub(crate) fn remove_if_closed(handles: &OpenInodes, tree: &Arc<Tree>, ino: u64) {
     if handles.is_open(ino) {
         return;
@@ -548,13 +546,17 @@ pub(crate) fn remove_if_closed(handles: &OpenInodes, tree: &Arc<Tree>, ino: u64)
     let system = Caller::system(Arc::clone(tree));
     tokio::spawn(async move {
         if let Err(error) = remove_orphan(&system, ino).await {
-            // The next start tries again.
-            tracing::warn!(?error, ino, "removing a closed file without a name failed");
+            // The removal is retried when the zone is next opened.
+            tracing::warn!(
+                ?error,
+                ino,
+                "failed to remove an unlinked file after it was closed"
+            );
         }
     });
 }
 
-/// Removes an inode without a name, unless it is open: then its last close does.
+/// Removes an unlinked inode. If it is open, its last close removes it instead.
 async fn remove_orphan(caller: &Caller, ino: u64) -> Result<()> {
     let mut attempt = 0;
     loop {
@@ -567,7 +569,7 @@ async fn remove_orphan(caller: &Caller, ino: u64) -> Result<()> {
             clear_metadata(&mut tx, ino).await?;
             tx.remove_inode(ino).await?;
         } else if tx.view().get(&keys::orphan(ino)).await?.is_none() {
-            // An undo has given it a name again, or somebody else was faster.
+            // An undo has linked the inode again, or another task has already removed it.
             return Ok(());
         }
         tx.also(Op::Delete(keys::orphan(ino)));

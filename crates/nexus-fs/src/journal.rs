@@ -1,4 +1,5 @@
-//! The journal of a zone: how far the work of services has come.
+//! Progress records: named values in which services, such as workflows, record how far their work
+//! has come. The type is called [`Journal`]; it is unrelated to the journal of `nexus run keep`.
 
 use std::sync::Arc;
 
@@ -10,12 +11,13 @@ use nexus_tree::journal::{Note, key};
 use crate::session::Session;
 use crate::tree::Tree;
 
-/// Named values without history, which can be committed with a change of files: see [`Session::noting`]. Nobody's rights are
-/// asked, and each entry has one writer.
+/// A zone's progress records: named values without history, which can be committed atomically with
+/// a change to files (see [`Session::noting`]). No permissions are checked, and each entry must
+/// have only one writer.
 #[derive(Clone)]
 pub struct Journal(pub(crate) Arc<Tree>);
 
-/// Changes of a journal that are made together.
+/// A set of changes to a [`Journal`] that are committed together.
 #[derive(Default)]
 pub struct JournalEdits(Vec<Op>);
 
@@ -25,27 +27,27 @@ impl JournalEdits {
         self.0.push(Op::Put(key(name), value));
     }
 
-    /// Removes one.
+    /// Removes an entry.
     pub fn remove(&mut self, name: &str) {
         self.0.push(Op::Delete(key(name)));
     }
 
-    /// Removes those whose names begin so.
+    /// Removes all entries whose names start with `prefix`.
     pub fn remove_all(&mut self, prefix: &str) {
         self.0.push(Op::DeleteRange(KeyRange::prefix(key(prefix))));
     }
 
-    /// Whether it changes nothing.
+    /// Returns whether there are no changes.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 }
 
-/// The errors of each method are the metastore's.
+/// Every method can fail with an error from the metastore.
 #[compile_once]
 impl Journal {
-    /// An entry.
+    /// Returns the value of an entry.
     pub async fn get(&self, name: &str) -> Result<Option<Bytes>> {
         let found = self
             .0
@@ -55,8 +57,9 @@ impl Journal {
         Ok(found.map(|value| value.bytes))
     }
 
-    /// Some of the entries whose names begin with `prefix`, each with the rest of its name: the last ones, up to `limit`,
-    /// from the last to the first, of those before the rest `before`. None only at the end.
+    /// Returns up to `limit` entries whose names start with `prefix`, in descending order, with the
+    /// prefix removed from their names. If `before` is given, only names that sort before it
+    /// (without the prefix) are returned. The result is empty only when no entries are left.
     pub async fn last(
         &self,
         prefix: &str,
@@ -77,7 +80,7 @@ impl Journal {
         Ok(named.map(|entry| (entry.name, entry.value)).collect())
     }
 
-    /// All of those, from the first to the last.
+    /// Returns all entries whose names start with `prefix`, in ascending order, without the prefix.
     pub async fn all(&self, prefix: &str) -> Result<Vec<(String, Bytes)>> {
         let mut all: Vec<(String, Bytes)> = Vec::new();
         loop {
@@ -91,7 +94,7 @@ impl Journal {
         }
     }
 
-    /// Makes all edits or none.
+    /// Commits the edits atomically.
     pub async fn commit(
         &self,
         JournalEdits(ops): JournalEdits,
@@ -102,9 +105,10 @@ impl Journal {
 }
 
 impl Session {
-    /// The same caller, for one change of contents, names or metadata, one batch or one merge, whose commit also writes this
-    /// entry of the journal. If the entry is there, the change is a `Conflict`. What takes several commits, as moving a tree in
-    /// a mounted store does, writes none.
+    /// Returns a `Session` for the same caller whose commit also writes this [`Journal`] entry. Use
+    /// it for one change of contents, names or metadata, one batch or one merge. If the entry
+    /// already exists, the change fails with `Conflict`. An operation that takes several commits,
+    /// such as moving a tree in an attached store, writes no entry.
     #[must_use]
     pub fn noting(&self, name: &str, value: Bytes) -> Self {
         Self {

@@ -1,13 +1,13 @@
-//! The filesystem: one implementation of its semantics over the kernel's contracts.
-//! This crate is meant for users who embed Nexus.
+//! The Nexus filesystem: the one implementation of its semantics, built on the storage traits of
+//! `nexus-kernel`. This crate is meant for users who embed Nexus.
 //!
-//! A [`Zone`] is a namespace on a metastore and an object store. A [`Session`] is a zone as
-//! one caller sees it; every operation is a method of it and asks the zone's
-//! [`Authorizer`](nexus_service_api::Authorizer) first.
+//! A [`Zone`] is an independent tree, stored in a metastore and an object store. A [`Session`] is
+//! one caller's handle on a zone. Every operation is a method of `Session`, and checks with the
+//! zone's [`Authorizer`](nexus_service_api::Authorizer) first.
 //!
-//! Each module is a feature with its own state and background task. All of them stand on
-//! `nexus-tree`, which holds how the data lies and how a change becomes one commit, and which
-//! knows none of them.
+//! Each module implements one feature, with its own state and background task. The modules depend
+//! on `nexus-tree`, which defines the data layout and turns a change into one commit. `nexus-tree`
+//! depends on none of them.
 //!
 //! # Embedding
 //!
@@ -106,7 +106,7 @@ mod workspaces;
 mod writes;
 mod zone;
 
-// The tree's own modules: features name them as if they were here.
+// Modules of `nexus-tree`, imported so that the features can refer to them as `crate::...`.
 use nexus_tree::{
     cache, caller, compute, content, etag, external, forks, hooks, keys, path, places, records,
     resolve, steps, tree, tx, types, view,

@@ -16,26 +16,29 @@ use crate::steps::not_a_directory;
 use crate::types::{At, DirEntry, FileKind, Ino, ListOptions, ListPage, Stat, Usage};
 use crate::view::View;
 
-/// Names read from the metastore at a time.
+/// The number of entries read from the metastore at a time.
 pub(crate) const PAGE: usize = 1_000;
 const CURSOR: &str = "n:";
 
 #[compile_once]
 impl Session {
-    /// One page of a directory's entries, or of everything below it.
+    /// Returns one page of a directory's entries, or of all entries below it.
     ///
-    /// Pages are not one view: an entry that is made or removed between two pages may or may
-    /// not show. For one view of a large tree list as of a revision.
+    /// Successive pages are not a consistent snapshot: an entry that is created or removed between
+    /// two pages may or may not appear. For a consistent view of a large tree, list it at a
+    /// revision.
     ///
     /// # Errors
     ///
-    /// As [`stat`](Self::stat); `WrongType` for a file, `InvalidArgument` for an unknown
-    /// cursor, `LimitExceeded` for too large a page.
+    /// The same as [`stat`](Self::stat). Also `WrongType` for a file, `InvalidArgument` for an
+    /// unknown cursor, and `LimitExceeded` if the limit is out of range.
     pub fn list<'a>(&'a self, path: &'a str, options: ListOptions) -> Compiled<'a, ListPage> {
         Box::pin(async move {
             if !(1..=ListOptions::LIMIT_MAX).contains(&options.limit) {
-                return Err(Error::limit("a page of a listing has 1 to 10000 entries")
-                    .with("limit", options.limit));
+                return Err(Error::limit(
+                    "the limit of a listing must be between 1 and 10000 entries",
+                )
+                .with("limit", options.limit));
             }
             let view = self.view(options.at).await?;
             let Found { place, .. } = self.seek(&view, Action::Stat, path, true).await?;
@@ -47,7 +50,7 @@ impl Session {
                 walk.skip_past(cursor).await?;
             }
             let mut entries = Vec::with_capacity(options.limit.min(PAGE));
-            // One entry too many tells whether there is another page.
+            // Reading one extra entry shows whether there is another page.
             let more = walk.fill(&mut entries, options.limit).await?;
             if options.details {
                 add_details(&view, &mut entries).await?;
@@ -60,13 +63,13 @@ impl Session {
         })
     }
 
-    /// What a subtree holds; a file by itself counts as one.
+    /// Counts the files, directories and bytes in a subtree. A path to a file counts that one file.
     ///
     /// # Errors
     ///
     /// As [`list`](Self::list).
     pub async fn usage(&self, path: &str, at: At) -> Result<Usage> {
-        // All pages are of one state, also where the point is so long ago.
+        // Resolve a past point once, so that all pages show one state even for a relative time.
         let at = match at {
             At::Latest | At::AtLeast(_) => at,
             past => At::Revision(self.point(&past).await?),
@@ -97,7 +100,7 @@ impl Session {
     }
 }
 
-/// Counts one name; `linked` are those inodes seen so far that have several.
+/// Counts one entry. `linked` holds the hard-linked inodes seen so far.
 fn count(usage: &mut Usage, linked: &mut HashSet<Ino>, stat: &Stat) {
     let is_first = stat.is_dir() || stat.links == 1 || linked.insert(stat.ino);
     usage.inodes += u64::from(is_first);
@@ -128,12 +131,12 @@ pub(crate) async fn add_details(view: &View<'_>, entries: &mut Vec<DirEntry>) ->
             entry.stat = Some(stat_of(view, entry.ino.0, &inode).await?);
         }
     }
-    // What went between the two reads is left out, as if listed a moment later.
+    // Omit entries deleted between the two reads, as a slightly later listing would.
     entries.retain(|entry| entry.stat.is_some());
     Ok(())
 }
 
-/// A directory being read, and where the reading stands.
+/// A directory that is being read, and the position in it.
 struct Level {
     ino: u64,
     path: String,
@@ -142,15 +145,14 @@ struct Level {
     more: bool,
 }
 
-/// A walk over a tree, parents first, names in byte order; shows only what the caller may
-/// see.
+/// A depth-first walk over the entries visible to the caller: parents first, names in byte order.
 pub(crate) struct Walk<'a> {
     session: &'a Session,
     view: View<'a>,
     recursive: bool,
     levels: Vec<Level>,
     chain: Vec<u64>,
-    /// Everything below the top is visible.
+    /// Whether everything below the starting directory is visible.
     sees_all: bool,
 }
 
@@ -182,10 +184,10 @@ impl<'a> Walk<'a> {
         })
     }
 
-    /// Goes on after the entry that a cursor names.
+    /// Resumes after the entry that a cursor names.
     async fn skip_past(&mut self, cursor: &str) -> Result<()> {
         let unknown = || {
-            Error::invalid("unknown cursor; use one that a page of this listing gave")
+            Error::invalid("unknown cursor; use the cursor from the previous page of this listing")
                 .with("cursor", path::shown(cursor))
         };
         let rest = cursor.strip_prefix(CURSOR).ok_or_else(unknown)?;
@@ -206,7 +208,7 @@ impl<'a> Walk<'a> {
                 Some((dentry, _)) if kind_of(dentry.kind)? == FileKind::Directory => {
                     self.descend(dentry.ino, path);
                 }
-                // A file, or gone meanwhile: what comes after it in its parent is next.
+                // The entry is a file or has been deleted, so continue with its next sibling.
                 _ => break,
             }
         }
@@ -218,7 +220,7 @@ impl<'a> Walk<'a> {
         self.levels.push(level(ino, path, None));
     }
 
-    /// Adds entries up to `limit` in all; says whether there are more.
+    /// Adds entries until there are `limit` of them, and returns whether more remain.
     pub(crate) async fn fill(&mut self, entries: &mut Vec<DirEntry>, limit: usize) -> Result<bool> {
         while entries.len() < limit || !self.goes_on_in_a_store() {
             let Some(entry) = self.next(limit - entries.len() + 1).await? else {
@@ -232,7 +234,8 @@ impl<'a> Walk<'a> {
         Ok(true)
     }
 
-    /// Whether a mounted store has said that there are more entries. To fetch one would take in a page of them.
+    /// Returns whether an attached store has reported more entries. Fetching one extra entry to
+    /// find out would import a whole page of them.
     fn goes_on_in_a_store(&self) -> bool {
         let (Some(stores), Some(level)) = (self.session.zone.mounted.get(), self.levels.last())
         else {
@@ -244,7 +247,7 @@ impl<'a> Walk<'a> {
             && after.is_some_and(|name| stores.goes_on_after(level.ino, name))
     }
 
-    /// The next entry; `want` says how many more the caller is likely to take.
+    /// Returns the next entry. `want` estimates how many more entries the caller will take.
     pub(crate) async fn next(&mut self, want: usize) -> Result<Option<DirEntry>> {
         loop {
             let Some(level) = self.levels.last_mut() else {
@@ -265,14 +268,14 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Stays out of the directory that [`next`](Self::next) has just given.
+    /// Skips the contents of the directory that [`next`](Self::next) has just returned.
     pub(crate) fn leave(&mut self) {
         self.levels.pop();
         self.chain.pop();
     }
 
-    /// Inode numbers from the root's down to the directory being read, which is the one that
-    /// [`next`](Self::next) has just given, if it was a directory.
+    /// Returns the inode numbers from the root to the directory being read. If [`next`](Self::next)
+    /// has just returned a directory, the chain ends with that directory.
     pub(crate) fn chain(&self) -> &[u64] {
         &self.chain
     }

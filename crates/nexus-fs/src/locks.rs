@@ -1,20 +1,20 @@
-//! Locks: leases on a file, a directory or a free name.
+//! Locks: leases on a file, a directory or an arbitrary name.
 //!
-//! A lock is on an inode, so that it follows renames, or on a name that means nothing to the
-//! filesystem. A grant is a lease: it ends by itself after its time to live (Gray and Cheriton,
-//! "Leases", 1989), and its token is the revision of the commit that granted it, so that of one
-//! lock later tokens are larger. A change that carries a token as its
-//! [fence](nexus_service_api::Fence) is committed only while that lease is held; the guard that
-//! sees to it is part of the change's own transaction.
+//! A lock is either on an inode, so that it follows renames, or on a name that has no meaning to
+//! the filesystem. Each grant is a lease that expires after its time to live (Gray and Cheriton,
+//! "Leases", 1989). A lease's token is the revision of the commit that granted it, so the tokens of
+//! one lock increase. A change that carries a token as its [fence](nexus_service_api::Fence)
+//! commits only while that lease is held. The guard that enforces this is part of the change's own
+//! transaction.
 //!
-//! Locks are advisory: a change without a fence does not ask for them.
+//! Locks are advisory: a change without a fence ignores them.
 //!
-//! What time it is, is decided by whoever proposes a commit, from the zone's clock; the end of a
-//! lease is in its row, and no store ever reads a clock.
+//! The proposer of a commit reads the time from the zone's clock. A lease's expiry time is stored
+//! in its row, and no store ever reads a clock.
 //!
-//! Grants, extensions and releases are not in the operation log, since they change no file and
-//! would drown what does. On record is who took a lease from somebody: by force, or because it
-//! had expired when another was granted one.
+//! Grants, extensions and releases are not recorded in the operation log, because they change no
+//! file and would drown out real changes. The log does record who ended another holder's lease,
+//! either by force or by acquiring the lock after the lease had expired.
 
 use std::time::Duration;
 
@@ -52,31 +52,32 @@ pub(crate) use sweep::run as sweep;
 use resource::Target;
 use rows::Row;
 
-/// Shortest time to live of a lease.
+/// The minimum time to live of a lease.
 pub const LOCK_TTL_MIN: Duration = Duration::from_millis(1);
-/// Longest time to live of a lease; it can be extended for as long as it is needed.
+/// The maximum time to live of a lease. A lease can be extended any number of times.
 pub const LOCK_TTL_MAX: Duration = Duration::from_secs(24 * 60 * 60);
-/// Longest wait for a lease.
+/// The maximum time that a caller can wait for a lease.
 pub const LOCK_WAIT_MAX: Duration = Duration::from_secs(60 * 60);
-/// Most permits of a counting lock, and most who share one.
+/// The maximum number of permits of a counting lock, and of holders of a shared lock.
 pub const LEASES_MAX: usize = 1000;
-/// Most who wait for one lock.
+/// The maximum number of waiters for one lock.
 pub const WAITERS_MAX: usize = 1000;
-/// Most bytes in the name of a lock that is on no file.
+/// The maximum length in bytes of the name of a lock that is not on a file.
 pub const LOCK_NAME_BYTES_MAX: usize = 255;
 
 fn check(options: &AcquireOptions) -> Result<()> {
     check_ttl(options.ttl)?;
     if options.wait > LOCK_WAIT_MAX {
-        return Err(
-            Error::invalid("wait for a lock for up to an hour, and then ask again")
-                .with("wait_ms", options.wait.as_millis()),
-        );
+        return Err(Error::invalid(
+            "the wait for a lock can be at most one hour; request the lock again after that",
+        )
+        .with("wait_ms", options.wait.as_millis()));
     }
     match options.mode.permits() {
-        Some(permits) if !(1..=LEASES_MAX).contains(&(permits as usize)) => {
-            Err(Error::invalid("a counting lock has 1 to 1000 permits").with("permits", permits))
-        }
+        Some(permits) if !(1..=LEASES_MAX).contains(&(permits as usize)) => Err(Error::invalid(
+            "a counting lock must have between 1 and 1000 permits",
+        )
+        .with("permits", permits)),
         _ => Ok(()),
     }
 }
@@ -86,12 +87,13 @@ fn check_ttl(ttl: Duration) -> Result<()> {
         return Ok(());
     }
     Err(Error::invalid(
-        "a lease is for 1 ms to 24 hours; ask for a short one and extend it while it is needed",
+        "the time to live of a lease must be between 1 ms and 24 hours; request a short \
+         lease and extend it as needed",
     )
     .with("ttl_ms", ttl.as_millis()))
 }
 
-/// The lease that a row grants.
+/// Returns the lease that a row represents.
 fn lease_of(target: &Target, row: &Row) -> Lease {
     let record = row.record.clone();
     Lease {
@@ -110,17 +112,17 @@ fn lease_of(target: &Target, row: &Row) -> Lease {
 /// Which locks to list.
 #[derive(Clone, Debug, Default)]
 pub struct LockQuery {
-    /// Those on this path and below it.
+    /// Only locks on this path or below it.
     pub path_prefix: Option<String>,
-    /// Those that somebody, as `kind:id`, holds or waits for.
+    /// Only locks that this principal, written as `kind:id`, holds or waits for.
     pub holder: Option<String>,
-    /// Most locks in the page; 0 stands for 100.
+    /// The maximum number of locks in the page; 0 means 100.
     pub limit: usize,
-    /// Continue after the page that gave this cursor.
+    /// The cursor from the previous page.
     pub cursor: Option<String>,
 }
 
-/// A change of the rows of one lock: one commit.
+/// The changes to one lock's rows that form one commit.
 struct LockCommit {
     guards: Vec<Guard>,
     ops: Vec<Op>,
@@ -136,14 +138,14 @@ impl LockCommit {
         }
     }
 
-    /// Removes a row, insisting that it is as it was read.
+    /// Removes a row, guarded by the revision at which it was read.
     fn remove(&mut self, key: Bytes, row: &Row) {
         self.guards
             .push(Guard::RevisionIs(key.clone(), row.revision));
         self.ops.push(Op::Delete(key));
     }
 
-    /// Ends somebody's lease, and says so in the log.
+    /// Ends a holder's lease and records that in the operation log.
     fn end_lease(&mut self, kind: ChangeKind, target: &Target, row: &Row) {
         self.remove(rows::lease_key(&target.lock, row.stamp), row);
         self.notes.push(ChangeRecord {
@@ -158,12 +160,12 @@ impl LockCommit {
         });
     }
 
-    /// Commits; `None` after a lost race. It need not stand on the caller's fences: whoever has
-    /// lost a lease must still be able to give up another.
+    /// Commits the changes, or returns `None` if a guard failed. The caller's fences are ignored,
+    /// because a caller that has lost one lease must still be able to release another.
     async fn commit(self, session: &Session, durability: Durability) -> Result<Option<Revision>> {
         let mut tx = Tx::begin(&session.caller, 0);
         tx.is_unconditional();
-        // Who makes room may have to lock others out first.
+        // Allow this on a full disk: a caller may need a lock before it can free space.
         tx.makes_room();
         for guard in self.guards {
             tx.insist(guard);
@@ -179,13 +181,13 @@ impl LockCommit {
     }
 }
 
-/// After so many lost races.
+/// Returns the error for an update that lost too many races.
 fn too_busy(target: &Target) -> Error {
-    Error::conflict("others kept changing this lock first; try again")
+    Error::conflict("too many concurrent changes to this lock; try again")
         .with("resource", target.shown())
 }
 
-/// Adds who holds a lock to an error about it.
+/// Adds the lock's holder, mode and expiry time to an error.
 fn with_holder(error: Error, row: &Row) -> Error {
     error
         .with("holder", &row.record.holder)

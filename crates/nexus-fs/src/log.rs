@@ -1,4 +1,4 @@
-//! Reading the log: filtered, in pages, forwards and back.
+//! Queries on the operation log, with filters and with paging in both directions.
 
 use futures::StreamExt;
 use futures::stream::BoxStream;
@@ -16,57 +16,56 @@ use crate::types::parts::{self, PAGE_BYTES_MAX};
 
 pub use nexus_tree::types::parts::record_in_parts;
 
-/// Rows read at a time.
+/// The number of rows read at a time.
 const PAGE: usize = 32;
-/// Largest page of the log.
+/// The maximum number of records in one page of the log.
 pub const LOG_LIMIT_MAX: usize = 10_000;
-/// Most records a page may look through for its filters; past that it returns what it has
-/// and a cursor.
+/// The maximum number of records examined for one page. The page then ends early, with a cursor.
 const LOOK_MAX: usize = 50_000;
 
-/// Which records to read: those that all of these hold for. A record matches if one of its
-/// changes does, and is answered with all that the caller may see.
+/// Selects records of the operation log. A record must satisfy all given conditions. It matches if
+/// any one of its changes does, and is returned with all the changes that the caller may see.
 #[derive(Clone, Debug, Default)]
 pub struct LogQuery {
-    /// Changes of this path or below it (new or old path).
+    /// Only changes whose new or old path is this path or below it.
     pub path_prefix: Option<String>,
-    /// Of one of these kinds; of any if there are none.
+    /// Only changes of these kinds. An empty list selects all kinds.
     pub kinds: Vec<ChangeKind>,
-    /// By this actor, as `kind:id`.
+    /// Only records by this actor, written as `kind:id`.
     pub actor: Option<String>,
-    /// For this principal, as `kind:id`.
+    /// Only records made on behalf of this principal, written as `kind:id`.
     pub on_behalf_of: Option<String>,
-    /// With the key of this public id.
+    /// Only records made with the API key that has this public id.
     pub key_id: Option<String>,
-    /// By this program.
+    /// Only records made by this program.
     pub program: Option<String>,
-    /// Of this agent run. Its operations are found by an index, however long the log is.
+    /// Only records of this session. An index finds them, however long the log is.
     pub session: Option<String>,
-    /// Of this request.
+    /// Only records of the request with this id.
     pub request_id: Option<String>,
-    /// Of this operation as a whole: `undo`, `restore`, `merge`; for administrators also of a service,
-    /// like `keys`.
+    /// Only records of this compound operation, such as `undo`, `restore` or `merge`.
+    /// Administrators can also name a service, such as `keys`.
     pub operation: Option<String>,
-    /// After this point.
+    /// Only records after this point.
     pub since: Option<At>,
-    /// Up to and with this point.
+    /// Only records up to and including this point.
     pub until: Option<At>,
-    /// Backwards.
+    /// Returns the newest records first.
     pub newest_first: bool,
-    /// Most records in the page; 0 stands for 100.
+    /// The maximum number of records in the page; 0 means 100.
     pub limit: usize,
-    /// The page that a page of the same query named as `next` or `previous`.
+    /// The `next` or `previous` cursor from a page of the same query.
     pub cursor: Option<String>,
 }
 
 /// One page of the log.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LogPage {
-    /// The records, in the order asked for.
+    /// The records, in the requested order.
     pub records: Vec<Record>,
-    /// The page after this one; none after the last.
+    /// The cursor of the next page, or `None` on the last page.
     pub next: Option<String>,
-    /// The page before this one; none before the first.
+    /// The cursor of the previous page, or `None` on the first page.
     pub previous: Option<String>,
 }
 
@@ -76,12 +75,13 @@ impl Session {
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for a bad cursor, path, point or actor, `LimitExceeded` for too large a page.
+    /// `InvalidArgument` for an invalid cursor, path, point or actor, and `LimitExceeded` if the
+    /// limit is too large.
     pub async fn log(&self, query: LogQuery) -> Result<LogPage> {
         let limit = if query.limit == 0 { 100 } else { query.limit };
         if limit > LOG_LIMIT_MAX {
             return Err(
-                Error::limit("a page of the log has at most 10000 records").with("limit", limit)
+                Error::limit("the limit must be at most 10000 log records").with("limit", limit)
             );
         }
         let filter = Filter::new(&query)?;
@@ -90,8 +90,8 @@ impl Session {
         Ok(rest.page(found))
     }
 
-    /// As [`log`](Self::log); a commit that is too large for a page by itself goes on in the next, as another
-    /// record with the same revision.
+    /// Works like [`log`](Self::log), but splits a commit that is too large for one page. The
+    /// commit continues on the next page as another record with the same revision.
     ///
     /// # Errors
     ///
@@ -106,7 +106,7 @@ impl Session {
         Ok(page)
     }
 
-    /// Every record that matches, from the cursor on, as they are read.
+    /// Streams every matching record, starting at the query's cursor.
     #[must_use]
     pub fn log_stream(&self, mut query: LogQuery) -> BoxStream<'static, Result<Record>> {
         let session = self.clone();
@@ -182,7 +182,7 @@ impl Session {
         }
     }
 
-    /// A few of the records that the query may be about.
+    /// Reads the next few candidate records, and returns whether more remain.
     async fn log_rows(&self, rest: &Rest) -> Result<(Vec<Head>, bool)> {
         let metastore = &self.zone.metastore;
         let page = metastore.scan(rest.scan(), Freshness::Linearizable).await?;
@@ -197,13 +197,13 @@ impl Session {
             .map(|entry| keys::last_number(&entry.key));
         let keys: Vec<_> = revisions.map(|r| keys::log(Revision(r))).collect();
         let values = metastore.get_many(&keys, Freshness::Linearizable).await?;
-        // A record that has been collected leaves its entry of the index for a moment.
+        // An index entry briefly outlives a record that retention has removed.
         let rows = keys.iter().zip(values);
         let rows = rows.filter_map(|(key, value)| Some(decode(key, value?.bytes)));
         Ok((rows.collect::<Result<_>>()?, page.more))
     }
 
-    /// A record as the caller may see it, if it matches.
+    /// Returns the part of a record that the caller may see, if that part matches the filter.
     async fn matching(&self, filter: &Filter<'_>, head: Head) -> Result<Option<Record>> {
         if !filter.may_match(&head.record) {
             return Ok(None);
@@ -220,11 +220,11 @@ impl Session {
     }
 }
 
-/// What was gathered on the way through the log.
+/// The records collected for one page.
 #[derive(Default)]
 struct Found {
     records: Vec<Record>,
-    /// The first and the last record that was looked at.
+    /// The revisions of the first and the last record examined.
     reached: Option<(Revision, Revision)>,
     more: bool,
 }
@@ -236,12 +236,12 @@ impl Found {
     }
 }
 
-/// A place in the log, and which way a reader goes from there.
+/// A position in the log and the direction in which to read from it.
 #[derive(Clone, Copy)]
 struct Cursor {
     at: Revision,
     back: bool,
-    /// The commit itself is still to be read, from this change on.
+    /// If set, the commit at `at` is still to be read, starting at this change.
     sequence: Option<u32>,
 }
 
@@ -261,7 +261,7 @@ fn parse_cursor(cursor: &str) -> Result<Cursor> {
         sequence,
     };
     place.map(parsed).map_err(|_| {
-        Error::invalid("unknown cursor; use one that a page of the log gave")
+        Error::invalid("unknown cursor; use a cursor from a page of this log query")
             .with("cursor", path::shown(cursor))
     })
 }
@@ -271,13 +271,13 @@ struct Rest {
     session: Option<String>,
     after: Revision,
     until: Revision,
-    /// Newest first.
+    /// Whether the scan reads the newest records first.
     backward: bool,
-    /// Reads against the order asked for, towards the page before.
+    /// Whether the scan runs against the requested order, to fetch the previous page.
     turned: bool,
-    /// There is a page on the side that this one comes from.
+    /// Whether there is a page in the direction that the scan came from.
     goes_on: bool,
-    /// A commit whose changes before this one were read.
+    /// A partly read commit, and the first of its changes that is still unread.
     within: Option<(Revision, u32)>,
 }
 
@@ -327,7 +327,7 @@ impl Rest {
         }
     }
 
-    /// What was found, in the order asked for, with the pages on both sides.
+    /// Builds the page, in the requested order and with cursors for both neighbouring pages.
     fn page(&self, mut found: Found) -> LogPage {
         let (first, last) = found.reached.unzip();
         let ahead = last.filter(|_| found.more);
@@ -346,7 +346,7 @@ impl Rest {
     }
 }
 
-/// A query without its place.
+/// The conditions of a query, without its position.
 struct Filter<'q> {
     query: &'q LogQuery,
     prefix: Option<&'q str>,
@@ -362,7 +362,7 @@ impl<'q> Filter<'q> {
         Ok(Self { query, prefix })
     }
 
-    /// Whether who made the commit, and as what, is as asked.
+    /// Returns whether the commit's actor, session and other header fields match.
     fn may_match(&self, record: &Record) -> bool {
         let query = self.query;
         let pairs = [
@@ -380,7 +380,8 @@ impl<'q> Filter<'q> {
                 .all(|(wanted, found)| wanted.is_none() || wanted == found)
     }
 
-    /// Commits of a service are told only to who names it, and nothing about files.
+    /// Returns whether the query selects service commits: it names an operation, and no path or
+    /// kind.
     fn asks_for_service(&self) -> bool {
         self.query.operation.is_some() && self.prefix.is_none() && self.query.kinds.is_empty()
     }

@@ -10,12 +10,12 @@ use crate::keys;
 use crate::records::{self, ManifestPage};
 use crate::view::{View, next_key};
 
-/// Rows or blobs read at a time.
+/// The number of rows or blobs read at a time.
 pub(crate) const PAGE: usize = 500;
 
 type Rows = (Vec<Entry>, Bytes);
 
-/// A page of a range and where the next begins; none at the end.
+/// Returns one page of a range and the key at which the next page starts, or `None` at the end.
 pub(crate) async fn page(view: &View<'_>, range: &KeyRange) -> Result<Option<Rows>> {
     let page = view.scan(range.clone(), PAGE).await?;
     let Some(last) = page.entries.last() else {
@@ -25,7 +25,7 @@ pub(crate) async fn page(view: &View<'_>, range: &KeyRange) -> Result<Option<Row
     Ok(Some((page.entries, next)))
 }
 
-/// What removes a manifest, with its references to chunks.
+/// Returns the operations that remove a manifest and release its references to chunks.
 pub(crate) async fn manifest_release(view: &View<'_>, etag: &Etag) -> Result<Vec<Op>> {
     let mut counts: HashMap<Bytes, i64> = HashMap::new();
     for (_, chunk) in chunks(view, etag).await? {
@@ -39,7 +39,7 @@ pub(crate) async fn manifest_release(view: &View<'_>, etag: &Etag) -> Result<Vec
     Ok(ops)
 }
 
-/// Sizes and etags of the chunks of a content.
+/// Returns the sizes and etags of a content's chunks.
 pub(crate) async fn chunks(view: &View<'_>, etag: &Etag) -> Result<Vec<(u32, Etag)>> {
     let mut range = keys::manifest(etag);
     let mut chunks = Vec::new();

@@ -1,6 +1,6 @@
 //! Custom metadata and tags, and finding files by them.
 //!
-//! A tag is a metadata key `tag:<name>` without a value.
+//! A tag is stored as the metadata key `tag:<name>` with an empty value.
 
 use std::collections::BTreeMap;
 
@@ -19,16 +19,15 @@ use crate::steps::Step;
 use crate::types::{At, Changed, DirEntry, Ino, ListOptions, ListPage};
 use crate::view::View;
 
-/// Index rows read at a time.
+/// The number of index rows read at a time.
 const PAGE: usize = 500;
-/// Most index rows that one page of a search looks at; past that it returns what it has and a
-/// cursor.
+/// The maximum number of index rows examined for one page. The page then ends early, with a cursor.
 const LOOK_MAX: usize = 10_000;
 const CURSOR: &str = "i:";
 
 #[compile_once]
 impl Session {
-    /// The custom metadata of a file or directory, by key.
+    /// Returns the custom metadata of a file or directory, sorted by key.
     ///
     /// # Errors
     ///
@@ -41,7 +40,7 @@ impl Session {
             .collect())
     }
 
-    /// The tags of a file or directory.
+    /// Returns the tags of a file or directory.
     ///
     /// # Errors
     ///
@@ -54,12 +53,12 @@ impl Session {
         Ok(tags.collect())
     }
 
-    /// Sets custom metadata; a key with `None` is removed.
+    /// Sets custom metadata. A key whose value is `None` is removed.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for a key that is empty or begins with `tag:`, `LimitExceeded` for
-    /// one that is too long; as [`stat`](Self::stat).
+    /// `InvalidArgument` for a key that is empty or begins with `tag:`, and `LimitExceeded` for a
+    /// key that is too long. Otherwise the same as [`stat`](Self::stat).
     pub async fn set_metadata(
         &self,
         path: &str,
@@ -87,7 +86,7 @@ impl Session {
         let mut set = Vec::with_capacity(add.len() + remove.len());
         for (tag, value) in added.chain(removed) {
             if tag.is_empty() {
-                return Err(Error::invalid("a tag has at least one character"));
+                return Err(Error::invalid("a tag cannot be empty"));
             }
             set.push((format!("{TAG}{tag}"), value));
         }
@@ -105,13 +104,13 @@ impl Session {
         self.run(step, durability).await
     }
 
-    /// A page of the files and directories with a tag, with details. It can have fewer entries
-    /// than asked for, even none, and yet a cursor: then most of what it looked at did not match
-    /// or was not the caller's to see.
+    /// Returns one page of the files and directories that have a tag, with their attributes. A page
+    /// can be short, or even empty, and still have a cursor. That happens when most of the examined
+    /// entries did not match or were hidden from the caller.
     ///
     /// # Errors
     ///
-    /// `LimitExceeded` for too large a page, `InvalidArgument` for an unknown cursor.
+    /// `LimitExceeded` if the limit is out of range, and `InvalidArgument` for an unknown cursor.
     pub async fn find_by_tag(
         &self,
         tag: &str,
@@ -121,7 +120,8 @@ impl Session {
         self.find(&format!("{TAG}{tag}"), None, limit, cursor).await
     }
 
-    /// A page of the files and directories with a metadata key, and a value if given.
+    /// Returns one page of the files and directories that have a metadata key, and `value` if
+    /// given.
     ///
     /// # Errors
     ///
@@ -144,10 +144,14 @@ impl Session {
         cursor: Option<&str>,
     ) -> Result<ListPage> {
         if !(1..=ListOptions::LIMIT_MAX).contains(&limit) {
-            return Err(Error::limit("a page has 1 to 10000 entries").with("limit", limit));
+            return Err(
+                Error::limit("the limit must be between 1 and 10000 entries").with("limit", limit),
+            );
         }
         if key.contains('\0') {
-            return Err(Error::invalid("a metadata key has no NUL"));
+            return Err(Error::invalid(
+                "a metadata key cannot contain a NUL character",
+            ));
         }
         let view = self.zone.view(At::Latest).await?;
         let after = cursor.map_or(Ok(0), parse_cursor)?;
@@ -230,15 +234,15 @@ impl Session {
     }
 }
 
-/// Refuses a key that is a tag's.
+/// Refuses a metadata key that is reserved for tags.
 pub(crate) fn check_no_tag(key: &str) -> Result<()> {
     if !key.starts_with(TAG) {
         return Ok(());
     }
-    Err(
-        Error::invalid("keys that begin with tag: are tags; set them as tags")
-            .with("key", path::shown(key)),
+    Err(Error::invalid(
+        "metadata keys that begin with tag: are reserved for tags; set a tag instead",
     )
+    .with("key", path::shown(key)))
 }
 
 fn parse_cursor(cursor: &str) -> Result<u64> {
@@ -246,7 +250,7 @@ fn parse_cursor(cursor: &str) -> Result<u64> {
         .strip_prefix(CURSOR)
         .and_then(|digits| digits.parse().ok());
     ino.ok_or_else(|| {
-        Error::invalid("unknown cursor; use one that a page of this search gave")
+        Error::invalid("unknown cursor; use the cursor from the previous page of this search")
             .with("cursor", path::shown(cursor))
     })
 }

@@ -1,18 +1,19 @@
-//! Buckets and folders of others, mounted in their own layout.
+//! Attached stores: external buckets and folders that appear in the tree and keep their own layout.
 //!
-//! A mounted store is a directory of the tree whose names and contents another store has, too. What is
-//! in it becomes files of the zone as it is asked for, so that all that is possible with files is
-//! possible with it:
+//! An attached store is a directory whose names and contents also exist in an external store. Its
+//! objects become files of the zone on demand, so they support the ordinary file operations. The
+//! code and the API call such a store "mounted".
 //!
-//! * [`listing`]: before names of such a directory are read, those that have changed in the store are
-//!   taken in ([`taking`]), if they were not looked at a moment ago. They are ordinary rows; who changed
-//!   them is the store.
-//! * A content stays in the store until it is changed through the zone. Then it is read into the zone
-//!   first, so that history has it.
-//! * [`carrying`]: before a transaction is committed, what it changes in such a directory is done in the
-//!   store, on the condition that the store has what the transaction goes by.
-//! * [`intents`]: before that, the zone records what is about to be done, and by whom. If the commit never
-//!   comes, the store is asked ([`settling`]), and what it has of the change is committed as its author's.
+//! * [`listing`]: before a directory's entries are read, the changes in the store are imported
+//!   ([`taking`]), unless the directory was listed recently. The imported entries are ordinary
+//!   rows, and the log names the store as the program that changed them.
+//! * A file's content stays in the store until it is changed through the zone. It is then copied
+//!   into the zone first, so that history keeps it.
+//! * [`carrying`]: before a transaction commits, its changes are applied to the store, on the
+//!   condition that the store still has the state that the transaction read.
+//! * [`intents`]: before that, the zone records each intended change and its author. If the commit
+//!   never happens, recovery ([`settling`]) checks the store and commits, under that author, the
+//!   changes that reached it.
 
 use std::sync::Arc;
 
@@ -45,32 +46,35 @@ use registry::MountedStores;
 pub use registry::NewStoreMount;
 pub(crate) use registry::quietly;
 
-/// Whether a change was refused because a mounted store does not do such at once.
+/// Returns whether a change was refused because an attached store cannot apply it in one step.
 pub(crate) fn is_of_a_store(refused: &Error) -> bool {
     refused.kind() == Kind::Unsupported && refused.fact("store").is_some()
 }
 
 #[compile_once]
 impl Zone {
-    /// Lets stores be mounted, and takes up those that are. `stores` opens them.
+    /// Enables attached stores and loads those that are already attached. `stores` opens them.
     ///
     /// # Errors
     ///
-    /// Whatever the metastore answers. The stores themselves are opened when they are asked for,
-    /// and in the background where a change was broken off.
+    /// Any error from the metastore. The stores themselves are opened on first use, or in the
+    /// background if an interrupted change needs recovery.
     pub async fn serve_external(&self, stores: Arc<dyn OpenExternal>) -> Result<()> {
         let mounted = MountedStores::load(&self.shared.tree, stores).await?;
         let mounted = Arc::new(mounted);
         let known = Arc::clone(&mounted) as Arc<dyn External>;
         let first = self.shared.content.external.set(known).is_ok();
         if !first || self.shared.mounted.set(Arc::clone(&mounted)).is_err() {
-            return Err(Error::conflict("the zone has its mounted stores already"));
+            return Err(Error::conflict(
+                "attached stores are already enabled for this zone",
+            ));
         }
         mounted.settle_in_background();
         Ok(())
     }
 
-    /// Has every mounted store opened anew at its next use, with the credentials of then.
+    /// Makes every attached store reopen on its next use, with the credentials current at that
+    /// time.
     pub async fn reopen_external(&self) {
         let mounts = self.shared.mounted.get().map(|stores| stores.all());
         for mount in mounts.unwrap_or_default() {
@@ -81,18 +85,19 @@ impl Zone {
 
 #[compile_once]
 impl Session {
-    /// Shows a bucket or folder as a directory, which is made if there is none.
+    /// Attaches a bucket or folder at a directory, which is created if it does not exist.
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` without the right to administer; `NotEmpty` for a directory with files,
-    /// `AlreadyExists` where a store is mounted; those of [`OpenExternal`] and of the store.
+    /// `PermissionDenied` without administrator rights, `NotEmpty` if the directory has entries,
+    /// and `AlreadyExists` if a store is attached at or above it. Errors from [`OpenExternal`] and
+    /// from the store are passed on.
     pub async fn mount_store(&self, path: &str, new: NewStoreMount) -> Result<StoreMount> {
         let stores = self.stores().await?;
         let path = path::normalize(path)?;
         if path == "/" {
             return Err(Error::invalid(
-                "a store is mounted on a directory below the root",
+                "a store cannot be attached at the root; choose a directory below it",
             ));
         }
         let store = stores.open(&new).await?;
@@ -109,14 +114,15 @@ impl Session {
         }
         if stores.is_within(&found.place.chain) {
             return Err(Error::already_exists(
-                "a store is mounted there or above; choose another directory",
+                "a store is already attached at or above this directory; choose another \
+                 directory",
             )
             .with("path", path));
         }
         let (children, _) = view.children(found.ino, None, 1).await?;
         if !children.is_empty() {
             return Err(Error::not_empty(
-                "a store is mounted on an empty directory; choose another",
+                "a store can be attached only at an empty directory; choose another",
             )
             .with("path", path));
         }
@@ -124,20 +130,21 @@ impl Session {
         stores.of(path, found.ino).await
     }
 
-    /// The stores that are mounted.
+    /// Lists the attached stores.
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` without the right to administer.
+    /// `PermissionDenied` without administrator rights.
     pub async fn mounted_stores(&self) -> Result<Vec<StoreMount>> {
         self.stores().await?.list().await
     }
 
-    /// Takes a mounted store out of the tree. Nothing is removed from it.
+    /// Detaches a store and removes its directory from the tree. Nothing is deleted in the store.
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` without the right to administer; `NotFound` where none is mounted.
+    /// `PermissionDenied` without administrator rights, and `NotFound` if no store is attached
+    /// there.
     pub async fn unmount_store(&self, path: &str) -> Result<StoreMount> {
         let stores = self.stores().await?;
         let path = path::normalize(path)?;
@@ -158,21 +165,21 @@ impl Session {
         Ok(mount)
     }
 
-    /// Looks at all that is in a mounted store below a directory, and takes in what others have changed.
+    /// Lists everything below a directory of an attached store, and imports the external changes.
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` without the right to administer; `NotFound` where no store is mounted; those
-    /// of the store.
+    /// `PermissionDenied` without administrator rights, `NotFound` if the path is not in an
+    /// attached store, and any error from the store.
     pub async fn sync_store(&self, path: &str) -> Result<StoreSync> {
         self.sync_store_with(path, &()).await
     }
 
-    /// The same with a checkpoint between two directories.
+    /// Works like [`sync_store`](Self::sync_store), and calls `checkpoint` between directories.
     ///
     /// # Errors
     ///
-    /// As [`sync_store`](Self::sync_store), and those of the checkpoint.
+    /// The same as [`sync_store`](Self::sync_store), and any error from the checkpoint.
     pub async fn sync_store_with(
         &self,
         path: &str,
@@ -181,7 +188,8 @@ impl Session {
         self.compare_with_store(path, Some(checkpoint)).await
     }
 
-    /// The same of one directory's own names; answers the directories in it.
+    /// Works like [`sync_store`](Self::sync_store) for the direct entries of one directory. The
+    /// result lists its subdirectories.
     ///
     /// # Errors
     ///
@@ -190,7 +198,7 @@ impl Session {
         self.compare_with_store(path, None).await
     }
 
-    /// With `deep`, of all that is below too.
+    /// Synchronises one directory, and everything below it if `deep` is given.
     async fn compare_with_store(
         &self,
         path: &str,
@@ -215,8 +223,8 @@ impl Session {
         Ok(sync)
     }
 
-    /// Reads contents into the zone that only a store has, of a file or of all below a directory: what
-    /// is copied elsewhere must not depend on what others do there.
+    /// Copies into the zone the contents at or below `path` that only an attached store has. A copy
+    /// elsewhere in the tree must not depend on later changes in that store.
     pub(crate) async fn read_into_zone(&self, path: &str) -> Result<()> {
         let Some(stores) = self.zone.mounted.get().filter(|stores| stores.has_any()) else {
             return Ok(());
@@ -235,7 +243,7 @@ impl Session {
         Ok(())
     }
 
-    /// Asks whether something may be moved by a copy and a removal.
+    /// Checks that a path may be moved by copying and deleting it, which changes its inode numbers.
     pub(crate) async fn check_renumbering(&self, path: &str) -> Result<()> {
         let view = self.view(At::Latest).await?;
         let place = self.seek(&view, Action::Delete, path, false).await?.place;
@@ -249,7 +257,7 @@ impl Session {
         self.zone.authorizer.check_renumbering(target).await
     }
 
-    /// Removes a directory of a mounted store with all that is in it, the deepest first.
+    /// Removes a directory of an attached store one entry at a time, deepest first.
     pub(crate) async fn remove_one_by_one(
         &self,
         path: &str,
@@ -275,7 +283,7 @@ impl Session {
                 false => Durability::Relaxed,
             };
             match self.caller.run(step(path), durability).await {
-                // A folder of a bucket goes with the last object in it.
+                // A bucket's folder disappears with the last object in it.
                 Err(error) if error.kind() == Kind::NotFound && changed.is_some() => {}
                 removed => changed = Some(removed?),
             }
@@ -287,7 +295,7 @@ impl Session {
         self.caller.administer().await?;
         self.zone.mounted.get().ok_or_else(|| {
             Error::unsupported(
-                "this node mounts no stores; its build or configuration leaves them out",
+                "this node cannot attach stores; its build or configuration disables them",
             )
         })
     }

@@ -1,4 +1,4 @@
-//! A session whose change is made once, however often it is asked for.
+//! Idempotency keys: a `Session` whose change is applied only once, however often it is requested.
 
 use std::sync::Arc;
 
@@ -11,11 +11,16 @@ use crate::steps::Step;
 use crate::types::{At, Changed};
 
 impl Session {
-    /// The same caller, for one change of contents, names, attributes or metadata, or one batch. If a change with this `key` was
-    /// committed within [`RECEIPTS_LAST`](crate::RECEIPTS_LAST), it is not made again, and answers as it did then. `request` says in
-    /// any way what is asked: with another, or another content, the key is refused as `InvalidArgument`.
+    /// Returns a `Session` for the same caller that makes one change idempotent: a change of
+    /// contents, names, attributes or metadata, or one batch.
     ///
-    /// A tree in a mounted store is moved and removed file by file, and that is not recognised.
+    /// If a change with this `key` was committed within [`RECEIPTS_LAST`](crate::RECEIPTS_LAST), it
+    /// is not applied again and the original result is returned. `request` is any description of
+    /// the request. Reusing the key with a different `request` or content fails with
+    /// `InvalidArgument`.
+    ///
+    /// A tree in an attached store is moved and removed file by file, so repeating that is not
+    /// detected.
     #[must_use]
     pub fn once(&self, key: &str, request: &[u8]) -> Self {
         let receipt = Receipt::new(&self.zone.tree, self.context(), key, request);
@@ -25,7 +30,8 @@ impl Session {
         }
     }
 
-    /// For a change that takes several commits.
+    /// Returns a `Session` without an idempotency key or progress record, for a change that takes
+    /// several commits.
     pub(crate) fn any_number_of_times(&self) -> Self {
         Self {
             receipt: None,
@@ -34,7 +40,8 @@ impl Session {
         }
     }
 
-    /// The state on which this change was made, if it was. Asked after a read of the newest state, which may have shown it.
+    /// Returns the state that this change was applied to, if it has already been committed. Call it
+    /// after reading the newest state, which may already include the change.
     pub(crate) async fn made_on(&self) -> Result<Option<At>> {
         let Some(receipt) = &self.receipt else {
             return Ok(None);
@@ -43,7 +50,8 @@ impl Session {
         Ok(made.map(|made| At::Revision(Revision(made.revision.0 - 1))))
     }
 
-    /// Reads the state that this change is made on: the newest, or the one that it was made on before.
+    /// Reads the state that this change applies to: the newest state or, if the change has already
+    /// been committed, the state just before it.
     pub(crate) async fn read_base<T, F>(&self, read: impl Fn(At) -> F) -> Result<Result<T>>
     where
         F: Future<Output = Result<T>>,
@@ -55,7 +63,8 @@ impl Session {
         })
     }
 
-    /// Runs the steps of the change that was asked for.
+    /// Runs the steps of the requested change, with this `Session`'s idempotency key and progress
+    /// record.
     pub(crate) fn run_all<'a>(
         &'a self,
         steps: &'a [Step],

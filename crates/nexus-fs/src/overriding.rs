@@ -1,4 +1,5 @@
-//! Who may change or end what somebody has put on a directory: a snapshot, or a workspace registration.
+//! Decides who may change or delete a snapshot or a workspace registration that someone else
+//! created.
 
 use nexus_kernel::{Error, Result};
 use nexus_service_api::{Place, Rights};
@@ -8,8 +9,8 @@ use crate::session::Session;
 use crate::view::View;
 
 impl Session {
-    /// Refuses everybody but `maker`, the owners of the directory and administrators. The caller has checked the
-    /// right to write there. `what` names the thing in the refusal.
+    /// Permits only `maker`, the owners of the directory and administrators. Write access must have
+    /// been checked already. `what` names the object in the error message.
     pub(crate) async fn permit_override(
         &self,
         view: View<'_>,
@@ -38,7 +39,8 @@ impl Session {
             return Ok(());
         }
         Err(Error::denied(format!(
-            "only its maker, an owner of the directory or an administrator can change or end this {what}; ask one of them"
+            "only its creator, an owner of the directory or an administrator can change \
+             or remove this {what}; ask one of them"
         ))
         .with("path", place.path.escape_debug())
         .with("maker", maker.escape_debug()))

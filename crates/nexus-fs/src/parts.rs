@@ -1,8 +1,9 @@
-//! Work in as few commits as hold it.
+//! Splits a list of work items into batches that each fit in one commit.
 
 use nexus_kernel::{Error, Kind, Result};
 
-/// Things to be done a few at a time, as many as one commit holds.
+/// A list of items that is processed in batches. The batch size is halved when a commit is too
+/// large.
 pub(crate) struct Parts<'p, T> {
     rest: &'p [T],
     size: usize,
@@ -16,7 +17,7 @@ impl<'p, T> Parts<'p, T> {
         }
     }
 
-    /// What is to be done next.
+    /// Returns the next batch.
     pub(crate) fn next(&self) -> Option<&'p [T]> {
         let next = &self.rest[..self.size.min(self.rest.len())];
         Some(next).filter(|next| !next.is_empty())
@@ -26,7 +27,8 @@ impl<'p, T> Parts<'p, T> {
         self.rest = &self.rest[self.size.min(self.rest.len())..];
     }
 
-    /// Takes fewer, if what failed was too much for one commit.
+    /// Halves the batch size if `error` means that the batch was too large, and otherwise returns
+    /// the error.
     pub(crate) fn smaller(&mut self, error: Error) -> Result<()> {
         if error.kind() != Kind::LimitExceeded || self.size <= 1 {
             return Err(error);

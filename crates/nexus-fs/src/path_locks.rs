@@ -1,5 +1,5 @@
-//! A lock in memory for each path: who makes a file from what it was does so after the one before, and
-//! need not begin again because of it. Nothing of the stored data depends on it.
+//! In-memory locks by path. They serialise read-modify-write operations on one file, so that these
+//! do not force each other to retry. The correctness of stored data does not depend on them.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -7,11 +7,11 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::OwnedMutexGuard;
 
-/// Paths that are locked, or waited for.
+/// The paths that are locked or awaited.
 #[derive(Default)]
 pub(crate) struct PathLocks(Mutex<HashMap<String, Arc<tokio::sync::Mutex<()>>>>);
 
-/// Given back when dropped.
+/// A guard that unlocks the path when it is dropped.
 pub(crate) struct PathLock<'a> {
     all: &'a PathLocks,
     path: &'a str,
@@ -27,7 +27,7 @@ impl PathLocks {
             path,
             held: None,
         };
-        // A place in the queue that is given up is cleared away like a lock.
+        // The guard exists before the wait, so a cancelled waiter also cleans up the map entry.
         taken.held = Some(lock.lock_owned().await);
         taken
     }

@@ -1,4 +1,4 @@
-//! Globs over paths.
+//! Glob patterns that match paths, and that tell a search which directories it can skip.
 
 mod meant;
 mod parse;
@@ -11,23 +11,24 @@ use parse::{Part, Token, components, regex_text};
 
 /// A glob, absolute or relative to a base directory.
 ///
-/// `*` and `?` stay within a component, `**` as a whole component crosses any number of them,
-/// `[a-z]` and `[!a-z]` are one character, `{a,b/c}` is any of its branches, `\` takes the next
-/// character literally. A name with brackets or braces also stands for itself: `app/[id]/*.tsx`
-/// finds what is in the directory `[id]`, besides what is in `i` and `d`. `?` and `[..]` are
-/// characters, not bytes, and never a `/`; that, and pruning by component, is why globs are
-/// compiled here and not by a crate that works on bytes.
+/// `*` and `?` stay within a path component. `**` as a whole component matches any number of
+/// components. `[a-z]` and `[!a-z]` match one character, `{a,b/c}` matches any of its alternatives,
+/// and `\` makes the next character literal. A name with brackets or braces also matches itself:
+/// `app/[id]/*.tsx` matches files in the directory `[id]` as well as in `i` and `d`.
+///
+/// `?` and `[..]` match characters, not bytes, and never a `/`. For that reason, and to prune by
+/// component, globs are compiled here and not by a crate that works on bytes.
 #[derive(Clone, Debug)]
 pub struct PathPattern {
-    /// The directory that the components are relative to; empty for the root.
+    /// The directory that the components are relative to. It is empty for the root.
     base: String,
     whole: Regex,
-    /// What every match begins with, which is far quicker to rule out by.
+    /// The prefix that every match has. Checking it is much faster than running the regex.
     beginning: String,
     components: Vec<Component>,
-    /// The path that is written like it.
+    /// The pattern's text, read as a literal path.
     path: String,
-    /// Matches all below that path, too.
+    /// Whether everything below `path` also matches.
     with_trees: bool,
 }
 
@@ -35,23 +36,23 @@ pub struct PathPattern {
 enum Component {
     Literal(String),
     Glob(Regex),
-    /// Holds `**`, or branches that contain a `/`: any number of components.
+    /// A component with `**`, or with alternatives that contain a `/`. It can span many components.
     Any,
 }
 
-/// Most bytes of memory a compiled glob may take.
+/// The maximum memory of a compiled glob, in bytes.
 const COMPILED_BYTES_MAX: usize = 10 << 20;
 
 impl PathPattern {
-    /// Most bytes in a glob.
+    /// The maximum length of a glob, in bytes.
     pub const BYTES_MAX: usize = 4_096;
 
     /// Compiles `glob`, relative to the directory `base` unless it begins with a `/`.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument`, with the reason, for a glob that is malformed; `LimitExceeded` for one
-    /// that is too long.
+    /// `InvalidArgument`, with the reason, if the glob is malformed, and `LimitExceeded` if it is
+    /// too long.
     pub fn new(glob: &str, base: &str) -> Result<Self> {
         let base = if glob.starts_with('/') {
             ""
@@ -74,7 +75,7 @@ impl PathPattern {
         }
     }
 
-    /// This path alone, whatever characters it has.
+    /// Returns a pattern that matches exactly this path, whatever characters it contains.
     pub(crate) fn of_path(path: &str) -> Result<Self> {
         let below_root: Vec<_> = path.chars().skip(1).map(Token::Literal).collect();
         let names = path::names(path).map(str::to_owned);
@@ -88,8 +89,8 @@ impl PathPattern {
         })
     }
 
-    /// For who chooses among paths: the path that is written like the pattern stands for all below
-    /// it, too. So `/repo` is the file or the whole directory of that name.
+    /// Makes the pattern also match everything below the path that its text names literally.
+    /// `/repo` then selects the file or the whole directory of that name.
     #[must_use]
     pub fn with_trees(mut self) -> Self {
         self.with_trees = true;
@@ -111,7 +112,7 @@ impl PathPattern {
             wanted.insert(0, vec![Token::Star, Token::Star]);
         }
         if wanted.is_empty() {
-            let error = Error::invalid("the glob is empty; ** matches everything");
+            let error = Error::invalid("the glob is empty; use ** to match everything");
             return Err(refused(error));
         }
         let components = wanted.iter().map(|part| component(part));
@@ -127,7 +128,7 @@ impl PathPattern {
         Ok(pattern)
     }
 
-    /// Whether an absolute, normalised path matches.
+    /// Returns whether an absolute, normalised path matches.
     #[must_use]
     pub fn matches(&self, path: &str) -> bool {
         let fits = |below: &str| !below.is_empty() && self.whole.is_match(below);
@@ -135,8 +136,8 @@ impl PathPattern {
             || self.is_in_tree(path)
     }
 
-    /// Whether the directory `path` holds what the pattern is for: its base, or the path that is
-    /// written like it.
+    /// Returns whether the directory `path` contains the pattern's base directory or its literal
+    /// path.
     pub(crate) fn is_held_by(&self, path: &str) -> bool {
         path::is_within(&self.base_dir(), path) || path::is_within(&self.path, path)
     }
@@ -145,7 +146,7 @@ impl PathPattern {
         self.with_trees && path::is_within(path, &self.path)
     }
 
-    /// The one path that can match, if the glob has no wildcard.
+    /// Returns the only path that can match, if the glob has no wildcards.
     #[must_use]
     pub fn literal(&self) -> Option<String> {
         let is_name = |component: &Component| matches!(component, Component::Literal(_));
@@ -155,7 +156,7 @@ impl PathPattern {
             .then(|| self.path.clone())
     }
 
-    /// The deepest directory below which every match lies.
+    /// Returns the deepest directory that contains every match.
     #[must_use]
     pub fn base_dir(&self) -> String {
         let mut dir = self.base.clone();
@@ -170,7 +171,8 @@ impl PathPattern {
         if dir.is_empty() { "/".to_owned() } else { dir }
     }
 
-    /// Whether anything below the directory `dir` may match. `false` is certain, `true` is not.
+    /// Returns whether anything below the directory `dir` can match. `false` is certain; `true` is
+    /// not.
     #[must_use]
     pub fn may_match_below(&self, dir: &str) -> bool {
         let dir = dir.trim_end_matches('/');
@@ -191,7 +193,7 @@ impl PathPattern {
         components.next().is_some()
     }
 
-    /// `path` without the base; none if it is not below.
+    /// Returns `path` relative to the base, or `None` if it is not below the base.
     fn relative<'a>(&self, path: &'a str) -> Option<&'a str> {
         path.strip_prefix(self.base.as_str())?.strip_prefix('/')
     }

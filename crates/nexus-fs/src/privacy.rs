@@ -1,4 +1,5 @@
-//! What services ask the authorizer in order to keep private things private.
+//! Queries on delegation and restricted directories, which services use to avoid exposing private
+//! data.
 
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
@@ -9,13 +10,14 @@ use crate::types::At;
 
 #[compile_once]
 impl Session {
-    /// Who delegated their rights to the caller; none for a caller with rights of its own.
+    /// Returns the principal that delegated its rights to the caller, or `None` if the caller has
+    /// its own.
     #[must_use]
     pub fn delegator(&self) -> Option<Principal> {
         self.zone.authorizer.delegator(self.context())
     }
 
-    /// Whether a directory on `path` is restricted or denies somebody.
+    /// Returns whether any directory on `path` is restricted or denies access to someone.
     ///
     /// # Errors
     ///
@@ -25,12 +27,12 @@ impl Session {
         self.zone.authorizer.restricts(&inodes)
     }
 
-    /// Whether `directory` keeps out somebody who may use `top`: it is restricted or denies somebody, or a directory
-    /// between the two does.
+    /// Returns whether `directory` may exclude someone who can use `top`. That is so if
+    /// `directory`, or a directory between the two, is restricted or denies access to someone.
     ///
     /// # Errors
     ///
-    /// As [`stat`](Self::stat) of either.
+    /// As [`stat`](Self::stat), for either path.
     pub async fn is_restricted_within(&self, directory: &str, top: &str) -> Result<bool> {
         let (_, inodes) = self.locate(directory, At::Latest).await?;
         let (_, above) = self.locate(top, At::Latest).await?;

@@ -1,9 +1,9 @@
-//! The zone as rows of tables, for a store of records.
+//! Projects a zone into relational tables, as the source of a record store.
 //!
-//! The log says where to look, and the newest state says what is there: rows of a name that was touched
-//! are removed and made anew. So nothing here knows what an operation means, and a file that changed a
-//! hundred times is read once. That state is read as of its revision, which goes past the caches and
-//! asks no mounted store.
+//! The operation log shows which paths changed, and the newest state shows what they now contain.
+//! The rows of each changed path are deleted and inserted again. This module therefore does not
+//! interpret operations, and reads a file once even if it changed a hundred times. The state is
+//! read at its revision, which bypasses the caches and never queries an attached store.
 
 use std::sync::Arc;
 
@@ -31,9 +31,9 @@ mod touched;
 pub use names::{NameChange, NameChanges, NamedFile};
 use touched::Touched;
 
-/// An update takes no further commit once it has so many changes.
+/// An update takes no further commits once it has this many changes.
 const CHANGES_MAX: usize = 16_384;
-/// Rows of the zone read at a time.
+/// The number of the zone's rows read at a time.
 const PAGE: usize = 512;
 
 type Edits = BoxStream<'static, Result<Edit>>;
@@ -83,7 +83,7 @@ impl Projection {
         ))
     }
 
-    /// The last operation up to a revision, and its time.
+    /// Returns the revision and time of the last operation at or before `until`.
     async fn witness(&self, until: Revision) -> Result<(Revision, Timestamp)> {
         let log = keys::log_between(Revision::ZERO, until);
         let Some(entry) = self.tree.last_row(log).await? else {
@@ -93,7 +93,7 @@ impl Projection {
         Ok((record.revision, record.time))
     }
 
-    /// What the next commits change, and up to which they go.
+    /// Returns the edits for the next commits, and the revision that they reach.
     async fn since(&self, after: Revision, newest: Revision) -> Result<(Edits, Revision)> {
         let (records, until) = self.log(after, newest).await?;
         let floor = self.tree.oldest_readable();
@@ -109,7 +109,7 @@ impl Projection {
             edits.extend(services::refreshed(&self.tree, of, &records).await?);
         }
         edits.push(rows::operations(records));
-        // They are looked up while the database takes the operations.
+        // The paths are looked up lazily, while the database inserts the operations.
         let tree = Arc::clone(&self.tree);
         let paths = stream::once(async move {
             let places = touched.places(tree.view(At::Revision(newest)).await?);
@@ -124,7 +124,7 @@ impl Projection {
         let zone = self.clone();
         Box::pin(try_stream! {
             yield Edit::Clear(OPERATIONS);
-            // The record at the floor is kept.
+            // Retention keeps the record at the oldest readable revision, so include it.
             let mut after = Revision(zone.tree.oldest_readable().0.saturating_sub(1));
             while after < newest {
                 let (records, until) = zone.log(after, newest).await?;
@@ -140,7 +140,7 @@ impl Projection {
         })
     }
 
-    /// The next records, and the revision up to which there are no others.
+    /// Returns the next log records, and the revision up to which they are complete.
     async fn log(&self, after: Revision, newest: Revision) -> Result<(Vec<Record>, Revision)> {
         let store = &*self.tree.metastore;
         let (mut records, mut changes) = (Vec::new(), 0);

@@ -14,22 +14,22 @@ use crate::steps::{TORN_MAX, is_a_directory};
 use crate::types::{At, Content, FileBytes, FileKind, Ino, Stat};
 use crate::view::View;
 
-/// The largest content that is handed out as one piece of memory.
+/// The maximum number of bytes that one read returns as a single buffer.
 pub const READ_WHOLE_BYTES_MAX: u64 = 64 << 20;
 
 #[nexus_macros::declare_send]
 impl Session {
-    /// The attributes of what a path names, links followed.
+    /// Returns the attributes of the file or directory at a path, following symbolic links.
     ///
     /// # Errors
     ///
-    /// `NotFound`, `WrongType` when a component on the way is a file, `PermissionDenied`,
-    /// `InvalidArgument` for a malformed path or a revision still to come.
+    /// `NotFound`, `PermissionDenied`, `WrongType` if an intermediate component is a file, and
+    /// `InvalidArgument` for a malformed path or a revision in the future.
     pub async fn stat(&self, path: &str, at: At) -> Result<Stat> {
         self.stat_place(path, at, true).await
     }
 
-    /// As [`stat`](Self::stat), but of a symbolic link itself.
+    /// Works like [`stat`](Self::stat), but does not follow a final symbolic link.
     ///
     /// # Errors
     ///
@@ -44,40 +44,41 @@ impl Session {
         stat_of(&view, found.ino, &found.inode).await
     }
 
-    /// Whether a path names something, links followed.
+    /// Returns whether a path exists, following symbolic links.
     ///
     /// # Errors
     ///
-    /// As [`stat`](Self::stat), without `NotFound` and `WrongType`.
+    /// As [`stat`](Self::stat), except that a missing path gives `false`.
     pub async fn exists(&self, path: &str, at: At) -> Result<bool> {
         match self.stat(path, at).await {
             Ok(_) => Ok(true),
-            // A point that there is none of is about no path.
+            // An error without a path, such as an unknown snapshot, does not mean that the path is
+            // missing.
             Err(error) if error.fact("path").is_none() => Err(error),
             Err(error) if matches!(error.kind(), Kind::NotFound | Kind::WrongType) => Ok(false),
             Err(error) => Err(error),
         }
     }
 
-    /// Where a symbolic link points.
+    /// Returns the target of a symbolic link.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` when it is not a link; as [`stat`](Self::stat).
+    /// `InvalidArgument` if the path is not a symbolic link. Otherwise the same as
+    /// [`stat`](Self::stat).
     pub async fn readlink(&self, path: &str, at: At) -> Result<String> {
         let stat = self.lstat(path, at).await?;
         stat.target
-            .ok_or_else(|| Error::invalid("this is not a symbolic link").with("path", path))
+            .ok_or_else(|| Error::invalid("the path is not a symbolic link").with("path", path))
     }
 
-    /// Opens a file, whole or a range of it, to be read as it arrives. A range is cut at the
-    /// end of the file.
+    /// Opens a file, or a range of it, as a stream. A range is clipped to the end of the file.
     ///
     /// # Errors
     ///
-    /// As [`stat`](Self::stat); `WrongType` for a directory; `InvalidArgument` for a range
-    /// that begins beyond the end; `Corrupt`, also from the stream, when stored content is
-    /// damaged.
+    /// The same as [`stat`](Self::stat). Also `WrongType` for a directory, and `InvalidArgument`
+    /// for a range that begins beyond the end. `Corrupt`, from this call or from the stream, if the
+    /// stored content is damaged.
     pub async fn open(&self, path: &str, at: At, range: Option<Range<u64>>) -> Result<Content> {
         match self.open_once(path, at.clone(), range.clone()).await {
             Err(error) if was_replaced(&error) => Box::pin(self.open_once(path, at, range)).await,
@@ -107,7 +108,7 @@ impl Session {
         self.read_bytes(path, at, None).await
     }
 
-    /// Reads a range of a file, cut at its end.
+    /// Reads a range of a file, clipped to the end of the file.
     ///
     /// # Errors
     ///
@@ -128,7 +129,7 @@ impl Session {
         let range = cut(range, stat.size, path)?;
         if range.end - range.start > READ_WHOLE_BYTES_MAX {
             return Err(Error::limit(
-                "more than 64 MiB cannot be read in one piece; stream it or read ranges",
+                "cannot read more than 64 MiB at once; stream the file or read it in ranges",
             )
             .with("path", path)
             .with("size", stat.size));
@@ -137,7 +138,7 @@ impl Session {
         Ok(FileBytes { stat, bytes })
     }
 
-    /// A regular file that the caller may read.
+    /// Resolves a path to a regular file that the caller may read.
     pub(crate) async fn file(&self, path: &str, at: At) -> Result<(Stat, Arc<CachedInode>)> {
         let view = self.view(at).await?;
         let found = self.seek(&view, Action::Read, path, true).await?;
@@ -151,8 +152,9 @@ impl Session {
         Ok((inode.record.stat(Ino(ino), inode.revision)?, inode))
     }
 
-    /// What a path leads to, if the caller may do that there. An inode can go after its name was
-    /// read, and as a rule because another took the name: then that one is found.
+    /// Resolves a path and checks that the caller may perform `action` on it. An inode can
+    /// disappear after its entry was read, usually because another file replaced it; the lookup is
+    /// then retried.
     pub(crate) async fn seek<'p>(
         &self,
         view: &View<'_>,
@@ -168,8 +170,8 @@ impl Session {
             if let Some(inode) = view.inode(ino).await? {
                 return Ok(Found { place, ino, inode });
             }
-            // Of the past, only the root can be missing: it has no name, and once there was no
-            // zone.
+            // In a past state only the root can be missing: it has no entry, and is absent before
+            // the zone was created.
             if view.at.is_some() && ino != Ino::ROOT.0 {
                 return Err(unreadable("inode of a name").with("path", &place.path));
             }
@@ -182,7 +184,7 @@ impl Session {
     }
 }
 
-/// What a path leads to.
+/// A resolved path and its inode.
 pub(crate) struct Found<'p> {
     pub place: ResolvedPath<'p>,
     pub ino: u64,
@@ -199,13 +201,13 @@ pub(crate) async fn stat_of(view: &View<'_>, ino: u64, inode: &CachedInode) -> R
     Ok(stat)
 }
 
-/// A wanted range within a file of `size`.
+/// Validates a requested range and clips it to a file of `size` bytes.
 pub(crate) fn cut(range: Option<Range<u64>>, size: u64, path: &str) -> Result<Range<u64>> {
     let Some(range) = range else {
         return Ok(0..size);
     };
     if range.start > range.end {
-        return Err(Error::invalid("a range ends before it begins").with("path", path));
+        return Err(Error::invalid("the range ends before it begins").with("path", path));
     }
     if range.start > size {
         return Err(
@@ -218,8 +220,8 @@ pub(crate) fn cut(range: Option<Range<u64>>, size: u64, path: &str) -> Result<Ra
     Ok(range.start..range.end.min(size))
 }
 
-/// Whether a read failed because others have changed an object of a mounted store since it was listed.
-/// The next look asks the store.
+/// Returns whether a read failed because an attached store's object changed externally after it was
+/// listed. A retry queries the store again.
 fn was_replaced(failed: &Error) -> bool {
     failed.kind() == Kind::NotFound && failed.fact("store").is_some()
 }

@@ -1,8 +1,8 @@
-//! Finding files by name and lines by content, in what is there now or was at a revision.
+//! Glob and grep: finding files by name and lines by content, in the current or a past state.
 //!
-//! Nothing is indexed: a search walks the tree and reads the files, so it sees every commit.
-//! It streams in the order of paths, holds a bounded part of the tree in memory, reads ahead
-//! by a few batches, and stops when the stream is dropped.
+//! There is no index. A search walks the tree and reads the files, so it sees every commit. It
+//! streams its results in path order, holds a bounded part of the tree in memory, reads a few
+//! batches ahead, and stops when the stream is dropped.
 
 mod batches;
 mod binary;
@@ -30,17 +30,17 @@ pub use nexus_service_api::NOT_SEARCHED;
 
 pub use lines::{CONTEXT_LINES_MAX, MATCH_TEXT_BYTES_MAX};
 
-/// Which names to find.
+/// A search for files by name.
 #[derive(Clone, Debug)]
 pub struct GlobQuery {
     /// A glob, absolute or relative to `path`: `*` and `?` stay within a name, `**` crosses
     /// directories, `[a-z]` and `{a,b}` as usual.
     pub pattern: String,
-    /// The directory to look in.
+    /// The directory to search.
     pub path: String,
-    /// Which state.
+    /// The state of the zone to search.
     pub at: At,
-    /// Leave out hidden names and what `.gitignore` and `.ignore` files say, as ripgrep does.
+    /// Skips hidden names and paths excluded by `.gitignore` and `.ignore` files, as ripgrep does.
     pub ignore: bool,
 }
 
@@ -55,35 +55,35 @@ impl Default for GlobQuery {
     }
 }
 
-/// Which lines to find.
+/// A search for lines by content.
 #[derive(Clone, Debug)]
 pub struct GrepQuery {
     /// A regular expression in the syntax of the `regex` crate.
     pub pattern: String,
-    /// The directory or file to look in.
+    /// The directory or file to search.
     pub path: String,
-    /// Which state.
+    /// The state of the zone to search.
     pub at: At,
-    /// Only files that match this glob, or are below the directory that it names; without a `/` it
-    /// is the name that must match.
+    /// Searches only files that match this glob or are below the directory that it names. A glob
+    /// without a `/` is matched against the file name.
     pub file_pattern: Option<String>,
-    /// Upper and lower case are the same.
+    /// Matches regardless of case.
     pub ignore_case: bool,
-    /// The pattern is plain text.
+    /// Treats the pattern as plain text.
     pub literal: bool,
-    /// A match may span lines. Such a search holds each file in memory, and refuses to search one
-    /// of more than 64 MiB.
+    /// Lets a match span lines. Each file is then held in memory, and a file larger than 64 MiB is
+    /// refused.
     pub multi_line: bool,
     /// Lines to show before each match, up to [`CONTEXT_LINES_MAX`].
     pub before: usize,
     /// Lines to show after each match, up to [`CONTEXT_LINES_MAX`].
     pub after: usize,
-    /// Most matches of one file.
+    /// The maximum number of matches in one file.
     pub max_per_file: Option<u64>,
-    /// Leave out hidden names and what `.gitignore` and `.ignore` files say, as ripgrep does.
+    /// Skips hidden names and paths excluded by `.gitignore` and `.ignore` files, as ripgrep does.
     pub ignore: bool,
-    /// Leave out larger files. Without, files of any size are searched, the large ones as they
-    /// stream.
+    /// Skips files larger than this. By default files of any size are searched, large ones as
+    /// streams.
     pub file_bytes_max: u64,
 }
 
@@ -107,11 +107,12 @@ impl Default for GrepQuery {
 }
 
 impl Session {
-    /// What has a name that matches, of every kind, each with its attributes, in the order of
-    /// [`list`](Self::list). Symbolic links are not followed below where the search begins.
+    /// Streams the entries of any kind whose paths match, with their attributes, in the order of
+    /// [`list`](Self::list). Symbolic links below the starting directory are not followed.
     ///
-    /// The stream ends with the first error: `InvalidArgument` for a malformed glob, `NotFound`
-    /// if `path` does not exist, otherwise as `list`. What the caller may not see is not found.
+    /// The stream ends with the first error: `InvalidArgument` for a malformed glob, `NotFound` if
+    /// `path` does not exist, and otherwise the errors of `list`. Entries hidden from the caller
+    /// are skipped.
     #[must_use]
     pub fn glob(&self, query: GlobQuery) -> BoxStream<'static, Result<DirEntry>> {
         let session = self.clone();
@@ -145,36 +146,37 @@ impl Session {
         })
     }
 
-    /// The lines that match, in the order of paths and lines, one result for a line however
-    /// often it matches. Matches of `multi_line` do not overlap.
+    /// Streams the matching lines in order of path and line. A line gives one result however often
+    /// it matches. `multi_line` matches do not overlap.
     ///
-    /// A text is UTF-8, or what its byte order mark says, and its lines end with `\n` or `\r\n`,
-    /// which a pattern that has a `\r` itself tells apart. Of a file with a zero byte the matches
-    /// before that line are told, and then whether there are more, as one
-    /// [`binary`](GrepMatch::binary) match. Symbolic links are not followed, and what the caller may
-    /// not read is not found.
+    /// Text is read as UTF-8 unless a byte order mark says otherwise. Lines end with `\n` or
+    /// `\r\n`; only a pattern that contains `\r` distinguishes the two. In a file with a zero byte,
+    /// the matches before that line are returned normally, and any later matches are reported as
+    /// one [`binary`](GrepMatch::binary) match. Symbolic links are not followed, and files that the
+    /// caller may not read are skipped.
     ///
-    /// A file that cannot be searched does not keep the others from it: it is told by the error that
-    /// ends the stream then, with the `path` and how many there were ([`NOT_SEARCHED`]). That is
-    /// `Corrupt` for damaged content, `NotFound` for a past one that was collected, `LimitExceeded`
-    /// for a line or a `multi_line` file of more than 64 MiB.
+    /// A file that cannot be searched does not stop the search of the others. The stream then ends
+    /// with an error that gives the first such file's `path` and the number of such files
+    /// ([`NOT_SEARCHED`]). The error is `Corrupt` for damaged content, `NotFound` for past content
+    /// that retention has removed, and `LimitExceeded` for a line or a `multi_line` file larger
+    /// than 64 MiB.
     ///
-    /// Otherwise the stream ends with the first error: `InvalidArgument` for a malformed pattern,
-    /// glob or context, or a regular expression that is too large; `NotFound` if `path` does not
-    /// exist; else as [`open`](Self::open).
+    /// Any other error ends the stream immediately: `InvalidArgument` for a malformed pattern, glob
+    /// or context, or a regular expression that is too large; `NotFound` if `path` does not exist;
+    /// and otherwise the errors of [`open`](Self::open).
     #[must_use]
     pub fn grep(&self, query: GrepQuery) -> BoxStream<'static, Result<GrepMatch>> {
         grep::grep(self.clone(), query, false)
     }
 
-    /// As [`grep`](Self::grep), but a zero byte is a character as any other: all matches of a binary
-    /// file are told.
+    /// Works like [`grep`](Self::grep), but treats zero bytes as ordinary characters, so every
+    /// match in a binary file is returned.
     #[must_use]
     pub fn grep_text(&self, query: GrepQuery) -> BoxStream<'static, Result<GrepMatch>> {
         grep::grep(self.clone(), query, true)
     }
 
-    /// What a glob without wildcards matches.
+    /// Looks up the one path that a glob without wildcards can match.
     async fn named(&self, path: &str, query: &GlobQuery) -> Result<Option<DirEntry>> {
         self.existing_base(query).await?;
         match self.lstat(path, query.at.clone()).await {
@@ -189,7 +191,7 @@ impl Session {
         }
     }
 
-    /// A relative glob needs the directory it is relative to.
+    /// Checks that the base directory of a relative glob exists.
     async fn existing_base(&self, query: &GlobQuery) -> Result<()> {
         if query.pattern.starts_with('/') {
             return Ok(());

@@ -1,4 +1,4 @@
-//! Rows that services keep in the zone.
+//! Service rows: named values with history that services, such as API keys, store in the zone.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -43,7 +43,7 @@ impl ServiceRows for ZoneRows {
         let view = self.tree.view(At::Revision(at)).await?;
         let ended = keys::service_history_after(self.service, name, at);
         let past = view.state_at(at, self.live(name).await?, ended).await?;
-        // Snapshots are of files: they pin none of these.
+        // Snapshots cover only files, so they do not protect service rows from retention.
         let floor = self.tree.oldest_readable();
         if at < floor {
             return Err(collected(floor));
@@ -84,7 +84,7 @@ impl ServiceRows for ZoneRows {
             }
         }
         Err(
-            Error::conflict("others change the same all the time; try again")
+            Error::conflict("too many concurrent changes to the same records; try again")
                 .with("service", self.service.name),
         )
     }
@@ -142,9 +142,11 @@ impl ZoneRows {
                 None => (Expect::Absent, Guard::Absent(key.clone())),
             };
             if ![Expect::Any, found].contains(expect) {
-                return Err(Error::conflict("it has changed meanwhile; read it again")
-                    .with("service", self.service.name)
-                    .with("name", shown(name)));
+                return Err(Error::conflict(
+                    "the record was changed by someone else; read it again",
+                )
+                .with("service", self.service.name)
+                .with("name", shown(name)));
             }
             tx.insist(guard);
             match before {
@@ -174,11 +176,11 @@ impl ZoneRows {
     }
 }
 
-/// All rows of a service, from the metastore of a zone that need not be open.
+/// Reads all rows of a service directly from a metastore. The zone does not need to be open.
 ///
 /// # Errors
 ///
-/// Whatever the metastore answers.
+/// Any error from the metastore.
 #[compile_once]
 pub async fn stored_service_rows(store: &dyn Metastore, service: Service) -> Result<Vec<Setting>> {
     let prefix = keys::service_row(service, "");
@@ -187,7 +189,7 @@ pub async fn stored_service_rows(store: &dyn Metastore, service: Service) -> Res
     Ok(rows.into_iter().map(|row| named(row, &prefix)).collect())
 }
 
-/// A row under what follows a prefix in its key.
+/// Converts a row to a `Setting` whose name is the row key without `prefix`.
 pub(crate) fn named(entry: Entry, prefix: &[u8]) -> Setting {
     Setting {
         name: String::from_utf8_lossy(&entry.key[prefix.len()..]).into_owned(),
@@ -198,25 +200,25 @@ pub(crate) fn named(entry: Entry, prefix: &[u8]) -> Setting {
 
 fn check(changes: &[RowChange]) -> Result<()> {
     if changes.len() > ROW_CHANGES_MAX {
-        return Err(
-            Error::limit("too many changes for one commit; make several")
-                .with("changes", changes.len())
-                .with("changes_max", ROW_CHANGES_MAX),
-        );
+        return Err(Error::limit(
+            "too many changes for one commit; split them into several commits",
+        )
+        .with("changes", changes.len())
+        .with("changes_max", ROW_CHANGES_MAX));
     }
     let mut seen = HashSet::new();
     for RowChange { name, .. } in changes {
         if !(1..=ROW_NAME_BYTES_MAX).contains(&name.len()) || name.contains('\0') {
             return Err(
-                Error::invalid("the name of a row has 1 to 900 bytes and no NUL")
+                Error::invalid("a row name must have 1 to 900 bytes and no NUL character")
                     .with("name", shown(name)),
             );
         }
         if !seen.insert(name) {
-            return Err(
-                Error::invalid("one commit changes this twice; name it once")
-                    .with("name", shown(name)),
-            );
+            return Err(Error::invalid(
+                "the commit changes this row twice; name each row only once",
+            )
+            .with("name", shown(name)));
         }
     }
     Ok(())

@@ -1,4 +1,5 @@
-//! A zone as one caller sees it.
+//! The [`Session`] type, a caller's handle on a zone, with its general methods for identity,
+//! permission checks and durability.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,12 +15,12 @@ use crate::shared::Shared;
 use crate::types::{At, Ino};
 use crate::view::View;
 
-/// What people call a day ago. It may be the name of a snapshot.
+/// A name that means 24 hours ago, unless a snapshot has this name.
 const YESTERDAY: &str = "yesterday";
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// A zone as one caller sees it: every operation of the filesystem is a method of it, and
-/// asks the zone's authorizer before it does anything. Cheap to make and to clone.
+/// One caller's handle on a zone. Every filesystem operation is a method of `Session`, and checks
+/// with the zone's authorizer before it does anything. It is cheap to create and to clone.
 #[derive(Clone, nexus_macros::SendSync)]
 pub struct Session {
     pub(crate) caller: Caller,
@@ -44,13 +45,14 @@ impl Session {
         }
     }
 
-    /// Who this session acts for.
+    /// Returns the caller's identity and request context.
     #[must_use]
     pub fn context(&self) -> &Context {
         &self.caller.context
     }
 
-    /// The same caller in another run of an agent and by another program, where they are named.
+    /// Returns a `Session` for the same caller whose changes are logged under the session name
+    /// `run` and under `program`. An argument of `None` keeps the current value.
     #[must_use]
     pub fn acting_for(&self, run: Option<Arc<str>>, program: Option<Arc<str>>) -> Self {
         let mut session = self.clone();
@@ -60,7 +62,8 @@ impl Session {
         session
     }
 
-    /// The same caller, whose changes are committed only while these leases are held, too.
+    /// Returns a `Session` for the same caller whose changes commit only while these leases are
+    /// held, in addition to any existing fences.
     #[must_use]
     pub fn standing_on(&self, fences: Vec<Fence>) -> Self {
         let mut session = self.clone();
@@ -68,8 +71,9 @@ impl Session {
         session
     }
 
-    /// The same caller, for work on paths that others control. It follows a symbolic link only to a file in the same directory
-    /// with the same owner and roles; any other link on a path is `PermissionDenied`.
+    /// Returns a `Session` for the same caller that is safe on paths that others control. It
+    /// follows a symbolic link only to a file in the same directory with the same owner and roles.
+    /// Any other link on a path fails with `PermissionDenied`.
     #[must_use]
     pub fn distrusting_links(&self) -> Self {
         let mut session = self.clone();
@@ -77,17 +81,17 @@ impl Session {
         session
     }
 
-    /// The time that a change made now gets.
+    /// Returns the timestamp that a change made now would get.
     #[must_use]
     pub fn now(&self) -> Timestamp {
         self.zone.now()
     }
 
-    /// The newest revision of the zone.
+    /// Returns the newest revision of the zone.
     ///
     /// # Errors
     ///
-    /// `Unauthenticated`; whatever the metastore answers.
+    /// `Unauthenticated`, and any error from the metastore.
     pub async fn revision(&self) -> Result<Revision> {
         self.caller
             .permit(Action::Stat, "/", &[Ino::ROOT.0])
@@ -95,7 +99,7 @@ impl Session {
         self.zone.revision().await
     }
 
-    /// Refuses who may not administer the zone.
+    /// Checks that the caller may administer the zone.
     ///
     /// # Errors
     ///
@@ -104,23 +108,24 @@ impl Session {
         self.caller.administer().await
     }
 
-    /// Refuses who may not do that at a path, whether or not something is there.
+    /// Checks that the caller may perform `action` at a path, whether or not the path exists.
     ///
     /// # Errors
     ///
-    /// `PermissionDenied`; `NotFound` for what is hidden from the caller.
+    /// `PermissionDenied`, or `NotFound` if the path is hidden from the caller.
     pub async fn check_may(&self, action: Action, path: &str) -> Result<()> {
         let view = self.view(At::Latest).await?;
         let place = crate::resolve::resolve(&view, path, true).await?;
         self.caller.permit_at(action, &place).await
     }
 
-    /// Whether the caller may read what was at a path at that time, or just before it. As in history, today's roles on the
-    /// directories of then decide. Once that history is collected, the path must be there and readable now.
+    /// Returns whether the caller may read what was at a path at the point `at`, or just before it.
+    /// As for history, the current roles on the directories of that time decide. If retention has
+    /// removed that history, the path must exist and be readable now.
     ///
     /// # Errors
     ///
-    /// `Unauthenticated`; whatever the stores answer.
+    /// `Unauthenticated`, and any error from the stores.
     pub async fn may_read_past(&self, path: &str, at: At) -> Result<bool> {
         match Box::pin(self.check_may_read_past(path, at)).await {
             Err(error) if matches!(error.kind(), Kind::PermissionDenied | Kind::NotFound) => {
@@ -154,12 +159,13 @@ impl Session {
         }
     }
 
-    /// For a caller who has copied files from one directory to another by reading and writing them: the warnings that
-    /// [`copy`](Self::copy) gives if more people can read them now. Subdirectories are not looked at.
+    /// Returns the warnings that [`copy`](Self::copy) would give if more people can read `to` than
+    /// `from`. It is meant for a caller that copies files by reading and writing them.
+    /// Subdirectories are not examined.
     ///
     /// # Errors
     ///
-    /// As a stat of either.
+    /// As [`stat`](Self::stat), for either path.
     pub async fn warnings_of_copy(&self, from: &str, to: &str) -> Result<Vec<String>> {
         let view = self.view(At::Latest).await?;
         let from = crate::resolve::resolve(&view, from, true).await?;
@@ -174,21 +180,22 @@ impl Session {
         Ok(authorizer.warn_of_new_readers(from, to, false).await)
     }
 
-    /// Makes everything written so far durable, `Relaxed` writes too; answers the newest
-    /// revision that is.
+    /// Makes everything written so far durable, including `Relaxed` writes, and returns the newest
+    /// durable revision.
     ///
     /// # Errors
     ///
-    /// `Unauthenticated`; whatever the stores answer.
+    /// `Unauthenticated`, and any error from the stores.
     pub async fn sync(&self) -> Result<Revision> {
         self.caller
             .permit(Action::Stat, "/", &[Ino::ROOT.0])
             .await?;
-        // What commits refer to comes first: that is the flush barrier's part.
+        // The flush barrier syncs the blobs that commits refer to before the commits themselves.
         self.zone.metastore.sync().await
     }
 
-    /// The state that `at` names, which a snapshot that the caller may not know of does not.
+    /// Returns a view of the state at `at`. A snapshot hidden from the caller is treated as
+    /// missing.
     #[nexus_macros::declare_send]
     pub(crate) async fn view(&self, at: At) -> Result<View<'_>> {
         match at {
@@ -206,7 +213,7 @@ impl Session {
         }
     }
 
-    /// The revision that a point names.
+    /// Resolves a point in history to its revision.
     pub(crate) async fn point(&self, at: &At) -> Result<Revision> {
         match self.view(at.clone()).await?.at {
             Some(revision) => Ok(revision),

@@ -1,4 +1,4 @@
-//! Small values kept with the zone.
+//! Zone settings: small named values without history, stored in the zone's metastore.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ fn check_name(name: &str) -> Result<()> {
         return Ok(());
     }
     Err(
-        Error::invalid("the name of a setting has 1 to 512 bytes and no NUL")
+        Error::invalid("a setting name must have 1 to 512 bytes and no NUL character")
             .with("name", crate::path::shown(name)),
     )
 }
@@ -70,11 +70,12 @@ impl Settings for ZoneSettings {
             Some(value) => Op::Put(key, value),
             None => Op::Delete(key),
         };
-        // Stores are unmounted and uploads given up so, also on a full disk.
+        // Allow this on a full disk, because it is how stores are detached and uploads abandoned.
         let ops = vec![op, Op::Delete(Bytes::from_static(keys::ROOM))];
         let revision = self.0.commit_rows(guards, ops, Durability::Sync).await?;
         revision.ok_or_else(|| {
-            Error::conflict("the setting changed meanwhile; read it again").with("name", name)
+            Error::conflict("the setting was changed by someone else; read it again")
+                .with("name", name)
         })
     }
 }

@@ -1,4 +1,4 @@
-//! What the features of a zone stand on, and what each keeps in memory.
+//! The state that all features of an open zone share.
 
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
@@ -18,29 +18,29 @@ use crate::tree::Tree;
 use crate::undo::held::HeldTrees;
 use crate::uploads::turns::Turns;
 
-/// The tree, and what each feature keeps in memory.
+/// A zone's tree, its configuration, and the in-memory state of each feature.
 #[derive(nexus_macros::SendSync)]
 pub(crate) struct Shared {
     pub tree: Arc<Tree>,
     pub config: ZoneConfig,
     pub handles: Arc<OpenInodes>,
-    /// Paths of files that are being made from what they were.
+    /// Serialises read-modify-write operations on the same path.
     pub rewriting: PathLocks,
     pub locks: LocksInMemory,
-    /// What programs that use mounts have locked.
+    /// The `flock` and `fcntl` locks taken through mounts.
     pub file_locks: FileLocks,
     pub retention: RetentionInMemory,
-    /// A place for each export that may be under way.
+    /// Limits the number of concurrent exports.
     pub exports: Arc<Semaphore>,
-    /// Says which unused blobs a backup still needs.
+    /// Reports which unreferenced blobs a backup still needs.
     pub retained: OnceLock<Arc<dyn RetainedContents>>,
-    /// Deleted trees that are not to be cleared away now.
+    /// Deleted trees that must not be purged yet.
     pub held_trees: HeldTrees,
-    /// Who is at an upload.
+    /// Gives one request at a time access to each upload.
     pub uploads: Turns,
-    /// The newest changes, for those who follow them.
+    /// The newest commits, shared by the change feeds.
     pub tail: Tail,
-    /// Stores of others that are mounted, if any may be.
+    /// The attached stores, if they are enabled.
     pub mounted: OnceLock<Arc<MountedStores>>,
 }
 

@@ -1,9 +1,10 @@
-//! Contents that come over as many requests as it takes.
+//! Resumable uploads: file contents that arrive over any number of requests.
 //!
-//! What has come of an upload lies in the object store, in [`parts`] that are no blobs: no file refers to
-//! them. How much it is stands in a setting of the zone, so a restart changes nothing. With the last byte
-//! the file is written like any other, in one commit. What completes the content stays in memory until
-//! then, so an upload of which everything has come is one whose file was written.
+//! The received bytes are kept in the object store as [`parts`], which are not blobs because no
+//! file refers to them. The offset is stored in a zone setting, so an upload survives a restart.
+//! When the last byte arrives, the file is written like any other, in one commit. The final part
+//! stays in memory until then, so an upload reports all its bytes as received only once its file
+//! has been written.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,23 +32,23 @@ pub(crate) mod turns;
 use parts::{PART_BYTES, Parts};
 use turns::Turn;
 
-/// Uploads of one key.
+/// The maximum number of uploads for one API key.
 pub const UPLOADS_MAX: usize = 100;
-/// Bytes of all contents that one key has begun to upload.
+/// The maximum total size of one API key's unfinished uploads, in bytes.
 pub const UPLOADS_BYTES_MAX: u64 = 4 * CONTENT_BYTES_MAX;
-/// An upload that nothing was added to for so long is gone.
+/// An upload expires if nothing is added to it for this long.
 pub const UPLOAD_AGE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
-/// How long is known that a file was written, for who has not heard the answer.
+/// How long a completed upload is remembered, for a client that missed the response.
 const WRITTEN_AGE_MAX: Duration = Duration::from_secs(60 * 60);
-/// What a client says of an upload.
+/// The maximum size of the description that a client stores with an upload.
 const ABOUT_BYTES_MAX: usize = 16 << 10;
-/// Where uploads are kept among the settings of the zone: by key, then by number.
+/// The prefix of the zone settings that hold uploads, which are named by key id and upload number.
 const FOLDER: &str = "uploads/";
-/// Uploads that are looked through at a time.
+/// The number of uploads read at a time.
 const PAGE: usize = 500;
 
-/// A content on its way to a file. Who holds it is alone with it; the next who asks for it ends what
-/// is being [added](Self::add).
+/// Exclusive access to a resumable upload. Another request for the same upload interrupts an
+/// [`add`](Self::add) that is in progress.
 pub struct Upload {
     session: Session,
     name: String,
@@ -63,25 +64,26 @@ enum OnFailure {
     Discard,
 }
 
-/// As it is kept with the zone.
+/// The stored state of an upload.
 #[derive(Serialize, Deserialize)]
 struct Kept {
     size: u64,
     received: u64,
     written: bool,
-    /// In nanoseconds since 1970.
+    /// The expiry time, in nanoseconds since the Unix epoch.
     expires: i64,
     about: String,
 }
 
 #[compile_once]
 impl Session {
-    /// Begins to upload a content of `size` bytes to a file. `about` is kept with it, for the caller.
+    /// Begins a resumable upload of `size` bytes to a file. `about` is an opaque description that
+    /// is stored with the upload for the caller.
     ///
     /// # Errors
     ///
-    /// As [`write`](Self::write) would refuse the file now; `LimitExceeded` for more than
-    /// [`UPLOADS_MAX`] or [`UPLOADS_BYTES_MAX`].
+    /// Any error with which [`write`](Self::write) would refuse the file now. `LimitExceeded` if
+    /// the key would exceed [`UPLOADS_MAX`] or [`UPLOADS_BYTES_MAX`].
     pub async fn begin_upload(
         &self,
         path: &str,
@@ -90,10 +92,14 @@ impl Session {
         about: String,
     ) -> Result<Upload> {
         if size > CONTENT_BYTES_MAX {
-            return Err(Error::limit("a file has at most 64 GiB; split it").with("size", size));
+            return Err(
+                Error::limit("a file cannot be larger than 64 GiB; split it").with("size", size),
+            );
         }
         if about.len() > ABOUT_BYTES_MAX {
-            return Err(Error::limit("16 KiB may be said of an upload; say less"));
+            return Err(Error::limit(
+                "the metadata of an upload cannot be larger than 16 KiB; shorten it",
+            ));
         }
         self.foresee(path::normalize(path)?, options).await?;
         if let Some(meter) = &self.zone.meter {
@@ -121,20 +127,20 @@ impl Session {
         Ok(upload)
     }
 
-    /// An upload that was begun with the same key.
+    /// Opens an upload that was begun with the same API key.
     ///
     /// # Errors
     ///
-    /// `NotFound`, also for one that has expired.
+    /// `NotFound` if the upload does not exist or has expired.
     pub async fn upload(&self, id: u64) -> Result<Upload> {
         let found = Upload::open(self, format!("{}{id}", self.uploads())).await?;
         let found = found.filter(|upload| !upload.kept.is_expired(self.now()));
         found.ok_or_else(|| {
-            Error::not_found("there is no such upload; begin another one").with("upload", id)
+            Error::not_found("there is no such upload; start a new one").with("upload", id)
         })
     }
 
-    /// Where the uploads of the caller's key are kept.
+    /// Returns the prefix of the settings that hold the uploads of the caller's key.
     fn uploads(&self) -> String {
         let key = self.context().principal.key_id.as_deref();
         format!("{FOLDER}{}/", key.unwrap_or_default())
@@ -151,7 +157,8 @@ impl Session {
         let bytes = begun.map(|(kept, _)| kept.size).sum::<u64>() + size;
         if bytes > UPLOADS_BYTES_MAX {
             return Err(Error::limit(
-                "the uploads begun with this key are too large together; complete or delete some",
+                "the unfinished uploads of this key are too large in total; complete or \
+                 delete some",
             )
             .with("bytes", bytes)
             .with("bytes_max", UPLOADS_BYTES_MAX));
@@ -164,7 +171,7 @@ impl Session {
             .into_iter()
             .filter(|(kept, _)| kept.written || kept.is_expired(now));
         let (_, oldest) = over.min_by_key(|(kept, _)| kept.expires).ok_or_else(|| {
-            Error::limit("too many uploads were begun with this key; complete or delete some")
+            Error::limit("this key has too many unfinished uploads; complete or delete some")
                 .with("limit", UPLOADS_MAX)
         })?;
         match Upload::open(self, oldest).await? {
@@ -186,7 +193,7 @@ impl Kept {
 
 #[compile_once]
 impl Upload {
-    /// None if there is none of that name.
+    /// Locks and loads an upload, or returns `None` if there is none with that name.
     async fn open(session: &Session, name: String) -> Result<Option<Self>> {
         let turn = session.zone.uploads.take(&name).await;
         let settings = ZoneSettings(Arc::clone(&session.zone.tree));
@@ -203,47 +210,48 @@ impl Upload {
         }))
     }
 
-    /// Its number, which finds it again.
+    /// Returns the id with which [`Session::upload`] opens this upload again.
     #[must_use]
     pub fn id(&self) -> u64 {
         self.id
     }
 
-    /// How many bytes the content has.
+    /// Returns the total size of the content, in bytes.
     #[must_use]
     pub fn size(&self) -> u64 {
         self.kept.size
     }
 
-    /// How many have come; all of them when the file was written.
+    /// Returns the number of bytes received. It equals the size once the file has been written.
     #[must_use]
     pub fn received(&self) -> u64 {
         self.kept.received
     }
 
-    /// What was said of it when it was begun.
+    /// Returns the description that was given when the upload began.
     #[must_use]
     pub fn about(&self) -> &str {
         &self.kept.about
     }
 
-    /// When it is gone if nothing more comes.
+    /// Returns when the upload expires if no more data arrives.
     #[must_use]
     pub fn expires(&self) -> Timestamp {
         Timestamp(self.kept.expires)
     }
 
-    /// Adds what follows. With the last byte the file is written, and what that changed is answered.
+    /// Appends `body` to the upload. When the last byte arrives, the file is written and the result
+    /// of that write is returned.
     ///
     /// # Errors
     ///
-    /// As [`Session::write`]: what had come before this call stays, and most of what it brought.
-    /// What `body` yields: what came before that stays. `Conflict` with the fact `upload` when
-    /// somebody else goes on with it.
+    /// The errors of [`Session::write`]; the data from earlier calls, and most of this call's data,
+    /// is kept. Any error that `body` yields; the data before it is kept. `Conflict` with the fact
+    /// `upload` if another request takes over the upload.
     ///
     /// # Cancel safety
     ///
-    /// Dropped, it goes on with what `body` still yields.
+    /// If the future is dropped, the rest of `body` is still added in the background.
     pub async fn add(
         self,
         body: ByteStream,
@@ -281,7 +289,7 @@ impl Upload {
             Ok((self, changed))
         });
         adding.await.map_err(|why| {
-            Error::unavailable("the upload was interrupted; ask how much has come, and go on")
+            Error::unavailable("the upload was interrupted; query its offset and resume from there")
                 .because(why)
                 .outcome_unknown()
         })?
@@ -295,7 +303,9 @@ impl Upload {
         on_failure: OnFailure,
     ) -> Result<Option<Changed>> {
         if self.kept.written {
-            return Err(Error::invalid("this upload is complete; begin another one"));
+            return Err(Error::invalid(
+                "this upload is already complete; start a new one",
+            ));
         }
         self.session
             .foresee(path::normalize(path)?, &options)
@@ -317,7 +327,7 @@ impl Upload {
         ended.map(|()| None)
     }
 
-    /// Takes in what comes, and stores all parts but the last; answers how the body ended.
+    /// Reads `body` and stores every part except the last. The inner result is how the body ended.
     async fn gather(
         &mut self,
         body: &mut ByteStream,
@@ -328,7 +338,8 @@ impl Upload {
             let piece = tokio::select! {
                 biased;
                 () = self.turn.is_over() => return Ok(Err(Error::conflict(
-                    "another request goes on with this upload; ask how much has come",
+                    "another request has taken over this upload; query its offset before \
+                     you resume",
                 )
                 .with("upload", self.id))),
                 piece = body.next() => piece,
@@ -340,7 +351,8 @@ impl Upload {
             }
             if self.part_start() + part.len() as u64 > self.kept.size {
                 return Err(Error::invalid(
-                    "more came than the upload was to have; begin another one with its length",
+                    "the upload received more bytes than its declared size; start a new \
+                     one with the correct size",
                 )
                 .with("size", self.kept.size));
             }
@@ -356,7 +368,7 @@ impl Upload {
         }
     }
 
-    /// Where the part begins that is not full yet.
+    /// Returns the offset of the part that is not full yet.
     fn part_start(&self) -> u64 {
         self.kept.received - self.kept.received % PART_BYTES as u64
     }
@@ -367,7 +379,7 @@ impl Upload {
         if length == 0 {
             return Ok(BytesMut::new());
         }
-        // It may be longer than was noted before a crash.
+        // After a crash, the stored part may be longer than the recorded offset.
         let stored = self.parts().get(start).await?;
         Ok(BytesMut::from(&stored[..length.min(stored.len())]))
     }
@@ -395,7 +407,10 @@ impl Upload {
             self.parts().remove().await
         };
         if let Err(error) = noted.await {
-            tracing::warn!(?error, "what is left of an upload stays until it expires");
+            tracing::warn!(
+                ?error,
+                "failed to clean up a completed upload; its parts stay until it expires"
+            );
         }
         Ok(changed)
     }
@@ -410,17 +425,17 @@ impl Upload {
     async fn keep_for(&mut self, age_max: Duration) -> Result<()> {
         self.kept.expires = self.session.now().plus_nanos(nanos(age_max)).0;
         let value = serde_json::to_vec(&self.kept).expect("plain data");
-        // Not as settings are put, which may take the last room on a full disk.
+        // Bypass `ZoneSettings::put`, which may use the space reserved for a full disk.
         let ops = vec![Op::Put(keys::setting(&self.name), value.into())];
         let committed = self.session.zone.commit_rows(vec![], ops, Durability::Sync);
         committed.await.map(drop)
     }
 
-    /// Ends it, and removes what has come. A file that was written stays.
+    /// Deletes the upload and its received data. A file that was already written is not affected.
     ///
     /// # Errors
     ///
-    /// Whatever the stores answer.
+    /// Any error from the stores.
     pub async fn remove(self) -> Result<()> {
         self.parts().remove().await?;
         let settings = ZoneSettings(Arc::clone(&self.session.zone.tree));
@@ -443,7 +458,7 @@ pub(crate) async fn remove_expired(zone: &Arc<Shared>) -> Result<()> {
             if !Kept::read(&setting)?.is_expired(session.now()) {
                 continue;
             }
-            // Somebody may have been faster.
+            // Check again under the lock: another request may have extended or removed the upload.
             match Upload::open(&session, setting.name).await? {
                 Some(upload) if upload.kept.is_expired(session.now()) => upload.remove().await?,
                 _ => {}
@@ -452,7 +467,8 @@ pub(crate) async fn remove_expired(zone: &Arc<Shared>) -> Result<()> {
     }
 }
 
-/// Whether a row is about an upload. What has come of it is no part of an archive.
+/// Returns whether a row belongs to an upload. Archives omit these rows, because they omit the
+/// parts.
 pub(crate) fn is_of_upload(key: &[u8]) -> bool {
     key.starts_with(&keys::setting(FOLDER))
 }

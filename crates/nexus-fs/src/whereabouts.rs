@@ -1,4 +1,4 @@
-//! Where things are, for services that go by inodes.
+//! Maps between paths and inode numbers, for services that identify files by inode.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -38,7 +38,8 @@ impl Places for Whereabouts {
     async fn way_to(&self, inode: u64) -> Result<Option<(String, Vec<u64>)>> {
         let view = self.0.view(At::Latest).await?;
         let found = match view.path_of(inode).await? {
-            // It may have been on the move: a revision is one state.
+            // A concurrent move can hide the path, so retry at a fixed revision, which is
+            // consistent.
             None => view.as_of(self.0.revision().await?).path_of(inode).await?,
             found => found,
         };

@@ -1,4 +1,4 @@
-//! Changing files: the methods of a session.
+//! The `Session` methods that change files: write, append, remove, rename, copy, link and batch.
 
 use nexus_macros::compile_once;
 use nexus_tree::Compiled;
@@ -22,15 +22,15 @@ use crate::types::{
     WriteOptions,
 };
 
-/// How often a read-modify-write is tried when others write the same file.
+/// The maximum number of attempts of a read-modify-write that races with other writers.
 pub(crate) const REWRITES_MAX: usize = 64;
 
-/// What else a write commits.
+/// Additional data that is committed with a write.
 #[derive(Default)]
 pub(crate) struct Extra {
     /// Attributes to set.
     pub set: Option<SetAttributes>,
-    /// What in the zone the content comes from.
+    /// The file in the zone that the content is derived from.
     pub source: Option<Source>,
 }
 
@@ -52,49 +52,49 @@ pub enum BatchStep {
         path: String,
         /// Its content.
         content: Bytes,
-        /// How; the durability of the batch counts.
+        /// The options. The batch's durability overrides theirs.
         options: WriteOptions,
     },
     /// As [`Session::remove`].
     Remove {
-        /// What goes.
+        /// The path to remove.
         path: String,
-        /// With all below it.
+        /// Whether to remove everything below the path too.
         recursive: bool,
-        /// The etag the file must have; a directory has none.
+        /// The etag that the file must have. A directory has no etag.
         if_match: Option<Etag>,
     },
     /// As [`Session::rename`].
     Rename {
         /// The old path.
         from: String,
-        /// The new one.
+        /// The new path.
         to: String,
-        /// How; the durability of the batch counts.
+        /// The options. The batch's durability overrides theirs.
         options: MoveOptions,
     },
     /// As [`Session::copy`].
     Copy {
         /// The source.
         from: String,
-        /// The copy.
+        /// The destination.
         to: String,
-        /// How; the durability of the batch counts.
+        /// The options. The batch's durability overrides theirs.
         options: MoveOptions,
     },
     /// As [`Session::mkdir`].
     Mkdir {
         /// The directory.
         path: String,
-        /// How; the durability of the batch counts.
+        /// The options. The batch's durability overrides theirs.
         options: MkdirOptions,
     },
 }
 
 #[compile_once]
 impl Session {
-    /// Creates a file or gives it a new version. Up to the inline limit this is one flush;
-    /// beyond, the content is stored first.
+    /// Creates a file or writes a new version of it. A content up to the inline limit takes one
+    /// flush; a larger content is stored before the commit.
     ///
     /// # Errors
     ///
@@ -104,7 +104,7 @@ impl Session {
     ///
     /// # Cancel safety
     ///
-    /// A dropped write may still apply, whole.
+    /// A dropped write may still be applied, but never partly.
     pub async fn write(
         &self,
         path: &str,
@@ -131,12 +131,12 @@ impl Session {
         self.write_stored(path, content, options, extra).await
     }
 
-    /// As [`write`](Self::write), with a content of any length as it arrives; the file
-    /// changes when all of it has.
+    /// Works like [`write`](Self::write) with a streamed content. The file changes only after the
+    /// whole stream has arrived.
     ///
     /// # Errors
     ///
-    /// As [`write`](Self::write); what `body` yields.
+    /// As [`write`](Self::write), and any error that `body` yields.
     pub async fn write_stream(
         &self,
         path: &str,
@@ -166,7 +166,7 @@ impl Session {
         })
     }
 
-    /// Refuses a write before its content is stored, so that refused ones cost next to nothing.
+    /// Checks a write before its content is stored, so that a refused write costs almost nothing.
     pub(crate) async fn foresee(&self, path: &str, options: &WriteOptions) -> Result<()> {
         let step = Step::Write {
             path: path.to_owned(),
@@ -202,8 +202,8 @@ impl Session {
         Ok(changed.pop().expect("each step has a result"))
     }
 
-    /// Adds to the end of a file, creating it if need be. Concurrent appends all land, in
-    /// some order. Makes the whole content anew, so it costs as much as reading the file.
+    /// Appends to a file, creating it if necessary. Concurrent appends are all applied, in some
+    /// order. The whole content is rebuilt, so this costs as much as reading the file.
     ///
     /// # Errors
     ///
@@ -221,7 +221,7 @@ impl Session {
         .await
     }
 
-    /// Changes attributes; with `size`, truncates or extends with zeros.
+    /// Changes attributes. Setting `size` truncates the file or extends it with zeros.
     ///
     /// # Errors
     ///
@@ -255,7 +255,7 @@ impl Session {
         durability: Durability,
     ) -> Result<Changed> {
         if size > CONTENT_BYTES_MAX {
-            return Err(Error::limit("a file has at most 64 GiB").with("size", size));
+            return Err(Error::limit("a file cannot be larger than 64 GiB").with("size", size));
         }
         let options = WriteOptions {
             precondition: Precondition::Exists,
@@ -269,7 +269,7 @@ impl Session {
         .await
     }
 
-    /// Replaces a file by its own beginning, up to a length (filled up with zeros), and a tail.
+    /// Replaces a file with a prefix of itself, padded with zeros if needed, followed by a tail.
     async fn rewrite(
         &self,
         path: &str,
@@ -312,7 +312,7 @@ impl Session {
         Err(busy(path))
     }
 
-    /// The first `keep` bytes of a file, zeros if it is shorter, then `tail`.
+    /// Streams the first `keep` bytes of a file, padded with zeros, and then `tail`.
     async fn beginning(
         &self,
         file: Option<(Stat, Arc<CachedInode>)>,
@@ -335,7 +335,7 @@ impl Session {
         ))
     }
 
-    /// Makes a directory.
+    /// Creates a directory.
     ///
     /// # Errors
     ///
@@ -351,12 +351,12 @@ impl Session {
         .await
     }
 
-    /// Removes a file, a link, an empty directory, or with `recursive` a whole tree, which
-    /// takes one commit whatever its size, but for one in a mounted store: there each file takes one.
+    /// Removes a file, a link, an empty directory or, with `recursive`, a whole tree. A tree of any
+    /// size takes one commit, except in an attached store, where each file takes one.
     ///
     /// # Errors
     ///
-    /// `NotFound`, `NotEmpty`, `Conflict` for another content than `if_match`.
+    /// `NotFound`, `NotEmpty`, and `Conflict` if the file's etag differs from `if_match`.
     pub async fn remove(&self, path: &str, options: RemoveOptions) -> Result<Changed> {
         let step = Step::Remove {
             path: path.to_owned(),
@@ -373,7 +373,7 @@ impl Session {
         }
     }
 
-    /// As [`remove`](Self::remove), of a directory only.
+    /// Works like [`remove`](Self::remove), but only on a directory.
     ///
     /// # Errors
     ///
@@ -387,14 +387,13 @@ impl Session {
         self.run(step, options.durability).await
     }
 
-    /// Moves a file or a whole tree, in one commit whatever its size. A directory in a mounted store
-    /// is copied and then removed.
+    /// Moves a file or a tree of any size in one commit. A directory in an attached store is copied
+    /// and then removed instead.
     ///
     /// # Errors
     ///
-    /// `NotFound`, `AlreadyExists` or `NotEmpty` when the destination is in the way,
-    /// `WrongType` for a directory over a file or the reverse, `InvalidArgument` for a
-    /// directory into itself.
+    /// `NotFound`; `AlreadyExists` or `NotEmpty` if the destination cannot be replaced; `WrongType`
+    /// for a directory over a file or the reverse; `InvalidArgument` for a directory into itself.
     pub async fn rename(&self, from: &str, to: &str, options: MoveOptions) -> Result<Changed> {
         let step = Step::Rename {
             from: from.to_owned(),
@@ -421,8 +420,7 @@ impl Session {
         }
     }
 
-    /// Copies a file, or a tree to a path that is free. Content is shared, so this costs
-    /// nothing per byte.
+    /// Copies a file, or a tree to an unused path. The content is shared, so no bytes are copied.
     ///
     /// # Errors
     ///
@@ -437,7 +435,7 @@ impl Session {
         self.run(step, options.durability).await
     }
 
-    /// Makes a symbolic link; what it points to need not exist.
+    /// Creates a symbolic link. Its target does not need to exist.
     ///
     /// # Errors
     ///
@@ -455,7 +453,7 @@ impl Session {
         self.run(step, durability).await
     }
 
-    /// Gives a file another name.
+    /// Creates a hard link to a file.
     ///
     /// # Errors
     ///
@@ -473,12 +471,12 @@ impl Session {
         self.run(step, durability).await
     }
 
-    /// Applies changes in order, in one commit: all or none. Later ones see earlier ones.
-    /// Answers what each did.
+    /// Applies changes atomically and in order, in one commit. Later changes see earlier ones.
+    /// Returns the result of each change.
     ///
     /// # Errors
     ///
-    /// What the first change that fails answers, with its position, from 0, as `step`.
+    /// The error of the first change that fails, with its zero-based position as the fact `step`.
     pub async fn batch(
         &self,
         steps: Vec<BatchStep>,
@@ -490,7 +488,7 @@ impl Session {
         self.check_batch(&steps).await?;
         for step in &steps {
             if let BatchStep::Copy { from, .. } = step {
-                // What an earlier step makes is no content of others.
+                // An earlier step may create the source, whose content is then already in the zone.
                 match self.read_into_zone(from).await {
                     Err(error) if error.kind() == Kind::NotFound => {}
                     done => done?,
@@ -507,7 +505,7 @@ impl Session {
         self.run_all(&prepared, durability).await
     }
 
-    /// Refuses a batch that the caller may not make before its contents are stored.
+    /// Checks the caller's permissions for a batch before its contents are stored.
     async fn check_batch(&self, steps: &[BatchStep]) -> Result<()> {
         let store = &self.zone.content;
         let is_stored = |step: &BatchStep| matches!(step, BatchStep::Write { content, .. } if !store.is_inline(content.len()));
@@ -520,7 +518,7 @@ impl Session {
             .map(|step| step.bringing(Arc::clone(&nothing)))
             .collect();
         match self.caller.rehearse(&steps).await {
-            // Only this does not depend on the contents that the batch itself writes.
+            // Other errors could depend on the contents that the batch itself writes.
             Err(error)
                 if matches!(error.kind(), Kind::PermissionDenied | Kind::Unauthenticated) =>
             {
@@ -530,7 +528,7 @@ impl Session {
         }
     }
 
-    /// Stores what a step brings along; one flush for the whole batch follows.
+    /// Stores a step's content without flushing. One flush for the whole batch follows.
     async fn prepare(&self, step: BatchStep) -> Result<Step> {
         let stored = match &step {
             BatchStep::Write { content, .. } => {
@@ -547,7 +545,7 @@ impl Session {
 }
 
 impl BatchStep {
-    /// The step; a write brings `stored` along.
+    /// Converts this to a `Step`, using `stored` as the content of a write.
     fn bringing(self, stored: Arc<Stored>) -> Step {
         match self {
             Self::Write { path, options, .. } => Step::Write {
@@ -576,12 +574,12 @@ impl BatchStep {
     }
 }
 
-/// Others were faster each time.
+/// Returns the error for a write that lost the race on every attempt.
 pub(crate) fn busy(path: &str) -> Error {
-    Error::conflict("others kept writing the same file first; try again").with("path", path)
+    Error::conflict("too many concurrent writes to this file; try again").with("path", path)
 }
 
-/// `count` zeros, in pieces.
+/// Streams `count` zero bytes.
 fn zeros(count: u64) -> impl futures::Stream<Item = Result<Bytes>> + Send {
     const PIECE: usize = 256 << 10;
     let piece = BytesMut::zeroed(PIECE).freeze();

@@ -1,4 +1,5 @@
-//! A namespace on a metastore and an object store: its tree, and the features that stand on it.
+//! The [`Zone`] type: opens a tree on a metastore and an object store, and runs its background
+//! tasks.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -37,36 +38,37 @@ use crate::undo::held::HeldTrees;
 use crate::uploads::turns::Turns;
 use crate::whereabouts::Whereabouts;
 
-/// Figures for metrics.
+/// The counters and gauges of a zone, for metrics.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ZoneStats {
-    /// Path components and inodes answered from memory.
+    /// Lookups of path components and inodes that were served from the cache.
     pub cache_hits: u64,
-    /// Those that had to be read from the metastore.
+    /// Lookups that had to read the metastore.
     pub cache_misses: u64,
     /// Entries in the metadata cache.
     pub cache_entries: u64,
-    /// Transactions that applied.
+    /// Transactions that committed.
     pub commits: u64,
-    /// Transactions that lost a race and ran again.
+    /// Transactions that lost a race and were retried.
     pub retries: u64,
-    /// The oldest readable revision, but for what is pinned; 0 while all are.
+    /// The oldest readable revision, apart from pinned ones. It is 0 while all revisions are
+    /// readable.
     pub oldest_readable: Revision,
-    /// Rows of history and of the log that were collected.
+    /// Rows of history and of the operation log that retention has removed.
     pub collected: u64,
-    /// Change feeds that are open.
+    /// The number of open change feeds.
     pub feeds: u64,
 }
 
-/// A namespace: a tree of files with its history. Cheap to clone.
+/// An independent tree of files with its history. It is cheap to clone.
 #[derive(Clone, nexus_macros::SendSync)]
 pub struct Zone {
     pub(crate) shared: Arc<Shared>,
-    /// None for a zone that is open for reading only.
+    /// `None` if the zone is open read-only.
     background: Option<Arc<Background>>,
 }
 
-/// Tasks that end with the last clone of their zone.
+/// Background tasks, which are aborted when the last clone of their zone is dropped.
 struct Background(Vec<tokio::task::JoinHandle<()>>);
 
 impl Drop for Background {
@@ -77,14 +79,13 @@ impl Drop for Background {
 
 #[compile_once]
 impl Zone {
-    /// Opens the zone in `stores`, creating an empty one where there is none.
+    /// Opens the zone in `stores`, creating an empty zone if there is none.
     ///
-    /// One process changes a metastore at a time; the caches rely on it.
+    /// Only one process may change a metastore at a time, because the caches rely on that.
     ///
     /// # Errors
     ///
-    /// `Unsupported` when the stored format is newer than this build; whatever the stores
-    /// answer.
+    /// `Unsupported` if the stored format is newer than this build, and any error from the stores.
     pub async fn open(
         stores: Stores,
         authorizer: Arc<dyn Authorizer>,
@@ -93,8 +94,9 @@ impl Zone {
         Self::open_metered(stores, authorizer, config, None).await
     }
 
-    /// As [`open`](Self::open). With a quota, even one without limits, all files are counted first, and a
-    /// commit that has no room in it is `LimitExceeded`.
+    /// Works like [`open`](Self::open), with an optional quota. With a quota, even one without
+    /// limits, all files are counted first, and a commit that would exceed it fails with
+    /// `LimitExceeded`.
     ///
     /// # Errors
     ///
@@ -121,12 +123,14 @@ impl Zone {
         })
     }
 
-    /// Opens a zone that another process serves, on stores that take no changes, for reading files and their history. It
-    /// [follows](nexus_kernel::CommitObserver) that process until a service's row changes: those are read once.
+    /// Opens a zone that another process serves, on read-only stores, for reading files and their
+    /// history. The zone [follows](nexus_kernel::CommitObserver) that process's commits until a
+    /// service row changes, because service rows are read only once.
     ///
     /// # Errors
     ///
-    /// `Unsupported` where stores of others are mounted, since looking at them makes commits; else as [`open`](Self::open).
+    /// `Unsupported` if the zone has attached stores, because listing them creates commits.
+    /// Otherwise the same as [`open`](Self::open).
     pub async fn open_to_read(
         stores: Stores,
         authorizer: Arc<dyn Authorizer>,
@@ -143,7 +147,7 @@ impl Zone {
         shared.look_for_run_forks().await?;
         if shared.first_row(mounts).await?.is_some() {
             return Err(Error::unsupported(
-                "a zone with mounted stores is read where it is served",
+                "a zone with attached stores can be read only on the node that serves it",
             ));
         }
         Ok(Self {
@@ -152,11 +156,12 @@ impl Zone {
         })
     }
 
-    /// For a zone that is to be closed for long: collects its history once. False while deleted trees are still cleared away.
+    /// Runs one pass of retention, for a zone that is about to be closed for a long time. Returns
+    /// `false`, without doing so, while deleted trees are still being purged.
     ///
     /// # Errors
     ///
-    /// Whatever the stores answer.
+    /// Any error from the stores.
     pub async fn finish_work(&self) -> Result<bool> {
         if self.background.is_none() {
             return Ok(true);
@@ -169,38 +174,39 @@ impl Zone {
             .map(|()| true)
     }
 
-    /// The zone as `context`'s principal sees it.
+    /// Returns a handle on the zone for the caller that `context` describes.
     #[must_use]
     pub fn session(&self, context: Context) -> Session {
         Session::new(&self.shared, context)
     }
 
-    /// What it holds and may hold, if it was opened with a quota.
+    /// Returns the zone's usage and limits, if it was opened with a quota.
     #[must_use]
     pub fn meter(&self) -> Option<&Meter> {
         self.shared.meter.as_deref()
     }
 
-    /// The settings of this zone.
+    /// Returns the settings of this zone.
     #[must_use]
     pub fn settings(&self) -> Arc<dyn Settings> {
         Arc::new(ZoneSettings(Arc::clone(&self.shared.tree)))
     }
 
-    /// The journal of this zone.
+    /// Returns the progress records of this zone's services.
     #[must_use]
     pub fn journal(&self) -> Journal {
         Journal(Arc::clone(&self.shared.tree))
     }
 
-    /// From now on this has a say in changes and reads. It should not hold the zone.
+    /// Installs an interceptor, which is consulted on all later changes and reads. It should not
+    /// hold a reference to the zone.
     ///
     /// # Errors
     ///
-    /// `AlreadyExists` if the zone has one.
+    /// `AlreadyExists` if the zone already has an interceptor.
     pub fn intercept(&self, interceptor: Arc<dyn Interceptor>) -> Result<()> {
         let set = self.shared.interceptor.set(interceptor);
-        set.map_err(|_| Error::already_exists("a zone has one interceptor"))
+        set.map_err(|_| Error::already_exists("this zone already has an interceptor"))
     }
 
     /// From now on garbage collection keeps the blobs that `retained` needs.
@@ -213,13 +219,14 @@ impl Zone {
         set.map_err(|_| Error::already_exists("this zone already retains contents"))
     }
 
-    /// Finds files for services that go by inodes.
+    /// Returns a path lookup for services that identify files by inode.
     #[must_use]
     pub fn places(&self) -> Arc<dyn Places> {
         Arc::new(Whereabouts(Arc::clone(&self.shared)))
     }
 
-    /// The files of this zone and the rows of some services, for a store of records. Nobody's rights are asked.
+    /// Returns a source that projects this zone's files and the rows of `services` into a record
+    /// store. No permissions are checked.
     #[must_use]
     pub fn record_source(&self, services: &'static [ServiceTable]) -> Arc<dyn RecordSource> {
         Arc::new(Projection {
@@ -228,7 +235,7 @@ impl Zone {
         })
     }
 
-    /// Figures for metrics.
+    /// Returns the zone's current metrics.
     #[must_use]
     pub fn stats(&self) -> ZoneStats {
         let counters = &self.shared.counters;
@@ -249,7 +256,7 @@ impl Zone {
     ///
     /// # Errors
     ///
-    /// Whatever the stores answer.
+    /// Any error from the stores.
     pub async fn close(&self) -> Result<()> {
         self.shared.content.sync().await?;
         self.shared.metastore.sync().await.map(drop)
@@ -287,7 +294,7 @@ async fn open_shared(
     }))
 }
 
-/// What commits ask of locks and of open files.
+/// The commit callbacks through which the tree consults leases and open files.
 struct Hooks(Arc<OpenInodes>);
 
 #[async_trait]

@@ -1,4 +1,4 @@
-//! Making an archive of a zone that is in use.
+//! Exports a zone to an archive while the zone is in use.
 
 use std::sync::Arc;
 
@@ -24,27 +24,27 @@ use crate::types::At;
 use crate::uploads::is_of_upload;
 use crate::view::next_key;
 
-/// Most exports of a zone at a time: each holds a state of it.
+/// The maximum number of concurrent exports of one zone. Each export holds a metastore snapshot.
 pub const EXPORTS_MAX: usize = 2;
 
-/// Blocks that are ready before somebody takes them.
+/// The number of finished blocks that are buffered for the consumer.
 const READY_MAX: usize = 2;
-/// Blobs read ahead.
+/// The number of blobs that are read ahead.
 const READ_AHEAD: usize = 3;
 
 #[compile_once]
 impl Session {
-    /// The whole zone as it is now, as the bytes of an archive, while others go on. Nothing of it
-    /// is collected before the stream has ended or is dropped. It ends with an error when nobody
-    /// takes from it for five minutes.
+    /// Returns a stream with an archive of the zone's current state. The zone stays in use. No
+    /// exported blob is garbage-collected until the stream ends or is dropped. The stream ends with
+    /// an error if it is not read for five minutes.
     ///
-    /// A blob that is lost or damaged is no error. The archive lists it as
-    /// [missing](nexus_archive::Reader::missing), with the files that use it.
+    /// A lost or damaged blob does not fail the export. The archive lists the blob as
+    /// [missing](nexus_archive::Reader::missing), together with the files that use it.
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` without the right to administer the whole zone, `LimitExceeded` while
-    /// [`EXPORTS_MAX`] others are under way; whatever the stores answer.
+    /// `PermissionDenied` if the caller may not administer the whole zone, `LimitExceeded` if
+    /// [`EXPORTS_MAX`] other exports are running, and any error from the stores.
     pub async fn export_zone(&self, options: ExportOptions) -> Result<ByteStream> {
         let held = self.hold_content().await?;
         let snapshot = self.zone.metastore.snapshot().await?;
@@ -58,14 +58,15 @@ impl Session {
         }))
     }
 
-    /// The rest of an archive that was cut short after all its rows. `blobs` are the names that
-    /// its rows still want, in order. Needs nothing of the export that began it, and goes on after
-    /// a restart too.
+    /// Resumes an export that was interrupted after its last row, and returns the rest of the
+    /// archive. `blobs` names, in order, the blobs that the archive still lacks. No state of the
+    /// original export is needed, so an export can also be resumed after a restart.
     ///
     /// # Errors
     ///
-    /// As [`export_zone`](Self::export_zone); `InvalidArgument` for an archive without all its
-    /// rows, `Conflict` when a blob has been collected since.
+    /// The same as [`export_zone`](Self::export_zone). Also `InvalidArgument` if the archive lacks
+    /// some of its rows, and `Conflict` if a blob has been garbage-collected since the export
+    /// began.
     pub async fn export_rest(
         &self,
         progress: Progress,
@@ -85,7 +86,7 @@ impl Session {
     async fn hold_content(&self) -> Result<Held> {
         self.caller.administer().await?;
         let place = self.zone.exports.clone().try_acquire_owned().map_err(|_| {
-            Error::limit("other exports of this zone are under way; wait until one has ended")
+            Error::limit("too many exports of this zone are running; wait until one has finished")
                 .with("most", EXPORTS_MAX)
         })?;
         let pinned = self.zone.content.pins.pin_all().await;
@@ -110,7 +111,7 @@ impl Session {
         }
     }
 
-    /// Runs an export on a task of its own, a few blocks ahead of whoever takes them.
+    /// Runs an export on its own task, a few blocks ahead of the consumer.
     fn produce<F>(
         &self,
         held: Held,
@@ -132,7 +133,8 @@ impl Session {
         let work = work(export);
         tokio::spawn(async move {
             if let Err(error) = work.await {
-                // Who has gone does not mind.
+                // A failed send means that the consumer is gone or stalled, so the error has no
+                // recipient.
                 let _ = timeout(STALLED_MAX, failures.send(Err(error))).await;
             }
         });
@@ -140,18 +142,18 @@ impl Session {
     }
 }
 
-/// What an export keeps from others while it lasts.
+/// The concurrency permit and the blob pins that an export holds until it ends.
 struct Held {
     _place: OwnedSemaphorePermit,
     _pinned: Pinned,
 }
 
-/// An export under way.
+/// A running export.
 struct Export {
     session: Session,
     writer: Writer,
     out: mpsc::Sender<Result<Bytes>>,
-    /// Blobs that were left out, and whose files are still to be listed.
+    /// Blobs that were omitted and whose files have not been listed yet.
     missing: Vec<Etag>,
     _held: Arc<Held>,
 }
@@ -161,9 +163,10 @@ impl Export {
         self.session.caller.check_goes_on()?;
         match timeout(STALLED_MAX, self.out.send(Ok(block))).await {
             Ok(Ok(())) => Ok(()),
-            Ok(Err(_)) => Err(Error::unavailable("whoever took the export has gone")),
+            Ok(Err(_)) => Err(Error::unavailable("the client stopped reading the export")),
             Err(_) => Err(Error::unavailable(
-                "nobody took the export for five minutes; go on with `nexus zone export --resume`",
+                "the export was not read for five minutes; continue it with `nexus zones \
+                 export --resume`",
             )),
         }
     }
@@ -195,7 +198,7 @@ impl Export {
         self.send(end).await
     }
 
-    /// The blobs that the rows of a snapshot name.
+    /// Exports the blobs that the snapshot's rows refer to.
     async fn named_blobs(&mut self, snapshot: &dyn MetastoreSnapshot) -> Result<()> {
         let mut range = keys::all_references();
         while let Some(page) = next_page(snapshot, &mut range).await? {
@@ -263,14 +266,14 @@ impl Export {
         self.list_damaged_files().await?;
         let last = self.writer.finish()?;
         self.session.caller.check_goes_on()?;
-        // Who has gone does not mind.
+        // A failed send means that the consumer is gone or stalled, so there is nothing to report.
         let _ = timeout(STALLED_MAX, self.out.send(Ok(last))).await;
         Ok(())
     }
 }
 
 impl Session {
-    /// None if the blob is damaged or lost.
+    /// Reads a blob, or returns `None` if the blob is damaged or lost.
     async fn blob_to_export(&self, name: BlobName) -> Result<Option<Bytes>> {
         let etag = Etag::from_bytes(name.as_bytes())?;
         let damage = match self.zone.content.read_blob(&etag).await {
@@ -281,16 +284,17 @@ impl Session {
         let count = view.get(&keys::references(&etag)).await?;
         if count.is_none_or(|count| is_zero(&count)) {
             return Err(Error::conflict(
-                "a content of the archive has been collected since it was begun; export the zone anew",
+                "a blob that the archive needs was garbage-collected after the export \
+                 began; export the zone again",
             )
             .with("content", etag));
         }
-        tracing::error!(%damage, "an export leaves out a damaged content; `nexus verify` names its files");
+        tracing::error!(%damage, "the export skipped a damaged blob; run `nexus verify` to list the affected files");
         Ok(None)
     }
 }
 
-/// What makes one block.
+/// The items collected for the next block.
 struct Gathered<T> {
     items: Vec<T>,
     bytes: usize,
@@ -306,7 +310,7 @@ impl<T> Default for Gathered<T> {
 }
 
 impl<T> Gathered<T> {
-    /// Adds an item; answers what there is when that is enough for a block.
+    /// Adds an item, and returns the collected items once they fill a block.
     fn add(&mut self, item: T, bytes: usize) -> Option<Vec<T>> {
         self.items.push(item);
         self.bytes += bytes;
@@ -323,7 +327,7 @@ impl<T> Gathered<T> {
     }
 }
 
-/// The next rows of a range, which goes on after them; none at its end.
+/// Returns the next page of rows and advances `range` past it, or `None` at the end of the range.
 async fn next_page(
     snapshot: &dyn MetastoreSnapshot,
     range: &mut KeyRange,

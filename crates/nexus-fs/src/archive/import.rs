@@ -1,4 +1,4 @@
-//! Bringing an archive into stores that hold nothing.
+//! Imports an archive into empty stores, and resumes an import that was interrupted.
 
 use bytes::Bytes;
 use nexus_archive::{BlobName, Block, ChainHash, Header, Progress, Reader};
@@ -16,40 +16,44 @@ use crate::records::encode;
 use crate::tree::Stores;
 use crate::zone::Zone;
 
-/// Bytes of blobs after which what was stored becomes durable and is noted.
+/// After this many bytes of blobs, the import syncs the object store and records its progress.
 const NOTE_EVERY: u64 = 64 << 20;
 
-/// The least number of revisions that a restore skips.
+/// The minimum number of revisions that a restore skips.
 const REVISIONS_SKIPPED: u64 = 1_000_000_000;
-/// It skips one more for each such time since the archive was made: longer than a commit takes on average.
+/// A restore skips one more revision for each interval of this length since the archive was
+/// created. The interval is longer than an average commit takes.
 const NANOS_PER_REVISION: u64 = 100_000;
 
-/// What was imported.
+/// The result of an import.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Imported {
-    /// What the archive is of.
+    /// The archive's header, which identifies the zone and its revision.
     pub header: Header,
-    /// How much there was of it.
+    /// The totals of the archive that was read.
     pub progress: Progress,
-    /// How much of it an earlier import had brought in already.
+    /// How many bytes of the archive an earlier, interrupted import had already stored.
     pub resumed_after_bytes: u64,
-    /// Blobs that the archive lists as missing. The files that use them cannot be read.
+    /// The number of blobs that the archive lists as missing. Files that use them cannot be read.
     pub missing_blobs: u64,
 }
 
 impl Zone {
-    /// Brings an archive into stores that were never used, or goes on with it where an earlier
-    /// import stopped. The zone can be opened once this has succeeded, and not before: until then
-    /// the metastore refuses everything else. The archive is read from its beginning each time;
-    /// what is there already is checked against it and not written again. `watch` is told after
-    /// each block how far it is.
+    /// Imports an archive into stores that have never been used, or resumes an interrupted import
+    /// of the same archive.
+    ///
+    /// The zone can be opened only after the import has succeeded; until then the metastore refuses
+    /// all other use. The archive is always read from its beginning. Data that is already stored is
+    /// checked against the archive and is not written again. `watch` is called with the progress
+    /// after each block.
     ///
     /// # Errors
     ///
-    /// `Conflict` for stores that are in use already or hold a part of another archive, `Corrupt`
-    /// for an archive that is cut short, was changed or holds what no zone has, `Unsupported` for
-    /// one of a newer version; whatever the stores answer. After all of these but the first an
-    /// import may go on with a good archive, or [`abandon_import`](Self::abandon_import).
+    /// `Conflict` if the stores are already in use or hold part of another archive. `Corrupt` if
+    /// the archive is truncated, was modified or contains invalid rows. `Unsupported` if a newer
+    /// version wrote it. Errors from the stores are passed on. Unless the stores were already in
+    /// use, the caller can then resume with a good archive or call
+    /// [`abandon_import`](Self::abandon_import).
     pub async fn import(
         stores: &Stores,
         archive: impl AsyncRead + Unpin,
@@ -58,13 +62,15 @@ impl Zone {
         import(stores, archive, None, watch).await
     }
 
-    /// As [`import`](Self::import), for a zone that went on after the archive was made. Its clients may hold
-    /// later revisions as cursors and fencing tokens, so new commits must not get those again. This skips a
-    /// billion revisions, and more the older the archive is `now`, so that a second restore lands beyond the first.
+    /// Works like [`import`](Self::import), for a zone that kept changing after the archive was
+    /// created. Its clients may hold later revisions as cursors and fencing tokens, so new commits
+    /// must not reuse those revisions. The import therefore skips a billion revisions, plus a
+    /// number that grows with the archive's age at `now`, so that a second restore starts beyond
+    /// the first.
     ///
     /// # Errors
     ///
-    /// As [`import`](Self::import).
+    /// The same as [`import`](Self::import).
     pub async fn import_skipping_ahead(
         stores: &Stores,
         archive: impl AsyncRead + Unpin,
@@ -74,12 +80,12 @@ impl Zone {
         import(stores, archive, Some(now), watch).await
     }
 
-    /// Removes what an import has brought in that has not ended, so that another archive may be
-    /// imported. Blobs stay behind; the next zone's garbage collection takes them.
+    /// Removes the rows of an unfinished import, so that another archive can be imported. The
+    /// imported blobs remain until the next zone's garbage collection removes them.
     ///
     /// # Errors
     ///
-    /// `Conflict` when no import has begun.
+    /// `Conflict` if no import has begun.
     pub async fn abandon_import(stores: &Stores) -> Result<()> {
         stores.metastore.restore(RestoreStep::Abandon).await
     }
@@ -110,17 +116,17 @@ async fn import(
     })
 }
 
-/// The revision at which a zone resumes that is restored `now`.
+/// Returns the revision at which the zone continues if it is restored at `now`.
 fn skipped(header: &Header, now: Timestamp) -> Result<Revision> {
     let age = u64::try_from(now.0.saturating_sub(header.created_ns)).unwrap_or(0);
     let skip = REVISIONS_SKIPPED + age / NANOS_PER_REVISION;
     let revision = header.revision_number.checked_add(skip).map(Revision);
     revision.ok_or_else(|| {
-        Error::corrupt("the archive has a revision that no zone reaches; export the zone again")
+        Error::corrupt("the archive's revision is impossibly large; export the zone again")
     })
 }
 
-/// How far an import has come, as its metastore remembers it.
+/// The progress of an import, as recorded in the metastore.
 #[derive(Clone, PartialEq, Message)]
 struct Note {
     #[prost(uint64, tag = "1")]
@@ -129,7 +135,7 @@ struct Note {
     bytes: u64,
     #[prost(bytes = "bytes", tag = "3")]
     chain: Bytes,
-    /// That of the archive. Versions that skipped no revisions did not note it.
+    /// The archive's revision. Older releases, which skipped no revisions, did not record it.
     #[prost(uint64, optional, tag = "4")]
     revision: Option<u64>,
 }
@@ -149,9 +155,9 @@ struct Import<'a> {
     metastore: &'a dyn Metastore,
     objects: &'a dyn ObjectStore,
     rows: ZoneRows,
-    /// What was brought in before this import went on.
+    /// The progress that was recorded before this import started or resumed.
     noted: Note,
-    /// Bytes of blobs that nothing says are durable.
+    /// The bytes of blobs written since the object store was last synced.
     unsynced: u64,
 }
 
@@ -184,7 +190,7 @@ impl<'a> Import<'a> {
         })
     }
 
-    /// Whether what was brought in before is the beginning of this archive.
+    /// Checks that the data imported earlier is the beginning of this archive.
     fn check_note(&self, at: &Progress) -> Result<()> {
         let is_there = at.blocks == self.noted.blocks;
         if is_there && ChainHash::new(&self.noted.chain)? != at.chain {
@@ -207,7 +213,8 @@ impl<'a> Import<'a> {
             Block::RowsEnd(_) => self.rows.check_all(),
             Block::Blobs(blobs) if is_new => self.store_blobs(blobs, at).await,
             Block::Blobs(blobs) => self.check_blobs(&blobs).await,
-            // What is noted is never the end: this archive is shorter than the one it was of.
+            // The recorded progress never includes the end block, so this archive is shorter than
+            // the one whose import was interrupted.
             Block::End(_) if !is_new => Err(another_archive()),
             Block::End(_) => {
                 self.objects.sync().await?;
@@ -257,7 +264,8 @@ impl<'a> Import<'a> {
         }
     }
 
-    /// What an earlier import stored is still there. Whether it is good is for `nexus verify`.
+    /// Checks that blobs stored by an earlier import still exist and have the right size. Checking
+    /// their hashes is left to `nexus verify`.
     async fn check_blobs(&self, blobs: &[(BlobName, Bytes)]) -> Result<()> {
         for (name, bytes) in blobs {
             let key = blob_key(&Etag::from_bytes(name.as_bytes())?);
@@ -281,11 +289,14 @@ fn go_on(begun: &Restoring, revision: Revision) -> Result<Note> {
 
 fn another_archive() -> Error {
     Error::conflict(
-        "a part of another archive is in these stores; go on with that one, or abandon it and begin anew",
+        "these stores hold a partial import of another archive; resume that import, or \
+         abandon it and start again",
     )
 }
 
 fn damaged_blob(name: BlobName) -> Error {
-    Error::corrupt("the object store holds a damaged content; empty it, and begin the import anew")
-        .with("content", name)
+    Error::corrupt(
+        "the object store holds a damaged blob; empty the store and start the import again",
+    )
+    .with("content", name)
 }

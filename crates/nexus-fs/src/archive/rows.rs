@@ -1,5 +1,5 @@
-//! What rows an archive may have. It comes from outside, and whatever it has becomes the zone: each
-//! row must be one that a zone could have written.
+//! Validates the rows of an archive. An archive is untrusted input and its rows become the zone, so
+//! each row must be one that a zone could have written.
 
 use std::collections::BTreeMap;
 
@@ -23,10 +23,10 @@ use crate::tree::FormatRecord;
 use crate::types::{FileKind, Ino};
 use crate::{feed, keys, locks, retention, workspaces};
 
-/// Longest name of a setting, a run, a snapshot, a holder.
+/// The maximum length of the name of a setting, a session, a snapshot or a holder.
 const TEXT_BYTES_MAX: usize = 1000;
 
-/// Checks the rows of an archive one by one, and that together they have what a zone needs.
+/// Validates an archive's rows one at a time, then checks that all required rows were present.
 pub(super) struct ZoneRows {
     end: Revision,
     hash: HashAlgorithm,
@@ -35,16 +35,16 @@ pub(super) struct ZoneRows {
     has_format: bool,
     has_topology: bool,
     has_next_ino: bool,
-    /// Of records of the log that have been met only in part: how many further rows there are.
+    /// The number of continuation rows seen for each log record whose first row is still to come.
     log_rows: BTreeMap<Revision, u32>,
-    /// What was last told of a fork as a whole.
+    /// The most recent record that describes a whole fork.
     last_fork: Option<PartRecord>,
 }
 
-/// Why a row cannot be one of a zone.
+/// The reason why a row is invalid.
 type Why = &'static str;
 
-const NO_KIND_OF_FORK: Why = "no kind of fork's row";
+const NO_KIND_OF_FORK: Why = "unknown kind of fork row";
 
 impl ZoneRows {
     pub(super) fn new(header: &Header) -> Result<Self> {
@@ -67,9 +67,12 @@ impl ZoneRows {
 
     /// # Errors
     ///
-    /// `Corrupt` for a row that no zone has, `Unsupported` for one that only a newer one has.
+    /// `Corrupt` if the row is invalid, and `Unsupported` if only a newer version knows its kind.
     pub(super) fn check(&mut self, row: &Entry) -> Result<()> {
-        let (tag, key) = row.key.split_first().ok_or_else(|| forged(row, "no key"))?;
+        let (tag, key) = row
+            .key
+            .split_first()
+            .ok_or_else(|| forged(row, "the key is empty"))?;
         let value = &row.value.bytes;
         let checked = match tag {
             b'i' => self.inode(key, value).and_then(|()| self.root(key, value)),
@@ -80,7 +83,7 @@ impl ZoneRows {
                 record.map_or(Ok(()), |record| self.inode(key, &record))
             }),
             b'e' => self.stamped(key).and_then(|key| {
-                let parent = child(key.strip_suffix(&[0]).ok_or("no end of its name")?)?;
+                let parent = child(key.strip_suffix(&[0]).ok_or("the name has no terminator")?)?;
                 let record = ended(value, self.end)?;
                 record.map_or(Ok(()), |record| dentry(parent, &record))
             }),
@@ -88,14 +91,17 @@ impl ZoneRows {
             b'L' => self.stamped(key).and_then(|_| self.log_more(row)),
             b'x' => metadata_of(key).and_then(|()| metadata(value)),
             b'z' => self.stamped(key).and_then(|key| {
-                metadata_of(key.strip_suffix(&[0]).ok_or("no end of its key")?)?;
+                metadata_of(
+                    key.strip_suffix(&[0])
+                        .ok_or("the metadata key has no terminator")?,
+                )?;
                 let was = ended(value, self.end)?;
                 was.map_or(Ok(()), |was| metadata(&was))
             }),
             b'm' => key
                 .split_last_chunk::<8>()
                 .and_then(|(key, _)| key.strip_suffix(&[0]))
-                .ok_or("no inode")
+                .ok_or("the inode number is missing")
                 .and_then(metadata_key),
             b'p' => number_then(key).and_then(|(_, name)| child(name).map(drop)),
             b'c' | b'f' => self.etag(key).and_then(|()| count(value)),
@@ -105,17 +111,17 @@ impl ZoneRows {
             b's' => text(key),
             b'r' => service_row(key),
             b'R' => self.stamped(key).and_then(|key| {
-                service_row(key.strip_suffix(&[0]).ok_or("no end of its name")?)?;
+                service_row(key.strip_suffix(&[0]).ok_or("the name has no terminator")?)?;
                 ended(value, self.end).map(drop)
             }),
             b'v' => return self.fact(row, key, value),
             b'j' => self
                 .stamped(key)
-                .and_then(|key| text(key.strip_suffix(&[0]).ok_or("no end of its name")?)),
+                .and_then(|key| text(key.strip_suffix(&[0]).ok_or("the name has no terminator")?)),
             b'g' => text(key).and_then(|()| decode::<SnapshotRecord>(value).map(drop)),
             b'G' => number_then(key).and_then(|(_, rest)| number(rest).map(drop)),
             b'P' => number_then(key).and_then(|(_, holder)| {
-                std::str::from_utf8(holder).map_err(|_| "a holder that is not UTF-8")?;
+                std::str::from_utf8(holder).map_err(|_| "the holder is not UTF-8")?;
                 decode::<Pin>(value).map(drop)
             }),
             b'k' => self
@@ -137,23 +143,24 @@ impl ZoneRows {
 
     /// # Errors
     ///
-    /// `Corrupt` when what every zone has is not there.
+    /// `Corrupt` if a row that every zone has is missing.
     pub(super) fn check_all(&self) -> Result<()> {
         let has_facts = self.has_format && self.has_topology && self.has_next_ino;
         if self.has_root && has_facts && self.log_rows.is_empty() {
             return Ok(());
         }
         Err(Error::corrupt(
-            "the archive does not have what every zone has; export the zone again",
+            "the archive lacks rows that every zone must have; export the zone again",
         ))
     }
 
-    /// The further rows of a record come before its first, as their keys do.
+    /// Checks a continuation row of a log record. These rows sort before the record's first row.
     fn log_more(&mut self, row: &Entry) -> Result<(), Why> {
-        let (number, revision) = keys::parse_log_more(&row.key).ok_or("no number of a row")?;
+        let (number, revision) =
+            keys::parse_log_more(&row.key).ok_or("the row number is missing")?;
         let before = self.log_rows.entry(revision).or_default();
         if number != *before + 1 || number as usize >= RECORD_ROWS_MAX {
-            return Err("a record of the log whose rows do not follow each other");
+            return Err("the rows of a log record are not consecutive");
         }
         *before = number;
         log_record(&row.value.bytes).map(drop)
@@ -164,7 +171,7 @@ impl ZoneRows {
         let rows = self.log_rows.remove(&Revision(keys::last_number(key)));
         match rows.unwrap_or_default() == record.more_rows {
             true => Ok(()),
-            false => Err("a record of the log without all its rows"),
+            false => Err("a log record lacks some of its rows"),
         }
     }
 
@@ -185,25 +192,28 @@ impl ZoneRows {
         Ok(())
     }
 
-    /// A key without the revision at its end, which the archive must have.
+    /// Strips the trailing revision from a key, and checks that it is not newer than the archive.
     fn stamped<'k>(&self, key: &'k [u8]) -> Result<&'k [u8], Why> {
-        let (key, stamp) = key.split_last_chunk::<8>().ok_or("no revision")?;
+        let (key, stamp) = key
+            .split_last_chunk::<8>()
+            .ok_or("the revision is missing")?;
         match u64::from_be_bytes(*stamp) <= self.end.0 {
             true => Ok(key),
-            false => Err("a revision that the archive does not have"),
+            false => Err("the revision is newer than the archive"),
         }
     }
 
     fn undo_mark(&self, key: &[u8], value: &Bytes) -> Result<(), Why> {
         self.revision(number(key)?)?;
-        // Without a value it is the commit of the row that undid it.
+        // An empty value means that the commit that wrote this row performed the undo.
         match value.is_empty() {
             true => Ok(()),
             false => self.revision(number(value)?),
         }
     }
 
-    /// A part of a fork: all that is known of it, or which fork it is of, whose own row comes before.
+    /// Checks a fork's part row. The row either describes the whole fork or refers to a fork whose
+    /// own row came earlier.
     fn part(&mut self, number: u64, value: &Bytes) -> Result<(), Why> {
         let record: PartRecord = decode(value)?;
         let of = record.of;
@@ -211,18 +221,19 @@ impl ZoneRows {
             self.revision(record.base)?;
             self.last_fork = Some(record);
         } else if record != PartRecord::further(of) {
-            return Err("a part that refers to a fork and tells of one");
+            return Err("a part both refers to a fork and describes one");
         }
         let fork = self.last_fork.as_ref();
         let fork = fork.filter(|fork| of == 0 || of == fork.fork());
         let mut pairs = fork.iter().flat_map(|fork| &fork.pairs);
         match pairs.any(|pair| pair.part == number) {
             true => Ok(()),
-            false => Err("a part that is none of its fork"),
+            false => Err("a part does not belong to its fork"),
         }
     }
 
-    /// What is written of forks and workspaces: three kinds of row have a name.
+    /// Checks a row that belongs to a fork or a workspace. Three kinds of these rows contain a
+    /// name.
     fn fork(&mut self, key: &[u8], value: &Bytes) -> Result<(), Why> {
         let (kind, key) = key.split_first().ok_or(NO_KIND_OF_FORK)?;
         match kind {
@@ -246,24 +257,24 @@ impl ZoneRows {
     fn revision(&self, revision: u64) -> Result<(), Why> {
         match (1..=self.end.0).contains(&revision) {
             true => Ok(()),
-            false => Err("a revision that the archive does not have"),
+            false => Err("the revision is outside the archive's range"),
         }
     }
 
     fn etag(&self, key: &[u8]) -> Result<(), Why> {
-        let etag = Etag::from_bytes(key).map_err(|_| "no hash of a content")?;
+        let etag = Etag::from_bytes(key).map_err(|_| "the content hash is invalid")?;
         match etag.algorithm == self.hash {
             true => Ok(()),
-            false => Err("a hash that is not the zone's"),
+            false => Err("the hash algorithm is not the zone's"),
         }
     }
 
     fn chunk_list(&self, key: &[u8], value: &Bytes) -> Result<(), Why> {
-        let (etag, _) = key.split_last_chunk::<8>().ok_or("no offset")?;
+        let (etag, _) = key.split_last_chunk::<8>().ok_or("the offset is missing")?;
         self.etag(etag)?;
         let page: ManifestPage = decode(value)?;
         if page.chunks.is_empty() || page.chunks.iter().any(|chunk| chunk.size == 0) {
-            return Err("chunks of nothing");
+            return Err("the chunk list is empty or has an empty chunk");
         }
         page.chunks
             .iter()
@@ -277,7 +288,7 @@ impl ZoneRows {
                 self.has_format = true;
                 match format.check()? == self.hash {
                     true => Ok(()),
-                    false => Err("another hash than the header says"),
+                    false => Err("the hash algorithm differs from the archive header's"),
                 }
             }
             keys::TOPOLOGY => {
@@ -288,7 +299,7 @@ impl ZoneRows {
                 self.has_next_ino = true;
                 match number(value) {
                     Ok(next) if next > self.largest_ino => Ok(()),
-                    _ => Err("inode numbers that are in use would be given out again"),
+                    _ => Err("the next inode number would reuse a number that is in use"),
                 }
             }
             _ => text(key),
@@ -299,24 +310,28 @@ impl ZoneRows {
 
 fn inode(value: &Bytes) -> Result<(), Why> {
     let record: InodeRecord = decode(value)?;
-    let kind = records::kind_of(record.kind).map_err(|_| "no kind of file")?;
+    let kind = records::kind_of(record.kind).map_err(|_| "unknown file kind")?;
     if !record.name.is_empty() {
         name(record.name.as_bytes())?;
     }
-    let etag = record.content_etag().map_err(|_| "no hash of a content")?;
+    let etag = record
+        .content_etag()
+        .map_err(|_| "the content hash is invalid")?;
     if kind != FileKind::File {
         return Ok(());
     }
-    let etag = etag.ok_or("a file without a hash")?;
+    let etag = etag.ok_or("a file has no content hash")?;
     match record.place {
         place::INLINE if Etag::of(etag.algorithm, &record.inline) != etag => {
-            Err("a content that does not have its hash")
+            Err("the inline content does not match its hash")
         }
-        place::INLINE if record.size != record.inline.len() as u64 => Err("a wrong size"),
-        place::EXTERNAL if record.external.is_none() => Err("a content in no store"),
+        place::INLINE if record.size != record.inline.len() as u64 => {
+            Err("the size does not match the inline content")
+        }
+        place::EXTERNAL if record.external.is_none() => Err("the external content names no store"),
         place::EXTERNAL => Ok(()),
         place::INLINE | place::BLOB | place::CHUNKS if record.size <= CONTENT_BYTES_MAX => Ok(()),
-        _ => Err("a content in no known place, or beyond any size"),
+        _ => Err("the content has an unknown storage location or is too large"),
     }
 }
 
@@ -325,9 +340,9 @@ fn dentry(parent: u64, value: &Bytes) -> Result<(), Why> {
         return Ok(());
     }
     let record: DentryRecord = decode(value)?;
-    records::kind_of(record.kind).map_err(|_| "no kind of file")?;
+    records::kind_of(record.kind).map_err(|_| "unknown file kind")?;
     match record.ino {
-        0 => Err("a name of no inode"),
+        0 => Err("a directory entry refers to no inode"),
         _ => Ok(()),
     }
 }
@@ -337,45 +352,45 @@ fn log_record(value: &Bytes) -> Result<LogRecord, Why> {
     for change in &record.changes {
         let paths = [Some(&change.path), change.old_path.as_ref()];
         if !paths.into_iter().flatten().all(|path| is_place(path)) {
-            return Err("a path that no file can have");
+            return Err("a log record has an invalid path");
         }
     }
     Ok(record)
 }
 
-/// Whether a change can be at this path, or of a lock on something that is no file.
+/// Returns whether `path` is a valid file path, or the name of a lock that is not on a file.
 fn is_place(path: &str) -> bool {
     is_lock_name(path) || path::names(path).all(|name| check_name(name).is_ok())
 }
 
-/// What was until a revision: its record, unless history was collected there.
+/// Decodes a history row. Returns the superseded record, or `None` if retention has removed it.
 fn ended(value: &Bytes, end: Revision) -> Result<Option<Bytes>, Why> {
     let ended: Ended = decode(value)?;
     if ended.since > end.0 {
-        return Err("a revision that the archive does not have");
+        return Err("the revision is newer than the archive");
     }
     Ok(ended.into_state(end).ok())
 }
 
-/// A directory's number, and a name in it: answers the number.
+/// Checks a key made of a directory's inode number and an entry name, and returns the number.
 fn child(key: &[u8]) -> Result<u64, Why> {
     let (parent, found) = number_then(key)?;
     name(found)?;
     Ok(parent)
 }
 
-/// Two inodes, and nothing to say of them.
+/// Checks a row whose key is two inode numbers and whose value is empty.
 fn pair(key: &[u8], value: &Bytes) -> Result<(), Why> {
     let (source, ino) = number_then(key)?;
     match (source, number(ino)?, value.is_empty()) {
         (1.., 1.., true) => Ok(()),
-        _ => Err("no two inodes"),
+        _ => Err("expected two inode numbers and an empty value"),
     }
 }
 
 fn name(name: &[u8]) -> Result<(), Why> {
-    let name = std::str::from_utf8(name).map_err(|_| "a name that is not UTF-8")?;
-    check_name(name).map_err(|_| "a name that no file can have")
+    let name = std::str::from_utf8(name).map_err(|_| "the name is not UTF-8")?;
+    check_name(name).map_err(|_| "the file name is invalid")
 }
 
 fn service_row(key: &[u8]) -> Result<(), Why> {
@@ -383,7 +398,7 @@ fn service_row(key: &[u8]) -> Result<(), Why> {
         [0 | 1, names @ ..] if names.contains(&0) => {
             names.splitn(2, |byte| *byte == 0).try_for_each(text)
         }
-        _ => Err("no service"),
+        _ => Err("the key of a service row is malformed"),
     }
 }
 
@@ -394,7 +409,7 @@ fn metadata_of(key: &[u8]) -> Result<(), Why> {
 
 fn metadata_key(key: &[u8]) -> Result<(), Why> {
     if key.len() > KEY_BYTES_MAX || key.contains(&0) {
-        return Err("a metadata key that nothing can have");
+        return Err("the metadata key is invalid");
     }
     text(key)
 }
@@ -402,25 +417,25 @@ fn metadata_key(key: &[u8]) -> Result<(), Why> {
 fn metadata(value: &[u8]) -> Result<(), Why> {
     match value.len() <= VALUE_BYTES_MAX {
         true => Ok(()),
-        false => Err("metadata beyond any size"),
+        false => Err("the metadata value is too large"),
     }
 }
 
 fn text(text: &[u8]) -> Result<(), Why> {
     if text.is_empty() || text.len() > TEXT_BYTES_MAX {
-        return Err("a name that is empty or too long");
+        return Err("the name is empty or too long");
     }
-    std::str::from_utf8(text).map_err(|_| "a name that is not UTF-8")?;
+    std::str::from_utf8(text).map_err(|_| "the name is not UTF-8")?;
     Ok(())
 }
 
 fn number(key: &[u8]) -> Result<u64, Why> {
-    let key = key.try_into().map_err(|_| "no number of 8 bytes")?;
+    let key = key.try_into().map_err(|_| "expected an 8-byte number")?;
     Ok(u64::from_be_bytes(key))
 }
 
 fn number_then(key: &[u8]) -> Result<(u64, &[u8]), Why> {
-    let (number, rest) = key.split_first_chunk::<8>().ok_or("no number")?;
+    let (number, rest) = key.split_first_chunk::<8>().ok_or("a number is missing")?;
     Ok((u64::from_be_bytes(*number), rest))
 }
 
@@ -431,23 +446,26 @@ fn eight_bytes(value: &[u8]) -> Result<(), Why> {
 fn count(value: &[u8]) -> Result<(), Why> {
     match number(value)? {
         uses if i64::try_from(uses).is_ok() => Ok(()),
-        _ => Err("a count below zero"),
+        _ => Err("the reference count is negative"),
     }
 }
 
 fn decode<M: Message + Default>(value: &Bytes) -> Result<M, Why> {
-    M::decode(value.clone()).map_err(|_| "a record that cannot be read")
+    M::decode(value.clone()).map_err(|_| "the record cannot be decoded")
 }
 
 fn forged(row: &Entry, why: Why) -> Error {
-    Error::corrupt("the archive has a row that no zone can have; it is not what an export wrote")
-        .with("why", why)
-        .with("row", key_shown(row))
+    Error::corrupt(
+        "the archive contains an invalid row; it was modified or not written by an export",
+    )
+    .with("why", why)
+    .with("row", key_shown(row))
 }
 
 fn newer(row: &Entry) -> Error {
     Error::unsupported(
-        "the archive has rows that this version does not know; use the version that wrote it, or a newer one",
+        "the archive has rows that this version of Nexus does not know; use the version \
+         that wrote it, or a newer one",
     )
     .with("row", key_shown(row))
 }

@@ -16,17 +16,18 @@ use crate::shared::Shared;
 use crate::types::{At, FileKind};
 use crate::view::View;
 
-/// Most damaged blobs that one search holds in memory, and most versions that it remembers having found.
+/// The maximum number of damaged blobs in one search, and of file versions that it remembers.
 pub(crate) const DAMAGED_MAX: usize = 100_000;
 
-/// One pass over all inodes, present and past, for the versions of files that use certain blobs.
+/// One pass over all current and past inodes that finds the file versions using certain blobs.
 pub(crate) struct DamageSearch<'a> {
     zone: &'a Shared,
     /// The blobs, and whether a file was found for each.
     blobs: HashMap<Etag, bool>,
-    /// What is left to read, last first, and whether it is history.
+    /// The key ranges still to scan, in reverse order, each with whether it holds history.
     ranges: Vec<(KeyRange, bool)>,
-    /// Inodes and versions. A version has a row for each change of its attributes.
+    /// The inode and version numbers already reported. A version has one row for each change of its
+    /// attributes, so it can be found more than once.
     found: HashSet<(u64, u64)>,
     places: Places,
 }
@@ -50,7 +51,8 @@ impl<'a> DamageSearch<'a> {
         }
     }
 
-    /// The versions in the next page of inodes, each with one of its damaged blobs. None at the end.
+    /// Returns the affected versions in the next page of inodes, each with one of its damaged
+    /// blobs, or `None` at the end.
     pub(crate) async fn next(&mut self) -> Result<Option<Vec<(DamagedFile, Etag)>>> {
         let Some((mut range, past)) = self.ranges.pop() else {
             return Ok(None);
@@ -67,7 +69,7 @@ impl<'a> DamageSearch<'a> {
         Ok(Some(files))
     }
 
-    /// Whether a file was found that uses this blob.
+    /// Returns whether a file that uses this blob was found.
     pub(crate) fn has_named(&self, blob: &Etag) -> bool {
         self.blobs.get(blob) == Some(&true)
     }
@@ -78,7 +80,7 @@ impl<'a> DamageSearch<'a> {
         entry: Entry,
         past: bool,
     ) -> Result<Option<(DamagedFile, Etag)>> {
-        // A record that cannot be read is a problem of its own.
+        // Verification reports an unreadable record separately.
         let Ok(Some(record)) = record_of(&entry.key, entry.value.bytes, past) else {
             return Ok(None);
         };
@@ -105,7 +107,7 @@ impl<'a> DamageSearch<'a> {
     }
 }
 
-/// The path that an inode has, or had last. Its number if damage or retention has left no path.
+/// Returns an inode's current or last path, or its number if damage or retention left no path.
 pub(super) async fn name_of(zone: &Shared, places: &mut Places, ino: u64) -> String {
     match places.path_of(zone, ino).await {
         Ok(Some(path)) => path,
@@ -113,13 +115,14 @@ pub(super) async fn name_of(zone: &Shared, places: &mut Places, ino: u64) -> Str
     }
 }
 
-/// The inode number in the key of an inode, of its history, or of a name in it.
+/// Extracts the inode number from the key of an inode, history or directory entry row.
 pub(super) fn ino_of(key: &[u8]) -> u64 {
     let number = key.get(1..).and_then(<[u8]>::first_chunk);
     number.map_or(0, |bytes| u64::from_be_bytes(*bytes))
 }
 
-/// The record in a row of an inode or, if `past`, of its history. None if the row only marks an absence.
+/// Decodes an inode row, or a history row if `past` is set. Returns `None` if the row only marks a
+/// deleted inode or collected history.
 pub(super) fn record_of(key: &[u8], value: Bytes, past: bool) -> Result<Option<InodeRecord>> {
     if value == WHITEOUT {
         return Ok(None);

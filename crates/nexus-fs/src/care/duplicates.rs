@@ -1,4 +1,4 @@
-//! Files with the same content.
+//! Finds sets of files that have identical content.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -10,31 +10,31 @@ use crate::etag::Etag;
 use crate::session::Session;
 use crate::types::{FileKind, ListOptions};
 
-/// Most memory that a search for duplicates takes for what it has seen.
+/// The maximum memory that a search for duplicates uses for the files it has seen.
 const KEPT_BYTES_MAX: usize = 256 << 20;
-/// What a file takes of it besides its path.
+/// The estimated memory for one file, excluding its path.
 const FILE_BYTES: usize = 200;
 
-/// Files with the same content.
+/// A set of files that have identical content.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Duplicates {
-    /// The content.
+    /// The etag of the content.
     pub etag: Etag,
-    /// Its bytes, once.
+    /// The size of one copy, in bytes.
     pub size: u64,
-    /// Where it is.
+    /// The paths of the files.
     pub paths: Vec<String>,
 }
 
 #[compile_once]
 impl Session {
-    /// Sets of files below `path` that have the same content, at least `min_bytes` of it;
-    /// the sets that waste most come first, at most `limit` of them.
+    /// Returns up to `limit` sets of files below `path` that have identical content of at least
+    /// `min_bytes` bytes. The sets with the most duplicated bytes come first.
     ///
     /// # Errors
     ///
-    /// As [`list`](Self::list); `LimitExceeded` when the files, about a million, take more than
-    /// 256 MiB to compare.
+    /// The same as [`list`](Self::list). Also `LimitExceeded` if comparing the files needs more
+    /// than 256 MiB of memory, which happens at about a million files.
     pub async fn duplicates(
         &self,
         path: &str,
@@ -86,7 +86,8 @@ impl Seen {
         self.bytes += FILE_BYTES + path.len();
         if self.bytes > self.bytes_max {
             return Err(Error::limit(
-                "too many files to compare at once; do it by directory, or leave small files out",
+                "too many files to compare at once; search one directory at a time, or \
+                 exclude small files",
             )
             .with("bytes_max", self.bytes_max));
         }
@@ -115,7 +116,7 @@ impl Seen {
 }
 
 impl Duplicates {
-    /// The bytes that one file would save.
+    /// Returns the bytes that keeping only one of the files would save.
     fn wasted(&self) -> u64 {
         self.size * (self.paths.len() as u64 - 1)
     }

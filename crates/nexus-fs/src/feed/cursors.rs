@@ -1,8 +1,9 @@
-//! Durable names for how far consumers of the change feed have come.
+//! Cursors: named, durable positions of the change feed's consumers.
 //!
-//! A cursor belongs to the principal that made it. Its consumer handles what a feed tells, and
-//! then acknowledges it; after a stop it goes on at the cursor. So it meets every change at least
-//! once, and exactly once where it keeps what it made of the changes and the position together.
+//! A cursor belongs to the principal that created it. A consumer processes changes from a feed and
+//! then acknowledges them, and after a restart it resumes at the cursor. It therefore sees every
+//! change at least once. It achieves exactly-once processing if it stores its results and the
+//! position atomically.
 
 use bytes::Bytes;
 use nexus_kernel::{
@@ -27,11 +28,11 @@ mod name;
 
 pub use name::{CURSOR_NAME_BYTES_MAX, CursorName};
 
-/// Most cursors of one principal.
+/// The maximum number of cursors that one principal may have.
 pub const CURSORS_MAX: u32 = 256;
-/// Most cursors in a page of them.
+/// The maximum number of cursors in one page of a listing.
 pub const CURSORS_LIMIT_MAX: usize = 1_000;
-/// How often a change of a cursor that others change too is tried.
+/// The maximum number of attempts to update a cursor that is being changed concurrently.
 const ATTEMPTS_MAX: usize = 32;
 
 /// A stored cursor.
@@ -45,45 +46,46 @@ struct CursorRecord {
     created: i64,
     #[prost(sfixed64, tag = "4")]
     moved: i64,
-    /// The zone that the position is one of.
+    /// The zone that the position belongs to.
     #[prost(string, tag = "5")]
     zone: String,
 }
 
-/// What is stored of an owner.
+/// The stored number of cursors that an owner has.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 struct OwnerRecord {
     #[prost(uint32, tag = "1")]
     cursors: u32,
 }
 
-/// Whether a row, with its key, is one of a cursor or its owner, at a position that there is; if
-/// not, why.
+/// Validates an archive's row for a cursor or a cursor owner. The error is the reason for refusal.
 pub(crate) fn check_row(key: &[u8], value: &Bytes, end: Revision) -> Result<(), &'static str> {
-    let unreadable = "a record that cannot be read";
-    let text = std::str::from_utf8(key).map_err(|_| "a name that is not UTF-8")?;
-    let (owner, name) = text[1..].split_once('\0').ok_or("no end of its owner")?;
+    let unreadable = "the record cannot be decoded";
+    let text = std::str::from_utf8(key).map_err(|_| "the name is not UTF-8")?;
+    let (owner, name) = text[1..]
+        .split_once('\0')
+        .ok_or("the cursor's owner has no terminator")?;
     if owner.is_empty() || owner.contains(char::is_control) {
-        return Err("a cursor of nobody");
+        return Err("the cursor's owner is invalid");
     }
     if name.is_empty() {
         let record = OwnerRecord::decode(value.clone()).map_err(|_| unreadable)?;
         return match record.cursors <= CURSORS_MAX {
             true => Ok(()),
-            false => Err("more cursors than can be"),
+            false => Err("the owner has too many cursors"),
         };
     }
     if !name::is_name(name) {
-        return Err("a name that no cursor can have");
+        return Err("the cursor's name is invalid");
     }
     let record = CursorRecord::decode(value.clone()).map_err(|_| unreadable)?;
     match record.revision <= end.0 {
         true => Ok(()),
-        false => Err("a revision that the archive does not have"),
+        false => Err("the revision is newer than the archive"),
     }
 }
 
-/// What a cursor is moved for.
+/// The reason for moving a cursor.
 #[derive(Clone, Copy)]
 enum Move {
     Acknowledge,
@@ -92,14 +94,15 @@ enum Move {
 
 #[compile_once]
 impl Session {
-    /// Makes a cursor at a position, or where the feed is now. One that was made in another zone
-    /// gives way to it.
+    /// Creates a cursor at the position `at`, or at the current end of the feed. It replaces a
+    /// cursor of the same name that was created in another zone.
     ///
     /// # Errors
     ///
-    /// `AlreadyExists` when there is one, `LimitExceeded` when the owner has [`CURSORS_MAX`],
-    /// `PermissionDenied` for another principal's without admin rights, `InvalidArgument` for a
-    /// position that is still to come, `NotFound` for one that is kept no longer.
+    /// `AlreadyExists` if the cursor exists. `LimitExceeded` if the owner already has
+    /// [`CURSORS_MAX`] cursors. `PermissionDenied` for another principal's cursor without
+    /// administrator rights. `InvalidArgument` for a position in the future, and `NotFound` for a
+    /// position that retention has removed.
     pub async fn create_cursor(
         &self,
         name: &CursorName,
@@ -126,7 +129,8 @@ impl Session {
                 None => (Guard::Absent(row.clone()), owned + 1),
                 Some(found) if self.is_of_this_zone(&records::decode(found.bytes.clone())?) => {
                     return Err(Error::already_exists(
-                        "there is a cursor of that name; use it, or take another name",
+                        "a cursor with this name already exists; use it, or choose \
+                         another name",
                     )
                     .with("cursor", name));
                 }
@@ -134,7 +138,7 @@ impl Session {
             };
             if owns > CURSORS_MAX {
                 return Err(
-                    Error::limit("delete a cursor that is not needed any more first")
+                    Error::limit("too many cursors; delete one that is no longer needed")
                         .with("cursors_max", CURSORS_MAX),
                 );
             }
@@ -150,24 +154,24 @@ impl Session {
         Err(contended(name))
     }
 
-    /// How far a consumer has come.
+    /// Returns a cursor and its position.
     ///
     /// # Errors
     ///
-    /// `NotFound` if there is no such cursor; `PermissionDenied` for another principal's without
-    /// admin rights, and for one that was made in another zone.
+    /// `NotFound` if there is no such cursor. `PermissionDenied` for another principal's cursor
+    /// without administrator rights, and for a cursor that was created in another zone.
     pub async fn cursor(&self, name: &CursorName) -> Result<FeedCursor> {
         let owner = self.cursor_owner(name).await?;
         let (_, record) = self.stored_cursor(&owner, name).await?;
         Ok(cursor(owner, name.name.clone(), &record))
     }
 
-    /// Lists cursors, `limit` at most, on from where the page before ended.
+    /// Lists up to `limit` cursors. `after` is the `next` value of the previous page.
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` for other principals' without admin rights, `LimitExceeded` for too
-    /// large a page, `InvalidArgument` for a cursor of pages that no page gave.
+    /// `PermissionDenied` for other principals' cursors without administrator rights,
+    /// `LimitExceeded` if `limit` is out of range, and `InvalidArgument` if `after` is malformed.
     pub async fn cursors(
         &self,
         of: &CursorOwner,
@@ -175,7 +179,9 @@ impl Session {
         after: Option<&str>,
     ) -> Result<CursorPage> {
         if !(1..=CURSORS_LIMIT_MAX).contains(&limit) {
-            return Err(Error::limit("ask for 1 to 1000 cursors at a time").with("limit", limit));
+            return Err(
+                Error::limit("the limit must be between 1 and 1000 cursors").with("limit", limit)
+            );
         }
         let mut range = match of {
             CursorOwner::Caller => keys::cursors(&self.owner_of(None).await?),
@@ -192,13 +198,14 @@ impl Session {
         self.page_of_cursors(range, limit).await
     }
 
-    /// Notes that everything up to a position has been handled. Once it is past it already, and
-    /// with [`rewind_cursor`](Self::rewind_cursor) alone can it go back.
+    /// Records that every change up to `until` has been processed. This only moves the cursor
+    /// forwards; use [`rewind_cursor`](Self::rewind_cursor) to move it back.
     ///
     /// # Errors
     ///
-    /// `Conflict` when the cursor is further than that, with where it is; `InvalidArgument` for a
-    /// position that is still to come; otherwise as [`cursor`](Self::cursor).
+    /// `Conflict`, with the cursor's position, if the cursor is already past `until`.
+    /// `InvalidArgument` for a position in the future. Otherwise the same as
+    /// [`cursor`](Self::cursor).
     pub async fn acknowledge(
         &self,
         name: &CursorName,
@@ -209,22 +216,22 @@ impl Session {
             .await
     }
 
-    /// Takes a cursor back, or forward, to any position whose changes are kept.
+    /// Moves a cursor backwards or forwards to any position that retention still keeps.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for a position that is still to come, `NotFound` for one whose changes
-    /// are kept no longer; otherwise as [`cursor`](Self::cursor).
+    /// `InvalidArgument` for a position in the future, and `NotFound` for a position that retention
+    /// has removed. Otherwise the same as [`cursor`](Self::cursor).
     pub async fn rewind_cursor(&self, name: &CursorName, to: FeedPosition) -> Result<FeedCursor> {
         self.move_cursor(name, to, Durability::Sync, Move::Rewind)
             .await
     }
 
-    /// Forgets how far a consumer has come, in whichever zone.
+    /// Deletes a cursor, even if it was created in another zone.
     ///
     /// # Errors
     ///
-    /// As [`cursor`](Self::cursor), but for another zone.
+    /// The same as [`cursor`](Self::cursor), except that a cursor of another zone is accepted.
     pub async fn delete_cursor(&self, name: &CursorName) -> Result<()> {
         let owner = self.cursor_owner(name).await?;
         for _ in 0..ATTEMPTS_MAX {
@@ -257,7 +264,7 @@ impl Session {
             let is = position(&record);
             if matches!(why, Move::Acknowledge) && is > to {
                 return Err(Error::conflict(
-                    "the cursor is further than that already; to go back, rewind it",
+                    "the cursor is already past this position; rewind it to move it back",
                 )
                 .with("cursor", name)
                 .with("position", is));
@@ -270,7 +277,7 @@ impl Session {
             let key = keys::cursor(&owner, &name.name);
             let guards = vec![Guard::RevisionIs(key.clone(), row.revision)];
             let ops = vec![Op::Put(key, records::encode(&record))];
-            // What is there already is written once more: it may not be durable yet.
+            // An unchanged position is written again, because it may not be durable yet.
             if self.applied(guards, ops, durability).await? {
                 return Ok(cursor(owner, name.name.clone(), &record));
             }
@@ -278,7 +285,7 @@ impl Session {
         Err(contended(name))
     }
 
-    /// The owner that a name is meant of, if the caller may use that one's cursors.
+    /// Returns the owner of the named cursor, if the caller may use that owner's cursors.
     async fn cursor_owner(&self, name: &CursorName) -> Result<String> {
         self.owner_of(name.owner.as_deref()).await
     }
@@ -301,7 +308,8 @@ impl Session {
         let record: CursorRecord = records::decode(row.bytes.clone())?;
         if !self.is_of_this_zone(&record) {
             return Err(Error::denied(
-                "the cursor is of another zone, whose revisions may mean nothing here; make it anew in this zone",
+                "the cursor was created in another zone, so its position may be \
+                 meaningless here; create it again in this zone",
             )
             .with("cursor", name));
         }
@@ -312,7 +320,7 @@ impl Session {
         record.zone == self.caller.context.principal.zone
     }
 
-    /// How many cursors an owner has, and the guard that it stays so.
+    /// Returns a guard on an owner's number of cursors, and that number.
     async fn cursors_of(&self, owner: &str) -> Result<(Guard, u32)> {
         let key = keys::cursor_owner(owner);
         let Some(row) = self.row(&key).await? else {
@@ -348,8 +356,8 @@ impl Session {
         self.zone.metastore.get(key, Freshness::Linearizable).await
     }
 
-    /// Whether the guards held. A request whose lease is lost moves no cursor: the next holder
-    /// would never meet what it skipped.
+    /// Commits `ops` and returns whether the guards held. A request that has lost its lease must
+    /// not move a cursor, because the lease's next holder would never see the skipped changes.
     async fn applied(
         &self,
         mut guards: Vec<Guard>,
@@ -363,7 +371,7 @@ impl Session {
 }
 
 fn no_such_cursor(name: &CursorName) -> Error {
-    Error::not_found("there is no such cursor; make it first").with("cursor", name)
+    Error::not_found("there is no such cursor; create it first").with("cursor", name)
 }
 
 fn owner_row(owner: &str, cursors: u32) -> Op {
@@ -390,17 +398,18 @@ fn cursor(owner: String, name: String, record: &CursorRecord) -> FeedCursor {
     }
 }
 
-/// The key of the last cursor of a page.
+/// Converts a page token to the row key of the last cursor on the previous page.
 fn after_page(after: &str) -> Result<bytes::Bytes> {
     let last = after
         .rsplit_once('/')
         .filter(|(_, name)| name::is_name(name));
     let (owner, name) = last.ok_or_else(|| {
-        Error::invalid("use the `next` of a page of cursors").with("cursor", shown(after))
+        Error::invalid("invalid page token; pass the `next` value of the previous page of cursors")
+            .with("cursor", shown(after))
     })?;
     Ok(keys::cursor(owner, name))
 }
 
 fn contended(name: &CursorName) -> Error {
-    Error::conflict("the cursor is being changed by many at once; try again").with("cursor", name)
+    Error::conflict("too many concurrent updates of this cursor; try again").with("cursor", name)
 }

@@ -1,4 +1,4 @@
-//! Which changes a feed tells.
+//! The filter that selects the changes a feed delivers, by path, kind, actor and session.
 
 use nexus_kernel::{Error, Result};
 use nexus_service_api::check_actor;
@@ -9,10 +9,10 @@ use crate::pattern::PathPattern;
 use crate::session::Session;
 use crate::types::At;
 
-/// Most patterns of one feed.
+/// The maximum number of patterns in one feed.
 pub const FEED_PATTERNS_MAX: usize = 64;
 
-/// What a [`FeedQuery`] asks for, ready to be compared with.
+/// The compiled conditions of a [`FeedQuery`].
 pub(super) struct Filter {
     patterns: Vec<PathPattern>,
     kinds: Vec<ChangeKind>,
@@ -23,10 +23,10 @@ pub(super) struct Filter {
 impl Filter {
     pub(super) async fn new(session: &Session, query: &FeedQuery) -> Result<Self> {
         if query.patterns.len() > FEED_PATTERNS_MAX {
-            return Err(Error::limit(
-                "a feed takes at most so many patterns; join them with {a,b}",
-            )
-            .with("patterns_max", FEED_PATTERNS_MAX));
+            return Err(
+                Error::limit("too many patterns for one feed; combine them with {a,b}")
+                    .with("patterns_max", FEED_PATTERNS_MAX),
+            );
         }
         let mut patterns = Vec::with_capacity(query.patterns.len());
         for glob in &query.patterns {
@@ -42,7 +42,7 @@ impl Filter {
         })
     }
 
-    /// Whether everything passes.
+    /// Returns whether the filter accepts every change.
     pub(super) fn is_open(&self) -> bool {
         self.patterns.is_empty()
             && self.kinds.is_empty()
@@ -50,7 +50,7 @@ impl Filter {
             && self.session.is_none()
     }
 
-    /// Whether the commit was made by whom, and in which run, it is asked for.
+    /// Returns whether the commit's actor and session match.
     pub(super) fn takes_maker(&self, record: &Record) -> bool {
         let session = record.session.as_deref();
         self.actor.as_ref().is_none_or(|name| *name == record.actor)
@@ -60,7 +60,7 @@ impl Filter {
                 .is_none_or(|name| session == Some(name))
     }
 
-    /// Whether the change is at a place that is asked for.
+    /// Returns whether the change's path matches.
     pub(super) fn takes_place(&self, change: &Change) -> bool {
         self.patterns.is_empty() || self.patterns.iter().any(|glob| is_at(glob, change))
     }
@@ -70,8 +70,8 @@ impl Filter {
     }
 }
 
-/// Whether the new or the old path matches; of a directory that goes, comes or is copied with all
-/// below it, also whether it holds what the pattern is for.
+/// Returns whether the change's new or old path matches. A change to a whole directory tree also
+/// matches if the tree contains the pattern's base directory.
 fn is_at(pattern: &PathPattern, change: &Change) -> bool {
     let paths = [Some(change.path.as_str()), change.old_path.as_deref()];
     let whole_tree = change.kind.is_of_a_tree();

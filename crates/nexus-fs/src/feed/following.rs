@@ -1,4 +1,5 @@
-//! Following the newest end: a reader's place, and the one task that reads for all.
+//! Follows the end of the operation log: each feed's subscription, and the one task that reads new
+//! commits for all feeds.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -12,10 +13,10 @@ use super::tail::{Asked, Found, PAUSE_MIN};
 use crate::session::Session;
 use crate::shared::Shared;
 
-/// How long the reader rests when the store failed.
+/// How long the shared task waits after the store has failed.
 const REST: Duration = Duration::from_secs(1);
 
-/// One who follows; counted as long as it is held.
+/// One feed's subscription. It counts towards the limit of open feeds until it is dropped.
 pub(super) struct Reader {
     zone: Arc<Shared>,
     owner: Owner,
@@ -23,11 +24,11 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    /// Begins to follow.
+    /// Subscribes to new commits.
     ///
     /// # Errors
     ///
-    /// `LimitExceeded` when as many do as may, or of the caller's.
+    /// `LimitExceeded` if the zone or the caller's key has too many open feeds.
     pub(super) fn new(session: &Session) -> Result<Self> {
         let zone = &session.zone;
         let owner = Owner::of(&session.caller.context.principal);
@@ -43,15 +44,15 @@ impl Reader {
         self.zone.tail.find(after)
     }
 
-    /// Waits until the ring has something after `after`.
+    /// Waits until the ring has a commit after `after`.
     ///
     /// # Cancel safety
     ///
-    /// May be dropped at will.
+    /// The future can be dropped at any time.
     pub(super) async fn more(&mut self, after: Revision) {
         self.zone.tail.ask(after);
         let more = self.end.wait_for(|end| *end > after).await;
-        more.expect("the zone keeps the sender, and this the zone");
+        more.expect("the reader keeps the zone alive, and the zone owns the sender");
     }
 }
 
@@ -75,14 +76,17 @@ impl Shared {
     }
 }
 
-/// Reads for everybody, until dropped.
+/// Reads new commits for all feeds until the future is dropped.
 pub(crate) async fn run(zone: Arc<Shared>) {
     loop {
         let asked = zone.tail.next_ask().await;
         if let Err(error) = read_on(&zone, asked).await {
-            // Whoever waits looks at the store after a while, and is told.
+            // Waiting feeds soon read the store themselves, and get the error from there.
             zone.tail.restart(asked.latest);
-            tracing::warn!(?error, "the newest changes could not be read for the feeds");
+            tracing::warn!(
+                ?error,
+                "failed to read the newest commits for the change feeds"
+            );
             tokio::time::sleep(REST).await;
         }
         let pause = zone.tail.pause();
@@ -92,7 +96,7 @@ pub(crate) async fn run(zone: Arc<Shared>) {
     }
 }
 
-/// Waits for a commit that changes the tree, and goes on until all who asked have something.
+/// Reads commits that change files until every waiting feed has something new.
 async fn read_on(zone: &Shared, asked: Asked) -> Result<()> {
     let tail = &zone.tail;
     tail.begin_at(asked.earliest);
@@ -102,7 +106,7 @@ async fn read_on(zone: &Shared, asked: Asked) -> Result<()> {
         let mut segment = zone.segment(end, newest).await?;
         end = segment.until;
         if end < asked.earliest {
-            // Nobody has followed for a while: what lies between, nobody waits for.
+            // No feed was waiting for a while, so skip the commits that none of them needs.
             end = asked.earliest;
             tail.restart(end);
         } else if !segment.records.is_empty() {

@@ -1,4 +1,4 @@
-//! How many follow the feed: all together, and each key alone.
+//! Limits the number of open change feeds, for the whole zone and for each API key.
 
 use std::collections::HashMap;
 
@@ -6,11 +6,12 @@ use nexus_kernel::{Error, Result};
 use nexus_service_api::{Principal, PrincipalKind};
 use parking_lot::Mutex;
 
-/// One key has at most one in so many of the feeds that may be open at a time, and one at least:
-/// whatever it does, others find room.
+/// One API key may open the zone's maximum number of feeds divided by this number, but always at
+/// least one feed. This stops one key from using up all feeds.
 pub const FEEDS_SHARE: usize = 4;
 
-/// Whose a feed is: a key, by its public id. The node, and a program that embeds it, may have all.
+/// The owner of a feed: an API key, identified by its public id, or the system. The system (the
+/// node, or a program that embeds it) is not limited to a share.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Owner {
     Key(String),
@@ -27,28 +28,28 @@ impl Owner {
     }
 }
 
-/// Places of those who follow.
+/// Counts the open feeds.
 #[derive(Default)]
 pub(super) struct Places(Mutex<Taken>);
 
 #[derive(Default)]
 struct Taken {
     all: usize,
-    /// Nobody who has none.
+    /// The count for each owner that has at least one open feed.
     of: HashMap<Owner, usize>,
 }
 
 impl Places {
-    /// Takes one of `most`.
+    /// Takes one of the zone's `most` slots for `owner`.
     ///
     /// # Errors
     ///
-    /// `LimitExceeded`.
+    /// `LimitExceeded` if the zone or the owner has no free slot.
     pub(super) fn take(&self, owner: &Owner, most: usize) -> Result<()> {
         let mut taken = self.0.lock();
         if taken.all >= most {
             return Err(Error::limit(
-                "as many change feeds are open as may be; close one, or raise the setting feeds.max",
+                "too many change feeds are open; close one, or raise the setting feeds.max",
             )
             .with("feeds_max", most));
         }
@@ -56,7 +57,8 @@ impl Places {
         let own = taken.of.get(owner).copied().unwrap_or(0);
         if own >= share && *owner != Owner::System {
             return Err(Error::limit(
-                "this key has as many change feeds open as one may; close one, use another key, or raise the setting feeds.max",
+                "this key has too many change feeds open; close one, use another key, or \
+                 raise the setting feeds.max",
             )
             .with("feeds_max", most)
             .with("limit", share));
@@ -66,7 +68,7 @@ impl Places {
         Ok(())
     }
 
-    /// Gives a place back; answers how many are left.
+    /// Releases a slot and returns the number of feeds that are still open.
     pub(super) fn give_back(&self, owner: &Owner) -> usize {
         let mut taken = self.0.lock();
         taken.all -= 1;

@@ -1,4 +1,4 @@
-//! Reading commits of the log for those who follow it.
+//! Reads the operation log in segments of bounded size for the change feed.
 
 use nexus_kernel::{Error, Result, Revision, Scan};
 
@@ -7,52 +7,52 @@ use crate::keys;
 use crate::log::decode;
 use crate::shared::Shared;
 
-/// A segment that has so many commits, or so many stored bytes of them, takes no more.
+/// A segment is full when it has this many commits, or `BYTES_MAX` stored bytes.
 const RECORDS_MAX: usize = 256;
 const BYTES_MAX: usize = 1 << 20;
-/// Stored bytes of the segments that all readers who are behind hold, each its own, about; and
-/// what each may have however many they are.
+/// The approximate total of stored bytes in the private segments of all readers that are behind.
+/// Each reader gets at least `BYTES_MIN`, however many there are.
 const BYTES_OF_ALL_MAX: usize = 256 << 20;
 const BYTES_MIN: usize = 16 << 10;
-/// What a commit takes in memory, beside what is stored of it.
+/// The memory overhead of one commit, in addition to its stored bytes.
 const RECORD_BYTES: usize = 512;
-/// How much larger what is stored becomes when it is decoded and written out by the doors.
+/// The factor by which stored bytes grow when they are decoded and the front ends serialise them.
 const GROWTH: usize = 4;
 
 impl Shared {
-    /// Refuses to go on where something was collected: asked after reading, it answers for what
-    /// was read.
+    /// Fails if retention has removed changes after `after`. When it is called after a read,
+    /// success proves that the read was complete.
     pub(super) fn check_kept(&self, after: Revision) -> Result<()> {
         let oldest = self.oldest_readable();
         if after >= oldest {
             return Ok(());
         }
         Err(Error::not_found(
-            "the changes after this position are kept no longer; read the present state, and go on \
-             after the revision that it is of",
+            "retention has removed the changes after this position; read the current \
+             state, then resume from that state's revision",
         )
         .with("position", after)
         .with("oldest_readable", oldest))
     }
 
-    /// A segment for one reader, who may hold on to it: the smaller the more of them there are.
+    /// Reads a private segment for one reader. The more readers there are, the smaller it is.
     pub(super) async fn own_segment(&self, after: Revision, newest: Revision) -> Result<Segment> {
         let share = BYTES_OF_ALL_MAX / self.tail.readers().max(1);
         let bytes_max = share.clamp(BYTES_MIN, BYTES_MAX);
         self.read_segment(after, newest, bytes_max).await
     }
 
-    /// A segment for all readers.
+    /// Reads a segment that all readers share.
     pub(super) async fn segment(&self, after: Revision, newest: Revision) -> Result<Segment> {
         self.read_segment(after, newest, BYTES_MAX).await
     }
 
-    /// The next commits after `after`; `newest` is a revision that the store has reached, and
-    /// where the segment ends if it is not full before.
+    /// Reads the commits that follow `after`. The segment ends at `newest`, a revision that the
+    /// store has reached, unless it fills up first.
     ///
     /// # Errors
     ///
-    /// `NotFound` when not all of it is kept.
+    /// `NotFound` if retention has removed some of the commits.
     async fn read_segment(
         &self,
         after: Revision,
@@ -72,12 +72,13 @@ impl Shared {
                 segment.until = head.record.revision;
                 if let Some(whole) = head.whole(&*self.metastore).await? {
                     bytes += whole.bytes;
-                    // The feed is of files: commits of services are not in it.
+                    // The feed reports changes to files, so commits of service rows are skipped.
                     segment
                         .records
                         .extend(Some(whole.record).filter(|record| record.service_rows.is_empty()));
                 }
-                // The record goes on in other rows, and others of the page can do so too.
+                // Check after each record, because continuation rows are not part of the page's
+                // byte limit.
                 if bytes >= bytes_max {
                     break;
                 }

@@ -1,4 +1,4 @@
-//! What a caller may know of a commit.
+//! Reduces a commit to the changes that a caller is permitted to see.
 
 use nexus_kernel::{Result, Revision};
 use nexus_macros::compile_once;
@@ -11,7 +11,7 @@ use crate::types::Ino;
 
 #[compile_once]
 impl Session {
-    /// Whether this caller may know of everything that happens.
+    /// Returns whether this caller may see every change in the zone.
     pub(super) async fn sees_all(&self) -> Result<bool> {
         let root = Target {
             path: "/",
@@ -25,12 +25,13 @@ impl Session {
         is_permitted(reading.await)
     }
 
-    /// The changes of a record as this caller may see them; none if there are none. What an undo has
-    /// undone is told only with all of them: those operations may be out of sight as well.
+    /// Returns the record with only the changes that this caller may see, or `None` if it may see
+    /// none. The record of an undo lists the undone operations only if all its changes are visible,
+    /// because those operations may be hidden too.
     ///
     /// # Errors
     ///
-    /// `Unauthenticated`; whatever the stores answer.
+    /// `Unauthenticated`, and any error from the stores.
     pub async fn visible_part(&self, mut record: Record) -> Result<Option<Record>> {
         let mut seen = Vec::with_capacity(record.changes.len());
         let mut is_whole = true;
@@ -49,8 +50,8 @@ impl Session {
         Ok(Some(record).filter(|record| !record.changes.is_empty()))
     }
 
-    /// What this caller may know of a change: of a move out of its sight, that the old name went;
-    /// of one into it, not where from.
+    /// Returns a change as this caller may see it. A move to a hidden path appears as a deletion,
+    /// and a move from a hidden path omits its source.
     async fn near_side(&self, mut change: Change, when: Revision) -> Result<Option<Change>> {
         let sees_old = match &change.old_path {
             Some(old) => self.may_know(&change, old, when).await?,
@@ -65,7 +66,7 @@ impl Session {
         let removed = match change.kind {
             ChangeKind::FileRename => ChangeKind::FileDelete,
             ChangeKind::DirRename => ChangeKind::DirDelete,
-            // Something came to be out of sight; where it was taken from nothing changed.
+            // The change created something at a hidden path and left its source unchanged.
             _ => return Ok(None),
         };
         let old = change.old_path.take().filter(|_| sees_old);
@@ -77,15 +78,15 @@ impl Session {
         }))
     }
 
-    /// Whether a change at `path` concerns this caller: what it may read and, for it holds that,
-    /// a directory on the way there that goes or comes with all below it.
+    /// Returns whether this caller may see a change at `path`. The caller sees changes to what it
+    /// may read, and changes to a whole directory tree that contains something it may read.
     pub(crate) async fn may_know(
         &self,
         change: &Change,
         path: &str,
         when: Revision,
     ) -> Result<bool> {
-        // The pattern of a policy may name what is hidden.
+        // The pattern of a retention policy could reveal hidden names.
         let is_of_a_policy = matches!(
             change.kind,
             ChangeKind::RetentionSet | ChangeKind::RetentionRemove

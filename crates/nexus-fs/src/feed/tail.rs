@@ -1,14 +1,14 @@
-//! The newest end of the log, read and decoded once for all who follow it.
+//! A ring buffer of the newest commits, which are read and decoded once for all change feeds.
 //!
-//! One task reads: when somebody has asked for more than there is, it waits for the next commit,
-//! reads what came and puts it on the ring. Readers take what they want from there in their own
-//! time. Who is behind the ring reads the store until it has caught up. So nobody waits for a
-//! slow reader, writers least of all, and a ring takes the same memory however many read.
+//! One task fills the ring. When a feed requests more than the ring holds, the task waits for the
+//! next commit, reads the new commits and appends them. Feeds read from the ring at their own pace,
+//! and a feed that is behind the ring reads the store until it has caught up. A slow reader
+//! therefore delays neither other readers nor writers, and the ring's memory does not depend on the
+//! number of readers.
 //!
-//! The segments of a ring follow each other without a gap: each begins where the one before it
-//! ends, and holds every commit between its ends. A reader at a position takes the segment that
-//! the position is in, or after which it comes, and then stands at that segment's end; so it
-//! meets every commit, and each once.
+//! The ring's segments are contiguous: each begins where the previous one ends, and holds every
+//! commit between its ends. A reader takes the segment that contains or follows its position and
+//! then moves to that segment's end, so it sees every commit exactly once.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -25,29 +25,29 @@ use super::places::Places;
 #[cfg(test)]
 mod tests;
 
-/// Most memory for what was read, about.
+/// The approximate maximum memory of the ring.
 const WEIGHT_MAX: usize = 32 << 20;
-/// How long the reader looks away after it told of something, for each who was told: waking all
-/// of them for each commit would cost more than the commit.
+/// How long the shared task pauses after publishing, for each open feed. Waking every feed for
+/// every commit would cost more than the commit itself.
 const PAUSE_EACH: Duration = Duration::from_micros(15);
 const PAUSE_MAX: Duration = Duration::from_millis(2);
-/// Shorter than this is not worth a timer.
+/// A shorter pause is not worth a timer.
 pub(super) const PAUSE_MIN: Duration = Duration::from_micros(500);
 
-/// The ring, and who follows it.
+/// The ring buffer and the state of the feeds that follow it.
 pub(crate) struct Tail {
     ring: Mutex<Ring>,
-    /// Where the ring ends; wakes readers.
+    /// The revision at which the ring ends. A change wakes the readers.
     pub(super) end: watch::Sender<Revision>,
-    /// Where those are who want more than there is.
+    /// The positions of the readers that are waiting for new commits.
     asked: Mutex<Option<Asked>>,
     asks: Notify,
     pub(super) readers: Places,
-    /// Up to here everything is known to be durable.
+    /// Every commit up to this revision is known to be durable.
     pub(super) durable: AtomicU64,
 }
 
-/// Positions that more is wanted from. The store has reached them.
+/// The range of positions at which readers are waiting. The store has reached all of them.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Asked {
     pub earliest: Revision,
@@ -58,20 +58,20 @@ pub(super) struct Asked {
 #[derive(Debug, Default)]
 struct Ring {
     segments: VecDeque<Arc<Segment>>,
-    /// Where the first begins.
+    /// The revision at which the first segment begins.
     start: Revision,
-    /// Where the last ends.
+    /// The revision at which the last segment ends.
     end: Revision,
     weight: usize,
 }
 
-/// What the ring has for a reader.
+/// The result of looking up a reader's position in the ring.
 #[derive(Debug)]
 pub(super) enum Found {
     Segment(Arc<Segment>),
-    /// It was dropped already.
+    /// The ring has already dropped the commits that follow the position.
     Behind,
-    /// It is still to come.
+    /// The ring has no commit after the position yet.
     AtEnd,
 }
 
@@ -98,7 +98,7 @@ impl Ring {
         }
     }
 
-    /// Forgets everything, to go on at `end`.
+    /// Empties the ring, which then continues at `end`.
     pub(super) fn restart(&mut self, end: Revision) {
         *self = Self {
             start: end,
@@ -122,7 +122,7 @@ impl Default for Tail {
 }
 
 impl Tail {
-    /// How many follow.
+    /// Returns the number of open feeds.
     pub(crate) fn readers(&self) -> usize {
         self.readers.taken()
     }
@@ -131,7 +131,7 @@ impl Tail {
         self.ring.lock().find(after)
     }
 
-    /// Forgets what was read, since nobody follows any more.
+    /// Empties the ring after the last feed has closed.
     pub(super) fn forget(&self) {
         let mut ring = self.ring.lock();
         let end = ring.end;
@@ -152,7 +152,7 @@ impl Tail {
         self.asks.notify_one();
     }
 
-    /// What was asked for since the last time.
+    /// Waits for readers to request more commits, and returns the requests since the last call.
     pub(super) async fn next_ask(&self) -> Asked {
         loop {
             if let Some(asked) = self.asked.lock().take() {
@@ -176,8 +176,8 @@ impl Tail {
         self.ring.lock().restart(end);
     }
 
-    /// Where nobody has followed, what was before those who ask is not read: it need not even be
-    /// kept any more.
+    /// Moves an empty ring forward to the earliest waiting reader. Earlier commits are not needed,
+    /// and retention may already have removed them.
     pub(super) fn begin_at(&self, earliest: Revision) {
         let mut ring = self.ring.lock();
         if ring.segments.is_empty() && ring.end < earliest {
@@ -185,7 +185,7 @@ impl Tail {
         }
     }
 
-    /// How long to look away, for what was told to so many.
+    /// Returns how long to pause after publishing, which grows with the number of readers.
     pub(super) fn pause(&self) -> Duration {
         let readers = u32::try_from(self.readers()).unwrap_or(u32::MAX);
         PAUSE_EACH.saturating_mul(readers).min(PAUSE_MAX)

@@ -1,4 +1,4 @@
-//! The locks on one file: who has which bytes.
+//! The set of byte-range locks on one file, with conflict detection, splitting and merging.
 
 use std::ops::Range;
 
@@ -11,7 +11,7 @@ pub(super) struct Held<H> {
     pub process: u32,
 }
 
-/// The locks on one file. Those of one holder never overlap.
+/// The locks on one file. The locks of one holder never overlap.
 #[derive(Debug)]
 pub(super) struct Ranges<H>(Vec<Held<H>>);
 
@@ -26,12 +26,12 @@ impl<H: Copy + PartialEq> Ranges<H> {
         self.0.is_empty()
     }
 
-    /// How many locks of those that `of` means.
+    /// Counts the locks whose holder satisfies `of`.
     pub(super) fn count(&self, of: impl Fn(&H) -> bool) -> usize {
         self.0.iter().filter(|held| of(&held.holder)).count()
     }
 
-    /// A lock that is in the way of a new one.
+    /// Returns a lock that conflicts with `new`.
     pub(super) fn in_the_way(&self, new: &Held<H>) -> Option<&Held<H>> {
         self.0.iter().find(|held| {
             held.holder != new.holder
@@ -40,18 +40,18 @@ impl<H: Copy + PartialEq> Ranges<H> {
         })
     }
 
-    /// What a holder has in a range.
+    /// Returns a lock of `holder` that overlaps `range`.
     pub(super) fn held(&self, holder: H, range: &Range<u64>) -> Option<&Held<H>> {
         let is_concerned = |held: &&Held<H>| held.holder == holder && overlap(&held.range, range);
         self.0.iter().find(is_concerned)
     }
 
-    /// Puts a lock in place of what its holder has there; says whether there was anything. Nothing
-    /// may be in its way.
+    /// Inserts a lock, replacing its holder's locks in the same range, and returns whether it
+    /// replaced any. The caller must have checked that no lock conflicts.
     pub(super) fn put(&mut self, mut new: Held<H>) -> bool {
         let replaces = self.take(new.holder, &new.range);
-        // One with its neighbours of the same sort, so that a program that locks byte after byte
-        // has one lock.
+        // Merge with adjacent locks of the same mode, so that a program that locks one byte after
+        // another ends up with one lock.
         self.0.retain(|held| {
             let same = held.holder == new.holder
                 && held.exclusive == new.exclusive
@@ -67,7 +67,7 @@ impl<H: Copy + PartialEq> Ranges<H> {
         replaces
     }
 
-    /// Takes from a holder what it has in a range; says whether there was anything.
+    /// Unlocks `range` for `holder`, and returns whether it held anything there.
     pub(super) fn take(&mut self, holder: H, range: &Range<u64>) -> bool {
         let is_concerned =
             |held: &mut Held<H>| held.holder == holder && overlap(&held.range, range);
@@ -84,7 +84,7 @@ impl<H: Copy + PartialEq> Ranges<H> {
         !taken.is_empty()
     }
 
-    /// Takes all locks of those that `of` means; says whether there were any.
+    /// Removes all locks whose holder satisfies `of`, and returns whether there were any.
     pub(super) fn take_all(&mut self, of: impl Fn(&H) -> bool) -> bool {
         let before = self.0.len();
         self.0.retain(|held| !of(&held.holder));

@@ -1,4 +1,4 @@
-//! All locks that programs have on the files of a zone, and who waits for one.
+//! The table of all `flock` and `fcntl` locks in a zone, with their waiters and deadlock detection.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -12,10 +12,10 @@ use super::ranges::{Held, Ranges};
 use super::{FILE_LOCKS_MAX, FileLock, FileLockKind};
 use crate::types::Ino;
 
-/// How far a circle of those who wait for each other is followed.
+/// The maximum length of a chain of waiters that deadlock detection follows.
 const CIRCLE_MAX: usize = 64;
 
-/// The locks of a zone.
+/// The file locks of a zone.
 #[derive(Default)]
 pub(crate) struct FileLocks(Mutex<Table>);
 
@@ -24,39 +24,39 @@ struct Table {
     files: HashMap<File, OnFile>,
     lockers: HashMap<u64, OfLocker>,
     last_locker: u64,
-    /// Those who wait for an `fcntl` lock, with where and for what.
+    /// The holders that are waiting for an `fcntl` lock, each with the file and the requested lock.
     waiting: HashMap<Holder, (File, Held<Holder>)>,
-    /// How many locks were given back.
+    /// The total number of lock releases.
     given_back: u64,
 }
 
-/// Locks of different kinds have nothing to do with each other.
+/// A file and a kind of lock. `flock` and `fcntl` locks never conflict with each other.
 type File = (Ino, FileLockKind);
 
 #[derive(Default)]
 struct OnFile {
     ranges: Ranges<Holder>,
-    /// Tells those who wait that something was given back.
+    /// Wakes the waiters when a lock is released.
     changed: Arc<Notify>,
 }
 
 #[derive(Default)]
 struct OfLocker {
     locks: usize,
-    /// How many it gave back itself.
+    /// The number of releases by this locker.
     gave: u64,
-    /// Of how many that others gave back it knows.
+    /// The number of releases by other lockers that this locker has been notified of.
     heard: u64,
 }
 
-/// An owner, and the locker that it is one of.
+/// A lock owner and the locker that it belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Holder {
     locker: u64,
     owner: u64,
 }
 
-/// Whether others have given back locks since a locker last took one.
+/// Whether other lockers have released locks since a locker last took one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum News {
     Some,
@@ -72,7 +72,7 @@ pub(super) enum Refused {
 }
 
 impl FileLocks {
-    /// The number of a new locker.
+    /// Registers a new locker and returns its number.
     pub(super) fn join(&self) -> u64 {
         let mut table = self.0.lock();
         table.last_locker += 1;
@@ -81,7 +81,7 @@ impl FileLocks {
         number
     }
 
-    /// Gives back all that a locker has.
+    /// Releases all locks of a locker and unregisters it.
     pub(super) fn leave(&self, locker: u64) {
         let mut table = self.0.lock();
         let mut gave = false;
@@ -103,7 +103,7 @@ impl FileLocks {
         self.0.lock().take(file, new)
     }
 
-    /// Says whether the owner has others on the file.
+    /// Releases a range, and returns whether the owner still has other locks on the file.
     pub(super) fn give_back(
         &self,
         locker: u64,
@@ -112,7 +112,7 @@ impl FileLocks {
     ) -> Result<bool, Refused> {
         let (file, lock) = ((ino, lock.kind), held(locker, lock));
         let mut table = self.0.lock();
-        // Out of the middle of one lock, two are left.
+        // Unlocking the middle of a lock splits it in two.
         if table.is_full(locker) && table.is_within_one(file, &lock) {
             return Err(Refused::TooMany);
         }
@@ -120,7 +120,7 @@ impl FileLocks {
         Ok(table.held(file, lock.holder, &(0..u64::MAX)).is_some())
     }
 
-    /// Waits until nobody is in the way of a lock.
+    /// Waits until no lock conflicts with `lock`.
     pub(super) async fn free(&self, locker: u64, ino: Ino, lock: &FileLock) -> Result<(), Refused> {
         let (file, new) = ((ino, lock.kind), held(locker, lock));
         let _no_longer_waits = Waits(self, new.holder);
@@ -142,7 +142,7 @@ impl FileLocks {
             owner: found.holder.owner,
             range: found.range.clone(),
             exclusive: found.exclusive,
-            // That of another machine would be taken for one of this.
+            // A process id from another mount could be mistaken for a local process.
             process: match found.holder.locker == locker {
                 true => found.process,
                 false => 0,
@@ -182,14 +182,14 @@ impl Table {
         }
     }
 
-    /// What to wait for before a lock is asked for; none if nobody is in its way.
+    /// Returns a notification to await before retrying, or `None` if no lock conflicts.
     fn wait(&mut self, file: File, new: &Held<Holder>) -> Result<Option<OwnedNotified>, Refused> {
         let on = self.files.get(&file);
         let Some((on, in_the_way)) = on.and_then(|on| Some((on, on.ranges.in_the_way(new)?)))
         else {
             return Ok(None);
         };
-        // Hears of all that changes from now on, also before it is polled.
+        // The future receives every notification from now on, even before it is first polled.
         let changed = Arc::clone(&on.changed).notified_owned();
         if file.1 == FileLockKind::Fcntl {
             if self.waits_for(in_the_way.holder, new.holder) {
@@ -214,8 +214,8 @@ impl Table {
         had.is_some_and(|had| had.range.start < lock.range.start && lock.range.end < had.range.end)
     }
 
-    /// As `flock(2)` has it: a lock of the other sort is given up first, so that two who share one
-    /// and both want it alone do not wait for each other.
+    /// Releases the holder's lock if it has the other mode, as `flock(2)` does. Otherwise two
+    /// holders of a shared lock that both want it exclusively would deadlock.
     fn give_up_for(&mut self, file: File, new: &Held<Holder>) {
         let had = self.held(file, new.holder, &new.range);
         if had.is_some_and(|had| had.exclusive != new.exclusive) {
@@ -231,7 +231,7 @@ impl Table {
         }
     }
 
-    /// Changes the locks on a file, and counts those of the locker anew.
+    /// Changes the locks on a file and updates the locker's lock count.
     fn change(
         &mut self,
         file: File,
@@ -251,7 +251,7 @@ impl Table {
         answer
     }
 
-    /// Tells those who wait that a locker has given something back.
+    /// Records that a locker has released a lock, and wakes the waiters.
     fn tell(&mut self, file: File, locker: u64) {
         self.given_back += 1;
         if let Some(of_locker) = self.lockers.get_mut(&locker) {
@@ -265,7 +265,7 @@ impl Table {
         }
     }
 
-    /// Whether somebody waits for a lock of another, or of somebody who does.
+    /// Returns whether `who` is waiting, directly or indirectly, for a lock that `other` holds.
     fn waits_for(&self, who: Holder, other: Holder) -> bool {
         let mut at = who;
         for _ in 0..CIRCLE_MAX {
@@ -284,7 +284,7 @@ impl Table {
     }
 }
 
-/// Somebody who waits for a lock, for as long as this lives.
+/// A guard that removes a holder from the waiters when it is dropped.
 struct Waits<'a>(&'a FileLocks, Holder);
 
 impl Drop for Waits<'_> {

@@ -1,5 +1,5 @@
-//! Files that stay open for long: what is written to them becomes a version by and by, as a
-//! kernel writes its page cache back.
+//! Periodic write-back for files that stay open. Their buffered writes become versions after a
+//! time, in the way that a kernel writes back its page cache.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,13 +11,13 @@ use nexus_service_api::Context;
 use crate::session::Session;
 use crate::shared::Shared;
 
-/// How often is looked in the time that a write may wait.
+/// How many times the open files are checked within the maximum age of a buffered write.
 const LOOKS: u32 = 4;
 const LOOK_AFTER_MIN: Duration = Duration::from_millis(100);
-/// A file that is slow to write back waits so many times as long as that took.
+/// After a write-back, the next one of the same file waits this many times as long as it took.
 const REST: i64 = 20;
 
-/// Looks for as long as the zone is served.
+/// Runs the periodic write-back for as long as the zone is open.
 pub(crate) async fn run(zone: Arc<Shared>) {
     let pause = zone.config.draft_age_max / LOOKS;
     loop {
@@ -26,7 +26,7 @@ pub(crate) async fn run(zone: Arc<Shared>) {
     }
 }
 
-/// Writes the files back that have waited too long, one after the other.
+/// Writes back, one at a time, the files whose buffered writes are too old.
 async fn write_back(zone: &Arc<Shared>) {
     let session = Session::new(zone, Context::system());
     let now = || zone.config.clock.now();
@@ -41,7 +41,7 @@ async fn write_back(zone: &Arc<Shared>) {
             tracing::warn!(
                 ?error,
                 ino,
-                "writing an open file back failed; it stays in memory"
+                "failed to write back an open file; its unflushed data stays in memory"
             );
         }
         let took = now().0.saturating_sub(begun.0).max(0);
@@ -50,7 +50,7 @@ async fn write_back(zone: &Arc<Shared>) {
     }
 }
 
-/// What was written before this has waited too long.
+/// Returns the time before which a buffered write is overdue.
 fn oldest(now: Timestamp, age_max: Duration) -> Timestamp {
     now.plus_nanos(-nanos(age_max))
 }

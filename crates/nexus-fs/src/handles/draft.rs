@@ -1,4 +1,4 @@
-//! What has been written to an open file and is not in the store yet.
+//! The draft of an open file: the writes that have not been committed as a version yet.
 
 use std::ops::Range;
 
@@ -7,17 +7,17 @@ use bytes::{Bytes, BytesMut};
 use super::pieces::{Piece, Pieces, Spilled};
 use crate::etag::Etag;
 
-/// A layer over a stored content, which others may change meanwhile: so it says only what
-/// was written, cut off and appended, and everything about the whole takes the length that
-/// is stored. Bytes that neither gives are zero.
+/// An overlay on a stored content. Other writers may change that content meanwhile, so the draft
+/// records only what was written, truncated and appended, and its methods take the stored length as
+/// an argument. Bytes that neither the draft nor the stored content provides are zero.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Draft {
-    /// Stored bytes from here on no longer count: the least size it was truncated to.
+    /// The smallest size that the file was truncated to. Stored bytes beyond it are ignored.
     keep: Option<u64>,
-    /// The content is at least this long before what is appended; as long if truncated.
+    /// The content's minimum length before the appended data, or its exact length if truncated.
     end: u64,
     written: Pieces,
-    /// What comes at the end, wherever that will be. Offsets count from there.
+    /// The appended data. Its offsets are relative to the end of the file, wherever that will be.
     appended: Pieces,
 }
 
@@ -25,7 +25,7 @@ pub(super) struct Draft {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Part {
     Written(Bytes),
-    /// Written, and moved from memory into the store.
+    /// Written data that has been moved from memory into the store.
     Spilled(Spilled),
     Stored(Range<u64>),
     Zeros(u64),
@@ -41,12 +41,12 @@ impl From<Piece> for Part {
 }
 
 impl Draft {
-    /// How long the content is, over a stored one of `stored` bytes.
+    /// Returns the content's length over a stored content of `stored` bytes.
     pub(super) fn size(&self, stored: u64) -> u64 {
         self.append_at(stored) + self.appended.end()
     }
 
-    /// Where what is appended begins.
+    /// Returns the offset at which the appended data begins.
     fn append_at(&self, stored: u64) -> u64 {
         match self.keep {
             Some(_) => self.end,
@@ -54,7 +54,7 @@ impl Draft {
         }
     }
 
-    /// Bytes held in memory; never 0.
+    /// Returns the bytes held in memory, which is never 0.
     pub(super) fn memory(&self) -> usize {
         size_of::<Self>() + self.written.memory() + self.appended.memory()
     }
@@ -82,8 +82,7 @@ impl Draft {
         self.end = size;
     }
 
-    /// Gives what was appended the place that it has over a content of `stored` bytes, for
-    /// good.
+    /// Fixes the appended data permanently at the offset it has over a content of `stored` bytes.
     pub(super) fn pin(&mut self, stored: u64) {
         let at = self.append_at(stored);
         let appended = std::mem::take(&mut self.appended);
@@ -96,8 +95,7 @@ impl Draft {
         }
     }
 
-    /// Drops what was written from memory where the content from `start` on is in the store
-    /// now, as a chunk of `length` bytes.
+    /// Frees the written data in the `length` bytes at `start`, which are now stored as `chunk`.
     pub(super) fn spill(&mut self, start: u64, chunk: Etag, length: u64, stored: u64) {
         let border = self.append_at(stored);
         let end = start + length;
@@ -112,8 +110,8 @@ impl Draft {
         }
     }
 
-    /// What makes up a range of the content, which is cut at the end, over a stored content
-    /// of `stored` bytes.
+    /// Returns the parts that make up a range of the content over a stored content of `stored`
+    /// bytes. The range is clipped to the end of the content.
     pub(super) fn parts(&self, range: Range<u64>, stored: u64) -> Vec<Part> {
         let border = self.append_at(stored);
         let keep = self.keep.map_or(stored, |keep| keep.min(stored));
@@ -133,7 +131,7 @@ impl Draft {
     }
 }
 
-/// The part of a range that lies under no written piece.
+/// Adds the parts for a range that no write covers: stored bytes below `keep`, then zeros.
 fn below(parts: &mut Vec<Part>, range: Range<u64>, keep: u64) {
     if range.is_empty() {
         return;
@@ -147,7 +145,7 @@ fn below(parts: &mut Vec<Part>, range: Range<u64>, keep: u64) {
     }
 }
 
-/// `count` zeros.
+/// Returns `count` zero bytes.
 pub(super) fn zeros(count: u64) -> Bytes {
     BytesMut::zeroed(usize::try_from(count).expect("a part of a read or piece")).freeze()
 }

@@ -1,4 +1,5 @@
-//! What is known of an open file: its draft, and how far that is in the store.
+//! The in-memory state of an open file: its draft (the unflushed writes) and how much of the draft
+//! has been uploaded to the store.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
@@ -17,26 +18,26 @@ pub(crate) struct OpenFile {
     pub(super) ino: u64,
     pub(super) path: String,
     chain: Vec<u64>,
-    /// Held by whoever changes the draft, from the beginning of a write-back to its end.
+    /// Held while the draft is changed, and for the whole of a write-back.
     pub(super) changing: Mutex<()>,
-    /// How far the content is in the store already. Held by whoever carries it on; taken after
-    /// `changing` and before the state.
+    /// How much of the content has been uploaded. The uploading task holds this lock, which is
+    /// taken after `changing` and before `state`.
     pub(super) progress: Mutex<Option<Progress>>,
-    /// A task spills the draft.
+    /// Whether a task is spilling the draft to the store.
     pub(super) spilling: AtomicBool,
     pub(super) state: Mutex<State>,
     pub(super) reader: ChunkReader,
-    /// Bytes that the draft takes; 0 if there is none.
+    /// The draft's memory in bytes, or 0 if there is no draft.
     pub(super) memory: AtomicUsize,
-    /// When the oldest write came that is in the draft.
+    /// The time of the oldest write in the draft.
     pub(super) since: AtomicI64,
-    /// Until then it is not written back because of its age.
+    /// The periodic write-back skips this file until this time.
     pub(super) rests_until: AtomicI64,
-    /// How many handles may write.
+    /// The number of writable handles.
     writers: AtomicUsize,
 }
 
-/// A handle that may write, for as long as this lives.
+/// A guard that counts a handle as writable until it is dropped.
 pub(super) struct Writing(Arc<OpenFile>);
 
 impl Drop for Writing {
@@ -46,16 +47,16 @@ impl Drop for Writing {
 }
 
 pub(super) struct State {
-    /// The inode as last seen: what is read should it be gone.
+    /// The inode as it was last seen. Reads use it if the inode has been deleted.
     pub(super) inode: Option<Arc<CachedInode>>,
     pub(super) draft: Option<Arc<Draft>>,
-    /// Who wrote the draft: the author of what it becomes.
+    /// The caller that wrote the draft, who becomes the author of the version.
     pub(super) writer: Context,
-    /// When the draft was last written to: the file's time, before and after it is flushed.
+    /// The time of the last write, which is the file's modification time before and after a flush.
     pub(super) written: Timestamp,
-    /// Nothing below here has changed since the progress was last brought up to date.
+    /// No byte below this offset has changed since the upload progress was last updated.
     pub(super) intact: u64,
-    /// Keep from being collected what the draft has spilled.
+    /// Pins that protect the draft's spilled chunks from garbage collection.
     pub(super) pins: Vec<Arc<Pinned>>,
 }
 
@@ -99,18 +100,18 @@ impl OpenFile {
         self.writers.load(Ordering::Acquire)
     }
 
-    /// Bytes that the draft takes; 0 if there is none.
+    /// Returns the draft's memory in bytes, or 0 if there is no draft.
     pub(super) fn memory(&self) -> usize {
         self.memory.load(Ordering::Acquire)
     }
 
-    /// Answers what it was before.
+    /// Sets the draft's memory and returns the previous value.
     pub(super) fn set_memory(&self, bytes: usize) -> usize {
         self.memory.swap(bytes, Ordering::AcqRel)
     }
 
-    /// Whether something that was written before `then` waits to be written back. Not while
-    /// it rests after an earlier time.
+    /// Returns whether the draft holds a write from before `then`, unless the file is still pausing
+    /// after an earlier write-back.
     pub(super) fn is_due(&self, now: Timestamp, then: Timestamp) -> bool {
         let since = self.since.load(Ordering::Acquire);
         let rests = now.0 < self.rests_until.load(Ordering::Acquire);
@@ -125,25 +126,25 @@ impl OpenFile {
         self.ino
     }
 
-    /// The path it was opened by, and the inodes on it.
+    /// Returns the path that the file was opened by, and the inodes along that path.
     pub(crate) fn place(&self) -> (String, Vec<u64>) {
         (self.path.clone(), self.chain.clone())
     }
 }
 
-/// The beginning of a content, in the store.
+/// The leading part of a content that has already been uploaded.
 pub(super) struct Progress {
     pub(super) upload: Upload,
-    /// The etag of the version that the draft lies over.
+    /// The etag of the version that the draft overlays.
     pub(super) over: Bytes,
 }
 
-/// What a commit did with the chunks of a content.
+/// Whether a commit referenced the uploaded chunks of a content.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Chunks {
-    /// It refers to them.
+    /// The commit refers to the chunks.
     Listed,
-    /// It did not need them.
+    /// The commit did not need the chunks.
     Unlisted,
 }
 
@@ -155,13 +156,13 @@ impl Progress {
         }
     }
 
-    /// Whether what is stored is the beginning of a draft over this version, in which nothing
-    /// has changed below `intact`.
+    /// Returns whether the uploaded data is still the beginning of a draft that overlays the
+    /// version `over` and is unchanged below `intact`.
     pub(super) fn serves(&self, over: &Bytes, intact: u64) -> bool {
         self.over == *over && self.upload.size() <= intact
     }
 
-    /// What a draft over `content` goes on from, now that this is the file's version.
+    /// Updates the progress after `content` became the file's version, so the next draft reuses it.
     pub(super) fn committed(progress: &mut Option<Self>, content: &Stored, chunks: Chunks) {
         let Some(progress) = progress else {
             return;

@@ -1,4 +1,4 @@
-//! Names and metadata by inode number.
+//! Operations on directory entries and custom metadata that are addressed by inode number.
 
 use std::sync::Arc;
 
@@ -14,12 +14,12 @@ use crate::types::{At, Changed, DirEntry, Ino, KeyPresence, NewInode, Replace, S
 
 #[compile_once]
 impl Session {
-    /// Makes a file, a directory or a link under a name that is free.
+    /// Creates a file, a directory or a symbolic link under an unused name.
     ///
     /// # Errors
     ///
-    /// `AlreadyExists`; `NotFound` when the directory is gone, `WrongType` when it is none,
-    /// `LimitExceeded` for too long a name, `PermissionDenied`.
+    /// `AlreadyExists`, `NotFound` if the parent no longer exists, `WrongType` if it is not a
+    /// directory, `LimitExceeded` if the name is too long, and `PermissionDenied`.
     pub async fn make_at(
         &self,
         parent: Ino,
@@ -78,8 +78,8 @@ impl Session {
         self.caller.run(Step::ByInode(step), durability).await
     }
 
-    /// Moves a name, as [`rename`](Self::rename). An open file that takes the place of another comes
-    /// with what has been written to it.
+    /// Moves an entry, like [`rename`](Self::rename). An open file that replaces another file is
+    /// flushed first.
     ///
     /// # Errors
     ///
@@ -113,11 +113,11 @@ impl Session {
         Ok(())
     }
 
-    /// Gives a file or link another name.
+    /// Creates a hard link to a file or symbolic link.
     ///
     /// # Errors
     ///
-    /// As [`hard_link`](Self::hard_link); `NotFound` for a file that only handles hold.
+    /// The same as [`hard_link`](Self::hard_link), and `NotFound` for an open but unlinked file.
     pub async fn link_at(
         &self,
         ino: Ino,
@@ -133,7 +133,7 @@ impl Session {
         Ok(changed.into_stat())
     }
 
-    /// The directory that holds an inode's first name; the root's is itself.
+    /// Returns the directory that holds an inode's first name. The root is its own parent.
     ///
     /// # Errors
     ///
@@ -144,8 +144,8 @@ impl Session {
         Ok(Ino(chain[above]))
     }
 
-    /// As [`readdir`](Self::readdir), with the attributes of what is not gone since its name
-    /// was read.
+    /// Works like [`readdir`](Self::readdir), and adds the attributes of each entry that still
+    /// exists.
     ///
     /// # Errors
     ///
@@ -170,7 +170,7 @@ impl Session {
         Ok(entries)
     }
 
-    /// A custom metadata value of an inode.
+    /// Returns a custom metadata value of an inode.
     ///
     /// # Errors
     ///
@@ -182,11 +182,11 @@ impl Session {
         found.ok_or_else(|| no_such_key(key))
     }
 
-    /// The custom metadata keys of an inode, tags included.
+    /// Returns the custom metadata keys of an inode, including tags.
     ///
     /// # Errors
     ///
-    /// `PermissionDenied`; whatever the metastore answers.
+    /// `PermissionDenied`, and any error from the metastore.
     pub async fn metadata_keys(&self, ino: Ino) -> Result<Vec<String>> {
         self.caller.permit_inode(Action::Read, ino).await?;
         let view = self.zone.view(At::Latest).await?;
@@ -198,7 +198,7 @@ impl Session {
     ///
     /// # Errors
     ///
-    /// `AlreadyExists` or `NotFound` where `must` does not hold; as
+    /// `AlreadyExists` or `NotFound` if the condition `must` does not hold. Otherwise the same as
     /// [`set_metadata`](Self::set_metadata).
     pub async fn set_metadata_value(
         &self,

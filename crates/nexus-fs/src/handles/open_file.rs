@@ -1,4 +1,4 @@
-//! The state that all handles of an inode share.
+//! Reading, writing and flushing an open file, through the draft that all its handles share.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ use crate::types::{At, Ino, Stat};
 mod spill;
 
 impl State {
-    /// The inode as it is now; as it was, if it is gone.
+    /// Returns the current inode, or the last one seen if it has been deleted.
     async fn refresh(&mut self, zone: &Shared, ino: u64) -> Result<Arc<CachedInode>> {
         if let Some(now) = zone.view(At::Latest).await?.inode(ino).await? {
             self.inode = Some(now);
@@ -37,7 +37,7 @@ impl State {
         inode.ok_or_else(|| gone(ino))
     }
 
-    /// The draft, to be changed now, from an offset on.
+    /// Returns the draft, recording that it is about to change from the offset `from` onwards.
     fn draft(&mut self, session: &Session, from: u64) -> &mut Draft {
         self.intact = self.intact.min(from);
         self.written = session.zone.now();
@@ -45,20 +45,20 @@ impl State {
         Arc::make_mut(self.draft.get_or_insert_default())
     }
 
-    /// Forgets the draft, which is a version now.
+    /// Clears the draft after it has been committed as a version.
     fn committed(&mut self) {
         self.draft = None;
         self.pins = Vec::new();
     }
 
-    /// Forgets the draft, which is never to be one.
+    /// Discards the draft without committing it.
     fn drop_draft(&mut self) {
         self.committed();
         self.intact = 0;
     }
 
-    /// Whether there is a draft that must not be one version with what `context` writes: a version
-    /// has one author, and stands on one set of leases.
+    /// Returns whether there is a draft that cannot share a version with writes by `context`. A
+    /// version has one author and is fenced by one set of leases.
     fn is_of_another(&self, context: &Context) -> bool {
         let writer = &self.writer;
         self.draft.is_some()
@@ -68,8 +68,8 @@ impl State {
                 || writer.session != context.session)
     }
 
-    /// Keeps the draft for another try after a failed one. If that may have applied, or may
-    /// yet, what it appended must not be appended once more.
+    /// Keeps the draft for a retry after a failed commit. If that commit's outcome is unknown, the
+    /// appended data is fixed at its offset so that the retry cannot append it twice.
     fn keep_after(&mut self, error: &Error, stored: u64) {
         if let (Outcome::Unknown, Some(draft)) = (error.outcome(), &mut self.draft) {
             Arc::make_mut(draft).pin(stored);
@@ -130,7 +130,7 @@ impl OpenFile {
         read_parts(zone, &inode.record, &self.reader, parts).await
     }
 
-    /// Spills and writes back until there is room in memory for `more` bytes.
+    /// Spills and writes back drafts until `more` bytes fit in memory.
     pub(super) async fn make_room(self: &Arc<Self>, session: &Session, more: usize) -> Result<()> {
         if self.memory() + more > spill::memory_max(&session.zone) {
             self.spill(&session.zone).await?;
@@ -143,7 +143,7 @@ impl OpenFile {
             let Some(fullest) = handles.fullest_but(&failed) else {
                 return why.map_or(Ok(()), |error| Err(too_much_waits(error)));
             };
-            // One that cannot be written back is not to stop the writers of all others.
+            // One file that cannot be written back must not block the writers of all other files.
             if let Err(error) = fullest.write_back(session).await {
                 failed.push(fullest.ino());
                 why = Some(error);
@@ -152,7 +152,7 @@ impl OpenFile {
         Ok(())
     }
 
-    /// Writes at `offset`, or at the end; answers where the write ended.
+    /// Writes at `offset`, or at the end, and returns the offset at which the write ended.
     pub(super) async fn write(
         self: &Arc<Self>,
         session: &Session,
@@ -188,7 +188,7 @@ impl OpenFile {
         let _changing = self.changing.lock().await;
         let mut state = self.state_for(session).await?;
         let stored = state.refresh(&session.zone, self.ino).await?.record.size;
-        // Where it is extended, nothing changes before the end that it has.
+        // Extending a file changes nothing before its current end.
         let before = state
             .draft
             .as_ref()
@@ -200,11 +200,12 @@ impl OpenFile {
         Ok(())
     }
 
-    /// Makes the draft a version, not yet durable; says whether there was one.
+    /// Commits the draft as a version without waiting for durability. Returns whether there was
+    /// one.
     ///
     /// # Cancel safety
     ///
-    /// Dropped, it goes on in the background.
+    /// If the future is dropped, the write-back continues in the background.
     pub(super) async fn write_back(self: &Arc<Self>, session: &Session) -> Result<bool> {
         let (file, session) = (Arc::clone(self), session.clone());
         in_background(async move {
@@ -222,8 +223,8 @@ impl OpenFile {
         .await
     }
 
-    /// The state, for `session` to add to its draft: what others wrote is a version by then.
-    /// `changing` is held.
+    /// Locks the state so that `session` can add to the draft, first committing any draft of
+    /// another caller. The caller must hold `changing`.
     async fn state_for(&self, session: &Session) -> Result<MutexGuard<'_, State>> {
         let state = self.state.lock().await;
         if !state.is_of_another(&session.caller.context) {
@@ -234,8 +235,8 @@ impl OpenFile {
         Ok(self.state.lock().await)
     }
 
-    /// Makes the draft of somebody else a version, or drops it if the lease that it stands on was
-    /// lost: who wrote it is told by the check of a flush. `changing` is held.
+    /// Commits another caller's draft, or discards it if the lease that fences it was lost. The
+    /// draft's writer learns of the loss when it flushes. The caller must hold `changing`.
     async fn settle(&self, zone: &Arc<Shared>) -> Result<bool> {
         match self.store_draft(zone).await {
             Err(error) if is_of_lost_lease(&error) => {
@@ -248,8 +249,8 @@ impl OpenFile {
         }
     }
 
-    /// Forgets what could not be stored, if nobody is left to try again: who reads on is to find what
-    /// there is.
+    /// Discards a draft that could not be stored if no writable handle is left to retry, so that
+    /// the remaining readers see the committed content.
     pub(super) async fn give_up(&self, zone: &Shared) {
         let _changing = self.changing.lock().await;
         let mut state = self.state.lock().await;
@@ -259,7 +260,7 @@ impl OpenFile {
         }
     }
 
-    /// `changing` is held.
+    /// Stores and commits the draft. The caller must hold `changing`.
     async fn store_draft(&self, zone: &Arc<Shared>) -> Result<bool> {
         let mut progress = self.progress.lock().await;
         for attempt in 0..ATTEMPTS_MAX {
@@ -281,15 +282,15 @@ impl OpenFile {
             }
         }
         Err(Error::conflict(
-            "others replace this file faster than it can be written; flush it again",
+            "the file kept being replaced by other writers during the flush; flush it again",
         )
         .with("ino", self.ino)
         .with("attempts", ATTEMPTS_MAX))
     }
 
-    /// Makes `content` that of the file, and drops the draft; not if somebody has changed the
-    /// file since it was `before`. Says what became of the content's chunks. Readers wait: they
-    /// must see neither both nor none.
+    /// Commits `content` and clears the draft, unless the file has changed since `before`. Returns
+    /// whether the commit referenced the chunks. Readers wait meanwhile, so that they see the
+    /// writes exactly once: in the draft or in the new version.
     async fn commit_draft(
         &self,
         zone: &Arc<Shared>,
@@ -329,8 +330,8 @@ impl OpenFile {
     }
 }
 
-/// Runs something to its end, whether or not the caller waits for it. What has nothing to
-/// wait for is done in place: a task costs several times as much as a small version.
+/// Runs `work` to completion even if the caller stops waiting. Work that finishes on its first poll
+/// runs inline, because spawning a task costs several times as much as a small commit.
 pub(super) async fn in_background<T: Send + 'static>(
     work: impl Future<Output = Result<T>> + Send + 'static,
 ) -> Result<T> {
@@ -340,24 +341,31 @@ pub(super) async fn in_background<T: Send + 'static>(
     }
     let ended = tokio::spawn(work).await;
     ended.map_err(|why| {
-        Error::unavailable("the file was not written to the end; read it before you try again")
-            .because(why)
-            .outcome_unknown()
+        Error::unavailable(
+            "writing the file was interrupted and may or may not have succeeded; read the \
+             file before you try again",
+        )
+        .because(why)
+        .outcome_unknown()
     })?
 }
 
 fn too_much_waits(why: Error) -> Error {
-    Error::limit("too much waits to be written to open files; flush some of them").because(why)
+    Error::limit(
+        "the buffer for unflushed writes is full and could not be written back; flush some \
+         open files",
+    )
+    .because(why)
 }
 
 fn check_size(size: u64) -> Result<()> {
     if size <= CONTENT_BYTES_MAX {
         return Ok(());
     }
-    Err(Error::limit("a file has at most 64 GiB").with("size", size))
+    Err(Error::limit("a file cannot be larger than 64 GiB").with("size", size))
 }
 
-/// A range of what a draft makes of a stored content.
+/// Reads and concatenates the parts of a draft and of the stored content beneath it.
 async fn read_parts(
     zone: &Arc<Shared>,
     record: &InodeRecord,

@@ -1,4 +1,5 @@
-//! Which inodes are open in this process, and which are about to go.
+//! Tracks the inodes that are open in this process and those that are being removed, so that
+//! opening and removing an inode exclude each other.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,26 +15,26 @@ use super::file_state::OpenFile;
 #[derive(Default)]
 pub(crate) struct OpenInodes {
     inodes: Mutex<Inodes>,
-    /// Tells those who wait to open an inode that a removal is over.
+    /// Wakes the tasks that wait to open an inode when a removal has finished.
     removal_over: Notify,
-    /// Bytes that the drafts of all open files take.
+    /// The total memory of the drafts of all open files, in bytes.
     drafts: AtomicUsize,
 }
 
 #[derive(Default)]
 struct Inodes {
-    /// The open ones, each with how many handles it has.
+    /// The open inodes, each with its number of handles.
     open: HashMap<u64, (Arc<OpenFile>, usize)>,
-    /// Those that commits in the making remove, each with how many do.
+    /// The inodes that pending commits are removing, each with the number of those commits.
     going: HashMap<u64, usize>,
 }
 
-/// What became of a handle.
+/// The result of closing a handle.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Closed {
     OneOfMany,
     Last,
-    /// It is the last one, and somebody else has left something to be written back.
+    /// The handle is the last one and stays open, because another handle left unflushed writes.
     NotYet,
 }
 
@@ -42,7 +43,7 @@ impl OpenInodes {
         self.inodes.lock().open.contains_key(&ino)
     }
 
-    /// None if the inode is open.
+    /// Marks an inode as being removed. Returns `None` if the inode is open.
     pub(crate) fn begin_removal(self: &Arc<Self>, ino: u64) -> Option<Removal> {
         let mut inodes = self.inodes.lock();
         if inodes.open.contains_key(&ino) {
@@ -58,8 +59,8 @@ impl OpenInodes {
         inodes.open.get(&ino).map(|(file, _)| Arc::clone(file))
     }
 
-    /// Adds a handle; if the inode is about to go, answers what to wait for before it is
-    /// looked up again.
+    /// Adds a handle. If the inode is being removed, returns a notification to await before looking
+    /// it up again.
     pub(super) fn open(
         &self,
         ino: u64,
@@ -75,8 +76,8 @@ impl OpenInodes {
         Ok(Arc::clone(file))
     }
 
-    /// Takes a handle away; the last one only if nothing is left to be written back, or with
-    /// `all_the_same`.
+    /// Removes a handle. The last one is removed only if no writes are unflushed or `all_the_same`
+    /// is set.
     pub(super) fn close(&self, file: &OpenFile, all_the_same: bool) -> Closed {
         let mut inodes = self.inodes.lock();
         let Some((_, count)) = inodes.open.get_mut(&file.ino()) else {
@@ -94,7 +95,7 @@ impl OpenInodes {
         Closed::Last
     }
 
-    /// Bytes that the drafts of all open files take.
+    /// Returns the total memory of the drafts of all open files, in bytes.
     pub(super) fn memory(&self) -> usize {
         self.drafts.load(Ordering::Relaxed)
     }
@@ -104,7 +105,7 @@ impl OpenInodes {
         self.drafts.fetch_sub(before, Ordering::Relaxed);
     }
 
-    /// As [`count_draft`](Self::count_draft), by one who may come after the last close.
+    /// Works like [`count_draft`](Self::count_draft), but does nothing after the file's last close.
     pub(super) fn count_if_open(&self, file: &OpenFile, now: usize) {
         let inodes = self.inodes.lock();
         let open = inodes.open.get(&file.ino());
@@ -113,7 +114,7 @@ impl OpenInodes {
         }
     }
 
-    /// Those with a draft.
+    /// Returns the open files that have a draft.
     pub(super) fn drafted(&self) -> Vec<Arc<OpenFile>> {
         let inodes = self.inodes.lock();
         let files = inodes.open.values().map(|(file, _)| file);
@@ -123,7 +124,7 @@ impl OpenInodes {
             .collect()
     }
 
-    /// The file with the largest draft, but for these inodes.
+    /// Returns the file with the largest draft, excluding the inodes in `passed`.
     pub(super) fn fullest_but(&self, passed: &[u64]) -> Option<Arc<OpenFile>> {
         let inodes = self.inodes.lock();
         let drafts = inodes.open.values().map(|(file, _)| (file.memory(), file));
@@ -133,7 +134,7 @@ impl OpenInodes {
         Some(Arc::clone(fullest))
     }
 
-    /// Takes a handle away if it is not the last; says whether it did.
+    /// Removes a handle unless it is the last one. Returns whether it was removed.
     pub(super) fn leave(&self, file: &OpenFile) -> bool {
         let mut inodes = self.inodes.lock();
         let open = inodes.open.get_mut(&file.ino());
@@ -145,7 +146,7 @@ impl OpenInodes {
     }
 }
 
-/// An inode that a commit in the making removes. It cannot be opened until this is dropped.
+/// A guard for an inode that a pending commit removes. The inode cannot be opened while it exists.
 pub(crate) struct Removal {
     handles: Arc<OpenInodes>,
     ino: u64,

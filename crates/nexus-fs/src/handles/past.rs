@@ -1,4 +1,5 @@
-//! A past state of the zone by inode number, for who shows one as a directory.
+//! Read-only access by inode number to a past state of a zone, which a mount uses to show that
+//! state as a directory.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -24,17 +25,17 @@ use crate::steps::{is_a_directory, no_such_key, not_a_directory};
 use crate::types::{At, DirEntry, Ino, PastContent, Stat, Version};
 use crate::view::View;
 
-/// Directories whose place is kept in mind: in a past state it never changes.
+/// The maximum number of cached directory locations. In a past state they never change.
 const DIRECTORIES_MAX: usize = 256;
 
-/// Where an inode was: its path, and the inodes on it.
+/// The location that an inode had: its path, and the inodes along that path.
 type Located = (String, Vec<u64>);
 
-/// The zone as it was at a revision, by its inodes. It never changes. Cheap to clone.
+/// An immutable view of a zone at one revision, addressed by inode number. It is cheap to clone.
 ///
-/// Who may see what is decided as for reads by path: by the path that an inode had then. A file
-/// of several names whose first one lay, just then, in a deleted tree that was still being
-/// cleared away has a path only if another of its names is still one today.
+/// Access is decided as for reads by path, using the path that an inode had at that revision. One
+/// case is limited: if a hard-linked file's first name was then in a deleted tree that was still
+/// being purged, the file has a path only if one of its other names still exists today.
 #[derive(Clone)]
 pub struct PastZone {
     session: Session,
@@ -42,7 +43,7 @@ pub struct PastZone {
     directories: Arc<Mutex<HashMap<u64, Arc<Located>>>>,
 }
 
-/// A file as it was. Like a [`Handle`](super::Handle), it is authorized when it is opened.
+/// A file in a past state. Like a [`Handle`](super::Handle), it is authorised when it is opened.
 pub struct PastFile {
     session: Session,
     ino: Ino,
@@ -51,12 +52,12 @@ pub struct PastFile {
 
 #[compile_once]
 impl Session {
-    /// The zone as it was at a point; as it is now, where that names no other.
+    /// Returns a view of the zone at the point `at`. [`At::Latest`] selects the current revision.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for a revision that is still to come, `NotFound` for a point before
-    /// there was anything.
+    /// `InvalidArgument` for a revision in the future, and `NotFound` for a point before the zone
+    /// was created.
     pub async fn as_of(&self, at: At) -> Result<PastZone> {
         self.caller
             .permit(Action::Stat, "/", &[Ino::ROOT.0])
@@ -68,10 +69,10 @@ impl Session {
             directories: Arc::default(),
         };
         if snapshot.view().inode(Ino::ROOT.0).await?.is_none() {
-            return Err(
-                Error::not_found("there was no zone yet; name a later point")
-                    .with("revision", revision),
-            );
+            return Err(Error::not_found(
+                "the zone did not exist yet at this point; choose a later one",
+            )
+            .with("revision", revision));
         }
         Ok(snapshot)
     }
@@ -79,13 +80,13 @@ impl Session {
 
 #[compile_once]
 impl PastZone {
-    /// Which revision.
+    /// Returns the revision that this view shows.
     #[must_use]
     pub fn revision(&self) -> Revision {
         self.revision
     }
 
-    /// The entry of that name in a directory.
+    /// Returns the attributes of the entry `name` in a directory.
     ///
     /// # Errors
     ///
@@ -107,7 +108,7 @@ impl PastZone {
         self.stat(Ino(dentry.ino)).await
     }
 
-    /// The attributes of an inode.
+    /// Returns the attributes of an inode.
     ///
     /// # Errors
     ///
@@ -117,8 +118,8 @@ impl PastZone {
         self.stat(ino).await
     }
 
-    /// Up to `limit` entries of a directory after the name `after`, in byte order, with
-    /// attributes if `details`; none only at the end.
+    /// Returns up to `limit` entries of a directory that follow the name `after`, in byte order,
+    /// with attributes if `details` is set. The result is empty only at the end of the directory.
     ///
     /// # Errors
     ///
@@ -131,7 +132,7 @@ impl PastZone {
         details: bool,
     ) -> Result<Vec<DirEntry>> {
         if limit == 0 {
-            return Err(Error::limit("a page has at least one entry"));
+            return Err(Error::limit("the limit must be at least 1"));
         }
         let place = self.permit(Action::Stat, dir).await?;
         let (directory, chain) = &*place;
@@ -175,7 +176,7 @@ impl PastZone {
         })
     }
 
-    /// A custom metadata value.
+    /// Returns a custom metadata value of an inode.
     ///
     /// # Errors
     ///
@@ -186,7 +187,7 @@ impl PastZone {
         found.ok_or_else(|| no_such_key(key))
     }
 
-    /// The custom metadata keys, tags included.
+    /// Returns the custom metadata keys of an inode, including tags.
     ///
     /// # Errors
     ///
@@ -197,7 +198,7 @@ impl PastZone {
         Ok(all.into_keys().collect())
     }
 
-    /// The versions that a file had by then, newest first; at most `limit` of them.
+    /// Returns up to `limit` of the versions that a file had at this revision, newest first.
     ///
     /// # Errors
     ///
@@ -211,7 +212,7 @@ impl PastZone {
             .await
     }
 
-    /// The directory that held an inode's first name; the root's is itself.
+    /// Returns the directory that held an inode's first name. The root is its own parent.
     ///
     /// # Errors
     ///
@@ -223,7 +224,7 @@ impl PastZone {
         Ok(Ino(chain[above]))
     }
 
-    /// The path that an inode had: the first of its names.
+    /// Returns the path that an inode had, using the first of its names.
     ///
     /// # Errors
     ///
@@ -241,7 +242,7 @@ impl PastZone {
         }
     }
 
-    /// Where an inode was, if that may be done there.
+    /// Checks that `action` is permitted on an inode, and returns the inode's location.
     async fn permit(&self, action: Action, ino: Ino) -> Result<Arc<Located>> {
         let place = self.place_of(ino).await?;
         let asked = Asked::inode(ino.0);
@@ -274,7 +275,7 @@ impl PastZone {
             chain.push(ino.0);
             return Ok(Some(Arc::new((path, chain))));
         }
-        // By another of its names, perhaps.
+        // The inode may be reachable by another of its names.
         Ok(self.view().path_of(ino.0).await?.map(Arc::new))
     }
 
@@ -314,25 +315,25 @@ impl PastZone {
 
 #[compile_once]
 impl PastFile {
-    /// The inode.
+    /// Returns the file's inode number.
     #[must_use]
     pub fn ino(&self) -> Ino {
         self.ino
     }
 
-    /// The version that it is.
+    /// Returns the file's version number.
     #[must_use]
     pub fn version(&self) -> u64 {
         self.inode.record.version
     }
 
-    /// How many bytes it has.
+    /// Returns the file's size in bytes.
     #[must_use]
     pub fn size(&self) -> u64 {
         self.inode.record.size
     }
 
-    /// Up to `length` bytes from `offset`; fewer at the end of the file, none beyond it.
+    /// Reads up to `length` bytes at `offset`. The result is shorter at the end of the file.
     ///
     /// # Errors
     ///
@@ -350,12 +351,12 @@ impl PastFile {
         zone.tree.content.bytes(record, offset..end).await
     }
 
-    /// A file of this machine that has these bytes and is never written, if there is one by now.
-    /// Who reads it has no hash checked.
+    /// Returns an immutable local file that holds this content, if one exists. Reads from that file
+    /// bypass hash verification.
     ///
     /// # Errors
     ///
-    /// Those of the object store, `Unauthenticated`.
+    /// `Unauthenticated`, and any error from the object store.
     pub async fn local_file(&self) -> Result<Option<File>> {
         self.session.caller.check_goes_on()?;
         self.session
@@ -366,7 +367,7 @@ impl PastFile {
     }
 }
 
-/// Below, to have the kernel read a file by itself costs more than it saves.
+/// For smaller files, letting the kernel read a backing file directly costs more than it saves.
 const BACKED_BYTES_MIN: u64 = 64 << 10;
 
 #[async_trait]
@@ -388,7 +389,7 @@ impl PastContent for PastFile {
             return Ok(None);
         }
         let file = self.local_file().await?;
-        // What was cut short is for the store to report.
+        // Do not use a truncated file. A normal read through the store reports the damage.
         let is_whole = |file: &File| file.metadata().is_ok_and(|meta| meta.len() == self.size());
         Ok(file.filter(is_whole))
     }

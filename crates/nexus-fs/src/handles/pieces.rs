@@ -1,5 +1,5 @@
-//! Byte strings by where they lie; they do not overlap. They are in memory, or in a chunk that
-//! is in the store already.
+//! A map of non-overlapping byte strings by file offset, which holds a draft's writes. Each piece
+//! is either in memory or in a chunk that has already been stored.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -8,15 +8,15 @@ use bytes::{Bytes, BytesMut};
 
 use crate::etag::Etag;
 
-/// What a piece takes beside its bytes.
+/// The memory overhead of one piece.
 const PIECE_OVERHEAD_BYTES: usize = 128;
-/// Pieces that lie side by side are joined up to this size.
+/// Adjacent pieces are joined up to this size.
 const JOINED_BYTES_MAX: usize = 64 << 10;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Pieces {
     by_offset: BTreeMap<u64, Piece>,
-    /// What those in memory take.
+    /// The total memory of the pieces that are in memory.
     memory: usize,
 }
 
@@ -41,7 +41,7 @@ impl Piece {
         }
     }
 
-    /// That of a spilled one is nothing beside what it stands for.
+    /// Returns the piece's memory. A spilled piece counts as 0, because its overhead is negligible.
     fn memory(&self) -> usize {
         match self {
             Self::Memory(bytes) => bytes.len() + PIECE_OVERHEAD_BYTES,
@@ -65,13 +65,13 @@ impl Pieces {
         self.by_offset.is_empty()
     }
 
-    /// Where the last one ends.
+    /// Returns the offset at which the last piece ends.
     pub(super) fn end(&self) -> u64 {
         let last = self.by_offset.last_key_value();
         last.map_or(0, |(offset, piece)| end_of(*offset, piece))
     }
 
-    /// Bytes held in memory, with what each piece takes beside its own.
+    /// Returns the bytes held in memory, including each piece's overhead.
     pub(super) fn memory(&self) -> usize {
         self.memory
     }
@@ -87,7 +87,7 @@ impl Pieces {
         }
     }
 
-    /// Moves a piece in from elsewhere.
+    /// Inserts a piece that comes from another map.
     pub(super) fn put(&mut self, offset: u64, piece: Piece) {
         match piece {
             Piece::Memory(bytes) => self.write(offset, bytes),
@@ -98,8 +98,7 @@ impl Pieces {
         }
     }
 
-    /// Drops from memory what lies in a range, for it is in the store now, in `chunk` from
-    /// `start` on.
+    /// Frees the in-memory data in `range`, which is now stored in `chunk` at the offset `start`.
     pub(super) fn spill(&mut self, range: Range<u64>, chunk: Etag, start: usize) {
         let in_memory: Vec<Range<u64>> = self
             .touching(range.start, range.end)
@@ -115,8 +114,8 @@ impl Pieces {
         }
     }
 
-    /// Takes out the piece that ends at `offset`, if it comes right before `range` in the same
-    /// chunk; answers where both together lie.
+    /// Removes the piece that ends at `offset` if it directly precedes `range` in the same chunk.
+    /// Returns the file offset and chunk range of the combined piece.
     fn take_spilled_before(
         &mut self,
         offset: u64,
@@ -136,7 +135,7 @@ impl Pieces {
         (at, from..range.end)
     }
 
-    /// Takes out the piece that ends at `offset`, if `more` bytes can be joined to it.
+    /// Removes and returns the piece that ends at `offset`, if `more` bytes can be joined to it.
     fn take_before(&mut self, offset: u64, more: usize) -> Option<(u64, Bytes)> {
         let (start, piece) = self.by_offset.range(..offset).next_back()?;
         let (start, length) = (*start, piece.len());
@@ -155,14 +154,14 @@ impl Pieces {
         self.by_offset.insert(offset, piece);
     }
 
-    /// Takes out a piece that is there.
+    /// Removes the piece at `offset`, which must exist.
     fn remove(&mut self, offset: u64) -> Piece {
         let piece = self.by_offset.remove(&offset).expect("just found");
         self.memory -= piece.memory();
         piece
     }
 
-    /// Cuts pieces out of a range.
+    /// Removes all data in `range`, splitting the pieces at its ends.
     pub(super) fn clear(&mut self, range: Range<u64>) {
         let touched: Vec<u64> = self
             .touching(range.start, range.end)
@@ -180,7 +179,7 @@ impl Pieces {
         }
     }
 
-    /// The pieces within a range, cut at its ends, in order, with their offsets.
+    /// Returns the pieces within `range` in order, clipped to it, with their offsets.
     pub(super) fn within(&self, range: Range<u64>) -> impl Iterator<Item = (u64, Piece)> {
         self.touching(range.start, range.end)
             .map(move |(offset, piece)| {
@@ -212,7 +211,7 @@ fn part(offset: u64, piece: &Piece, part: Range<u64>) -> Piece {
     piece.slice(index(part.start - offset)..index(part.end - offset))
 }
 
-/// A part that stays of a piece; copied if it would keep a much larger buffer in memory.
+/// Returns the remaining part of a piece, copied if it would keep a much larger buffer alive.
 fn rest(offset: u64, piece: &Piece, range: Range<u64>) -> Piece {
     match part(offset, piece, range) {
         Piece::Memory(rest) if rest.len() < piece.len() / 2 => {
@@ -222,7 +221,7 @@ fn rest(offset: u64, piece: &Piece, range: Range<u64>) -> Piece {
     }
 }
 
-/// Appends in place, unless somebody reads the piece just now.
+/// Appends in place, or copies the piece if a reader currently shares it.
 fn joined(piece: Bytes, more: &[u8]) -> Bytes {
     let mut whole = piece.try_into_mut().unwrap_or_else(|shared| {
         let mut copy = BytesMut::with_capacity(shared.len() + more.len());

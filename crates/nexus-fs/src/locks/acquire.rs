@@ -1,4 +1,5 @@
-//! Being granted a lease, at once or after those who came before.
+//! Acquiring a lease, either immediately or by waiting in the lock's first-come, first-served
+//! queue.
 
 use std::time::Duration;
 
@@ -20,39 +21,41 @@ use crate::records;
 use crate::session::Session;
 use crate::steps::ATTEMPTS_MAX;
 
-/// A place in the queue ends by itself after so long, should nobody be left who stands for it.
+/// A queue entry expires after this time unless its waiter renews it.
 const PRESENCE: Duration = Duration::from_secs(30);
-/// Or so long after the end of its wait, if that is sooner.
+/// A new queue entry expires this long after its wait ends, if that is sooner.
 const LAST_TRY: Duration = Duration::from_secs(2);
-/// How often whoever stands for it says so.
+/// How often a waiter renews its queue entry.
 const PRESENT_EVERY: Duration = Duration::from_secs(10);
 
-/// What became of a claim.
+/// The result of one attempt to acquire a lease.
 enum Claimed {
     Granted(Lease),
-    /// Others are before.
+    /// Other holders or waiters come first. The time is when the first of them expires.
     Taken(Standing, Timestamp),
 }
 
 #[compile_once]
 impl Session {
-    /// Asks for a lease on a resource: a file or directory, `/a/path` or `ino:42`, or a free
-    /// name, `name:deploy`. One who waits is served before all who come later, also before
-    /// those who could hold the lock together with its holders. Leases do not nest: whoever
-    /// holds an exclusive one and asks again waits for itself.
+    /// Acquires a lease on a resource, which is a file or directory (`/a/path` or `ino:42`) or an
+    /// arbitrary name (`name:deploy`).
     ///
-    /// Takes the right to write what it is on; a free name, the root.
+    /// Waiters are served in order of arrival, even if a later request could share the lock with
+    /// its current holders. Leases are not reentrant: a caller that holds an exclusive lease and
+    /// requests another waits for itself.
+    ///
+    /// The caller needs write access to the resource, or to the root for an arbitrary name.
     ///
     /// # Errors
     ///
-    /// `Conflict`, with who holds it, when the lock is taken until the wait ends, and for a
-    /// counting lock in use with another number of permits; `NotFound`; `PermissionDenied`;
-    /// `InvalidArgument` for a resource, a time to live, a wait or permits that cannot be;
-    /// `LimitExceeded` when too many wait for it or share it.
+    /// `Conflict`, naming the holder, if the lock is still held when the wait ends. Also `Conflict`
+    /// if a counting lock is in use with a different number of permits. `InvalidArgument` for an
+    /// invalid resource, time to live, wait or number of permits. `LimitExceeded` if the lock has
+    /// too many waiters or holders. Also `NotFound` and `PermissionDenied`.
     ///
     /// # Cancel safety
     ///
-    /// Dropped, it leaves the queue, and a lease that was just being granted is given back.
+    /// Dropping the future leaves the queue, and releases a lease that was just being granted.
     pub async fn acquire_lock(&self, resource: &str, options: AcquireOptions) -> Result<Lease> {
         check(&options)?;
         let mut target = lock_target(&self.caller, resource, Action::Write).await?;
@@ -76,7 +79,7 @@ impl Session {
             .map_or(end, |deadline| end.min(deadline))
     }
 
-    /// Grants a lease unless others are before.
+    /// Grants a lease unless other holders or waiters come first.
     async fn claim(
         &self,
         target: &mut Target,
@@ -110,7 +113,7 @@ impl Session {
         Err(too_busy(target))
     }
 
-    /// Commits a lease; `None` after a lost race.
+    /// Commits a lease, or returns `None` if a concurrent change won the race.
     async fn grant(
         &self,
         target: &Target,
@@ -164,7 +167,7 @@ impl Session {
         )))
     }
 
-    /// Takes the last place in the queue.
+    /// Joins the end of the queue.
     async fn join_queue(
         &self,
         target: &Target,
@@ -197,7 +200,7 @@ impl Session {
         Err(too_busy(target))
     }
 
-    /// Waits for those before, until the lease is granted.
+    /// Waits in the queue until the lease is granted or the deadline passes.
     async fn wait_in_queue(
         &self,
         mut target: Target,
@@ -236,7 +239,7 @@ impl Session {
         }
     }
 
-    /// Says that a place in the queue is still taken by somebody, who may still ask.
+    /// Renews a queue entry, after checking that the waiter still has access.
     async fn stay_in_queue(
         &self,
         target: &mut Target,
@@ -257,8 +260,8 @@ impl Session {
         Err(place_lost(target))
     }
 
-    /// Commits a change that stamps a row; `None` after a lost race. When the caller goes away
-    /// meanwhile, the row goes too.
+    /// Commits a change that adds a stamped row, or returns `None` if it lost a race. If the caller
+    /// is cancelled meanwhile, the row is removed again.
     async fn put_row(
         &self,
         target: &Target,
@@ -293,7 +296,8 @@ impl Session {
 }
 
 impl LockCommit {
-    /// Insists that nobody has come after those who were read, or after the floor.
+    /// Guards the commit against rows added after those in `read`, or after `floor` if there are
+    /// none.
     fn nobody_after(&mut self, prefix: &[u8], read: &[Row], floor: Revision) {
         let last = read.last().map_or(floor, |row| Revision(row.stamp));
         let later = keys::stamped_after(prefix, last);
@@ -309,23 +313,27 @@ fn check_queue(target: &Target, standing: &Standing, now: Timestamp) -> Result<(
     if live(&standing.queue, now).count() < WAITERS_MAX {
         return Ok(());
     }
-    Err(Error::limit("too many wait for this lock; try again later")
-        .with("resource", target.shown())
-        .with("limit", WAITERS_MAX))
+    Err(
+        Error::limit("too many callers are waiting for this lock; try again later")
+            .with("resource", target.shown())
+            .with("limit", WAITERS_MAX),
+    )
 }
 
 fn place_lost(target: &Target) -> Error {
     Error::conflict(
-        "the place in the queue was lost, because the node stood still for too long; ask again",
+        "the request lost its place in the lock's queue because the node was stalled for \
+         too long; request the lock again",
     )
     .with("resource", target.shown())
 }
 
-/// Why there was no lease.
+/// Returns the error for a lock that could not be acquired in time.
 fn taken(target: &Target, standing: &Standing, now: Timestamp) -> Error {
-    let error =
-        Error::conflict("the lock is taken; wait for it longer, or ask its holder to release it")
-            .with("resource", target.shown());
+    let error = Error::conflict(
+        "the lock is held by someone else; wait longer, or ask the holder to release it",
+    )
+    .with("resource", target.shown());
     let error = match live(&standing.leases, now).next() {
         Some(row) => with_holder(error, row),
         None => error,

@@ -1,4 +1,4 @@
-//! Changes that stand on a lease.
+//! Fencing: the guards that let a change commit only while the leases it names are held.
 
 use nexus_kernel::{Error, Guard, Kind, Result, Timestamp};
 use nexus_service_api::{Action, FENCES_MAX, Fence};
@@ -8,16 +8,19 @@ use super::rows::{lease_key, read_lease};
 use crate::caller::Caller;
 use crate::time::format_rfc3339;
 
-/// What holds for as long as the leases that a request stands on do, if they are in force at
-/// `now`.
+/// Checks that every lease fencing a request is live at `now`, and returns guards that fail if one
+/// of those leases changes.
 ///
 /// # Errors
 ///
-/// `Conflict` when one is not; `PermissionDenied` for a resource that the caller may not read.
+/// `Conflict` if a lease is not held, and `PermissionDenied` if the caller may not read its
+/// resource.
 pub(crate) async fn fence_guards(caller: &Caller, now: Timestamp) -> Result<Vec<Guard>> {
     let fences = &caller.context.fences;
     if fences.len() > FENCES_MAX {
-        return Err(Error::limit("a request carries up to 8 fences").with("fences", fences.len()));
+        return Err(
+            Error::limit("a request can have at most 8 fences").with("fences", fences.len())
+        );
     }
     let mut guards = Vec::with_capacity(fences.len());
     for fence in fences {
@@ -26,19 +29,23 @@ pub(crate) async fn fence_guards(caller: &Caller, now: Timestamp) -> Result<Vec<
     Ok(guards)
 }
 
-/// What holds for as long as a lease is not touched, if it is in force at `now`.
+/// Checks that one lease is live at `now`, and returns a guard on its row.
 async fn fence_guard(caller: &Caller, fence: &Fence, now: Timestamp) -> Result<Guard> {
     let target = match leased_target(caller, &fence.resource, Action::Read).await {
         Err(error) if error.kind() == Kind::NotFound => {
             return Err(stale(
                 fence,
-                "there is nothing at that path; renames do not matter to ino:",
+                "nothing exists at this path; name the resource as ino:NUMBER to follow \
+                 renames",
             ));
         }
         target => target?,
     };
     let Some(row) = read_lease(&caller.tree, &target.lock, fence.token).await? else {
-        return Err(stale(fence, "it was released, has expired or was forced"));
+        return Err(stale(
+            fence,
+            "the lease was released, has expired or was ended by force",
+        ));
     };
     if row.is_live(now) {
         return Ok(Guard::RevisionIs(
@@ -46,17 +53,20 @@ async fn fence_guard(caller: &Caller, fence: &Fence, now: Timestamp) -> Result<G
             row.revision,
         ));
     }
-    Err(stale(fence, "it has expired").with("expired", format_rfc3339(row.until())))
+    Err(stale(fence, "the lease has expired").with("expired", format_rfc3339(row.until())))
 }
 
-/// Whether a change was refused because the lease that it stands on is not held.
+/// Returns whether a change was refused because a lease that fences it is not held.
 pub(crate) fn is_of_lost_lease(error: &Error) -> bool {
     error.kind() == Kind::Conflict && error.fact("token").is_some()
 }
 
 fn stale(fence: &Fence, reason: &'static str) -> Error {
-    Error::conflict("the lease that this change stands on is not held; acquire the lock again and look at what has changed")
-        .with("resource", crate::path::shown(&fence.resource))
-        .with("token", fence.token)
-        .with("reason", reason)
+    Error::conflict(
+        "the lease that fences this change is not held; acquire the lock again and check what \
+         has changed",
+    )
+    .with("resource", crate::path::shown(&fence.resource))
+    .with("token", fence.token)
+    .with("reason", reason)
 }

@@ -1,15 +1,15 @@
-//! Where the leases of locks begin.
+//! A cache of the revision from which the scan for each lock's leases can start.
 
 use bytes::Bytes;
 use nexus_kernel::Revision;
 use quick_cache::sync::Cache;
 
-/// How many locks' floors are kept in memory.
+/// The number of locks whose floors are cached.
 const FLOORS_KEPT: usize = 10_000;
 
-/// From where on leases of locks have to be looked for: a revision at which an earlier one was
-/// not there, as none can come later. So a lock that is taken and released again and again is
-/// not read through all that was removed, which stores keep for a while.
+/// The floor of each lock: a revision such that no lease at or below it exists or can appear later.
+/// Scans start at the floor, so reading a frequently used lock does not pass over all its deleted
+/// rows, which stores keep for a while.
 pub(crate) struct Floors(Cache<Bytes, Revision>);
 
 impl Default for Floors {
@@ -23,7 +23,7 @@ impl Floors {
         self.0.get(lock).unwrap_or(Revision::ZERO)
     }
 
-    /// What a look at a lock tells: the first of its leases, if it has any.
+    /// Raises a lock's floor after a scan at `seen_at`. `first` is the oldest lease found, if any.
     pub(super) fn learn(
         &self,
         lock: &Bytes,

@@ -1,4 +1,4 @@
-//! What can be done with a lease: extending it, giving it up, taking it away.
+//! Extending a lease, releasing it, and ending it by force.
 
 use std::time::Duration;
 
@@ -20,14 +20,14 @@ use crate::time::format_rfc3339;
 
 #[compile_once]
 impl Session {
-    /// Lets a lease hold for `ttl` from now on; never for less long than it did. The resource
-    /// may be named in any way that leads to it.
+    /// Extends a lease to `ttl` from now. A lease is never shortened. The resource may be given by
+    /// any path or name that resolves to it.
     ///
     /// # Errors
     ///
-    /// `Conflict` when the lease has expired, or was taken away, and another holds the lock;
-    /// `NotFound` when nobody does; `PermissionDenied` for a lease of another principal;
-    /// `InvalidArgument` for a time to live that cannot be.
+    /// `Conflict` if the lease has expired, or if it has ended and another caller holds the lock.
+    /// `NotFound` if the lease has ended and nobody holds the lock. `PermissionDenied` for another
+    /// principal's lease. `InvalidArgument` for an invalid time to live.
     pub async fn extend_lock(
         &self,
         resource: &str,
@@ -54,13 +54,13 @@ impl Session {
         Err(too_busy(&target))
     }
 
-    /// Gives a lease up, and lets the next one have it.
+    /// Releases a lease and wakes the next waiter.
     ///
     /// # Errors
     ///
-    /// As [`extend_lock`](Self::extend_lock); so whoever releases a lease in time knows that it
-    /// was held all along. Who may not read what the lock is on is told no more than `NotFound`
-    /// of what others hold.
+    /// The same as [`extend_lock`](Self::extend_lock), so a successful release proves that the
+    /// lease was held throughout. A caller that may not read the resource gets only `NotFound` for
+    /// the leases of others.
     pub async fn release_lock(
         &self,
         resource: &str,
@@ -80,18 +80,18 @@ impl Session {
         Err(too_busy(&target))
     }
 
-    /// Ends leases whoever holds them: one, or all on the resource. Their holders can write no
-    /// more with them as a fence, and learn of it when they next use them. It is on record in
-    /// the operation log as `lock_force`, with who did it.
+    /// Ends one lease, or all leases on the resource, regardless of who holds them. The holders can
+    /// no longer use the leases as fences, and find out when they next try. The operation log
+    /// records a `lock_force` with the caller as its actor.
     ///
-    /// One's own leases anybody may end so, also from another session and without the token;
-    /// those of others take an administrator. What has expired and was not cleared away yet counts
-    /// for nothing and may be ended by anybody, as if it asked for the lock: it is on record as
-    /// `lock_expire`.
+    /// Any caller may end its own leases this way, even from another session and without the token.
+    /// Ending the leases of others requires administrator rights. Any caller may end an expired
+    /// lease that has not been purged yet, just as acquiring the lock would; the log records that
+    /// as `lock_expire`.
     ///
     /// # Errors
     ///
-    /// `NotFound` when there is no such lease; `PermissionDenied`.
+    /// `NotFound` if there is no such lease, and `PermissionDenied`.
     pub async fn force_unlock(&self, resource: &str, token: Option<u64>) -> Result<Forced> {
         let target = lock_target(&self.caller, resource, Action::Write).await?;
         for _ in 0..ATTEMPTS_MAX {
@@ -125,7 +125,7 @@ impl Session {
         Err(too_busy(&target))
     }
 
-    /// A lease that the caller holds.
+    /// Reads a lease and checks that the caller holds it.
     async fn own_lease(&self, target: &Target, token: u64) -> Result<Row> {
         let found = read_lease(&self.zone, &target.lock, token).await?;
         let row = match found {
@@ -143,8 +143,8 @@ impl Session {
         )
     }
 
-    /// Why the caller has no such lease. Whether another has it, and who holds the lock, is said
-    /// to those who may read what it is on.
+    /// Returns the error for a lease that the caller does not hold. The error names other holders
+    /// only if the caller may read the resource.
     async fn not_held(&self, target: &Target, token: u64, others: Option<Row>) -> Result<Error> {
         let may_read = seen(permit_lock(&self.caller, &mut target.clone(), Action::Read).await)?;
         if may_read.is_none() {
@@ -152,8 +152,8 @@ impl Session {
         }
         if let Some(row) = others {
             return Ok(Error::denied(
-                "this lease is another's; only its holder extends or releases it, and an \
-                 administrator can force it",
+                "the lease belongs to another principal; only its holder can extend or \
+                 release it, but an administrator can end it by force",
             )
             .with("resource", target.shown())
             .with("token", token)
@@ -169,13 +169,14 @@ fn lost(target: &Target, token: u64, standing: &Standing, now: Timestamp) -> Err
         return nobody_holds(target).with("token", token);
     };
     let error = Error::conflict(
-        "this lease has ended, and another holds the lock; acquire it again before going on",
+        "the lease has ended and someone else holds the lock; acquire it again before you \
+         continue",
     );
     let error = error.with("resource", target.shown()).with("token", token);
     with_holder(error, row)
 }
 
 pub(super) fn nobody_holds(target: &Target) -> Error {
-    Error::not_found("nobody holds such a lease; it was released, has expired or was forced")
+    Error::not_found("there is no such lease; it was released, has expired or was ended by force")
         .with("resource", target.shown())
 }

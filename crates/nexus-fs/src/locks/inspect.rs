@@ -1,4 +1,4 @@
-//! Who holds what.
+//! Inspecting and listing locks, with their holders and waiters.
 
 use bytes::Bytes;
 use nexus_kernel::{Error, KeyRange, Kind, Result, Revision, Timestamp};
@@ -16,23 +16,23 @@ use crate::records::unreadable;
 use crate::session::Session;
 use crate::types::Ino;
 
-/// Largest page of locks.
+/// The maximum number of locks in one page.
 pub const LOCKS_LIMIT_MAX: usize = 1000;
-/// Most locks that a page looks at for its filters; past that it returns what it has and a
-/// cursor.
+/// The maximum number of locks examined for one page. The page then ends early, with a cursor.
 const LOOK_MAX: usize = 10_000;
-/// Most leases and waiters in a page.
+/// A page ends once it has this many leases and waiters.
 const ROWS_MAX: usize = 10_000;
 
 #[compile_once]
 impl Session {
-    /// Who holds a lock and who waits for it.
+    /// Returns the holders and waiters of a lock.
     ///
-    /// Takes the right to read what it is on.
+    /// The caller needs read access to the resource.
     ///
     /// # Errors
     ///
-    /// `NotFound` when nobody does, or when there is nothing there; `PermissionDenied`.
+    /// `NotFound` if the lock has no holder or waiter, or the resource does not exist. Also
+    /// `PermissionDenied`.
     pub async fn inspect_lock(&self, resource: &str) -> Result<LockState> {
         let target = lock_target(&self.caller, resource, Action::Read).await?;
         let standing = self.zone.standing(&target.lock).await?;
@@ -40,15 +40,16 @@ impl Session {
         state.ok_or_else(|| nobody_holds(&target))
     }
 
-    /// The locks that somebody holds or waits for, of those that the caller may read.
+    /// Lists the locks that have a holder or a waiter and whose resources the caller may read.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for a bad cursor or path, `LimitExceeded` for too large a page.
+    /// `InvalidArgument` for an invalid cursor or path, and `LimitExceeded` if the limit is too
+    /// large.
     pub async fn list_locks(&self, query: LockQuery) -> Result<LockPage> {
         let limit = if query.limit == 0 { 100 } else { query.limit };
         if limit > LOCKS_LIMIT_MAX {
-            return Err(Error::limit("a page of locks has at most 1000").with("limit", limit));
+            return Err(Error::limit("the limit must be at most 1000 locks").with("limit", limit));
         }
         let prefix = query
             .path_prefix
@@ -56,7 +57,7 @@ impl Session {
             .map(path::normalize)
             .transpose()?;
         let names_too = prefix.is_none() && self.sees_names().await?;
-        // A cursor names where the look ended: never at a name that is not to be told.
+        // A cursor reveals where the scan ended, so never scan names that the caller may not see.
         let mut rest = match names_too {
             true => keys::all_locks(),
             false => keys::locks_of_inodes(),
@@ -93,7 +94,7 @@ impl Session {
         seen(permit_names(&self.caller, Action::Read).await).map(|seen| seen.is_some())
     }
 
-    /// The first lock of a range that has a row.
+    /// Returns the key prefix of the first lock that has a row in `range`.
     async fn first_lock(&self, range: &KeyRange) -> Result<Option<Bytes>> {
         let Some(entry) = self.zone.first_row(range.clone()).await? else {
             return Ok(None);
@@ -102,9 +103,10 @@ impl Session {
         Ok(Some(Bytes::copy_from_slice(row.lock)))
     }
 
-    /// What a lock is on, if the caller may read that; names are asked for before.
+    /// Returns a lock's resource if the caller may read it. Access to arbitrary names must have
+    /// been checked already.
     async fn seen_target(&self, lock: &[u8]) -> Result<Option<Target>> {
-        // Any stamp makes a key of a row of it.
+        // Any stamp gives a valid row key of this lock, which can then be parsed.
         let key = keys::stamped(&keys::lock_leases(lock), Revision::ZERO);
         let row = keys::parse_lock(&key).ok_or_else(|| unreadable("row of a lock"))?;
         match row.on {
@@ -117,7 +119,7 @@ impl Session {
     }
 }
 
-/// Nothing instead of what the caller may not see, or is gone.
+/// Converts `PermissionDenied` and `NotFound` to `None`.
 pub(super) fn seen<T>(found: Result<T>) -> Result<Option<T>> {
     match found {
         Ok(found) => Ok(Some(found)),
@@ -141,7 +143,7 @@ fn concerns(state: &LockState, who: Option<&str>) -> bool {
     })
 }
 
-/// A lock as people see it; none if nobody holds it or waits for it.
+/// Builds the public state of a lock, or returns `None` if it has no live holder or waiter.
 fn state(target: &Target, standing: &Standing, now: Timestamp) -> Option<LockState> {
     let leases = live(&standing.leases, now).map(|row| lease_of(target, row));
     let state = LockState {
@@ -167,7 +169,7 @@ fn waiter(row: &Row) -> Waiter {
 fn parse_cursor(cursor: &str, locks: &KeyRange) -> Result<Bytes> {
     let start = hex::decode(cursor).ok().map(Bytes::from);
     start.filter(|start| locks.contains(start)).ok_or_else(|| {
-        Error::invalid("unknown cursor; use one that a page of locks gave")
+        Error::invalid("unknown cursor; use the cursor from the previous page of locks")
             .with("cursor", path::shown(cursor))
     })
 }

@@ -1,15 +1,15 @@
-//! Who may have a lock: decided from what is stored of it and the time, and from nothing else.
+//! Decides whether a lease can be granted, using only the lock's stored rows and the current time.
 
 use nexus_kernel::{Error, Result, Timestamp};
 
 use super::rows::{Row, Standing};
 use super::{LEASES_MAX, LockMode};
 
-/// Somebody who asks for a lease.
+/// A request for a lease.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Claim {
     pub mode: LockMode,
-    /// The place in the queue, of those who have one.
+    /// The requester's place in the queue, if it has one.
     pub place: Option<u64>,
     pub now: Timestamp,
 }
@@ -18,17 +18,17 @@ pub(super) struct Claim {
 pub(super) enum Verdict {
     /// The lease may be granted.
     Free,
-    /// Others are before; when that may change by the passing of time alone.
+    /// Other holders or waiters come first. `until` is when the first of them expires.
     Taken { until: Timestamp },
 }
 
-/// Whether a claim can be granted. Fair: nobody passes one who waits and came before, though
-/// both could hold the lock together.
+/// Decides whether a claim can be granted. The order is fair: a claim never overtakes an earlier
+/// waiter, even if both could hold the lock together.
 ///
 /// # Errors
 ///
-/// `Conflict` for a counting lock that is in use with another number of permits;
-/// `LimitExceeded` when too many share the lock.
+/// `Conflict` for a counting lock that is in use with a different number of permits, and
+/// `LimitExceeded` if the lock has too many holders.
 pub(super) fn judge(standing: &Standing, claim: Claim) -> Result<Verdict> {
     let holders: Vec<&Row> = live(&standing.leases, claim.now).collect();
     let queue = live(&standing.queue, claim.now);
@@ -42,14 +42,14 @@ pub(super) fn judge(standing: &Standing, claim: Claim) -> Result<Verdict> {
     if !goes_with(claim.mode, &holders) {
         let until = holders.iter().map(|row| row.until()).min();
         return Ok(Verdict::Taken {
-            until: until.expect("nobody is kept out where nobody is in"),
+            until: until.expect("a claim conflicts only if there is a holder"),
         });
     }
     if holders.len() >= LEASES_MAX {
-        return Err(
-            Error::limit("too many share this lock; try again when some have released it")
-                .with("limit", LEASES_MAX),
-        );
+        return Err(Error::limit(
+            "this lock has too many holders; try again after some have released it",
+        )
+        .with("limit", LEASES_MAX));
     }
     Ok(Verdict::Free)
 }
@@ -58,8 +58,7 @@ pub(super) fn live(rows: &[Row], now: Timestamp) -> impl Iterator<Item = &Row> {
     rows.iter().filter(move |row| row.is_live(now))
 }
 
-/// What has expired and goes when somebody is granted a lease: leases, and places before one's
-/// own.
+/// Returns the expired rows that a grant removes, limited to stamps below `before` if it is given.
 pub(super) fn expired(
     rows: &[Row],
     now: Timestamp,
@@ -79,7 +78,7 @@ fn goes_with(mode: LockMode, holders: &[&Row]) -> bool {
     }
 }
 
-/// Whether all who hold a counting lock, and wait for it, count alike.
+/// Checks that all holders and waiters of a counting lock use the requested number of permits.
 pub(super) fn check_permits<'r>(
     asked: LockMode,
     used: impl Iterator<Item = &'r Row>,
@@ -94,8 +93,8 @@ pub(super) fn check_permits<'r>(
     match counts.find(|permits| *permits != asked) {
         None => Ok(()),
         Some(permits) => Err(Error::conflict(
-            "this counting lock is in use with another number of permits; ask for the same number, \
-             or wait until nobody uses it",
+            "this counting lock is in use with a different number of permits; request the \
+             same number, or wait until the lock is unused",
         )
         .with("permits", permits)
         .with("asked", asked)),

@@ -1,13 +1,13 @@
-//! What locks keep in memory.
+//! The in-memory state of a zone's locks. Leases and queues themselves are in the metastore.
 
 use super::floors::Floors;
 use super::waiting::Waiting;
 use crate::path_locks::PathLocks;
 
-/// What is remembered of locks while the zone is served.
+/// The state of locks that is kept while the zone is open.
 #[derive(Default)]
 pub(crate) struct LocksInMemory {
-    /// Names of locks that are being asked for.
+    /// Serialises attempts to acquire the same lock, by the lock's name.
     pub(super) acquiring: PathLocks,
     pub(super) floors: Floors,
     pub(super) waiting: Waiting,

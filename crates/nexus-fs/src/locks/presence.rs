@@ -1,4 +1,5 @@
-//! Callers who go away: what they had begun is seen through and then taken back.
+//! Cancellation safety for locks. If a caller is cancelled, its commit in flight runs to
+//! completion, and the lease or queue entry that it created is then removed.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -13,8 +14,7 @@ use tokio::sync::Notify;
 
 use crate::shared::Shared;
 
-/// Work that goes on in the background when nobody waits for it any more; what it answers is
-/// then dropped.
+/// A future that continues in the background if it is dropped. Its result is then discarded.
 pub(super) struct SeenThrough<T: Send + 'static>(Option<BoxFuture<'static, T>>);
 
 impl<T: Send + 'static> SeenThrough<T> {
@@ -45,8 +45,8 @@ impl<T: Send + 'static> Drop for SeenThrough<T> {
     }
 }
 
-/// A row of a lock that somebody present stands for: a lease on its way to its holder, or a
-/// place in the queue. Dropped, the row goes; if that fails, its time ends it.
+/// A guard for a lock's row: a lease that its holder has not received yet, or a queue entry.
+/// Dropping the guard removes the row. If the removal fails, the row expires eventually.
 pub(super) struct Tenure {
     zone: Arc<Shared>,
     lock: Bytes,
@@ -64,7 +64,7 @@ impl Tenure {
         }
     }
 
-    /// The row stays, or is gone already.
+    /// Disarms the guard, because the row should stay or has already been removed.
     pub(super) fn keep(mut self) {
         self.kept = true;
     }
@@ -82,16 +82,20 @@ impl Drop for Tenure {
         runtime.spawn(async move {
             let (guards, ops) = (vec![Guard::Present(key.clone())], vec![Op::Delete(key)]);
             if let Err(error) = zone.commit_rows(guards, ops, Durability::Relaxed).await {
-                tracing::warn!(?error, "a row of a lock stays until its time ends");
+                tracing::warn!(
+                    ?error,
+                    "failed to remove an abandoned lease or queue entry; it stays until it \
+                     expires"
+                );
             }
             zone.locks.waiting.ring(&lock);
         });
     }
 }
 
-/// A place in the queue whose holder is here. Dropped, it is given up.
+/// The queue entry of a waiter in this process. Dropping it leaves the queue.
 pub(super) struct QueuePlace {
-    /// The revision of the commit that joined the queue: the order.
+    /// The revision of the commit that joined the queue, which determines the order.
     pub number: u64,
     bell: Arc<Notify>,
     row: Option<Tenure>,
@@ -107,27 +111,32 @@ impl QueuePlace {
     }
 
     fn row(&self) -> &Tenure {
-        self.row.as_ref().expect("there until the end")
+        self.row
+            .as_ref()
+            .expect("the row is taken only when the entry ends")
     }
 
     pub(super) fn key(&self) -> &Bytes {
         &self.row().key
     }
 
-    /// Whether nobody here has an earlier one.
+    /// Returns whether no waiter in this process has an earlier entry.
     pub(super) fn is_first(&self) -> bool {
         let row = self.row();
         row.zone.locks.waiting.is_first(&row.lock, self.number)
     }
 
-    /// Waits until something may have changed for the first in the queue.
+    /// Waits until the lock may have become available to the first waiter.
     pub(super) async fn called(&self) {
         self.bell.notified().await;
     }
 
-    /// The row is gone: it became a lease. Now the next one is the first.
+    /// Ends an entry whose row has been replaced by a lease, and wakes the next waiter.
     pub(super) fn end(mut self) {
-        let row = self.row.take().expect("there until the end");
+        let row = self
+            .row
+            .take()
+            .expect("the row is taken only when the entry ends");
         row.zone.locks.waiting.leave(&row.lock, self.number);
         row.zone.locks.waiting.ring(&row.lock);
         row.keep();
@@ -135,7 +144,8 @@ impl QueuePlace {
 }
 
 impl Drop for QueuePlace {
-    /// Leaves first and removes the row then, so that whose bell is rung is the next one.
+    /// Leaves the in-memory queue before the row is removed, so that the removal wakes the next
+    /// waiter.
     fn drop(&mut self) {
         if let Some(row) = self.row.take() {
             row.zone.locks.waiting.leave(&row.lock, self.number);

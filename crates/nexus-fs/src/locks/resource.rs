@@ -1,4 +1,4 @@
-//! What a lock is on.
+//! Parses, resolves and authorises the resource that a lock is on: a path, an inode or a name.
 
 use bytes::Bytes;
 use nexus_kernel::{Error, Kind, Result};
@@ -11,15 +11,15 @@ use crate::path;
 use crate::resolve::resolve;
 use crate::types::{At, Ino};
 
-/// What a lock is on, found.
+/// The resolved resource of a lock.
 #[derive(Clone, Debug)]
 pub(super) struct Target {
-    /// What the keys of its rows begin with.
+    /// The key prefix of the lock's rows.
     pub lock: Bytes,
-    /// Its name, which renames do not change: `ino:42` or `name:deploy`.
+    /// The lock's name, which renames do not change: `ino:42` or `name:deploy`.
     pub name: String,
     on: On,
-    /// Where a file is now, if it is anywhere.
+    /// The file's current path, if it has one.
     pub path: Option<String>,
 }
 
@@ -55,13 +55,13 @@ impl Target {
         }
     }
 
-    /// What people call it.
+    /// Returns the path if there is one, and otherwise the name, for messages and the log.
     pub(super) fn shown(&self) -> &str {
         self.path.as_deref().unwrap_or(&self.name)
     }
 }
 
-/// What somebody calls a resource.
+/// A resource as the caller wrote it.
 enum Named<'r> {
     Path(&'r str),
     Inode(Ino),
@@ -79,14 +79,14 @@ fn parse(resource: &str) -> Result<Named<'_>> {
     };
     named.ok_or_else(|| {
         Error::invalid(
-            "a lock is on a file or directory, /a/path or ino:42, or on a name of 1 to 255 bytes \
-             without control characters, name:deploy",
+            "invalid lock resource; expected a path (/a/path), an inode (ino:42), or a \
+             name of 1 to 255 bytes without control characters (name:deploy)",
         )
         .with("resource", path::shown(resource))
     })
 }
 
-/// Whether this is how the log names a lock that is not on a path.
+/// Returns whether `shown` is the form in which the log names a lock that has no path.
 pub(crate) fn is_lock_name(shown: &str) -> bool {
     let number = shown.strip_prefix("ino:");
     let name = shown.strip_prefix("name:");
@@ -97,9 +97,8 @@ pub(super) fn is_free_name(name: &str) -> bool {
     (1..=LOCK_NAME_BYTES_MAX).contains(&name.len()) && !name.contains(char::is_control)
 }
 
-/// What a resource is, if the caller may do that with it. Links are followed. A free name
-/// belongs to the zone as a whole: what may be done with it is what may be done with the
-/// root.
+/// Resolves a resource, following symbolic links, and checks that the caller may perform `action`
+/// on it. An arbitrary name belongs to the whole zone, so it is authorised against the root.
 pub(super) async fn lock_target(caller: &Caller, resource: &str, action: Action) -> Result<Target> {
     match parse(resource)? {
         Named::Path(path) => {
@@ -120,7 +119,8 @@ pub(super) async fn lock_target(caller: &Caller, resource: &str, action: Action)
     }
 }
 
-/// The same of a lease that somebody has a token of, which outlives its file.
+/// Works like `lock_target` for an existing lease. A lease outlives its file, so an inode that no
+/// longer exists is accepted.
 pub(super) async fn leased_target(
     caller: &Caller,
     resource: &str,
@@ -135,7 +135,7 @@ pub(super) async fn leased_target(
     }
 }
 
-/// Whether the caller may still do that with what was found earlier, wherever it is by now.
+/// Checks again that the caller may perform `action` on a resource, and updates its path.
 pub(super) async fn permit_lock(
     caller: &Caller,
     target: &mut Target,
@@ -151,7 +151,8 @@ pub(super) async fn permit_lock(
     }
 }
 
-/// Free names are in no directory, so no role on the root is about them.
+/// Authorises access to arbitrary names. They are in no directory, so roles on the root do not
+/// apply.
 pub(super) async fn permit_names(caller: &Caller, action: Action) -> Result<()> {
     let inodes: &[u64] = if caller.follows_inodes() {
         &[]

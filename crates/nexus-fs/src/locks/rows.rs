@@ -1,9 +1,9 @@
-//! What is stored of a lock: its leases and its queue.
+//! The stored rows of a lock: its leases and its queue entries.
 //!
-//! Each is a row of its own, stamped with the revision of the commit that made it. So a lease's
-//! token and a place in the queue need no counter, order is that of the commits, and those who
-//! change different rows do not conflict. Nothing else is stored: a lock that nobody holds and
-//! nobody waits for has no row.
+//! Each lease and each entry is a separate row, stamped with the revision of the commit that
+//! created it. Tokens and queue positions therefore need no counter, their order is the commit
+//! order, and changes to different rows do not conflict. Nothing else is stored, so a lock without
+//! holders or waiters has no rows.
 
 use bytes::Bytes;
 use nexus_kernel::{Error, Freshness, KeyRange, Result, Revision, Scan, Timestamp};
@@ -16,10 +16,10 @@ use crate::records::{self, unreadable};
 use crate::shared::Shared;
 use crate::tree::Tree;
 
-/// A lease, or a place in the queue for one.
+/// A stored lease or queue entry.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct LockRecord {
-    /// Whose, as `kind:id`.
+    /// The holder or waiter, as `kind:id`.
     #[prost(string, tag = "1")]
     pub holder: String,
     #[prost(string, optional, tag = "2")]
@@ -29,13 +29,13 @@ pub(crate) struct LockRecord {
     /// 0 exclusive, 1 shared, 2 counting.
     #[prost(uint32, tag = "4")]
     pub mode: u32,
-    /// Of a counting lock: how many may hold it.
+    /// The number of permits of a counting lock.
     #[prost(uint32, tag = "5")]
     pub permits: u32,
-    /// When it was granted, or the waiting began.
+    /// When the lease was granted or the wait began.
     #[prost(sfixed64, tag = "6")]
     pub since: i64,
-    /// It counts for nothing from then on.
+    /// When the row expires.
     #[prost(sfixed64, tag = "7")]
     pub until: i64,
 }
@@ -61,19 +61,19 @@ impl LockRecord {
     }
 }
 
-/// Whether a row, with its key, is one of a lock; if not, why.
+/// Validates an archive's row for a lock. The error is the reason for refusal.
 pub(crate) fn check_row(key: &[u8], value: &Bytes) -> Result<(), &'static str> {
-    let row = keys::parse_lock(key).ok_or("no lock")?;
+    let row = keys::parse_lock(key).ok_or("the key of a lock row is malformed")?;
     if matches!(row.on, LockOn::Name(name) if !is_free_name(name)) {
-        return Err("a name that no lock can have");
+        return Err("the lock's name is invalid");
     }
-    let record = LockRecord::decode(value.clone()).map_err(|_| "a record that cannot be read")?;
+    let record = LockRecord::decode(value.clone()).map_err(|_| "the record cannot be decoded")?;
     let permits = 1..=LEASES_MAX;
-    match record.mode().map_err(|_| "no mode of a lock")? {
+    match record.mode().map_err(|_| "unknown lock mode")? {
         LockMode::Counting { permits: count } if !permits.contains(&(count as usize)) => {
-            Err("a lock for more or fewer than can be")
+            Err("the lock's number of permits is out of range")
         }
-        _ if record.holder.is_empty() => Err("a lease of nobody"),
+        _ if record.holder.is_empty() => Err("a lease has no holder"),
         _ => Ok(()),
     }
 }
@@ -81,9 +81,9 @@ pub(crate) fn check_row(key: &[u8], value: &Bytes) -> Result<(), &'static str> {
 /// One row, decoded.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Row {
-    /// The commit that made it: of a lease, its token.
+    /// The revision of the commit that created the row. For a lease, this is its token.
     pub stamp: u64,
-    /// The commit that last wrote it.
+    /// The revision of the commit that last wrote the row.
     pub revision: Revision,
     pub mode: LockMode,
     pub record: LockRecord,
@@ -104,24 +104,23 @@ impl Row {
         Timestamp(self.record.until)
     }
 
-    /// Whether it counts at `now`.
+    /// Returns whether the row has not expired at `now`.
     pub(super) fn is_live(&self, now: Timestamp) -> bool {
         now < self.until()
     }
 }
 
-/// Everything that is stored of a lock, from one state of the store; both in the order of their
-/// commits.
+/// A consistent view of all rows of one lock. Leases and queue entries are each in commit order.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Standing {
-    /// No lease up to this revision is there, and none will come.
+    /// No lease at or below this revision exists or can appear later.
     pub floor: Revision,
     pub leases: Vec<Row>,
     pub queue: Vec<Row>,
 }
 
 impl Shared {
-    /// Reads a lock: one scan.
+    /// Reads all rows of a lock in one scan.
     pub(super) async fn standing(&self, lock: &Bytes) -> Result<Standing> {
         let mut standing = Standing {
             floor: self.locks.floors.of(lock),
@@ -135,7 +134,8 @@ impl Shared {
         let page = self.scan(scan).await?;
         if page.more {
             return Err(Error::limit(
-                "more hold this lock or wait for it than can be; force it",
+                "this lock has more holders and waiters than the limit allows; unlock it \
+                 by force",
             ));
         }
         for entry in page.entries {
@@ -156,7 +156,7 @@ impl Shared {
     }
 }
 
-/// One lease: one get.
+/// Reads one lease with a single lookup.
 pub(super) async fn read_lease(tree: &Tree, lock: &[u8], token: u64) -> Result<Option<Row>> {
     let key = lease_key(lock, token);
     let found = tree.metastore.get(&key, Freshness::Linearizable).await?;

@@ -1,4 +1,4 @@
-//! Clearing away what expired and nobody missed.
+//! The background task that purges long-expired leases and queue entries.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,21 +11,22 @@ use crate::keys;
 use crate::tree::Tree;
 use crate::view::next_key;
 
-/// How often is looked.
+/// The interval between two sweeps.
 const EVERY: Duration = Duration::from_secs(60 * 60);
-/// How long something that has expired is kept, to tell a late holder so.
+/// How long an expired row is kept, so that a late holder can be told that its lease expired.
 const KEPT: Duration = Duration::from_secs(60 * 60);
-/// Rows looked at in one step.
+/// The number of rows examined in one step.
 const STEP: usize = 1000;
 
-/// Looks for as long as the zone is served.
+/// Sweeps periodically for as long as the zone is open.
 pub(crate) async fn run(tree: Arc<Tree>) {
     loop {
         tokio::time::sleep(EVERY).await;
         if let Err(error) = sweep(&tree).await {
             tracing::warn!(
                 ?error,
-                "clearing expired leases away failed; they do no harm"
+                "failed to purge expired leases; they have no effect, and the next sweep \
+                 tries again"
             );
         }
     }
@@ -39,7 +40,7 @@ async fn sweep(tree: &Tree) -> Result<()> {
             && let Commit::Conflict { .. } = tree.metastore.commit(step).await?
         {
             tracing::debug!(
-                "a lease changed while it was to be cleared away; the next look does it"
+                "a lease changed while it was being purged; the next sweep tries again"
             );
         }
         match more {
@@ -49,7 +50,8 @@ async fn sweep(tree: &Tree) -> Result<()> {
     }
 }
 
-/// Removes what expired long ago among the next rows; and where the rest begins, if there is one.
+/// Returns a transaction that removes the long-expired rows of the next page, and the key at which
+/// the following page starts, if there is one.
 async fn step(tree: &Tree, rest: &KeyRange) -> Result<(Txn, Option<bytes::Bytes>)> {
     let scan = Scan::forward(rest.clone(), STEP);
     let page = tree.scan(scan).await?;

@@ -1,4 +1,4 @@
-//! Who waits for locks in this process.
+//! The in-memory queues of the tasks in this process that wait for locks.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -7,14 +7,14 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// Those who wait in this process: by lock, in the order of their places. Only the first of
-/// them has to hear of what happens to the lock. As with the caches, commits tell: one process
-/// serves a metastore.
+/// The waiters in this process, by lock and in queue order. Only the first waiter of a lock needs
+/// to be woken. The committing task can wake it directly because, as the caches also assume, only
+/// one process serves a metastore.
 #[derive(Default)]
 pub(crate) struct Waiting(Mutex<HashMap<Bytes, BTreeMap<u64, Arc<Notify>>>>);
 
 impl Waiting {
-    /// Wakes the first who waits for a lock.
+    /// Wakes the first waiter of a lock.
     pub(super) fn ring(&self, lock: &Bytes) {
         if let Some(first) = self.0.lock().get(lock).and_then(BTreeMap::first_key_value) {
             first.1.notify_one();

@@ -1,4 +1,5 @@
-//! Does in a store what is committed in its directory.
+//! Write-through for attached stores: applies a transaction's changes to the store before they are
+//! committed in the zone.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -58,7 +59,8 @@ impl External for MountedStores {
             Err(error) if matches!(error.kind(), Kind::Conflict | Kind::NotFound) => {
                 self.look_again_for(object);
                 Err(Error::not_found(
-                    "others have changed this file in its store since; list it again to see what is there",
+                    "the file was changed externally in its attached store; list its \
+                     directory again to see the current state",
                 )
                 .with("store", store.address())
                 .with("key", object.key.escape_debug())
@@ -78,7 +80,8 @@ impl External for MountedStores {
             self.check_moves(change)?;
             self.check_links(change)?;
             if let Some(dir) = self.dir(change.parent) {
-                // What is made in it comes later: its number is higher.
+                // Entries of a new directory come later in `changes`, because its inode number is
+                // higher.
                 self.meet_new(&dir, change)?;
                 held.insert(dir.ino, Arc::clone(&dir));
                 changed.push((dir, change));
@@ -99,7 +102,8 @@ impl External for MountedStores {
             });
         }
         let mut carried = Carried::default();
-        // What comes is there before what it was made of goes, and a folder goes after what is in it.
+        // Create before deleting, so that a moved file always exists, and delete a folder after its
+        // contents.
         changed
             .sort_by_key(|(dir, change)| change.now.is_none().then_some(Reverse(dir.prefix.len())));
         let intended = self.intend(by, &changed).await?;
@@ -124,7 +128,8 @@ impl External for MountedStores {
     }
 }
 
-/// Changes that stores have. In this order of fields, who waits to look at them finds what is left over.
+/// Changes that the stores have but the zone has not committed. The field order matters: the
+/// intents are dropped first, so a listing that waits on the guards finds them as leftovers.
 struct Uncommitted {
     intended: Intended,
     _guards: Vec<OwnedRwLockReadGuard<Listed>>,
@@ -137,7 +142,7 @@ impl Held for Uncommitted {
 }
 
 impl MountedStores {
-    /// Directories of a store stay where they are.
+    /// Refuses to move a directory of an attached store, or to remove one recursively in one step.
     fn check_moves(&self, change: &NameChange<'_>) -> Result<()> {
         let gone = change
             .before
@@ -148,14 +153,15 @@ impl MountedStores {
         };
         if self.is_root(gone.ino) {
             return Err(Error::conflict(
-                "a store is mounted on this directory; unmount it first with `nexus mount-store remove`",
+                "a store is attached at this directory; detach it first with `nexus stores remove`",
             )
             .with("name", crate::path::shown(&change.name)));
         }
-        // One that goes by itself is empty.
+        // A directory whose inode is removed immediately is empty, so it may go.
         match self.dir(gone.ino).filter(|_| gone.stays) {
             Some(dir) => Err(Error::unsupported(
-                "a directory of a mounted store is moved or removed file by file",
+                "a directory in an attached store can only be moved or removed one file \
+                 at a time",
             )
             .with("name", crate::path::shown(&change.name))
             .with("store", &dir.mount.kept.store)),
@@ -163,7 +169,8 @@ impl MountedStores {
         }
     }
 
-    /// A file of a store gets no second name outside of it either: it could not be written any more.
+    /// Refuses hard links to a store's file, even from outside the store: the file could no longer
+    /// be written.
     fn check_links(&self, change: &NameChange<'_>) -> Result<()> {
         let record = change.now.as_ref().and_then(|now| now.record.as_ref());
         let linked = record.filter(|record| !record.is_dir() && record.links > 1);
@@ -173,7 +180,7 @@ impl MountedStores {
         }
     }
 
-    /// Reads a content into the zone, if only a store has it.
+    /// Copies a content into the zone if only an attached store has it.
     pub(super) async fn read_into_zone(&self, ino: u64, record: &InodeRecord) -> Result<()> {
         let Some(object) = record.external_content() else {
             return Ok(());
@@ -182,8 +189,8 @@ impl MountedStores {
         quietly(read_content(&caller, ino, record)).await
     }
 
-    /// Reads contents into the zone that are about to be replaced in their store. Says whether there
-    /// were any.
+    /// Copies into the zone the contents that are about to be replaced in their store. Returns
+    /// whether there were any.
     async fn read_replaced(&self, changed: &[(Arc<Dir>, &NameChange<'_>)]) -> Result<bool> {
         let mut read = BTreeSet::new();
         for (dir, change) in changed {
@@ -232,12 +239,13 @@ impl MountedStores {
         }
         Err(Error::new(
             Kind::PermissionDenied,
-            "this store is mounted read-only; mount it again to write to it",
+            "this store is attached read-only; attach it again as writable to change it",
         )
         .with("store", &dir.mount.kept.store))
     }
 
-    /// One name in the store; answers what the inode is there. `filled` are the directories that get entries.
+    /// Applies the change of one entry to the store, and returns the inode and its new object.
+    /// `filled` holds the directories that receive entries in this transaction.
     async fn carry(
         &self,
         dir: &Dir,
@@ -264,7 +272,7 @@ impl MountedStores {
         };
         let Some(record) = &now.record else {
             return Err(Error::unsupported(
-                "a directory is moved into a mounted store file by file",
+                "a directory can only be moved into an attached store one file at a time",
             ));
         };
         match record.file_kind() {
@@ -307,7 +315,8 @@ impl MountedStores {
         (record, body): (&InodeRecord, ByteStream),
         condition: &Condition,
     ) -> Result<ExternalObject> {
-        // What replaces an object gets its properties, since programs save by a rename.
+        // A file that replaces an object inherits its properties, because programs save by
+        // renaming.
         let is_moved = |from: &&ExternalRecord| {
             from.mount == dir.mount.number && matches!(condition, Condition::Absent)
         };
@@ -321,7 +330,7 @@ impl MountedStores {
                     .insert(key_of(dir, key), (object.etag.clone(), record.etag.clone()));
                 Ok(object)
             }
-            // An attempt before this one lost a race after it had stored the same.
+            // An earlier attempt stored the same content and then lost the race to commit.
             Changed::Refused(Some(found))
                 if self.stored.get(&key_of(dir, key))
                     == Some((found.etag.clone(), record.etag.clone())) =>
@@ -338,7 +347,8 @@ impl MountedStores {
         }
     }
 
-    /// That the store has something else than the zone goes by. The next look takes it in.
+    /// Returns the error for an object that differs from what the zone expects, and marks the
+    /// directory stale so that the next listing imports the change.
     fn others_were_first(
         &self,
         dir: &Dir,
@@ -364,18 +374,19 @@ fn key_of(dir: &Dir, key: &str) -> (u64, String) {
 
 fn no_links() -> Error {
     Error::unsupported(
-        "a mounted store holds files and folders, and no links; copy the file instead",
+        "an attached store cannot hold links, only files and folders; copy the file instead",
     )
 }
 
 fn were_first(key: &str) -> Error {
     Error::conflict(
-        "others have changed this file in its store; look at it again and redo the change",
+        "the file was changed externally in its attached store; read it again and redo \
+         your change",
     )
     .with("key", key.escape_debug())
 }
 
-/// Reads a content of a store into the zone. The file stays as it is.
+/// Copies a store's content into the zone without creating a new version of the file.
 async fn read_content(caller: &Caller, ino: u64, record: &InodeRecord) -> Result<()> {
     let content = &caller.tree.content;
     let body = content.stream(record, 0..record.size).await?;
@@ -399,7 +410,7 @@ struct Reading {
 impl CustomStep for Reading {
     async fn apply(&self, tx: &mut Tx<'_>) -> Result<Option<u64>> {
         let mut record = tx.inode_mut(self.ino).await?.clone();
-        // Another was quicker, or the file has changed.
+        // Do nothing if another task has already copied the content or the file has changed.
         if record.place == place::EXTERNAL && record.etag == self.shown_as {
             tx.place_content(&self.stored, &mut record).await?;
             if let Some(external) = &mut record.external {

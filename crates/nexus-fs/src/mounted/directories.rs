@@ -1,7 +1,8 @@
-//! Directories that have to stay: those that lead to a store, and those of a bucket that are emptied here.
+//! Protects the directories that must not disappear: the ancestors of an attached store, and
+//! directories of a bucket that are emptied through the zone.
 //!
-//! A bucket has a folder only as long as a file or a marker is in it. A directory that was taken in goes with its
-//! folder; one that is the zone's own, which its record tells by naming no object, stays.
+//! A bucket has a folder only while the folder contains a file or a marker. An imported directory
+//! disappears with its folder. A directory that the zone owns, whose record names no object, stays.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,10 +20,10 @@ use crate::tx::Tx;
 use crate::types::{At, Ino};
 
 impl MountedStores {
-    /// Refuses to remove a tree in which a store is mounted.
+    /// Refuses to remove a tree that contains an attached store.
     pub(super) async fn check_removed_trees(&self, changes: &[NameChange<'_>]) -> Result<()> {
         let before = changes.iter().filter_map(|change| change.before.as_ref());
-        // The top of a tree stays until the tree is cleared away.
+        // The root inode of a deleted tree stays until the tree is purged.
         let tops =
             before.filter(|top| top.stays && top.record.as_ref().is_none_or(InodeRecord::is_dir));
         let mut removed: BTreeSet<u64> = tops.map(|top| top.ino).collect();
@@ -37,7 +38,8 @@ impl MountedStores {
                 && chain.iter().any(|ino| removed.contains(ino))
             {
                 return Err(Error::conflict(
-                    "a store is mounted below this directory; unmount it first with `nexus mount-store remove`",
+                    "a store is attached below this directory; detach it first with \
+                     `nexus stores remove`",
                 )
                 .with("path", path));
             }
@@ -45,8 +47,9 @@ impl MountedStores {
         Ok(())
     }
 
-    /// Makes directories of buckets the zone's own before something is taken out of them, and those above
-    /// them: programs and undos count on them to stay. Says whether there were any.
+    /// Makes the zone the owner of a bucket's directories, and of their ancestors, before entries
+    /// are removed from them, because programs and undo expect them to remain. Returns whether any
+    /// changed.
     pub(super) async fn keep_emptied(
         &self,
         changed: &[(Arc<Dir>, &NameChange<'_>)],
@@ -75,7 +78,7 @@ impl MountedStores {
     }
 }
 
-/// Makes these directories the zone's own.
+/// A step that makes the zone the owner of these directories.
 struct Keeping(BTreeSet<u64>);
 
 #[async_trait]

@@ -1,7 +1,8 @@
-//! What is about to be done in a store, and by whom.
+//! Intents: write-ahead records of the changes about to be made in an attached store, and their
+//! authors.
 //!
-//! An intent is durable before the store is asked, and goes with the commit of its change. One that is
-//! left over is for [`settling`](super::settling).
+//! An intent is durable before the request is sent to the store, and the commit of its change
+//! removes it. [`settling`](super::settling) recovers the intents that are left over.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,26 +22,26 @@ use crate::keys;
 use crate::records::InodeRecord;
 use crate::types::FileKind;
 
-/// Where intents are kept among the settings of the zone.
+/// The prefix of the zone settings that hold intents.
 const SETTINGS: &str = "intents/";
-/// So many are read at a time.
+/// The number of intents read at a time.
 const PAGE: usize = 1_000;
 
-/// A change of one key, as it is kept with the zone.
+/// The stored intent to change one object key.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Intent {
-    /// Later ones have higher numbers.
+    /// The sequence number. Later intents have higher numbers.
     pub(super) number: u64,
-    /// The directory on which the store is mounted. The number of a mount may be given out again.
+    /// The directory at which the store is attached. The store's own number could be reused.
     directory: u64,
     pub(super) key: String,
-    /// What the zone has under the name until the change is committed.
+    /// What the zone has under this name until the change is committed.
     pub(super) before: Option<Version>,
     pub(super) deed: Deed,
     pub(super) author: Author,
 }
 
-/// A directory, or a file with one of its contents.
+/// Identifies a directory, or one version of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Version {
     ino: u64,
@@ -58,7 +59,7 @@ impl Version {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Deed {
-    /// The etag is the zone's, a hash of the content.
+    /// `etag` is the zone's content hash, not the store's etag.
     Put {
         etag: String,
         size: u64,
@@ -72,7 +73,7 @@ pub(super) enum Deed {
 }
 
 impl Deed {
-    /// None for what no store holds.
+    /// Returns `None` for a change that no store can hold, such as a symbolic link.
     fn of(change: &NameChange<'_>, before: Option<Version>) -> Result<Option<Self>> {
         let Some(now) = &change.now else {
             return Ok(before.map(|before| match before.version {
@@ -95,7 +96,7 @@ impl Deed {
     }
 }
 
-/// All that the log says of who made a change.
+/// Everything that the operation log records about the author of a change.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Author {
     kind: PrincipalKind,
@@ -124,7 +125,8 @@ impl Author {
         }
     }
 
-    /// With all rights: the change was allowed when it was made, whatever has become of the key.
+    /// Returns the author's context with full rights. The change was authorised when it was made,
+    /// even if the key has been revoked since.
     pub(super) fn context(&self) -> Context {
         let text = |text: &Option<String>| text.as_deref().map(Arc::from);
         let principal = Principal {
@@ -149,17 +151,17 @@ impl Intent {
         keys::setting(&format!("{SETTINGS}{}", self.number))
     }
 
-    /// What takes it out of the zone.
+    /// Returns the operation that deletes this intent.
     pub(super) fn end(&self) -> Op {
         Op::Delete(self.row())
     }
 }
 
-/// The intents of a mounted store that no transaction will commit any more.
+/// The intents of one attached store whose transactions will never commit.
 #[derive(Default)]
 pub(super) struct LeftOver {
     by_number: Mutex<BTreeMap<u64, Intent>>,
-    /// Held by who settles one.
+    /// Held while an intent is being recovered.
     pub(super) turn: tokio::sync::Mutex<()>,
 }
 
@@ -176,7 +178,7 @@ impl LeftOver {
         self.by_number.lock().remove(&intent.number);
     }
 
-    /// Those whose keys begin so, the oldest first.
+    /// Returns the intents whose object keys start with `prefix`, oldest first.
     pub(super) fn below(&self, prefix: &str) -> Vec<Intent> {
         let all = self.by_number.lock();
         let below = all.values().filter(|intent| intent.key.starts_with(prefix));
@@ -184,15 +186,15 @@ impl LeftOver {
     }
 }
 
-/// The intents of a transaction. Those that it still has when it is dropped are left over.
+/// The intents of one transaction. Any that remain when it is dropped become leftovers.
 pub(super) struct Intended {
-    /// The number that goes with the first change.
+    /// The intent number of the first change.
     first: u64,
     intents: Vec<(Arc<Mounted>, Intent)>,
 }
 
 impl Intended {
-    /// What takes them out of the zone.
+    /// Returns the operations that delete these intents.
     pub(super) fn ends(&self) -> Vec<Op> {
         self.intents
             .iter()
@@ -200,7 +202,7 @@ impl Intended {
             .collect()
     }
 
-    /// Their [`ends`](Self::ends) are committed.
+    /// Forgets the intents after their [`ends`](Self::ends) have been committed.
     pub(super) fn ended(&mut self) {
         self.intents.clear();
     }
@@ -215,7 +217,7 @@ impl Drop for Intended {
 }
 
 impl MountedStores {
-    /// Records, for good, that these changes are about to be made.
+    /// Durably records that these changes are about to be made.
     pub(super) async fn intend(
         &self,
         context: &Context,
@@ -243,7 +245,7 @@ impl MountedStores {
             intents.push((Arc::clone(&dir.mount), intent));
         }
         if changed.iter().all(|(_, change)| change.now.is_none()) {
-            // Files can be removed on a full disk.
+            // Allow files to be removed on a full disk.
             ops.push(Op::Delete(Bytes::from_static(keys::ROOM)));
         }
         let intended = Intended { first, intents };
@@ -251,14 +253,15 @@ impl MountedStores {
         Ok(intended)
     }
 
-    /// Takes back the intents of all but the first `tried` changes: the store has none of them.
+    /// Deletes the intents of all but the first `tried` changes, because the rest never reached the
+    /// store.
     pub(super) async fn withdraw(&self, mut intended: Intended, tried: u64) {
         let first = intended.first + tried;
         let intents = &mut intended.intents;
         let at = intents.partition_point(|(_, intent)| intent.number < first);
         let intents = intents.split_off(at);
         let mut withdrawn = Intended { first, intents };
-        // If not, they are left over, and the store is asked.
+        // If the commit fails, the intents become leftovers and recovery checks the store.
         if self
             .commit(withdrawn.ends(), Durability::Relaxed)
             .await
@@ -268,7 +271,7 @@ impl MountedStores {
         }
     }
 
-    /// Takes up what an earlier run has left over.
+    /// Loads the intents that were left over when the zone was last open.
     pub(super) async fn load_intents(&self) -> Result<()> {
         let settings = self.settings()?;
         let mut after = None;
@@ -281,9 +284,12 @@ impl MountedStores {
             let mut unmounted = Vec::new();
             for setting in page {
                 let intent: Intent = serde_json::from_slice(&setting.value).map_err(|why| {
-                    Error::corrupt("a change of a mounted store cannot be read; remove its setting")
-                        .with("setting", &setting.name)
-                        .because(why)
+                    Error::corrupt(
+                        "the record of a pending change in an attached store is damaged; \
+                         remove its setting",
+                    )
+                    .with("setting", &setting.name)
+                    .because(why)
                 })?;
                 self.next_intent
                     .fetch_max(intent.number + 1, Ordering::Relaxed);
@@ -296,7 +302,7 @@ impl MountedStores {
         }
     }
 
-    /// Changes rows of intents, and nothing else.
+    /// Commits changes to intent rows only.
     pub(super) async fn commit(&self, ops: Vec<Op>, durability: Durability) -> Result<()> {
         if !ops.is_empty() {
             self.tree()?.commit_rows(vec![], ops, durability).await?;

@@ -1,8 +1,10 @@
-//! What a store has in a directory, looked at no more often than is stated.
+//! Lists the directories of attached stores, and caches each listing for the store's freshness
+//! interval.
 //!
-//! A directory is looked at from its beginning, a page of the store at a time and only as far as
-//! somebody asks. A store orders keys, a directory names: the folder `a/` comes after the object
-//! `a-b`. So names that come early are remembered, and folders that would come late are looked for.
+//! A directory is listed from its beginning, one page of the store at a time, and only as far as
+//! callers read. A store sorts by key and a directory by name, and the two orders differ: the
+//! folder `a/` sorts after the object `a-b`. Names that arrive early are therefore remembered, and
+//! folders that would arrive late are looked up explicitly.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,33 +26,33 @@ use crate::external::NameChange;
 use crate::records::{ExternalRecord, kind_of};
 use crate::types::{At, FileKind};
 
-/// Names taken from the store at a time.
+/// The number of names requested from the store at a time.
 const PAGE: usize = 1_000;
 
-/// A directory of a mounted store.
+/// A directory in an attached store.
 pub(super) struct Dir {
     pub(super) ino: u64,
     pub(super) mount: Arc<Mounted>,
-    /// What the keys of all that is in it begin with.
+    /// The key prefix of everything in the directory.
     pub(super) prefix: String,
-    /// When all of it was looked at.
+    /// When the directory was last listed to its end.
     whole: Mutex<Option<Instant>>,
-    /// What was looked at holds no more.
+    /// Whether the cached listing has been invalidated.
     outdated: AtomicBool,
-    /// Shared by those who change it through the zone.
+    /// The progress of the listing. Transactions that change the directory hold the read lock.
     pub(super) listed: Arc<RwLock<Listed>>,
 }
 
-/// How far a directory was looked at.
+/// How far a directory has been listed.
 #[derive(Default)]
 pub(super) struct Listed {
     since: Option<Instant>,
     reach: Reach,
     next: Option<String>,
     naming: Naming,
-    /// Names that the store gave before their turn.
+    /// Names that the store returned ahead of their position in name order.
     early: BTreeSet<String>,
-    /// Names beyond the reach that were looked at by themselves.
+    /// Names beyond the listed range that were looked up individually, and when.
     single: BTreeMap<String, Instant>,
 }
 
@@ -62,7 +64,7 @@ pub(super) enum Reach {
     All,
 }
 
-/// Most names that are remembered one by one.
+/// The maximum number of individual lookups that are remembered.
 const SINGLE_MAX: usize = 10_000;
 
 impl Reach {
@@ -99,7 +101,7 @@ impl Dir {
         whole.is_some_and(|since| since.elapsed() < self.mount.fresh())
     }
 
-    /// Lets the next who asks look at the store again.
+    /// Invalidates the cached listing, so that the next access queries the store.
     pub(super) fn look_again(&self) {
         *self.whole.lock() = None;
         self.outdated.store(true, Ordering::Release);
@@ -110,18 +112,20 @@ impl Dir {
         *listed = Listed::default();
     }
 
-    /// The key of what a name leads to.
+    /// Returns the object key of an entry.
     pub(super) fn key(&self, name: &str) -> Result<String> {
         let part = part_of(name).ok_or_else(|| {
             Error::invalid(
-                "in a mounted store this name would stand for another key; choose another",
+                "this name cannot be used in an attached store, because it would be read \
+                 as an escape for another object key; choose another name",
             )
             .with("name", crate::path::shown(name))
         })?;
         Ok(format!("{}{part}", self.prefix))
     }
 
-    /// The key that a change is about. A folder can be removed by its second name, but not made.
+    /// Returns the object key that a change affects. A folder can be removed by its alternative
+    /// name (`name%2F`), but not created by it.
     pub(super) fn key_of(&self, change: &NameChange<'_>) -> Result<String> {
         match part_of_second(&change.name) {
             Some(part) if change.now.is_none() => Ok(format!("{}{part}", self.prefix)),
@@ -129,7 +133,7 @@ impl Dir {
         }
     }
 
-    /// Forgets what was looked at too long ago.
+    /// Discards the cached listing if it is too old or has been invalidated.
     fn begin_anew(&self, listed: &mut Listed) {
         let old = listed
             .since
@@ -145,7 +149,7 @@ impl MountedStores {
         self.dirs.get(&ino).map(|dir| Arc::clone(&dir))
     }
 
-    /// Lets the next who asks look at the directory of an object again.
+    /// Invalidates the cached listing of the directory that holds an object.
     pub(super) fn look_again_for(&self, object: &ExternalRecord) {
         let prefix = object.key.trim_end_matches(|letter| letter != '/');
         for dir in &self.dirs {
@@ -195,7 +199,7 @@ impl MountedStores {
         Ok(reached)
     }
 
-    /// Whether the store has said that a directory goes on after this name, the last that was looked at.
+    /// Returns whether `name` is the last name listed and the store has reported more after it.
     pub(crate) fn goes_on_after(&self, ino: u64, name: &str) -> bool {
         self.dir(ino).is_some_and(|dir| {
             let listed = dir.listed.try_read();
@@ -203,11 +207,12 @@ impl MountedStores {
         })
     }
 
-    /// Looks at a whole directory, and answers those in it.
+    /// Lists a whole directory afresh, and returns the inode numbers of its subdirectories.
     pub(super) async fn compare(&self, ino: u64, sync: &mut StoreSync) -> Result<Vec<u64>> {
         let dir = self.dir(ino).ok_or_else(|| {
             Error::not_found(
-                "no store is mounted there; `nexus mount-store list` tells where some are",
+                "no store is attached at this path; `nexus stores list` shows the \
+                 attached stores",
             )
         })?;
         let mut listed = dir.listed.write().await;
@@ -225,7 +230,7 @@ impl MountedStores {
         Ok(folders)
     }
 
-    /// Looks at one name in a directory that is too large to be looked at for it.
+    /// Looks up one name in a directory that is too large to list just for that name.
     async fn take_name(&self, dir: &Dir, listed: &mut Listed, name: &str) -> Result<()> {
         let mut seen = BTreeMap::new();
         let second = part_of_second(name);
@@ -279,7 +284,7 @@ impl MountedStores {
         gone.retain(|name| !listed.early.contains(name));
         let early = seen.keys().rev().take_while(|name| !reach.has(name));
         let early: Vec<_> = early.cloned().collect();
-        // Settling changes rows after they were scanned.
+        // Recovery may change rows after they were scanned, which makes the scan unusable.
         let scanned = if is_settled {
             scanned
         } else {
@@ -298,7 +303,7 @@ impl MountedStores {
         Ok(taken)
     }
 
-    /// The names that the zone has between the old reach and the new one.
+    /// Reads the zone's entries that are beyond the `old` listed range and within the `new` one.
     async fn scan(&self, dir: &Dir, old: &Reach, new: &Reach) -> Result<Scanned> {
         let tree = self.tree()?;
         let view = tree.view(At::Latest).await?;
@@ -315,7 +320,7 @@ impl MountedStores {
         }
     }
 
-    /// Makes the rows of these names what the store has.
+    /// Updates the rows of these names to match the store.
     async fn take(
         &self,
         dir: &Dir,
@@ -351,7 +356,7 @@ impl MountedStores {
         .await
     }
 
-    /// Notes which directories of the zone are the folders that were seen.
+    /// Registers the zone's directories that correspond to the listed folders.
     async fn meet_folders(
         &self,
         caller: &Caller,
@@ -375,7 +380,7 @@ impl MountedStores {
         Ok(met)
     }
 
-    /// Notes that a directory in another is a folder with this key.
+    /// Registers a subdirectory of `above` as the folder with this key.
     pub(super) fn meet(&self, above: &Dir, ino: u64, key: String) {
         let object = ExternalRecord {
             mount: above.mount.number,
@@ -387,15 +392,15 @@ impl MountedStores {
     }
 }
 
-/// What came of a look.
+/// The result of importing one listing.
 #[derive(Default)]
 struct Taken {
     sync: StoreSync,
-    /// The directories that are there.
+    /// The inode numbers of the subdirectories.
     folders: Vec<u64>,
 }
 
-/// The part of the last key of a page.
+/// Returns the last key of a page, without the directory's prefix or a trailing slash.
 fn last_part<'p>(dir: &Dir, page: &'p Listing) -> Option<&'p str> {
     let object = page.objects.last().map(|object| &*object.key);
     let folder = page.folders.last().map(|key| &**key);
@@ -403,7 +408,8 @@ fn last_part<'p>(dir: &Dir, page: &'p Listing) -> Option<&'p str> {
     Some(last.strip_suffix('/').unwrap_or(last))
 }
 
-/// The keys of folders that come after a page although their names are on it, or before its `last` name.
+/// Finds folders whose keys sort after a page although their names sort at or before its `last`
+/// name.
 async fn late_folders(
     store: &dyn ExternalStore,
     dir: &Dir,

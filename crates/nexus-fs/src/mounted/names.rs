@@ -1,7 +1,8 @@
-//! Names of files for keys of objects.
+//! Maps the components of object keys to file names and back.
 //!
-//! A key may have parts that no file is called: nothing, `.`, `..`, or with a zero byte. Those are
-//! written with `%` and two digits; a `%` that would be taken for such a one is `%25`.
+//! A key can have components that are not valid file names: empty ones, `.`, `..`, and those with a
+//! zero byte. They are escaped as `%` and two hexadecimal digits. A literal `%` that would be
+//! mistaken for an escape becomes `%25`.
 
 use std::borrow::Cow;
 
@@ -10,7 +11,7 @@ use crate::path::check_name;
 const NOTHING: &str = "%2F";
 const CODES: [(&str, &str); 3] = [("%25", "%"), ("%2E", "."), ("%00", "\0")];
 
-/// What a part of a key is called; none if it is too long for a name.
+/// Returns the file name for a key component, or `None` if the name would be too long.
 pub(super) fn name_of(part: &str) -> Option<Cow<'_, str>> {
     let name: Cow<'_, str> = match part {
         "" => NOTHING.into(),
@@ -22,13 +23,15 @@ pub(super) fn name_of(part: &str) -> Option<Cow<'_, str>> {
     check_name(&name).is_ok().then_some(name)
 }
 
-/// What a folder is called whose own name belongs to a file. No part of a key has such a name.
+/// Returns the alternative name of a folder whose own name belongs to a file. No key component maps
+/// to such a name.
 pub(super) fn second_name_of(part: &str) -> Option<String> {
     let name = format!("{}{NOTHING}", name_of(part)?);
     check_name(&name).is_ok().then_some(name)
 }
 
-/// The part of the folder that has this second name; none for any other name.
+/// Returns the key component of the folder with this alternative name, or `None` for any other
+/// name.
 pub(super) fn part_of_second(name: &str) -> Option<String> {
     part_of(name.strip_suffix(NOTHING)?)
 }
@@ -47,7 +50,7 @@ fn escape(part: &str) -> String {
     name
 }
 
-/// The part of a key that is called so; none if no part is.
+/// Returns the key component for a file name, or `None` if no component maps to that name.
 pub(super) fn part_of(name: &str) -> Option<String> {
     let mut part = String::with_capacity(name.len());
     let mut rest = name;

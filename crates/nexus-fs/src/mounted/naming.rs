@@ -1,7 +1,7 @@
-//! Which names the keys of a listing get, when an object and a folder may have the same one.
+//! Assigns file names to the keys of a listing, in which an object and a folder may share a name.
 //!
-//! An empty object is a marker of the folder, and only the folder shows. Any other object keeps the name, and
-//! the folder shows beside it as `name%2F`.
+//! In that case an empty object is treated as the folder's marker, and only the folder is shown.
+//! Any other object keeps the name, and the folder appears beside it as `name%2F`.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,16 +11,16 @@ use nexus_store_api::ExternalObject;
 use super::names::{name_of, second_name_of};
 use super::taking::Seen;
 
-/// Names the keys of one directory, page by page.
+/// Assigns names to the keys of one directory, page by page.
 #[derive(Default)]
 pub(super) struct Naming {
-    /// Objects with content on earlier pages. A later page may have a folder of the same name.
+    /// The non-empty objects on earlier pages. A later page may have a folder of the same name.
     files: BTreeSet<String>,
 }
 
 impl Naming {
-    /// What a page has below `prefix`, by name, and how many keys are too long for a name. `last` is the last
-    /// part on the page.
+    /// Returns a page's entries below `prefix` by name, and the number of keys that are too long
+    /// for a name. `last` is the last key component on the page.
     pub(super) fn page(
         &mut self,
         prefix: &str,
@@ -33,7 +33,7 @@ impl Naming {
             None => hidden += 1,
         };
         for object in objects {
-            // An empty part is the marker of the directory itself.
+            // An empty component is the marker of the directory itself.
             let part = object.key.strip_prefix(prefix);
             let Some(part) = part.filter(|part| !part.is_empty()) else {
                 continue;

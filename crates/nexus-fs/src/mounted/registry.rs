@@ -1,4 +1,4 @@
-//! Which stores are mounted, and which directories are in them.
+//! The registry of a zone's attached stores and of the directories known to be in them.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -25,29 +25,29 @@ use crate::settings::ZoneSettings;
 use crate::tree::Tree;
 use crate::types::Ino;
 
-/// Where mounts are kept among the settings of the zone.
+/// The prefix of the zone settings that hold the attached stores.
 const SETTINGS: &str = "stores/";
 const MOUNTS_MAX: usize = 1_000;
 
-/// Their rows.
+/// Returns the key range of the settings of attached stores.
 pub(crate) fn all_mounts() -> KeyRange {
     KeyRange::prefix(crate::keys::setting(SETTINGS))
 }
 
-/// A store that is to be mounted.
+/// The options for attaching a store.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct NewStoreMount {
-    /// Its address.
+    /// The store's URL.
     pub store: String,
     /// Whether writes are refused.
     pub read_only: bool,
-    /// How long a list of names counts as fresh.
+    /// How long a directory listing is cached before the store is queried again.
     pub fresh: Duration,
 }
 
 impl NewStoreMount {
-    /// The store at this address, writable, looked at again after 10 seconds.
+    /// Returns options for a writable store at this URL whose listings are cached for 10 seconds.
     #[must_use]
     pub fn new(store: impl Into<String>) -> Self {
         Self {
@@ -59,11 +59,11 @@ impl NewStoreMount {
 }
 
 tokio::task_local! {
-    /// Set while rows are changed to what a store has.
+    /// Set while rows are being updated to match a store.
     static QUIET: ();
 }
 
-/// Does something that is not to be done in the stores, too.
+/// Runs `work` without writing its changes through to the stores or refreshing their listings.
 pub(crate) async fn quietly<F: Future>(work: F) -> F::Output {
     QUIET.scope((), work).await
 }
@@ -74,37 +74,37 @@ pub(super) fn is_quiet() -> bool {
 
 #[derive(nexus_macros::SendSync)]
 pub(crate) struct MountedStores {
-    /// It holds them, too.
+    /// The reference is weak because the tree also holds this registry.
     tree: Weak<Tree>,
     opener: Arc<dyn OpenExternal>,
-    /// By their numbers.
+    /// The attached stores, by number.
     mounts: RwLock<BTreeMap<u64, Arc<Mounted>>>,
-    /// Some store is mounted, or was since the start.
+    /// Whether any store is attached, or has been since the zone was opened.
     pub(super) any: AtomicBool,
-    /// Directories in them that were met, by inode.
+    /// The directories of attached stores seen so far, by inode number.
     pub(super) dirs: DashMap<u64, Arc<Dir>>,
-    /// What was stored last, by mount and key: the store's etag and the zone's.
+    /// The store's etag and the zone's etag of recent uploads, by store number and object key.
     pub(super) stored: Cache<(u64, String), (String, Bytes)>,
     /// The number of the next intent.
     pub(super) next_intent: AtomicU64,
 }
 
-/// So many of those are remembered.
+/// The number of recent uploads that are remembered.
 const STORED_MAX: usize = 1_000;
 
-/// A mounted store.
+/// An attached store.
 pub(super) struct Mounted {
     pub(super) number: u64,
     pub(super) kept: Kept,
     pub(super) left_over: LeftOver,
-    /// None until it is asked for.
+    /// `None` until the store is first used.
     pub(super) store: Mutex<Option<Arc<dyn ExternalStore>>>,
 }
 
-/// As it is kept with the zone.
+/// The stored configuration of an attached store.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Kept {
-    /// The directory.
+    /// The inode number of the directory at which the store is attached.
     pub(super) directory: u64,
     pub(super) store: String,
     pub(super) read_only: bool,
@@ -158,10 +158,10 @@ impl MountedStores {
             let number = number.and_then(|number| number.parse().ok());
             let kept = serde_json::from_slice(&setting.value);
             let (Some(number), Ok(kept)) = (number, kept) else {
-                return Err(
-                    Error::corrupt("a mounted store cannot be read; remove its setting")
-                        .with("setting", setting.name),
-                );
+                return Err(Error::corrupt(
+                    "the configuration of an attached store is damaged; remove its setting",
+                )
+                .with("setting", setting.name));
             };
             stores.add(Mounted::new(number, kept, None));
         }
@@ -196,7 +196,7 @@ impl MountedStores {
             .map_or(1, |last| last + 1);
         if self.mounts.read().len() >= MOUNTS_MAX {
             return Err(
-                Error::limit("no more stores can be mounted; unmount one first")
+                Error::limit("too many stores are attached; detach one first")
                     .with("stores_max", MOUNTS_MAX),
             );
         }
@@ -236,7 +236,8 @@ impl MountedStores {
             .find(|mount| mount.kept.directory == directory);
         found.cloned().ok_or_else(|| {
             Error::not_found(
-                "no store is mounted there; `nexus mount-store list` tells where some are",
+                "no store is attached at this path; `nexus stores list` shows the \
+                 attached stores",
             )
         })
     }
@@ -257,19 +258,20 @@ impl MountedStores {
         Ok(shown)
     }
 
-    /// The path on which a store is mounted, and the inodes on it; none if the directory is gone.
+    /// Returns the path at which a store is attached and the inodes along it, or `None` if the
+    /// directory no longer exists.
     pub(super) async fn place_of(&self, mount: &Mounted) -> Result<Option<(String, Vec<u64>)>> {
         let caller = Caller::system(self.tree()?);
         let place = caller.place_of(Ino(mount.kept.directory)).await;
         none_if(Kind::NotFound, place)
     }
 
-    /// Whether one of these inodes is in a mounted store.
+    /// Returns whether any of these inodes is in an attached store.
     pub(super) fn is_within(&self, chain: &[u64]) -> bool {
         chain.iter().any(|ino| self.dirs.contains_key(ino))
     }
 
-    /// Whether a store is mounted on a directory.
+    /// Returns whether a store is attached at this directory.
     pub(super) fn is_root(&self, ino: u64) -> bool {
         self.root(ino).is_ok()
     }
@@ -277,7 +279,8 @@ impl MountedStores {
     pub(super) fn mount_of(&self, number: u64) -> Result<Arc<Mounted>> {
         self.mounts.read().get(&number).cloned().ok_or_else(|| {
             Error::not_found(
-                "this content was in a store that is not mounted any more; mount it again",
+                "this content is in a store that is no longer attached; attach the store \
+                 again",
             )
         })
     }
@@ -300,7 +303,7 @@ impl MountedStores {
         tree.ok_or_else(|| Error::unavailable("the zone is closing; try again later"))
     }
 
-    /// The one that changes rows to what a store has.
+    /// Returns the system caller that imports a store's changes.
     pub(super) fn caller(&self, mount: &Mounted) -> Result<Caller> {
         let mut context = Context::system();
         context.program = Some(mount.kept.store.as_str().into());

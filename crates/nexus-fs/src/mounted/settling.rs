@@ -1,6 +1,7 @@
-//! Asks a store what has come of intents that are left over, and commits what it has as its author's.
+//! Recovers interrupted changes to attached stores. For each leftover intent it checks the store,
+//! and if the change was applied there, commits it in the zone under its original author.
 //!
-//! Nothing is done in the store here: a change that has not reached it has not happened.
+//! Recovery never writes to the store: a change that did not reach the store has not happened.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -24,14 +25,15 @@ use crate::tx::Tx;
 use crate::types::{At, MkdirOptions, RemoveOptions, WriteOptions};
 
 impl MountedStores {
-    /// Settles what an earlier run has left over. A start waits for no store.
+    /// Recovers leftover intents in the background, so that opening a zone never waits for a store.
     pub(super) fn settle_in_background(self: &Arc<Self>) {
         for mount in self.all() {
             let (stores, intents) = (Arc::clone(self), mount.left_over.below(""));
             tokio::spawn(async move {
                 for intent in &intents {
                     if let Err(failure) = stores.settle(&mount, intent).await {
-                        tracing::warn!(%failure, "a mounted store does not tell what has come of changes that were broken off; the next look at them asks again");
+                        tracing::warn!(%failure, "could not check interrupted changes against an attached store; \
+                             the check is retried when their directory is next listed");
                         return;
                     }
                 }
@@ -39,9 +41,9 @@ impl MountedStores {
         }
     }
 
-    /// Settles what a look at a directory would take for changes of others: intents in it, and those below
-    /// folders that come or go. Answers the names that have to stay as they are, because the store refuses to
-    /// tell what has come of theirs.
+    /// Recovers the intents that a listing would otherwise mistake for external changes: those in
+    /// the directory, and those below folders that appear or disappear. Returns the names that must
+    /// stay unchanged because the store denied the access needed to check them.
     pub(super) async fn settle_in(
         &self,
         dir: &Dir,
@@ -63,7 +65,8 @@ impl MountedStores {
                 }
             }
             match Box::pin(self.settle(&dir.mount, &intent)).await {
-                // A folder that comes may have more in it; the intent waits there.
+                // A new folder may contain other entries, so import it and leave the intent
+                // pending.
                 Err(error) if error.kind() == Kind::PermissionDenied && folder.is_some() => {}
                 Err(error) if error.kind() == Kind::PermissionDenied => {
                     waiting.extend(name.map(Cow::into_owned));
@@ -85,11 +88,13 @@ impl MountedStores {
             Err(error) if matches!(error.kind(), Kind::Unavailable | Kind::PermissionDenied) => {
                 return Err(error);
             }
-            // Such as with a bucket that is not found: then nobody gets into the directory anyway.
+            // The store itself is failing, for example because its bucket is missing. The directory
+            // is inaccessible anyway.
             Err(error) if store.has_folder(&intent.key).await.is_err() => return Err(error),
-            // It would keep everybody out of the directory for good.
+            // Give up on this intent, or it would make the directory inaccessible forever.
             Err(failure) => {
-                tracing::warn!(%failure, key = ?intent.key, "a change that was broken off cannot be settled; what the store has counts as a change of others");
+                tracing::warn!(%failure, key = ?intent.key, "could not recover an interrupted change; the object's state in the \
+                     attached store is treated as an external change");
             }
         }
         self.commit(vec![intent.end()], Durability::Relaxed).await?;
@@ -106,7 +111,7 @@ impl MountedStores {
         let Some((root, _)) = self.place_of(mount).await? else {
             return Ok(());
         };
-        // The key was made of names.
+        // The key was built from file names, so every component maps back to one.
         let names = intent.key.split('/').filter_map(name_of);
         let path = names.fold(root, |path, name| path::join(&path, &name));
         let Some((step, object)) = self.step_of(store, intent, path.clone()).await? else {
@@ -132,8 +137,8 @@ impl MountedStores {
         author.run(step, Durability::Relaxed).await.map(drop)
     }
 
-    /// The step that does in the zone what was intended, and the object that came of it; none if the store
-    /// has something else.
+    /// Returns the step that applies an intent in the zone, and the resulting object. Returns
+    /// `None` if the store does not show the intended change.
     async fn step_of(
         &self,
         store: &dyn ExternalStore,
@@ -181,7 +186,8 @@ impl MountedStores {
         Ok(done.then_some((step, None)))
     }
 
-    /// Reads an object into the zone: only its hash tells whose it is, and history needs it.
+    /// Copies an object into the zone. Only its hash proves who wrote it, and history needs the
+    /// content.
     async fn content_of(
         &self,
         store: &dyn ExternalStore,
@@ -193,8 +199,8 @@ impl MountedStores {
     }
 }
 
-/// A change that a store has. It is made in the zone unless that has gone on since, as it has when a later
-/// attempt of the same transaction got through.
+/// A step for a change that reached the store. It does nothing if the zone's entry has changed
+/// since, for example because a later attempt of the same transaction committed.
 struct Done {
     path: String,
     before: Option<Version>,

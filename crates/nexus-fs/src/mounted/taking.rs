@@ -1,4 +1,5 @@
-//! Takes into the tree what a store has.
+//! Imports a store's listing into the tree: compares it with a directory and applies the
+//! differences.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,15 +23,16 @@ use crate::view::{Child, View};
 const FILE_MODE: u32 = 0o644;
 const DIRECTORY_MODE: u32 = 0o755;
 
-/// What a store has under a name.
+/// An entry of a store's listing.
 #[derive(Clone, Debug)]
 pub(super) enum Seen {
     File(ExternalObject),
-    /// With what the keys in it begin with.
+    /// A folder, with the key prefix of its contents.
     Folder(String),
 }
 
-/// All names that a directory of the zone has beyond one reach and within another, in order.
+/// The zone's entries in a directory, in order, that are beyond the first range of `span` and
+/// within the second.
 #[derive(Default)]
 pub(super) struct Scanned {
     pub(super) span: (Reach, Reach),
@@ -38,7 +40,7 @@ pub(super) struct Scanned {
 }
 
 impl Scanned {
-    /// Those that were not seen.
+    /// Returns the names that are not in the store's listing.
     pub(super) fn without(&self, seen: &BTreeMap<String, Seen>) -> Vec<String> {
         let mut seen = seen.keys().peekable();
         let names = self.children.iter().map(|child| &child.name);
@@ -49,7 +51,7 @@ impl Scanned {
         unseen.cloned().collect()
     }
 
-    /// What the zone has under each name that was seen. Only names outside of the span are looked up.
+    /// Returns the zone's inode for each listed name. Only names outside the span need a lookup.
     async fn inodes(
         &self,
         view: &View<'_>,
@@ -74,14 +76,15 @@ impl Scanned {
     }
 }
 
-/// What has to change for a directory to be as its store has it.
+/// The changes that make a directory match its store.
 #[derive(Default)]
 pub(super) struct Differing {
     pub(super) steps: Vec<Step>,
     pub(super) added: u64,
     pub(super) changed: u64,
     pub(super) removed: u64,
-    /// Directories that stay although the store has no such folders, with the keys that those would have.
+    /// Directories that stay although the store has no such folders, with the keys the folders
+    /// would have.
     pub(super) own_directories: Vec<(u64, String)>,
 }
 
@@ -95,7 +98,7 @@ impl Differing {
         is_bucket: bool,
     ) -> Result<Self> {
         let (path, _) = match caller.place_of(Ino(dir.ino)).await {
-            // An undo reads names of directories that were removed.
+            // An undo can read the entries of directories that have been removed.
             Err(error) if error.kind() == Kind::NotFound => return Ok(Self::default()),
             place => place?,
         };
@@ -112,7 +115,7 @@ impl Differing {
                 continue;
             };
             let record = view.inode(dentry.ino).await?;
-            // A directory that was made or emptied here may have nothing in the store.
+            // A directory that was created or emptied through the zone may not exist in the store.
             let may_stay = part_of_second(&name).is_none();
             if let Some(own) = record.filter(|was| may_stay && was.record.external.is_none()) {
                 if own.record.is_dir()
@@ -165,7 +168,7 @@ fn remove(path: String) -> Step {
     }
 }
 
-/// Whether an object is the marker that is left of a directory which was emptied here.
+/// Returns whether an object is the marker of a directory that was emptied through the zone.
 fn is_marker(record: &InodeRecord, object: &ExternalObject) -> bool {
     record.is_dir() && record.external.is_none() && object.size == 0
 }
@@ -175,7 +178,7 @@ fn is_same(record: &InodeRecord, object: &ExternalObject) -> bool {
     !record.is_dir() && external.is_some_and(|known| known.etag == object.etag)
 }
 
-/// Gives names of a directory what the store has there.
+/// A step that creates or updates a directory's entries from a store's listing.
 struct Taking {
     mount: u64,
     dir: u64,

@@ -1,4 +1,4 @@
-//! What a caller means by the text of a pattern.
+//! Decides whether a caller's pattern text is a glob or the literal path of an existing file.
 
 use nexus_kernel::Result;
 
@@ -7,12 +7,12 @@ use crate::path;
 use crate::session::Session;
 use crate::types::At;
 
-/// Reads a glob relative to a directory.
+/// A function that compiles a glob relative to a directory.
 pub(crate) type Reading = fn(&str, &str) -> Result<PathPattern>;
 
 impl Session {
-    /// The pattern of a text, relative to the directory `base`. What is no glob, or has a `\` in it,
-    /// means the path of that very name if there is one: `notes[1`, `folder\file.txt`, `/`.
+    /// Compiles `text` relative to the directory `base`. Text that is not a valid glob, or contains
+    /// a `\`, is taken as a literal path if that path exists: `notes[1`, `folder\file.txt`, `/`.
     pub(crate) async fn pattern(
         &self,
         text: &str,

@@ -1,16 +1,16 @@
-//! From the text of a glob to tokens, and from tokens to a regular expression.
+//! Parses a glob into tokens, and translates the tokens into a regular expression.
 
 use std::str::Chars;
 
 use nexus_kernel::{Error, Result};
 
-/// What a glob is made of.
+/// A token of a glob.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Token {
     Literal(char),
     /// `?`
     One,
-    /// `*`; two of them as a whole component cross `/`.
+    /// `*`. Two of them as a whole component also match `/`.
     Star,
     /// `[..]`
     Class {
@@ -26,17 +26,17 @@ pub(super) enum Token {
     Slash,
 }
 
-/// What stands between two slashes of a glob.
+/// One component of a glob, between two slashes.
 #[derive(Default)]
 pub(super) struct Part {
     tokens: Vec<Token>,
-    /// The same with brackets and braces for themselves.
+    /// The same tokens with brackets and braces taken literally.
     plain: Vec<Token>,
-    /// The name that is written like it, with what escapes stand for.
+    /// The component as a literal name, with escapes resolved.
     pub(super) name: String,
 }
 
-/// Splits a glob at each `/` outside of braces, and drops the components that name nothing.
+/// Splits a glob at each `/` outside braces, and drops empty and `.` components.
 pub(super) fn components(glob: &str) -> Result<Vec<Part>> {
     let mut depth = 0_usize;
     let mut parts = vec![Part::default()];
@@ -69,15 +69,15 @@ pub(super) fn components(glob: &str) -> Result<Vec<Part>> {
         .any(|part| part.tokens == [Token::Literal('.'), Token::Literal('.')])
     {
         return Err(Error::invalid(
-            "a glob has no .. component; name the directory itself",
+            "a glob cannot have a .. component; name the directory directly",
         ));
     }
     Ok(parts)
 }
 
 impl Part {
-    /// What it looks for: what its tokens say, and also names that have these brackets and braces.
-    /// Who gives `app/[id]` may well mean that directory, and a shell would take it so.
+    /// Returns tokens that match the component either as a pattern or with its brackets and braces
+    /// taken literally. A caller that writes `app/[id]` may mean that directory, as in a shell.
     pub(super) fn wanted(self) -> Vec<Token> {
         if self.plain == self.tokens {
             return self.tokens;
@@ -94,7 +94,7 @@ fn itself(c: char) -> Token {
     }
 }
 
-/// The tokens of a glob, each with how it is written.
+/// Returns the tokens of a glob, each with its source text.
 fn tokens(glob: &str) -> Result<Vec<(Token, &str)>> {
     let mut chars = glob.chars();
     let mut tokens = Vec::with_capacity(glob.len());
@@ -103,7 +103,7 @@ fn tokens(glob: &str) -> Result<Vec<(Token, &str)>> {
         let rest = chars.as_str();
         let Some(c) = chars.next() else { break };
         let token = match c {
-            '\0' => return Err(Error::invalid("a glob has no NUL character")),
+            '\0' => return Err(Error::invalid("a glob cannot contain a NUL character")),
             '/' => Token::Slash,
             '?' => Token::One,
             '*' => Token::Star,
@@ -111,13 +111,16 @@ fn tokens(glob: &str) -> Result<Vec<(Token, &str)>> {
             '{' => Token::Open,
             '}' if depth == 0 => {
                 return Err(Error::invalid(
-                    "a } in the glob closes nothing; write \\} for itself",
+                    "a } in the glob closes nothing; write \\} for a literal brace",
                 ));
             }
             '}' => Token::Close,
             ',' if depth > 0 => Token::Or,
             '\\' => Token::Literal(chars.next().ok_or_else(|| {
-                Error::invalid("the glob ends in a \\ that escapes nothing; write \\\\ for itself")
+                Error::invalid(
+                    "the glob ends in a \\ that escapes nothing; write \\\\ for a literal \
+                     backslash",
+                )
             })?),
             c => Token::Literal(c),
         };
@@ -130,16 +133,17 @@ fn tokens(glob: &str) -> Result<Vec<(Token, &str)>> {
     }
     if depth > 0 {
         return Err(Error::invalid(
-            "a { in the glob is never closed; add }, or write \\{ for itself",
+            "a { in the glob is never closed; add }, or write \\{ for a literal brace",
         ));
     }
     Ok(tokens)
 }
 
-/// What follows a `[`, up to its `]`.
+/// Parses a character class, from after its `[` to its `]`.
 fn class(chars: &mut Chars<'_>) -> Result<Token> {
-    let unclosed =
-        || Error::invalid("a [ in the glob is never closed; add ], or write \\[ for itself");
+    let unclosed = || {
+        Error::invalid("a [ in the glob is never closed; add ], or write \\[ for a literal bracket")
+    };
     let negated = chars.as_str().starts_with(['!', '^']);
     if negated {
         chars.next();
@@ -170,7 +174,7 @@ fn class(chars: &mut Chars<'_>) -> Result<Token> {
     }
 }
 
-/// A regular expression that matches a relative path as a whole.
+/// Returns a regular expression that matches a whole relative path.
 pub(super) fn regex_text(tokens: &[Token]) -> String {
     let mut text = String::from("(?s)^");
     let mut rest = tokens;
@@ -189,8 +193,7 @@ pub(super) fn regex_text(tokens: &[Token]) -> String {
     text
 }
 
-/// Two stars at the start of a component, and what comes after them. Returns how many tokens
-/// that was.
+/// Translates `**` at the start of a component, and returns the number of tokens consumed.
 fn push_any_depth(text: &mut String, after: &[Token]) -> usize {
     match after.first() {
         Some(Token::Slash) => {

@@ -1,4 +1,5 @@
-//! All names of a zone, for who keeps a list of them in memory and shows it to callers.
+//! Incremental listing of all paths in a zone, for services that keep an index of names in memory
+//! and filter it by each caller's permissions.
 
 use std::sync::Arc;
 
@@ -16,54 +17,54 @@ use crate::etag::Etag;
 use crate::session::Session;
 use crate::types::{At, FileKind, Ino};
 
-/// With more names than this touched, all are gone through.
+/// If more names than this have changed, the whole zone is listed again.
 const TOUCHED_MAX: usize = 200_000;
 
-/// What makes a list of names that of a later revision.
+/// The changes that bring an index of names up to a later revision.
 pub struct NameChanges {
-    /// With them the list is exactly as of this one.
+    /// The revision that the index reflects exactly once the changes are applied.
     pub revision: Revision,
-    /// In order: what goes comes first.
+    /// The changes, in order. Removals come first.
     pub changes: BoxStream<'static, Result<NameChange>>,
 }
 
-/// One change of such a list.
+/// One change to an index of names.
 #[derive(Debug)]
 pub enum NameChange {
-    /// What it has at a path goes, and with `true` all below.
+    /// Removes the entry at a path and, if the flag is `true`, everything below it.
     Gone(String, bool),
-    /// A directory is there.
+    /// A directory exists at the path.
     Directory(String, Ino),
-    /// A file is there.
+    /// A file exists at the path.
     File(String, NamedFile),
 }
 
-/// What such a list knows of a file.
+/// The attributes of a file in an index of names.
 #[derive(Clone, Copy, Debug)]
 pub struct NamedFile {
-    /// Its number.
+    /// The inode number.
     pub ino: Ino,
-    /// Of its content.
+    /// The etag of the content.
     pub etag: Etag,
-    /// In bytes.
+    /// The size in bytes.
     pub size: u64,
-    /// When its content last changed.
+    /// When the content last changed.
     pub modified: Timestamp,
 }
 
 #[compile_once]
 impl Session {
-    /// The newest revision, once that is later than `after`.
+    /// Waits until the zone's revision is later than `after`, and returns the newest revision.
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` without the right to administer; whatever the metastore answers.
+    /// `PermissionDenied` without administrator rights, and any error from the metastore.
     pub async fn changed(&self, after: Revision) -> Result<Revision> {
         self.caller.administer().await?;
         self.zone.metastore.changed(after).await
     }
 
-    /// What has become of the names since a revision; without one, all that there are.
+    /// Returns the changes to names since the revision `after`, or all names if it is `None`.
     ///
     /// # Errors
     ///
@@ -106,7 +107,8 @@ impl Session {
         })
     }
 
-    /// Where a path leads that the caller may see: the path without links, and the inodes from the root's down to its own.
+    /// Resolves a path that the caller may see. Returns the path without symbolic links, and the
+    /// inode numbers from the root to its target.
     ///
     /// # Errors
     ///
@@ -119,7 +121,8 @@ impl Session {
         })
     }
 
-    /// Whether the caller sees all that is below a directory. May answer `false` when unsure.
+    /// Returns whether the caller may see everything below a directory. It may return `false` if
+    /// unsure.
     pub async fn sees_all_below(&self, directory: Target<'_>) -> bool {
         self.zone
             .authorizer
@@ -127,11 +130,12 @@ impl Session {
             .await
     }
 
-    /// Which of these entries of a directory the caller sees, each given by its name and its inode.
+    /// Returns whether the caller may see each of these entries of a directory. An entry is given
+    /// as its name and inode number.
     ///
     /// # Errors
     ///
-    /// `Unauthenticated`; what the authorizer answers.
+    /// `Unauthenticated`, and any error from the authorizer.
     pub async fn sees_entries(
         &self,
         directory: Target<'_>,
@@ -159,7 +163,7 @@ impl Session {
         authorizer.visible(who, &targets).await
     }
 
-    /// The revision that a point names.
+    /// Resolves a point in history to its revision.
     ///
     /// # Errors
     ///
@@ -173,7 +177,8 @@ impl Session {
 }
 
 impl Projection {
-    /// None if the log does not tell, or too much.
+    /// Collects the names changed since a revision. Returns `None` if retention has removed part of
+    /// that log or too many names have changed.
     async fn touched(&self, since: Revision, newest: Revision) -> Result<Option<Touched>> {
         let (mut touched, mut after) = (Touched::default(), since);
         while after < newest && touched.names() <= TOUCHED_MAX {

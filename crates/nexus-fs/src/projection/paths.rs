@@ -1,4 +1,4 @@
-//! The tables that go by path: files, metadata and tags.
+//! Builds the projected tables that are keyed by path: files, metadata and tags.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,10 +20,10 @@ use crate::types::{At, Ino};
 use crate::view::View;
 
 const TABLES: [&Table; 3] = [FILES, METADATA, TAGS];
-/// Rows are handed over once their metadata has so many bytes.
+/// A batch of rows is emitted once its metadata reaches this many bytes.
 const METADATA_BYTES_MAX: usize = 4 << 20;
 
-/// Makes these tables anew.
+/// Returns the edits that rebuild these tables.
 pub(super) fn all(tree: Arc<Tree>, at: Revision) -> Edits {
     let inserted = async move {
         let root = everywhere(tree.view(At::Revision(at)).await?).await?;
@@ -33,7 +33,7 @@ pub(super) fn all(tree: Arc<Tree>, at: Revision) -> Edits {
     cleared.chain(inserted.try_flatten_stream()).boxed()
 }
 
-/// The root, with all below it.
+/// Returns the root as the only changed path, including everything below it.
 pub(super) async fn everywhere(view: View<'_>) -> Result<BTreeMap<String, Place>> {
     let root = Place {
         found: Some(Ino::ROOT.0).zip(view.inode(Ino::ROOT.0).await?),
@@ -42,7 +42,7 @@ pub(super) async fn everywhere(view: View<'_>) -> Result<BTreeMap<String, Place>
     Ok([("/".to_owned(), root)].into())
 }
 
-/// Makes the rows of some paths anew.
+/// Returns the edits that replace the rows of the given paths.
 pub(super) fn refreshed(tree: Arc<Tree>, at: Revision, places: BTreeMap<String, Place>) -> Edits {
     let mut deleted = Vec::new();
     for table in TABLES {
@@ -51,7 +51,7 @@ pub(super) fn refreshed(tree: Arc<Tree>, at: Revision, places: BTreeMap<String, 
             places.keys().cloned().map(Cell::from).collect(),
         ));
         for (path, _) in places.iter().filter(|(_, place)| place.with_all_below) {
-            // A zero is the byte after a slash.
+            // `0` is the byte that follows `/`, so this range is everything below the path.
             let below = format!("{path}/").into()..format!("{path}0").into();
             deleted.push(Edit::DeleteRange(table, below));
         }
@@ -80,12 +80,12 @@ fn inserted(tree: Arc<Tree>, at: Revision, places: BTreeMap<String, Place>) -> E
     })
 }
 
-/// Goes over places, and over what is below them, with a page of names in mind for each level.
+/// Walks the given paths and the trees below them, holding one page of names for each level.
 pub(super) struct Walk<'v> {
     view: View<'v>,
-    /// The next is the last.
+    /// A stack of the paths still to visit.
     places: Vec<(String, Place)>,
-    /// Directories that are still to be listed, after a name.
+    /// The directories still to list, each with the name to continue after.
     directories: Vec<(String, u64, Option<String>)>,
 }
 

@@ -1,4 +1,4 @@
-//! What is stored, as cells in the order of the [tables'](nexus_store_api::tables) columns.
+//! Converts stored records to cells, in the column order of the [tables](nexus_store_api::tables).
 
 use nexus_kernel::{Result, Revision, Timestamp};
 use nexus_store_api::tables::OPERATIONS;

@@ -1,4 +1,4 @@
-//! The tables that are made of the rows of services.
+//! Builds the projected tables that hold the rows of services.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::log::Record;
 use crate::service_rows::ZoneRows;
 use crate::tree::Tree;
 
-/// Makes a table anew.
+/// Returns the edits that rebuild a table.
 pub(super) fn all(tree: &Arc<Tree>, of: &'static ServiceTable) -> Edits {
     let rows = rows(tree, of);
     Box::pin(try_stream! {
@@ -26,7 +26,7 @@ pub(super) fn all(tree: &Arc<Tree>, of: &'static ServiceTable) -> Edits {
     })
 }
 
-/// Makes the rows anew that these commits name.
+/// Returns the edits that replace the rows changed by these commits.
 pub(super) async fn refreshed(
     tree: &Arc<Tree>,
     of: &ServiceTable,

@@ -1,7 +1,7 @@
-//! Which paths commits may have changed.
+//! Works out which paths a sequence of commits may have changed.
 //!
-//! A change is found by its directory's inode, not by the path on record: if the directory has moved or
-//! gone since, a later change says so, and that one is about all below it.
+//! A change is located by its directory's inode, not by the logged path. If the directory has since
+//! moved or been deleted, a later change records that and covers everything below it.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -14,16 +14,17 @@ use crate::path;
 use crate::types::Ino;
 use crate::view::View;
 
-/// What the log names.
+/// The entries, inodes and snapshots that log records mention.
 #[derive(Default)]
 pub(super) struct Touched {
-    /// Names by their directory, and whether all below them is touched too.
+    /// The changed entries by directory and name, each with whether everything below it changed
+    /// too.
     names: BTreeMap<(u64, String), bool>,
     inodes: BTreeSet<u64>,
     pub snapshots: BTreeSet<String>,
 }
 
-/// What is at a path that was touched.
+/// The current state of a changed path.
 pub(super) struct Place {
     pub found: Option<(u64, Arc<CachedInode>)>,
     pub with_all_below: bool,
@@ -67,7 +68,8 @@ impl Touched {
         }
     }
 
-    /// The paths in a state of the zone, none of them below one that is touched with all below it.
+    /// Resolves the changes to paths in `view`, omitting paths below a tree that changed as a
+    /// whole.
     pub(super) async fn places(mut self, view: View<'_>) -> Result<BTreeMap<String, Place>> {
         let mut directories = Directories(view, HashMap::new());
         let mut places = BTreeMap::new();
@@ -91,7 +93,7 @@ impl Touched {
                 },
             );
         }
-        // What is left has other names than those in the log, or none.
+        // The remaining inodes have names that the log does not mention, or no name at all.
         for ino in self.inodes {
             tokio::task::coop::consume_budget().await;
             let Some(inode) = view.inode(ino).await? else {
@@ -115,7 +117,7 @@ impl Touched {
     }
 }
 
-/// Where directories are, each looked for once.
+/// A cache of directory paths by inode number.
 struct Directories<'v>(View<'v>, HashMap<u64, Option<String>>);
 
 impl Directories<'_> {

@@ -21,18 +21,19 @@ use crate::session::Session;
 use crate::types::DirEntry;
 use crate::view::View;
 
-/// How much is searched in one go.
+/// A batch is full when it has this many bytes, or `BATCH_FILES` pieces.
 const BATCH_BYTES: usize = 4 << 20;
 const BATCH_FILES: usize = 256;
-/// Larger files are searched as they stream.
+/// Files larger than this are searched as streams.
 const SMALL_BYTES_MAX: u64 = 1 << 20;
-/// Small files read at the same time.
+/// The number of small files read concurrently.
 const READ_AHEAD: usize = 16;
-/// Longest line, and largest file in which matches may span lines; such files are read ahead up to
-/// as many bytes.
+/// The maximum size of a line, and of a file in a multi-line search. It also limits how many bytes
+/// a multi-line search reads ahead.
 pub(super) const HELD_BYTES_MAX: usize = 64 << 20;
 
-/// The contents of all files to search, in order, but those that are `missed`.
+/// Streams the contents of all files to search, in order. Unreadable files are recorded in
+/// `missed`.
 pub(super) fn batches(
     session: Session,
     plan: Arc<Plan>,
@@ -119,11 +120,11 @@ struct File {
 }
 
 impl<'a> Reader<'a> {
-    /// The pieces of some files, in order.
+    /// Streams the pieces of these files, in order.
     fn read(&'a self, entries: Vec<DirEntry>) -> impl Stream<Item = Result<Piece>> + 'a {
         try_stream! {
             let inodes = self.inodes(&entries).await?;
-            // A file that went meanwhile has no inode any more.
+            // A file that was deleted meanwhile has no inode.
             let files = entries.into_iter().zip(inodes).filter_map(|(entry, inode)| {
                 let inode = inode.filter(|inode| (1..=self.bytes_max).contains(&inode.record.size))?;
                 Some(File { path: entry.path.into(), ino: entry.ino.0, inode })
@@ -155,7 +156,7 @@ impl<'a> Reader<'a> {
         Ok(inodes)
     }
 
-    /// How much of a file is held between its reading and its search, if that is much.
+    /// Returns how many bytes of a file count against the read-ahead limit of a multi-line search.
     fn held_bytes(&self, file: &File) -> u64 {
         if self.plan.multi_line {
             file.inode.record.size
@@ -164,7 +165,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// A file's pieces: one that is there, or a stream of them.
+    /// Returns a file's pieces: one piece that is already loaded, or a stream for a large file.
     async fn open(&'a self, file: File) -> Result<BoxStream<'a, Result<Piece>>> {
         if file.inode.record.size > SMALL_BYTES_MAX && !self.plan.multi_line {
             return Ok(self.stream(file));
@@ -175,13 +176,14 @@ impl<'a> Reader<'a> {
         Ok(Box::pin(stream::iter(piece.map(Ok))))
     }
 
-    /// A file in one piece; none if it went meanwhile.
+    /// Reads a file as one piece, or returns `None` if it was deleted meanwhile.
     async fn whole(&self, mut file: File) -> Result<Option<Piece>> {
         loop {
             let record = &file.inode.record;
             if record.size > HELD_BYTES_MAX as u64 {
                 return Err(Error::limit(
-                    "the file is too large for a match across lines; leave it out with a file pattern, or search by lines",
+                    "the file is too large for a multi-line search; exclude it with a \
+                     file pattern, or search line by line",
                 )
                 .with("bytes_max", HELD_BYTES_MAX));
             }
@@ -205,8 +207,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The inode as it is after its content could not be read: a write may have replaced it and
-    /// the old content be gone.
+    /// Reads the inode again after its content could not be read. A write may have replaced the
+    /// content, and the old content may have been removed.
     async fn newer(&self, file: &File) -> Result<Option<Arc<CachedInode>>> {
         View {
             fresh: true,
@@ -217,7 +219,7 @@ impl<'a> Reader<'a> {
         .await
     }
 
-    /// A large file as it comes, up to where it cannot be read or searched.
+    /// Streams a large file, up to the first point at which it cannot be read or searched.
     fn stream(&'a self, file: File) -> BoxStream<'a, Result<Piece>> {
         Box::pin(try_stream! {
             let mut pieces = Box::pin(self.windows(&file));
@@ -248,7 +250,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// The next items that take `bytes_max` together, or one that takes more.
+/// Takes the next items that fit in `bytes_max` together, but always at least one.
 fn fitting<T>(
     items: &mut Peekable<impl Iterator<Item = T>>,
     bytes_max: u64,

@@ -1,7 +1,8 @@
-//! Files that are text up to somewhere: a log in which a crash left a zero byte, a program.
+//! Searching files that contain a zero byte, such as programs or logs damaged by a crash.
 //!
-//! As with grep, their lines are shown up to there, and of all behind it only whether something
-//! matches. A zero byte ends a line then: what is not text may have no other ends for gigabytes.
+//! As in grep, matches before the line with the first zero byte are shown. For the rest of the file
+//! the search reports only whether anything matches. In that part a zero byte also ends a line,
+//! because binary data may have no line break for gigabytes.
 
 use bytes::{Bytes, BytesMut};
 use memchr::{memchr, memchr_iter};
@@ -9,23 +10,23 @@ use memchr::{memchr, memchr_iter};
 use super::GrepMatch;
 use super::lines::line_start;
 
-/// What is said in place of a line.
+/// The text reported in place of a matching line.
 const MATCHES: &str = "binary file matches";
 
-/// Where a file, or what is held of it, is no text any more.
+/// The position at which a file, or the buffered part of it, stops being text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Binary {
-    /// Where the line with the first zero byte begins.
+    /// The offset of the line with the first zero byte.
     pub(super) from: usize,
     /// The number of that line.
     line: u64,
-    /// Where the zero byte is in it, from 1.
+    /// The column of the zero byte, counted from 1.
     column: u64,
 }
 
 impl Binary {
-    /// Looks for a zero byte in what a text has from `at` on, which is on the line of this number,
-    /// and makes line ends of it and all after it.
+    /// Finds the first zero byte at or after the offset `at`, which is on line `line`, and replaces
+    /// it and all later zero bytes with line breaks.
     pub(super) fn find(text: &mut [u8], at: usize, line: u64) -> Option<Self> {
         let zero = at + memchr(0, &text[at..])?;
         let from = line_start(text, zero);
@@ -38,7 +39,7 @@ impl Binary {
         })
     }
 
-    /// As [`find`](Self::find), in a whole file, which is copied only if there is one.
+    /// Works like [`find`](Self::find) on a whole file, which is copied only if it has a zero byte.
     pub(super) fn in_whole(text: Bytes) -> (Bytes, Option<Self>) {
         if memchr(0, &text).is_none() {
             return (text, None);
@@ -50,7 +51,7 @@ impl Binary {
         (text.freeze(), found)
     }
 
-    /// The same when so much was cut off before it.
+    /// Returns the same position after `cut` bytes were removed from the start of the buffer.
     pub(super) fn after(self, cut: usize) -> Self {
         Self {
             from: self.from.saturating_sub(cut),
@@ -58,7 +59,7 @@ impl Binary {
         }
     }
 
-    /// The match that stands for all in it.
+    /// Returns the single match that represents all matches in the binary part.
     pub(super) fn matches(self, path: &str) -> GrepMatch {
         GrepMatch {
             path: path.to_owned(),
@@ -74,7 +75,7 @@ impl Binary {
     }
 }
 
-/// Makes a line end of every zero byte.
+/// Replaces every zero byte with a line break.
 pub(super) fn end_lines(bytes: &mut [u8]) {
     for byte in bytes {
         if *byte == 0 {

@@ -1,5 +1,5 @@
-//! The stream of matches: batches are searched two at a time, on threads where computing does no
-//! harm, and shown in order.
+//! Produces the stream of grep matches. Batches are searched two at a time, off the async runtime's
+//! threads, and their matches are returned in order.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use super::{GrepMatch, GrepQuery};
 use crate::compute::compute;
 use crate::session::Session;
 
-/// Batches searched at the same time.
+/// The number of batches searched concurrently.
 const PARALLEL: usize = 2;
 
 pub(super) fn grep(
@@ -52,7 +52,7 @@ async fn search(plan: Arc<Plan>, batch: Result<Batch>) -> Result<Found> {
     compute(move || plan.search(batch)).await?
 }
 
-/// Counts the matches of the current file, whose pieces do not know of each other.
+/// Enforces the limit of matches per file across its pieces, which are searched independently.
 struct Quota {
     max: u64,
     path: String,
@@ -76,7 +76,7 @@ impl Quota {
         let Some(left) = self.left.checked_sub(1) else {
             return false;
         };
-        // A binary file has one match for all that come.
+        // A binary match represents all remaining matches in the file.
         self.left = if matched.binary { 0 } else { left };
         true
     }

@@ -1,4 +1,4 @@
-//! The rules of `.gitignore` and `.ignore` files, as git and ripgrep read them.
+//! Applies the rules of `.gitignore` and `.ignore` files in the way that git and ripgrep do.
 
 use ignore::Match;
 use ignore::gitignore::{Gitignore, GitignoreBuilder};
@@ -11,27 +11,28 @@ use crate::session::Session;
 use crate::types::{FileKind, Ino};
 use crate::view::View;
 
-/// Largest file of rules.
+/// The maximum size of an ignore file.
 const RULES_BYTES_MAX: u64 = 1 << 20;
 
-/// The rules that hold where a walk is.
+/// The ignore rules that apply at a walk's current directory.
 pub(super) struct Ignores {
-    /// From the root down.
+    /// The rules of each directory, from the root downwards.
     levels: Vec<Level>,
 }
 
 struct Level {
     dir: String,
-    /// `.ignore`, which has the last word.
+    /// The rules of `.ignore`, which take precedence.
     plain: Option<Gitignore>,
-    /// `.gitignore`.
+    /// The rules of `.gitignore`.
     git: Option<Gitignore>,
-    /// A repository begins here, in which the `.gitignore` files above do not count.
+    /// Whether this directory is a repository's root, below which outer `.gitignore` files do not
+    /// apply.
     repository: bool,
 }
 
 impl Ignores {
-    /// The rules of the directory `dir` and all above it, whose inode numbers are `chain`.
+    /// Loads the rules of the directory `dir` and its ancestors, whose inode numbers are `chain`.
     pub(super) async fn above(
         session: &Session,
         view: &View<'_>,
@@ -50,8 +51,8 @@ impl Ignores {
         Ok(ignores)
     }
 
-    /// Makes `dir`, whose inode number ends `chain`, the deepest directory whose rules hold. It
-    /// is one that was entered before or a child of such.
+    /// Makes `dir`, whose inode number ends `chain`, the current directory. It must be a directory
+    /// that was entered before, or a child of one.
     pub(super) async fn enter(
         &mut self,
         session: &Session,
@@ -95,7 +96,7 @@ impl Ignores {
         Ok(())
     }
 
-    /// Whether an entry of the deepest directory is ignored.
+    /// Returns whether an entry of the current directory is ignored.
     pub(super) fn ignored(&self, path: &str, is_dir: bool) -> bool {
         match self.verdict(path, is_dir) {
             Match::Ignore(()) => true,
@@ -164,7 +165,7 @@ impl Source<'_> {
         let size = inode.record.size;
         if size > RULES_BYTES_MAX {
             return Err(Error::limit(
-                "a file of ignore rules is too large; shorten it or search without",
+                "an ignore file is too large; shorten it, or search without ignore rules",
             )
             .with("path", path)
             .with("bytes", size)
@@ -187,13 +188,13 @@ fn compiled(dir: &str, rules: &[u8]) -> Result<Gitignore> {
     let mut builder = GitignoreBuilder::new(dir);
     let rules = String::from_utf8_lossy(rules);
     for line in rules.trim_start_matches('\u{feff}').lines() {
-        // As git does with a rule it cannot read.
+        // Skip an invalid rule, as git does.
         if let Err(why) = builder.add_line(None, line) {
             tracing::debug!(dir, line, %why, "skipped an ignore rule");
         }
     }
     builder.build().map_err(|why| {
-        Error::invalid("a file of ignore rules is too complex; shorten it or search without")
+        Error::invalid("an ignore file is too complex; shorten it, or search without ignore rules")
             .because(why)
     })
 }

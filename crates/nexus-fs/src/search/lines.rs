@@ -1,4 +1,4 @@
-//! Matching lines in a piece of a file.
+//! Compiles a grep query and finds the matching lines, with their context, in a piece of a file.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -17,24 +17,24 @@ use super::binary::Binary;
 use super::text::decode;
 use super::{GrepMatch, GrepQuery};
 
-/// Most lines of context before or after a match.
+/// The maximum number of context lines before or after a match.
 pub const CONTEXT_LINES_MAX: usize = 100;
-/// Where the texts of a match are cut.
+/// The length in bytes at which each text of a match is truncated.
 pub const MATCH_TEXT_BYTES_MAX: usize = 16 << 10;
-/// Longest pattern.
+/// The maximum length of a pattern.
 const PATTERN_BYTES_MAX: usize = 64 << 10;
-/// Most memory for a compiled pattern, and for each cache of a search with it.
+/// The maximum memory of a compiled pattern, and of each cache that a search with it uses.
 const COMPILED_BYTES_MAX: usize = 10 << 20;
-/// How much is found in one go.
+/// One search step stops at this many matches, or at `FOUND_BYTES_MAX` bytes of them.
 const FOUND_MAX: usize = 1_000;
 const FOUND_BYTES_MAX: usize = 4 << 20;
 
-/// What to look for and what to show of it.
+/// A compiled grep query: the matcher and the output options.
 pub(super) struct Plan {
     matcher: RegexMatcher,
-    /// The pattern looks for `\r`, so that it stays where it belongs to the end of a line.
+    /// Whether the pattern contains `\r`, so that carriage returns at line ends must be kept.
     pub(super) keeps_returns: bool,
-    /// Zero bytes are characters as any other.
+    /// Whether zero bytes are treated as ordinary characters.
     pub(super) all_is_text: bool,
     pub(super) multi_line: bool,
     pub(super) before: usize,
@@ -46,7 +46,7 @@ impl Plan {
     pub(super) fn new(query: &GrepQuery, all_is_text: bool) -> Result<Self> {
         if query.before.max(query.after) > CONTEXT_LINES_MAX {
             return Err(Error::invalid(
-                "too many lines of context; ask for fewer, or read the file",
+                "too many lines of context; request fewer, or read the file",
             )
             .with("lines_max", CONTEXT_LINES_MAX));
         }
@@ -81,10 +81,11 @@ fn matcher(query: &GrepQuery) -> Result<RegexMatcher> {
 fn refused(query: &GrepQuery, why: &grep_regex::Error) -> Error {
     let message = match why.kind() {
         grep_regex::ErrorKind::NotAllowed(_) => {
-            "the pattern contains a line end; ask for multi_line to match across lines"
+            "the pattern contains a line break; enable multi_line to match across lines"
         }
         _ => {
-            "the pattern is not a regular expression the search can use; correct it, or ask for literal"
+            "the pattern is not a valid regular expression, or is too large; correct it, \
+             or enable literal to search for plain text"
         }
     };
     let reason: String = why.to_string().chars().take(500).collect();
@@ -93,7 +94,7 @@ fn refused(query: &GrepQuery, why: &grep_regex::Error) -> Error {
         .with("reason", reason)
 }
 
-/// Whether a pattern has a `\r` of its own. Then it is about the ends of lines, as `\r$` is.
+/// Returns whether a pattern explicitly contains `\r`, as `\r$` does, and so inspects line endings.
 fn names_a_return(query: &GrepQuery) -> bool {
     if query.literal {
         return query.pattern.contains('\r');
@@ -126,26 +127,26 @@ impl ast::Visitor for Returns {
     }
 }
 
-/// Lines of a file, and which of them are still to be searched.
+/// Some lines of a file, and the range of them that is still to be searched.
 #[derive(Clone, Debug)]
 pub(super) struct Piece {
     pub(super) path: Arc<str>,
-    /// With the lines of context around those to be searched.
+    /// The text, including the context lines around the range to search.
     pub(super) bytes: Bytes,
-    /// What is to be searched: whole lines.
+    /// The range still to search, which consists of whole lines.
     pub(super) rest: Range<usize>,
     /// The number of the line at the start of `rest`.
     pub(super) line: u64,
     /// How many more matches are wanted.
     pub(super) wanted: u64,
-    /// Where it is no text any more.
+    /// The position at which the text becomes binary.
     pub(super) binary: Option<Binary>,
-    /// Tells the reader of the file that no more pieces are wanted.
+    /// A flag that tells the file's reader that no more pieces are needed.
     pub(super) enough: Option<Arc<AtomicBool>>,
 }
 
 impl Piece {
-    /// A whole file.
+    /// Creates one piece from a whole file.
     pub(super) fn whole(path: Arc<str>, bytes: Bytes, plan: &Plan) -> Self {
         let text = decode(bytes, plan.keeps_returns);
         let (bytes, binary) = match plan.all_is_text {
@@ -163,7 +164,7 @@ impl Piece {
         }
     }
 
-    /// Where its text ends.
+    /// Returns the offset at which the piece stops being text.
     fn text_end(&self) -> usize {
         self.binary.map_or(self.bytes.len(), |binary| binary.from)
     }
@@ -180,14 +181,14 @@ impl Piece {
 /// Pieces to search.
 pub(super) type Batch = VecDeque<Piece>;
 
-/// A bounded number of matches, and the pieces that are left if it was reached.
+/// A bounded number of matches, and the pieces still to search if the bound was reached.
 pub(super) struct Found {
     pub(super) matches: Vec<GrepMatch>,
     pub(super) rest: Batch,
 }
 
 impl Plan {
-    /// Searches pieces in order until enough is found.
+    /// Searches pieces in order until the bound on matches is reached.
     pub(super) fn search(&self, mut batch: Batch) -> Result<Found> {
         let mut matches = Vec::new();
         let mut bytes = 0;
@@ -209,7 +210,7 @@ impl Plan {
         })
     }
 
-    /// The next match of a piece, which then continues after its lines.
+    /// Returns the next match in a piece, and advances the piece past the matched lines.
     fn next_match(&self, piece: &mut Piece) -> Result<Option<GrepMatch>> {
         if piece.wanted == 0 || piece.rest.is_empty() {
             return Ok(None);
@@ -217,8 +218,8 @@ impl Plan {
         let text = &piece.bytes[..piece.rest.end];
         let found = self.matcher.find_at(text, piece.rest.start);
         let found = found
-            .map_err(|why| Error::invalid("the pattern cannot be searched for").because(why))?;
-        // An empty match behind the last line end is on no line.
+            .map_err(|why| Error::invalid("the search with this pattern failed").because(why))?;
+        // An empty match after the final line break is not on any line.
         let Some(found) =
             found.filter(|found| found.start() < text.len() || !text.ends_with(b"\n"))
         else {
@@ -272,7 +273,7 @@ fn weight(found: &GrepMatch) -> usize {
     found.path.len() + found.content.len() + found.matched.len() + context
 }
 
-/// The lines a match is on, the end of the last one included.
+/// Returns the range of the lines that a match covers, including the last line break.
 fn lines_around(text: &[u8], found: Match) -> Range<usize> {
     let start = line_start(text, found.start());
     let last = if found.is_empty() {
@@ -287,7 +288,7 @@ pub(super) fn line_start(text: &[u8], at: usize) -> usize {
     memrchr(b'\n', &text[..at]).map_or(0, |end| end + 1)
 }
 
-/// Where the last `count` lines of a text that ends with a line begin.
+/// Returns the offset of the last `count` lines of a text that ends at a line boundary.
 pub(super) fn start_of_last(text: &[u8], count: usize) -> usize {
     (0..count).fold(text.len(), |at, _| line_start(text, at.saturating_sub(1)))
 }

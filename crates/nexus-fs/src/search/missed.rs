@@ -1,14 +1,15 @@
-//! Files that could not be searched. The others are, and these are told at the end.
+//! Collects the files that could not be searched, so that the search can continue and report them
+//! at the end.
 
 use nexus_kernel::{Error, Kind, Result};
 use parking_lot::Mutex;
 
 use super::NOT_SEARCHED;
 
-/// How many are told by name.
+/// The maximum number of further files that the error names after the first.
 const NAMED_MAX: usize = 10;
 
-/// The files that a search has missed so far.
+/// The files that a search has had to skip so far.
 #[derive(Default)]
 pub(super) struct Missed(Mutex<Files>);
 
@@ -20,8 +21,8 @@ struct Files {
 }
 
 impl Missed {
-    /// Notes a file that cannot be searched, in place of which there is nothing. An error that is
-    /// not about this file alone ends the search.
+    /// Records a file that cannot be searched and returns a default value in its place. An error
+    /// that is not specific to this file is returned instead, which ends the search.
     pub(super) fn note<T: Default>(&self, path: &str, error: Error) -> Result<T> {
         match error.kind() {
             Kind::Corrupt | Kind::NotFound | Kind::LimitExceeded => {}
@@ -41,7 +42,8 @@ impl Missed {
         Ok(T::default())
     }
 
-    /// Why the first could not be searched, with how many these were and what they are called.
+    /// Returns the first skipped file's error, with the number of skipped files and the names of
+    /// others.
     pub(super) fn told(&self) -> Result<()> {
         let files = std::mem::take(&mut *self.0.lock());
         let Some(error) = files.first else {

@@ -1,4 +1,4 @@
-//! Which entries of a tree a search looks at.
+//! Selects the entries that a search examines, applying ignore rules, patterns and permissions.
 
 use nexus_kernel::Result;
 use nexus_service_api::Action;
@@ -13,24 +13,24 @@ use crate::session::Session;
 use crate::types::{DirEntry, FileKind, Ino};
 use crate::view::View;
 
-/// Most entries handed on at a time.
+/// The maximum number of entries returned at a time.
 const MANY: usize = 256;
 
-/// A walk that leaves out what rules ignore and where nothing can match.
+/// A walk that skips ignored entries and directories in which nothing can match.
 pub(super) struct Selection<'a> {
     session: &'a Session,
     view: View<'a>,
     walk: Walk<'a>,
     ignores: Option<Ignores>,
     prune: Option<&'a PathPattern>,
-    /// The directory it began in as the caller wrote it and, where that led through links, as
-    /// it is called.
+    /// The starting directory as the caller wrote it. `called` is its path with symbolic links
+    /// resolved.
     written: String,
     called: String,
 }
 
 impl<'a> Selection<'a> {
-    /// Everything below the directory `from`; `None` if there is no such directory.
+    /// Starts a walk below the directory `from`, or returns `None` if it is missing or hidden.
     pub(super) async fn begin(
         session: &'a Session,
         view: View<'a>,
@@ -59,13 +59,13 @@ impl<'a> Selection<'a> {
         }))
     }
 
-    /// Does not look below directories where the pattern cannot match.
+    /// Skips the directories in which the pattern cannot match.
     pub(super) fn prune_by(&mut self, pattern: &'a PathPattern) {
         self.prune = Some(pattern);
     }
 
-    /// The next entries, by path as the caller would write it and kind, that are `wanted`; none
-    /// at the end.
+    /// Returns the next entries that `wanted` accepts, given their kind and their path as the
+    /// caller would write it. The result is empty only at the end.
     pub(super) async fn next_many(
         &mut self,
         wanted: impl Fn(&str, FileKind) -> bool,
@@ -146,7 +146,7 @@ fn prefix(dir: &str) -> String {
     dir.trim_end_matches('/').to_owned()
 }
 
-/// Whether the caller may read the file `ino` in the directory at the end of `above`.
+/// Returns whether the caller may read the file `ino` in the directory at the end of `above`.
 pub(super) async fn may_read(
     session: &Session,
     path: &str,
@@ -157,7 +157,7 @@ pub(super) async fn may_read(
     is_permitted(session.caller.permit(Action::Read, path, &chain).await)
 }
 
-/// A file by path, for a search that begins at a file.
+/// Returns the entry at `path` if it is a file, for a search that starts at a single file.
 pub(super) async fn single_file(
     session: &Session,
     view: &View<'_>,

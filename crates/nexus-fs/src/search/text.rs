@@ -1,7 +1,8 @@
-//! From the bytes of a file to the text that is searched.
+//! Decodes the bytes of a file into the UTF-8 text that is searched.
 //!
-//! A byte order mark says how the text is encoded and is no part of it; what is UTF-16 becomes
-//! UTF-8. A line ends with `\n` or `\r\n`, so the `\r` is left out, and patterns with `$` find both.
+//! A byte order mark selects the encoding and is removed, and UTF-16 is converted to UTF-8. The
+//! `\r` of a `\r\n` line ending is dropped, so that `$` in a pattern matches both kinds of line
+//! ending.
 
 use bytes::{Buf, Bytes, BytesMut};
 use memchr::memchr;
@@ -11,18 +12,18 @@ use crate::encoding::Encoding;
 const UTF_8_MARK: &[u8] = b"\xef\xbb\xbf";
 const UTF_16_MARK_BYTES: usize = 2;
 
-/// Decodes a file that comes in pieces.
+/// Decodes a file incrementally.
 pub(super) struct Decoder {
-    /// Leaves each `\r` where it is: the pattern looks for them.
+    /// Whether every `\r` is kept, because the pattern searches for it.
     keeps_returns: bool,
     encoding: Option<Encoding>,
-    /// Bytes that mean nothing before more come: of the mark, of a character of UTF-16.
+    /// Buffered bytes of an incomplete byte order mark or UTF-16 character.
     begun: BytesMut,
-    /// The last character was a `\r` that may belong to the end of a line.
+    /// Whether the last character was a `\r` that may be part of a line ending.
     returned: bool,
 }
 
-/// A whole file as text. Most are that already, and are not copied.
+/// Decodes a whole file. Most files need no conversion and are not copied.
 pub(super) fn decode(bytes: Bytes, keeps_returns: bool) -> Bytes {
     let (encoding, mark) = encoding(&bytes);
     let as_it_is = encoding == Encoding::Utf8 && (keeps_returns || memchr(b'\r', &bytes).is_none());
@@ -36,12 +37,12 @@ pub(super) fn decode(bytes: Bytes, keeps_returns: bool) -> Bytes {
     text.freeze()
 }
 
-/// By the byte order mark, and how long that is.
+/// Detects the encoding, and returns it with the length of the byte order mark.
 fn encoding(bytes: &[u8]) -> (Encoding, usize) {
     let encoding = Encoding::of(bytes);
     let mark = match encoding {
         Encoding::Utf8 if bytes.starts_with(UTF_8_MARK) => UTF_8_MARK.len(),
-        // Or any other encoding in which the characters of ASCII are single bytes.
+        // This also covers any other encoding in which ASCII characters are single bytes.
         Encoding::Utf8 => 0,
         Encoding::Utf16Le | Encoding::Utf16Be => UTF_16_MARK_BYTES,
     };
@@ -58,7 +59,7 @@ impl Decoder {
         }
     }
 
-    /// Appends to `text` what the next bytes say.
+    /// Decodes the next bytes and appends them to `text`.
     pub(super) fn push(&mut self, bytes: &[u8], text: &mut BytesMut) {
         if self.encoding == Some(Encoding::Utf8) {
             return self.lines(bytes, text);
@@ -69,7 +70,7 @@ impl Decoder {
         }
     }
 
-    /// Appends what was held back until more would come.
+    /// Appends whatever was still buffered at the end of the file.
     pub(super) fn end(&mut self, text: &mut BytesMut) {
         self.begun(text, true);
         if std::mem::take(&mut self.returned) {
@@ -97,7 +98,7 @@ impl Decoder {
         self.begun = bytes.split_off(whole);
         let units = bytes.chunks(2).map(|unit| match unit {
             [one, two] => of_unit([*one, *two]),
-            // Half a unit at the end of the file is no character.
+            // Half a code unit at the end of the file decodes to the replacement character.
             _ => 0xD800,
         });
         let decoded = char::decode_utf16(units);
@@ -105,7 +106,7 @@ impl Decoder {
         self.lines(decoded.collect::<String>().as_bytes(), text);
     }
 
-    /// Appends text whose lines end with `\n` or `\r\n`.
+    /// Appends text, converting `\r\n` to `\n` unless carriage returns are kept.
     fn lines(&mut self, mut bytes: &[u8], text: &mut BytesMut) {
         if self.keeps_returns || bytes.is_empty() {
             return text.extend_from_slice(bytes);
@@ -127,7 +128,8 @@ impl Decoder {
     }
 }
 
-/// How many bytes of UTF-16 are characters to their end: not half a unit, nor the first of two units.
+/// Returns how many bytes form complete UTF-16 characters, excluding a trailing half unit or high
+/// surrogate.
 fn whole_characters(bytes: &[u8], of_unit: fn([u8; 2]) -> u16) -> usize {
     let units = bytes.len() / 2 * 2;
     let last = bytes[..units].last_chunk().map(|unit| of_unit(*unit));

@@ -1,4 +1,4 @@
-//! A large file in pieces that can be searched one by one.
+//! Splits a large file into pieces that can be searched independently.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,20 +12,19 @@ use super::binary::{Binary, end_lines};
 use super::lines::{Piece, Plan, start_of_last};
 use super::text::Decoder;
 
-/// The part of a large file that is held: what is still to be searched, and the lines of
-/// context before it.
+/// The buffered part of a large file: the text still to search, and the context lines before it.
 pub(super) struct Window<'a> {
     path: Arc<str>,
     plan: &'a Plan,
-    /// How many bytes make a piece.
+    /// The number of bytes at which a piece is cut off.
     enough: usize,
     decoder: Decoder,
     held: BytesMut,
-    /// Where in `held` the search goes on, and the number of the line there.
+    /// The offset in `held` at which the search resumes. `line` is the line number there.
     next: usize,
     line: u64,
     binary: Option<Binary>,
-    /// Whether the search wants no more of it.
+    /// Whether the search needs no more of this file.
     left: Arc<AtomicBool>,
 }
 
@@ -48,7 +47,8 @@ impl<'a> Window<'a> {
         self.left.load(Ordering::Relaxed)
     }
 
-    /// Adds bytes; once there are enough, cuts off the lines whose context is complete.
+    /// Adds bytes. Once enough are buffered, returns a piece with the lines whose context is
+    /// complete.
     pub(super) fn push(&mut self, bytes: &[u8]) -> Result<Option<Piece>> {
         let before = self.held.len();
         self.decoder.push(bytes, &mut self.held);
@@ -64,10 +64,10 @@ impl<'a> Window<'a> {
         if self.held.len() <= HELD_BYTES_MAX {
             return Ok(None);
         }
-        Err(Error::limit(
-            "a line is too long to be searched; leave the file out with a file pattern",
+        Err(
+            Error::limit("a line is too long to search; exclude the file with a file pattern")
+                .with("bytes_max", HELD_BYTES_MAX),
         )
-        .with("bytes_max", HELD_BYTES_MAX))
     }
 
     pub(super) fn last(&mut self) -> Piece {
@@ -77,7 +77,7 @@ impl<'a> Window<'a> {
         self.cut(self.held.len())
     }
 
-    /// Looks at what came after `before`.
+    /// Checks the bytes from the offset `before` onwards for zero bytes.
     fn look_for_zeros(&mut self, before: usize) {
         if self.plan.all_is_text {
             return;

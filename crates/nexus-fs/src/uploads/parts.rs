@@ -1,4 +1,5 @@
-//! What has come of an upload, in the object store: parts of one size, each with its hash at the end.
+//! Stores the received bytes of an upload in the object store, as fixed-size parts that each end
+//! with their hash.
 
 use std::sync::Arc;
 
@@ -11,12 +12,12 @@ use crate::content::collect;
 use crate::etag::Etag;
 use crate::shared::Shared;
 
-/// Parts have so many bytes, the last one excepted.
+/// The size of every part except the last.
 pub(super) const PART_BYTES: usize = 4 << 20;
 const HASH_BYTES: usize = 32;
-/// Parts that are read at the same time.
+/// The number of parts read concurrently.
 const READ_AHEAD: usize = 2;
-/// Parts that are listed at a time.
+/// The number of parts listed at a time.
 const PAGE: usize = 500;
 
 /// The parts of one upload.
@@ -36,7 +37,7 @@ impl Parts {
         ObjectKey::new(key).expect("made of digits")
     }
 
-    /// Stores the part that begins at `start`, durably, also over a shorter one.
+    /// Durably stores the part that begins at `start`, replacing a shorter one if it exists.
     pub(super) async fn put(&self, start: u64, part: Bytes) -> Result<()> {
         let algorithm = self.zone.content.algorithm();
         let hashed = part.clone();
@@ -52,10 +53,10 @@ impl Parts {
         stored.map(drop)
     }
 
-    /// The part that begins at `start`.
+    /// Reads and verifies the part that begins at `start`.
     pub(super) async fn get(&self, start: u64) -> Result<Bytes> {
         let lost = || {
-            Error::corrupt("a part of this upload is missing or damaged; begin another one")
+            Error::corrupt("a part of this upload is missing or damaged; start a new upload")
                 .with("upload", self.id)
                 .with("offset", start)
         };
@@ -75,7 +76,7 @@ impl Parts {
         Err(lost())
     }
 
-    /// All parts up to `end`, one after the other.
+    /// Streams all parts before the offset `end`, in order.
     pub(super) fn read(self, end: u64) -> ByteStream {
         use futures::StreamExt;
         let parts = stream::iter((0..end).step_by(PART_BYTES)).map(move |start| {

@@ -1,7 +1,7 @@
-//! Who is at an upload: one at a time, and whoever comes next is let through soon.
+//! A lock for each upload, which a newer request can pre-empt.
 //!
-//! A client whose connection was cut comes back before the node knows of the cut. So the request that
-//! came before takes in nothing more once there is a newer one.
+//! A client whose connection was cut reconnects before the node notices the cut. The older request
+//! therefore stops reading as soon as a newer one arrives.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -9,17 +9,17 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedMutexGuard, watch};
 
-/// Those who are at uploads, or wait for them, by the name of the upload.
+/// The locks of the uploads that are in use or awaited, by upload name.
 #[derive(Default)]
 pub(crate) struct Turns(Mutex<HashMap<String, Weak<Line>>>);
 
 struct Line {
-    /// How many have come.
+    /// The number of requests for the lock so far.
     came: watch::Sender<u64>,
     turn: Arc<tokio::sync::Mutex<()>>,
 }
 
-/// Held by the one whose turn it is.
+/// Exclusive access to one upload, until it is dropped.
 pub(crate) struct Turn {
     number: u64,
     came: watch::Receiver<u64>,
@@ -28,7 +28,7 @@ pub(crate) struct Turn {
 }
 
 impl Turns {
-    /// Asks whoever is at an upload to make way, and waits until that one has.
+    /// Signals the current holder to stop, and waits until it has released the lock.
     pub(crate) async fn take(&self, name: &str) -> Turn {
         let line = self.line(name);
         let mut number = 0;
@@ -60,10 +60,10 @@ impl Turns {
 }
 
 impl Turn {
-    /// Ready when somebody else wants to go on.
+    /// Waits until a newer request wants the lock.
     pub(crate) async fn is_over(&mut self) {
         let number = self.number;
         let newer = self.came.wait_for(|came| *came > number).await;
-        newer.expect("the line holds the sender");
+        newer.expect("the lock's state owns the sender");
     }
 }

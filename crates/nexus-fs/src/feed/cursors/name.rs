@@ -1,4 +1,4 @@
-//! What cursors are called.
+//! Parsing and validation of the names of change feed cursors.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,26 +8,27 @@ use nexus_service_api::parse_actor;
 
 use crate::path::shown;
 
-/// Most bytes in the name of a cursor.
+/// The maximum length of a cursor's name, in bytes.
 pub const CURSOR_NAME_BYTES_MAX: usize = 128;
 
-/// A cursor, by its name and the principal it belongs to.
+/// Identifies a cursor by its name and the principal that owns it.
 ///
-/// Written `indexer` for one of the caller's own, `agent:crawler/indexer` for another's. A name has
-/// 1 to 128 ASCII letters, digits, dots, dashes and underscores.
+/// The caller's own cursor is written as `indexer`, and another principal's as
+/// `agent:crawler/indexer`. A name has 1 to 128 ASCII letters, digits, dots, dashes and
+/// underscores.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CursorName {
-    /// As `kind:id`; none for the caller.
+    /// The owner as `kind:id`, or `None` for the caller.
     pub(super) owner: Option<String>,
     pub(super) name: String,
 }
 
 impl CursorName {
-    /// One of the caller's own.
+    /// Returns the name of a cursor that belongs to the caller.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for what is no name.
+    /// `InvalidArgument` if `name` is not a valid cursor name.
     pub fn own(name: &str) -> Result<Self> {
         if is_name(name) {
             return Ok(Self {
@@ -36,7 +37,8 @@ impl CursorName {
             });
         }
         Err(Error::invalid(
-            "the name of a cursor has 1 to 128 ASCII letters, digits, dots, dashes and underscores",
+            "a cursor name must have 1 to 128 ASCII letters, digits, dots, dashes or \
+             underscores",
         )
         .with("name", shown(name)))
     }

@@ -1,10 +1,10 @@
-//! How a draft becomes a stored content: in one pass, a part of it already while it grows.
+//! Uploads the draft of an open file in one pass, starting while the file is still growing.
 //!
-//! Of a file that grows at its end, what is complete moves into the store chunk by chunk, and
-//! only the tail stays in memory. What is stored then also serves the versions to come: to add
-//! to a large file that stays open costs what is added. A change further up, and another
-//! writer's version, end that: then the content is put together anew, which costs as much as
-//! reading and writing all of it.
+//! When a file grows at its end, complete chunks are spilled to the store and only the tail stays
+//! in memory. Later versions reuse those chunks, so appending to a large open file costs only what
+//! is appended. A change earlier in the file, or a version by another writer, invalidates the
+//! upload. The content must then be assembled again, which costs as much as reading and writing all
+//! of it.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -18,30 +18,31 @@ use crate::handles::draft::Draft;
 use crate::handles::file_state::{OpenFile, Progress};
 use crate::shared::Shared;
 
-/// Part of a draft, on its way into the store.
+/// The next part of a draft to upload.
 struct Step {
     inode: Arc<CachedInode>,
     window: Vec<super::Part>,
 }
 
-/// At most this much of a file that grows at its end is in memory, besides what is being stored.
+/// Returns the most memory that a file growing at its end uses, besides data being uploaded.
 pub(super) fn memory_max(zone: &Shared) -> usize {
     2 * memory_kept(zone)
 }
 
-/// A draft larger than this spills.
+/// Returns the size above which a draft is spilled.
 fn memory_kept(zone: &Shared) -> usize {
     let sizes = &zone.config.chunks;
     sizes.window() + slack(zone)
 }
 
-/// What stays in memory at the end, for writes that do not come in order.
+/// Returns how much of the file's end stays in memory, to allow for writes that arrive out of
+/// order.
 fn slack(zone: &Shared) -> usize {
     zone.config.chunks.bytes_max
 }
 
-/// Stores what a draft makes of the content of `inode`, going on from what is stored already;
-/// for a relaxed commit.
+/// Stores the content that results from applying a draft to `inode`, resuming from what has already
+/// been uploaded. The content is stored with relaxed durability.
 pub(super) async fn store(
     zone: &Arc<Shared>,
     inode: &Arc<CachedInode>,
@@ -76,8 +77,8 @@ pub(super) async fn store(
 }
 
 impl OpenFile {
-    /// Spills in the background if the draft is large by now. If that fails, the write that
-    /// finds no room any more will tell.
+    /// Starts spilling in the background if the draft has become large. A failure is reported by
+    /// the later write that finds the buffer full.
     pub(super) fn spill_soon(self: &Arc<Self>, zone: &Arc<Shared>) {
         if self.memory() <= memory_kept(zone) || self.spilling.swap(true, Ordering::AcqRel) {
             return;
@@ -85,13 +86,17 @@ impl OpenFile {
         let (file, zone) = (Arc::clone(self), Arc::clone(zone));
         tokio::spawn(async move {
             if let Err(error) = file.spill_all(&zone).await {
-                tracing::debug!(?error, ino = file.ino, "a draft stays in memory");
+                tracing::debug!(
+                    ?error,
+                    ino = file.ino,
+                    "failed to spill buffered writes to the store; they stay in memory"
+                );
             }
             file.spilling.store(false, Ordering::Release);
         });
     }
 
-    /// Moves what is complete at the beginning of a large draft into the store.
+    /// Moves the complete chunks at the beginning of a large draft into the store.
     pub(super) async fn spill(self: &Arc<Self>, zone: &Arc<Shared>) -> Result<()> {
         let (file, zone) = (Arc::clone(self), Arc::clone(zone));
         in_background(async move { file.spill_all(&zone).await }).await
@@ -101,7 +106,8 @@ impl OpenFile {
         let mut progress = self.progress.lock().await;
         let reader = ChunkReader::default();
         while let Some(step) = self.next_step(zone, &mut progress).await? {
-            let Progress { upload, .. } = progress.as_mut().expect("the step goes on from it");
+            let Progress { upload, .. } =
+                progress.as_mut().expect("next_step has set the progress");
             let start = upload.size();
             let record = &step.inode.record;
             let bytes = read_parts(zone, record, &reader, step.window).await?;
@@ -113,7 +119,7 @@ impl OpenFile {
         Ok(())
     }
 
-    /// What is to be stored next; none if little is in memory, or the file does not grow at its
+    /// Returns the next part to upload, or `None` if the draft is small or is not growing at its
     /// end.
     async fn next_step(
         &self,
@@ -131,7 +137,7 @@ impl OpenFile {
         }
         match progress {
             Some(progress) if progress.serves(etag, state.intact) => {}
-            // Begun once for a draft, and in vain: it is not written in order.
+            // Spilling this draft was tried once and invalidated: the file is not written in order.
             Some(progress) if !state.pins.is_empty() => return Ok(None),
             _ => *progress = Some(Progress::new(&zone.content, etag)),
         }
@@ -147,8 +153,7 @@ impl OpenFile {
         Ok(Some(Step { inode, window }))
     }
 
-    /// Drops from memory what is stored now as `chunks`, from `start` on; not if it has changed
-    /// meanwhile.
+    /// Frees the data from `start` onwards that is now stored as `chunks`, unless it has changed.
     async fn spilled(
         &self,
         zone: &Arc<Shared>,
