@@ -23,11 +23,11 @@ use crate::types::Ino;
 
 mod cursors;
 mod filter;
-mod following;
-mod places;
 mod reading;
-mod sight;
+mod slots;
+mod subscription;
 pub(crate) mod tail;
+mod visibility;
 
 pub(crate) use cursors::check_row;
 pub use cursors::{
@@ -35,13 +35,13 @@ pub use cursors::{
     FeedCursor,
 };
 pub use filter::FEED_PATTERNS_MAX;
-pub(crate) use following::run;
 pub use nexus_api::FeedPosition;
 pub use nexus_tree::types::feed::FeedBatch;
-pub use places::FEEDS_SHARE;
+pub use slots::FEEDS_SHARE;
+pub(crate) use subscription::run;
 
 use filter::Filter;
-use following::Reader;
+use subscription::Reader;
 use tail::Found;
 
 /// How often an idle feed checks that its credential is still valid and that the store has no
@@ -196,7 +196,7 @@ impl Feed {
     pub async fn next_within(&mut self, wait: Duration) -> Result<Option<FeedBatch>> {
         let until = Instant::now() + wait;
         while let Some(segment) = self.read(until).await? {
-            let batch = self.told(segment).await?;
+            let batch = self.batch_of(segment).await?;
             let (end, is_empty) = (batch.position().revision, batch.records().is_empty());
             if self.durable && !is_empty {
                 self.session.zone.make_durable(end).await?;
@@ -262,7 +262,7 @@ impl Feed {
     }
 
     /// Returns the changes of a segment that follow the position, are visible and match the filter.
-    async fn told(&self, segment: Arc<Segment>) -> Result<FeedBatch> {
+    async fn batch_of(&self, segment: Arc<Segment>) -> Result<FeedBatch> {
         let sees_all = self.session.sees_all().await?;
         let first = segment.records.first();
         let is_new = first.is_none_or(|record| self.position.is_before(record.revision, 0));
@@ -277,14 +277,14 @@ impl Feed {
     }
 
     async fn part_of(&self, record: &Record, sees_all: bool) -> Result<Option<Record>> {
-        if !self.filter.takes_maker(record) {
+        if !self.filter.accepts_author(record) {
             return Ok(None);
         }
         // Filter by path before cloning. A caller sees a change only at its new or old path, so
         // this drops nothing that would pass later, and copies little that would not.
         let changes = record.changes.iter().filter(|change| {
             self.position.is_before(record.revision, change.sequence)
-                && self.filter.takes_place(change)
+                && self.filter.accepts_path(change)
         });
         let changes: Vec<_> = changes.cloned().collect();
         if changes.is_empty() {
@@ -297,7 +297,7 @@ impl Feed {
         };
         let asked_for = seen.map(|mut record| {
             let filter = &self.filter;
-            let passes = |change: &_| filter.takes_place(change) && filter.takes_kind(change);
+            let passes = |change: &_| filter.accepts_path(change) && filter.accepts_kind(change);
             record.changes.retain(passes);
             record
         });

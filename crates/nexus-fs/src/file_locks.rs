@@ -25,7 +25,7 @@ mod ranges;
 pub(crate) mod table;
 
 pub use nexus_api::{FileLock, FileLockKind};
-use table::{News, Refused};
+use table::{OtherReleases, Refused};
 
 /// The maximum number of file locks that one mount may hold.
 pub const FILE_LOCKS_MAX: usize = 65_536;
@@ -72,8 +72,8 @@ impl Handle {
         check_range(&lock.range)?;
         let taken = session.zone.file_locks.take(locker.number, ino, lock);
         match taken.map_err(|refused| refused.of(ino))? {
-            News::Some => session.zone.revision().await,
-            News::None => Ok(Revision::ZERO),
+            OtherReleases::Some => session.zone.revision().await,
+            OtherReleases::None => Ok(Revision::ZERO),
         }
     }
 
@@ -85,7 +85,7 @@ impl Handle {
     /// `LimitExceeded` with the fact `locks_max` if splitting a lock in two would exceed the limit.
     pub fn unlock(&self, locker: &Locker, lock: &FileLock) -> Result<bool> {
         let (locks, ino) = (&self.session().zone.file_locks, self.ino());
-        let given_back = locks.give_back(locker.number, ino, lock);
+        let given_back = locks.release(locker.number, ino, lock);
         given_back.map_err(|refused| refused.of(ino))
     }
 
@@ -113,7 +113,7 @@ impl Handle {
         let free = locks.free(locker.number, ino, lock);
         match tokio::time::timeout(wait, free).await {
             Ok(free) => free.map(|()| None).map_err(|refused| refused.of(ino)),
-            Err(_) => Ok(locks.in_the_way(locker.number, ino, lock)),
+            Err(_) => Ok(locks.conflicting(locker.number, ino, lock)),
         }
     }
 }

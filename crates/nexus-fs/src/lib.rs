@@ -57,7 +57,6 @@
 //! }
 //! ```
 
-mod answers;
 mod archive;
 mod based_on;
 mod care;
@@ -74,16 +73,17 @@ mod file_locks;
 mod fork;
 mod handles;
 mod history;
+mod idempotency;
 mod journal;
 mod lineage;
 mod list;
+mod locator;
 mod locks;
 mod log;
 mod manifests;
 mod meta;
 mod mounted;
-mod once;
-mod overriding;
+mod override_access;
 mod parts;
 mod path_locks;
 mod pattern;
@@ -101,7 +101,7 @@ mod shared;
 mod snapshots;
 mod undo;
 mod uploads;
-mod whereabouts;
+mod wire;
 mod workspaces;
 mod writes;
 mod zone;

@@ -28,19 +28,19 @@ use crate::time::format_rfc3339;
 use crate::tx::Tx;
 
 mod acquire;
+mod cancellation;
 mod fence;
 mod floors;
 mod holding;
 mod inspect;
 mod judge;
 pub(crate) mod memory;
-mod presence;
 mod resource;
 mod rows;
 mod sweep;
 mod waiting;
 
-pub(crate) use fence::{fence_guards, is_of_lost_lease};
+pub(crate) use fence::{fence_guards, is_lost_lease_error};
 pub use inspect::LOCKS_LIMIT_MAX;
 pub use nexus_api::{
     AcquireOptions, Forced, Lease, LockMode, LockPage, LockState, LockWaiter as Waiter,

@@ -125,7 +125,7 @@ impl Session {
         stream.boxed()
     }
 
-    async fn rest(&self, query: &LogQuery) -> Result<Rest> {
+    async fn rest(&self, query: &LogQuery) -> Result<Remaining> {
         let after = match &query.since {
             Some(at) => self.point(at).await?,
             None => Revision::ZERO,
@@ -134,7 +134,7 @@ impl Session {
             Some(at) => self.point(at).await?,
             None => Revision(u64::MAX - 1),
         };
-        let mut rest = Rest {
+        let mut rest = Remaining {
             session: query.session.clone(),
             after,
             until,
@@ -149,7 +149,12 @@ impl Session {
         Ok(rest)
     }
 
-    async fn gather(&self, filter: &Filter<'_>, rest: &mut Rest, limit: usize) -> Result<Found> {
+    async fn gather(
+        &self,
+        filter: &Filter<'_>,
+        rest: &mut Remaining,
+        limit: usize,
+    ) -> Result<Found> {
         let mut found = Found::default();
         let (mut looked, mut bytes) = (0, 0);
         loop {
@@ -183,7 +188,7 @@ impl Session {
     }
 
     /// Reads the next few candidate records, and returns whether more remain.
-    async fn log_rows(&self, rest: &Rest) -> Result<(Vec<Head>, bool)> {
+    async fn log_rows(&self, rest: &Remaining) -> Result<(Vec<Head>, bool)> {
         let metastore = &self.zone.metastore;
         let page = metastore.scan(rest.scan(), Freshness::Linearizable).await?;
         if rest.session.is_none() {
@@ -267,7 +272,7 @@ fn parse_cursor(cursor: &str) -> Result<Cursor> {
 }
 
 /// The part of the log that a query has not read yet.
-struct Rest {
+struct Remaining {
     session: Option<String>,
     after: Revision,
     until: Revision,
@@ -281,7 +286,7 @@ struct Rest {
     within: Option<(Revision, u32)>,
 }
 
-impl Rest {
+impl Remaining {
     fn go_to(&mut self, cursor: Cursor) {
         self.turned = cursor.back;
         self.backward ^= cursor.back;

@@ -5,14 +5,14 @@
 //! code and the API call such a store "mounted".
 //!
 //! * [`listing`]: before a directory's entries are read, the changes in the store are imported
-//!   ([`taking`]), unless the directory was listed recently. The imported entries are ordinary
+//!   ([`import`]), unless the directory was listed recently. The imported entries are ordinary
 //!   rows, and the log names the store as the program that changed them.
 //! * A file's content stays in the store until it is changed through the zone. It is then copied
 //!   into the zone first, so that history keeps it.
-//! * [`carrying`]: before a transaction commits, its changes are applied to the store, on the
+//! * [`write_through`]: before a transaction commits, its changes are applied to the store, on the
 //!   condition that the store still has the state that the transaction read.
 //! * [`intents`]: before that, the zone records each intended change and its author. If the commit
-//!   never happens, recovery ([`settling`]) checks the store and commits, under that author, the
+//!   never happens, recovery ([`recovery`]) checks the store and commits, under that author, the
 //!   changes that reached it.
 
 use std::sync::Arc;
@@ -32,22 +32,22 @@ use crate::steps::{Step, not_a_directory};
 use crate::types::{At, Changed, FileKind, MkdirOptions, RemoveOptions};
 use crate::zone::Zone;
 
-mod carrying;
 mod directories;
+mod import;
 mod intents;
 mod listing;
 mod names;
 mod naming;
+mod recovery;
 pub(crate) mod registry;
-mod settling;
-mod taking;
+mod write_through;
 
 use registry::MountedStores;
 pub use registry::NewStoreMount;
 pub(crate) use registry::quietly;
 
 /// Returns whether a change was refused because an attached store cannot apply it in one step.
-pub(crate) fn is_of_a_store(refused: &Error) -> bool {
+pub(crate) fn is_unsupported_in_store(refused: &Error) -> bool {
     refused.kind() == Kind::Unsupported && refused.fact("store").is_some()
 }
 
@@ -69,7 +69,7 @@ impl Zone {
                 "attached stores are already enabled for this zone",
             ));
         }
-        mounted.settle_in_background();
+        mounted.recover_in_background();
         Ok(())
     }
 

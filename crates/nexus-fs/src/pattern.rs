@@ -1,6 +1,6 @@
 //! Glob patterns that match paths, and that tell a search which directories it can skip.
 
-mod meant;
+mod literal;
 mod parse;
 
 use nexus_kernel::{Error, Result};

@@ -16,7 +16,7 @@ use crate::retained::RetainedContents;
 use crate::retention::memory::RetentionInMemory;
 use crate::tree::Tree;
 use crate::undo::held::HeldTrees;
-use crate::uploads::turns::Turns;
+use crate::uploads::locks::UploadLocks;
 
 /// A zone's tree, its configuration, and the in-memory state of each feature.
 #[derive(nexus_macros::SendSync)]
@@ -37,7 +37,7 @@ pub(crate) struct Shared {
     /// Deleted trees that must not be purged yet.
     pub held_trees: HeldTrees,
     /// Gives one request at a time access to each upload.
-    pub uploads: Turns,
+    pub uploads: UploadLocks,
     /// The newest commits, shared by the change feeds.
     pub tail: Tail,
     /// The attached stores, if they are enabled.

@@ -26,11 +26,11 @@ use crate::settings::ZoneSettings;
 use crate::shared::Shared;
 use crate::types::{Changed, WriteOptions};
 
+pub(crate) mod locks;
 mod parts;
-pub(crate) mod turns;
 
+use locks::UploadGuard;
 use parts::{PART_BYTES, Parts};
-use turns::Turn;
 
 /// The maximum number of uploads for one API key.
 pub const UPLOADS_MAX: usize = 100;
@@ -53,8 +53,8 @@ pub struct Upload {
     session: Session,
     name: String,
     id: u64,
-    kept: Kept,
-    turn: Turn,
+    kept: UploadRecord,
+    turn: UploadGuard,
 }
 
 /// What happens to the bytes of a body that ends with an error.
@@ -66,7 +66,7 @@ enum OnFailure {
 
 /// The stored state of an upload.
 #[derive(Serialize, Deserialize)]
-struct Kept {
+struct UploadRecord {
     size: u64,
     received: u64,
     written: bool,
@@ -101,7 +101,7 @@ impl Session {
                 "the metadata of an upload cannot be larger than 16 KiB; shorten it",
             ));
         }
-        self.foresee(path::normalize(path)?, options).await?;
+        self.check_write(path::normalize(path)?, options).await?;
         if let Some(meter) = &self.zone.meter {
             meter.check_size(size)?;
         }
@@ -115,7 +115,7 @@ impl Session {
             turn: self.zone.uploads.take(&name).await,
             name,
             id,
-            kept: Kept {
+            kept: UploadRecord {
                 size,
                 received: 0,
                 written: false,
@@ -151,8 +151,8 @@ impl Session {
         let own = settings.list(folder, None, UPLOADS_MAX).await?;
         let own = own
             .into_iter()
-            .map(|found| Ok((Kept::read(&found)?, found.name)));
-        let own: Vec<(Kept, String)> = own.collect::<Result<_>>()?;
+            .map(|found| Ok((UploadRecord::read(&found)?, found.name)));
+        let own: Vec<(UploadRecord, String)> = own.collect::<Result<_>>()?;
         let begun = own.iter().filter(|(kept, _)| !kept.written);
         let bytes = begun.map(|(kept, _)| kept.size).sum::<u64>() + size;
         if bytes > UPLOADS_BYTES_MAX {
@@ -181,7 +181,7 @@ impl Session {
     }
 }
 
-impl Kept {
+impl UploadRecord {
     fn read(setting: &Setting) -> Result<Self> {
         serde_json::from_slice(&setting.value).map_err(|_| unreadable("upload"))
     }
@@ -203,7 +203,7 @@ impl Upload {
         let id = name.rsplit('/').next().and_then(|id| id.parse().ok());
         Ok(Some(Self {
             session: session.clone(),
-            kept: Kept::read(&setting)?,
+            kept: UploadRecord::read(&setting)?,
             id: id.ok_or_else(|| unreadable("number of an upload"))?,
             name,
             turn,
@@ -308,7 +308,7 @@ impl Upload {
             ));
         }
         self.session
-            .foresee(path::normalize(path)?, &options)
+            .check_write(path::normalize(path)?, &options)
             .await?;
         let mut part = self.unfinished_part().await?;
         let before = self.kept.received;
@@ -337,7 +337,7 @@ impl Upload {
         loop {
             let piece = tokio::select! {
                 biased;
-                () = self.turn.is_over() => return Ok(Err(Error::conflict(
+                () = self.turn.preempted() => return Ok(Err(Error::conflict(
                     "another request has taken over this upload; query its offset before \
                      you resume",
                 )
@@ -455,7 +455,7 @@ pub(crate) async fn remove_expired(zone: &Arc<Shared>) -> Result<()> {
         };
         after = Some(last.name.clone());
         for setting in page {
-            if !Kept::read(&setting)?.is_expired(session.now()) {
+            if !UploadRecord::read(&setting)?.is_expired(session.now()) {
                 continue;
             }
             // Check again under the lock: another request may have extended or removed the upload.
@@ -469,6 +469,6 @@ pub(crate) async fn remove_expired(zone: &Arc<Shared>) -> Result<()> {
 
 /// Returns whether a row belongs to an upload. Archives omit these rows, because they omit the
 /// parts.
-pub(crate) fn is_of_upload(key: &[u8]) -> bool {
+pub(crate) fn is_upload_row(key: &[u8]) -> bool {
     key.starts_with(&keys::setting(FOLDER))
 }

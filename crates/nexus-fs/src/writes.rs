@@ -12,7 +12,7 @@ use crate::Etag;
 use crate::cache::CachedInode;
 use crate::content::{CONTENT_BYTES_MAX, Stored};
 use crate::lineage::Source;
-use crate::mounted::is_of_a_store;
+use crate::mounted::is_unsupported_in_store;
 use crate::path;
 use crate::resolve::not_found;
 use crate::session::Session;
@@ -125,7 +125,7 @@ impl Session {
     ) -> Result<Changed> {
         path::normalize(path)?;
         if !self.zone.content.is_inline(content.len()) {
-            self.foresee(path, &options).await?;
+            self.check_write(path, &options).await?;
         }
         let content = self.zone.content.store(content, options.durability).await?;
         self.write_stored(path, content, options, extra).await
@@ -155,7 +155,7 @@ impl Session {
         set: Option<SetAttributes>,
     ) -> Compiled<'a, Changed> {
         Box::pin(async move {
-            self.foresee(path, &options).await?;
+            self.check_write(path, &options).await?;
             let content = self.zone.content.store_stream(body, options.durability);
             let content = content.await?;
             let extra = Extra {
@@ -167,7 +167,7 @@ impl Session {
     }
 
     /// Checks a write before its content is stored, so that a refused write costs almost nothing.
-    pub(crate) async fn foresee(&self, path: &str, options: &WriteOptions) -> Result<()> {
+    pub(crate) async fn check_write(&self, path: &str, options: &WriteOptions) -> Result<()> {
         let step = Step::Write {
             path: path.to_owned(),
             content: Arc::new(self.zone.content.nothing()),
@@ -175,7 +175,7 @@ impl Session {
             source: None,
         };
         match self.caller.rehearse(&[step]).await {
-            Err(_) if self.made_on().await?.is_some() => Ok(()),
+            Err(_) if self.committed_base().await?.is_some() => Ok(()),
             rehearsed => rehearsed,
         }
     }
@@ -364,8 +364,8 @@ impl Session {
             only_directory: false,
         };
         match self.run(step, options.durability).await {
-            Err(refused) if options.recursive && is_of_a_store(&refused) => {
-                self.any_number_of_times()
+            Err(refused) if options.recursive && is_unsupported_in_store(&refused) => {
+                self.without_idempotency()
                     .remove_one_by_one(path, options)
                     .await
             }
@@ -401,12 +401,12 @@ impl Session {
             options,
         };
         match self.run(step, options.durability).await {
-            Err(refused) if is_of_a_store(&refused) => {
+            Err(refused) if is_unsupported_in_store(&refused) => {
                 self.check_renumbering(from).await?;
                 if self.lstat(from, crate::At::Latest).await?.is_dir() {
                     Box::pin(self.check_holds_no_run_fork(from)).await?;
                 }
-                let files = self.any_number_of_times();
+                let files = self.without_idempotency();
                 let copied = files.copy(from, to, options).await?;
                 let whole = RemoveOptions {
                     recursive: true,

@@ -24,6 +24,7 @@ use crate::handles::open_inodes::OpenInodes;
 use crate::hooks::{CommitHooks, Removal};
 use crate::journal::Journal;
 use crate::keys;
+use crate::locator::Locator;
 use crate::locks::memory::LocksInMemory;
 use crate::mounted::registry::all_mounts;
 use crate::path_locks::PathLocks;
@@ -35,8 +36,7 @@ use crate::settings::ZoneSettings;
 use crate::shared::Shared;
 use crate::tree::{Stores, Tree};
 use crate::undo::held::HeldTrees;
-use crate::uploads::turns::Turns;
-use crate::whereabouts::Whereabouts;
+use crate::uploads::locks::UploadLocks;
 
 /// The counters and gauges of a zone, for metrics.
 #[derive(Clone, Copy, Debug, Default)]
@@ -222,7 +222,7 @@ impl Zone {
     /// Returns a path lookup for services that identify files by inode.
     #[must_use]
     pub fn places(&self) -> Arc<dyn Places> {
-        Arc::new(Whereabouts(Arc::clone(&self.shared)))
+        Arc::new(Locator(Arc::clone(&self.shared)))
     }
 
     /// Returns a source that projects this zone's files and the rows of `services` into a record
@@ -288,7 +288,7 @@ async fn open_shared(
         exports: Arc::new(Semaphore::new(EXPORTS_MAX)),
         retained: OnceLock::new(),
         held_trees: HeldTrees::default(),
-        uploads: Turns::default(),
+        uploads: UploadLocks::default(),
         tail: Tail::default(),
         mounted: OnceLock::new(),
     }))

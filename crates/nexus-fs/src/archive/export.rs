@@ -21,7 +21,7 @@ use crate::etag::{Etag, HashAlgorithm};
 use crate::keys;
 use crate::session::Session;
 use crate::types::At;
-use crate::uploads::is_of_upload;
+use crate::uploads::is_upload_row;
 use crate::view::next_key;
 
 /// The maximum number of concurrent exports of one zone. Each export holds a metastore snapshot.
@@ -176,11 +176,11 @@ impl Export {
         snapshot: &dyn MetastoreSnapshot,
         options: ExportOptions,
     ) -> Result<()> {
-        let mut block = Gathered::default();
+        let mut block = BlockBuffer::default();
         let mut range = keys::everything();
         while let Some(page) = next_page(snapshot, &mut range).await? {
             for row in page {
-                if (keys::is_secret(&row.key) && !options.secrets) || is_of_upload(&row.key) {
+                if (keys::is_secret(&row.key) && !options.secrets) || is_upload_row(&row.key) {
                     continue;
                 }
                 let bytes = row.key.len() + row.value.bytes.len();
@@ -218,7 +218,7 @@ impl Export {
             async move { Ok((name, session.blob_to_export(name).await?)) }
         };
         let mut blobs = names.map_ok(read).try_buffered(READ_AHEAD);
-        let mut block = Gathered::default();
+        let mut block = BlockBuffer::default();
         while let Some((name, bytes)) = blobs.try_next().await? {
             if let Some(bytes) = bytes {
                 let len = bytes.len();
@@ -295,12 +295,12 @@ impl Session {
 }
 
 /// The items collected for the next block.
-struct Gathered<T> {
+struct BlockBuffer<T> {
     items: Vec<T>,
     bytes: usize,
 }
 
-impl<T> Default for Gathered<T> {
+impl<T> Default for BlockBuffer<T> {
     fn default() -> Self {
         Self {
             items: Vec::new(),
@@ -309,7 +309,7 @@ impl<T> Default for Gathered<T> {
     }
 }
 
-impl<T> Gathered<T> {
+impl<T> BlockBuffer<T> {
     /// Adds an item, and returns the collected items once they fill a block.
     fn add(&mut self, item: T, bytes: usize) -> Option<Vec<T>> {
         self.items.push(item);

@@ -128,7 +128,7 @@ fn skipped(header: &Header, now: Timestamp) -> Result<Revision> {
 
 /// The progress of an import, as recorded in the metastore.
 #[derive(Clone, PartialEq, Message)]
-struct Note {
+struct ImportMark {
     #[prost(uint64, tag = "1")]
     blocks: u64,
     #[prost(uint64, tag = "2")]
@@ -140,7 +140,7 @@ struct Note {
     revision: Option<u64>,
 }
 
-impl Note {
+impl ImportMark {
     fn of(progress: &Progress) -> Self {
         Self {
             blocks: progress.blocks,
@@ -156,7 +156,7 @@ struct Import<'a> {
     objects: &'a dyn ObjectStore,
     rows: ZoneRows,
     /// The progress that was recorded before this import started or resumed.
-    noted: Note,
+    noted: ImportMark,
     /// The bytes of blobs written since the object store was last synced.
     unsynced: u64,
 }
@@ -170,9 +170,9 @@ impl<'a> Import<'a> {
     ) -> Result<Self> {
         let metastore = &*stores.metastore;
         let noted = match metastore.restoring().await? {
-            Some(begun) => go_on(&begun, header.revision())?,
+            Some(begun) => resume(&begun, header.revision())?,
             None => {
-                let note = Note::of(at);
+                let note = ImportMark::of(at);
                 let begin = RestoreStep::Begin {
                     revision,
                     note: encode(&note),
@@ -224,7 +224,7 @@ impl<'a> Import<'a> {
     }
 
     async fn store_rows(&self, rows: Vec<Entry>, at: &Progress) -> Result<()> {
-        let note = encode(&Note::of(at));
+        let note = encode(&ImportMark::of(at));
         self.metastore
             .restore(RestoreStep::Rows { rows, note })
             .await
@@ -279,8 +279,8 @@ impl<'a> Import<'a> {
     }
 }
 
-fn go_on(begun: &Restoring, revision: Revision) -> Result<Note> {
-    let note = Note::decode(begun.note.clone()).map_err(|_| another_archive())?;
+fn resume(begun: &Restoring, revision: Revision) -> Result<ImportMark> {
+    let note = ImportMark::decode(begun.note.clone()).map_err(|_| another_archive())?;
     if note.revision.map_or(begun.revision, Revision) != revision {
         return Err(another_archive());
     }

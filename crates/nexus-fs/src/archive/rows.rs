@@ -42,9 +42,9 @@ pub(super) struct ZoneRows {
 }
 
 /// The reason why a row is invalid.
-type Why = &'static str;
+type Reason = &'static str;
 
-const NO_KIND_OF_FORK: Why = "unknown kind of fork row";
+const NO_KIND_OF_FORK: Reason = "unknown kind of fork row";
 
 impl ZoneRows {
     pub(super) fn new(header: &Header) -> Result<Self> {
@@ -72,7 +72,7 @@ impl ZoneRows {
         let (tag, key) = row
             .key
             .split_first()
-            .ok_or_else(|| forged(row, "the key is empty"))?;
+            .ok_or_else(|| invalid_row(row, "the key is empty"))?;
         let value = &row.value.bytes;
         let checked = match tag {
             b'i' => self.inode(key, value).and_then(|()| self.root(key, value)),
@@ -138,7 +138,7 @@ impl ZoneRows {
             b'w' => self.fork(key, value),
             _ => return Err(newer(row)),
         };
-        checked.map_err(|why| forged(row, why))
+        checked.map_err(|why| invalid_row(row, why))
     }
 
     /// # Errors
@@ -155,7 +155,7 @@ impl ZoneRows {
     }
 
     /// Checks a continuation row of a log record. These rows sort before the record's first row.
-    fn log_more(&mut self, row: &Entry) -> Result<(), Why> {
+    fn log_more(&mut self, row: &Entry) -> Result<(), Reason> {
         let (number, revision) =
             keys::parse_log_more(&row.key).ok_or("the row number is missing")?;
         let before = self.log_rows.entry(revision).or_default();
@@ -166,7 +166,7 @@ impl ZoneRows {
         log_record(&row.value.bytes).map(drop)
     }
 
-    fn log(&mut self, key: &[u8], value: &Bytes) -> Result<(), Why> {
+    fn log(&mut self, key: &[u8], value: &Bytes) -> Result<(), Reason> {
         let record = log_record(value)?;
         let rows = self.log_rows.remove(&Revision(keys::last_number(key)));
         match rows.unwrap_or_default() == record.more_rows {
@@ -175,7 +175,7 @@ impl ZoneRows {
         }
     }
 
-    fn inode(&mut self, key: &[u8], value: &Bytes) -> Result<(), Why> {
+    fn inode(&mut self, key: &[u8], value: &Bytes) -> Result<(), Reason> {
         let ino = number(key)?;
         if !(value.is_empty() && is_forked(ino)) {
             inode(value)?;
@@ -184,7 +184,7 @@ impl ZoneRows {
         Ok(())
     }
 
-    fn root(&mut self, key: &[u8], value: &Bytes) -> Result<(), Why> {
+    fn root(&mut self, key: &[u8], value: &Bytes) -> Result<(), Reason> {
         if number(key)? == Ino::ROOT.0 {
             let root: InodeRecord = decode(value)?;
             self.has_root = root.is_dir();
@@ -193,7 +193,7 @@ impl ZoneRows {
     }
 
     /// Strips the trailing revision from a key, and checks that it is not newer than the archive.
-    fn stamped<'k>(&self, key: &'k [u8]) -> Result<&'k [u8], Why> {
+    fn stamped<'k>(&self, key: &'k [u8]) -> Result<&'k [u8], Reason> {
         let (key, stamp) = key
             .split_last_chunk::<8>()
             .ok_or("the revision is missing")?;
@@ -203,7 +203,7 @@ impl ZoneRows {
         }
     }
 
-    fn undo_mark(&self, key: &[u8], value: &Bytes) -> Result<(), Why> {
+    fn undo_mark(&self, key: &[u8], value: &Bytes) -> Result<(), Reason> {
         self.revision(number(key)?)?;
         // An empty value means that the commit that wrote this row performed the undo.
         match value.is_empty() {
@@ -214,7 +214,7 @@ impl ZoneRows {
 
     /// Checks a fork's part row. The row either describes the whole fork or refers to a fork whose
     /// own row came earlier.
-    fn part(&mut self, number: u64, value: &Bytes) -> Result<(), Why> {
+    fn part(&mut self, number: u64, value: &Bytes) -> Result<(), Reason> {
         let record: PartRecord = decode(value)?;
         let of = record.of;
         if of == 0 {
@@ -234,7 +234,7 @@ impl ZoneRows {
 
     /// Checks a row that belongs to a fork or a workspace. Three kinds of these rows contain a
     /// name.
-    fn fork(&mut self, key: &[u8], value: &Bytes) -> Result<(), Why> {
+    fn fork(&mut self, key: &[u8], value: &Bytes) -> Result<(), Reason> {
         let (kind, key) = key.split_first().ok_or(NO_KIND_OF_FORK)?;
         match kind {
             b'b' => number_then(key).and_then(|(_, name)| {
@@ -254,14 +254,14 @@ impl ZoneRows {
         }
     }
 
-    fn revision(&self, revision: u64) -> Result<(), Why> {
+    fn revision(&self, revision: u64) -> Result<(), Reason> {
         match (1..=self.end.0).contains(&revision) {
             true => Ok(()),
             false => Err("the revision is outside the archive's range"),
         }
     }
 
-    fn etag(&self, key: &[u8]) -> Result<(), Why> {
+    fn etag(&self, key: &[u8]) -> Result<(), Reason> {
         let etag = Etag::from_bytes(key).map_err(|_| "the content hash is invalid")?;
         match etag.algorithm == self.hash {
             true => Ok(()),
@@ -269,7 +269,7 @@ impl ZoneRows {
         }
     }
 
-    fn chunk_list(&self, key: &[u8], value: &Bytes) -> Result<(), Why> {
+    fn chunk_list(&self, key: &[u8], value: &Bytes) -> Result<(), Reason> {
         let (etag, _) = key.split_last_chunk::<8>().ok_or("the offset is missing")?;
         self.etag(etag)?;
         let page: ManifestPage = decode(value)?;
@@ -284,7 +284,7 @@ impl ZoneRows {
     fn fact(&mut self, row: &Entry, key: &[u8], value: &Bytes) -> Result<()> {
         let checked = match &*row.key {
             keys::FORMAT => {
-                let format: FormatRecord = decode(value).map_err(|why| forged(row, why))?;
+                let format: FormatRecord = decode(value).map_err(|why| invalid_row(row, why))?;
                 self.has_format = true;
                 match format.check()? == self.hash {
                     true => Ok(()),
@@ -304,11 +304,11 @@ impl ZoneRows {
             }
             _ => text(key),
         };
-        checked.map_err(|why| forged(row, why))
+        checked.map_err(|why| invalid_row(row, why))
     }
 }
 
-fn inode(value: &Bytes) -> Result<(), Why> {
+fn inode(value: &Bytes) -> Result<(), Reason> {
     let record: InodeRecord = decode(value)?;
     let kind = records::kind_of(record.kind).map_err(|_| "unknown file kind")?;
     if !record.name.is_empty() {
@@ -335,7 +335,7 @@ fn inode(value: &Bytes) -> Result<(), Why> {
     }
 }
 
-fn dentry(parent: u64, value: &Bytes) -> Result<(), Why> {
+fn dentry(parent: u64, value: &Bytes) -> Result<(), Reason> {
     if value.is_empty() && is_forked(parent) {
         return Ok(());
     }
@@ -347,7 +347,7 @@ fn dentry(parent: u64, value: &Bytes) -> Result<(), Why> {
     }
 }
 
-fn log_record(value: &Bytes) -> Result<LogRecord, Why> {
+fn log_record(value: &Bytes) -> Result<LogRecord, Reason> {
     let record: LogRecord = decode(value)?;
     for change in &record.changes {
         let paths = [Some(&change.path), change.old_path.as_ref()];
@@ -364,7 +364,7 @@ fn is_place(path: &str) -> bool {
 }
 
 /// Decodes a history row. Returns the superseded record, or `None` if retention has removed it.
-fn ended(value: &Bytes, end: Revision) -> Result<Option<Bytes>, Why> {
+fn ended(value: &Bytes, end: Revision) -> Result<Option<Bytes>, Reason> {
     let ended: Ended = decode(value)?;
     if ended.since > end.0 {
         return Err("the revision is newer than the archive");
@@ -373,14 +373,14 @@ fn ended(value: &Bytes, end: Revision) -> Result<Option<Bytes>, Why> {
 }
 
 /// Checks a key made of a directory's inode number and an entry name, and returns the number.
-fn child(key: &[u8]) -> Result<u64, Why> {
+fn child(key: &[u8]) -> Result<u64, Reason> {
     let (parent, found) = number_then(key)?;
     name(found)?;
     Ok(parent)
 }
 
 /// Checks a row whose key is two inode numbers and whose value is empty.
-fn pair(key: &[u8], value: &Bytes) -> Result<(), Why> {
+fn pair(key: &[u8], value: &Bytes) -> Result<(), Reason> {
     let (source, ino) = number_then(key)?;
     match (source, number(ino)?, value.is_empty()) {
         (1.., 1.., true) => Ok(()),
@@ -388,12 +388,12 @@ fn pair(key: &[u8], value: &Bytes) -> Result<(), Why> {
     }
 }
 
-fn name(name: &[u8]) -> Result<(), Why> {
+fn name(name: &[u8]) -> Result<(), Reason> {
     let name = std::str::from_utf8(name).map_err(|_| "the name is not UTF-8")?;
     check_name(name).map_err(|_| "the file name is invalid")
 }
 
-fn service_row(key: &[u8]) -> Result<(), Why> {
+fn service_row(key: &[u8]) -> Result<(), Reason> {
     match key {
         [0 | 1, names @ ..] if names.contains(&0) => {
             names.splitn(2, |byte| *byte == 0).try_for_each(text)
@@ -402,26 +402,26 @@ fn service_row(key: &[u8]) -> Result<(), Why> {
     }
 }
 
-fn metadata_of(key: &[u8]) -> Result<(), Why> {
+fn metadata_of(key: &[u8]) -> Result<(), Reason> {
     let (_, key) = number_then(key)?;
     metadata_key(key)
 }
 
-fn metadata_key(key: &[u8]) -> Result<(), Why> {
+fn metadata_key(key: &[u8]) -> Result<(), Reason> {
     if key.len() > KEY_BYTES_MAX || key.contains(&0) {
         return Err("the metadata key is invalid");
     }
     text(key)
 }
 
-fn metadata(value: &[u8]) -> Result<(), Why> {
+fn metadata(value: &[u8]) -> Result<(), Reason> {
     match value.len() <= VALUE_BYTES_MAX {
         true => Ok(()),
         false => Err("the metadata value is too large"),
     }
 }
 
-fn text(text: &[u8]) -> Result<(), Why> {
+fn text(text: &[u8]) -> Result<(), Reason> {
     if text.is_empty() || text.len() > TEXT_BYTES_MAX {
         return Err("the name is empty or too long");
     }
@@ -429,32 +429,32 @@ fn text(text: &[u8]) -> Result<(), Why> {
     Ok(())
 }
 
-fn number(key: &[u8]) -> Result<u64, Why> {
+fn number(key: &[u8]) -> Result<u64, Reason> {
     let key = key.try_into().map_err(|_| "expected an 8-byte number")?;
     Ok(u64::from_be_bytes(key))
 }
 
-fn number_then(key: &[u8]) -> Result<(u64, &[u8]), Why> {
+fn number_then(key: &[u8]) -> Result<(u64, &[u8]), Reason> {
     let (number, rest) = key.split_first_chunk::<8>().ok_or("a number is missing")?;
     Ok((u64::from_be_bytes(*number), rest))
 }
 
-fn eight_bytes(value: &[u8]) -> Result<(), Why> {
+fn eight_bytes(value: &[u8]) -> Result<(), Reason> {
     number(value).map(drop)
 }
 
-fn count(value: &[u8]) -> Result<(), Why> {
+fn count(value: &[u8]) -> Result<(), Reason> {
     match number(value)? {
         uses if i64::try_from(uses).is_ok() => Ok(()),
         _ => Err("the reference count is negative"),
     }
 }
 
-fn decode<M: Message + Default>(value: &Bytes) -> Result<M, Why> {
+fn decode<M: Message + Default>(value: &Bytes) -> Result<M, Reason> {
     M::decode(value.clone()).map_err(|_| "the record cannot be decoded")
 }
 
-fn forged(row: &Entry, why: Why) -> Error {
+fn invalid_row(row: &Entry, why: Reason) -> Error {
     Error::corrupt(
         "the archive contains an invalid row; it was modified or not written by an export",
     )

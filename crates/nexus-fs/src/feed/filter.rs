@@ -51,7 +51,7 @@ impl Filter {
     }
 
     /// Returns whether the commit's actor and session match.
-    pub(super) fn takes_maker(&self, record: &Record) -> bool {
+    pub(super) fn accepts_author(&self, record: &Record) -> bool {
         let session = record.session.as_deref();
         self.actor.as_ref().is_none_or(|name| *name == record.actor)
             && self
@@ -61,11 +61,11 @@ impl Filter {
     }
 
     /// Returns whether the change's path matches.
-    pub(super) fn takes_place(&self, change: &Change) -> bool {
+    pub(super) fn accepts_path(&self, change: &Change) -> bool {
         self.patterns.is_empty() || self.patterns.iter().any(|glob| is_at(glob, change))
     }
 
-    pub(super) fn takes_kind(&self, change: &Change) -> bool {
+    pub(super) fn accepts_kind(&self, change: &Change) -> bool {
         self.kinds.is_empty() || self.kinds.contains(&change.kind)
     }
 }

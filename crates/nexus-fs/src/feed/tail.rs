@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use super::Segment;
-use super::places::Places;
+use super::slots::FeedSlots;
 
 #[cfg(test)]
 mod tests;
@@ -40,16 +40,16 @@ pub(crate) struct Tail {
     /// The revision at which the ring ends. A change wakes the readers.
     pub(super) end: watch::Sender<Revision>,
     /// The positions of the readers that are waiting for new commits.
-    asked: Mutex<Option<Asked>>,
+    asked: Mutex<Option<Demand>>,
     asks: Notify,
-    pub(super) readers: Places,
+    pub(super) readers: FeedSlots,
     /// Every commit up to this revision is known to be durable.
     pub(super) durable: AtomicU64,
 }
 
 /// The range of positions at which readers are waiting. The store has reached all of them.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Asked {
+pub(super) struct Demand {
     pub earliest: Revision,
     pub latest: Revision,
 }
@@ -115,7 +115,7 @@ impl Default for Tail {
             end: watch::Sender::new(Revision::ZERO),
             asked: Mutex::default(),
             asks: Notify::new(),
-            readers: Places::default(),
+            readers: FeedSlots::default(),
             durable: AtomicU64::new(0),
         }
     }
@@ -140,11 +140,11 @@ impl Tail {
 
     pub(super) fn ask(&self, after: Revision) {
         let mut asked = self.asked.lock();
-        let others = asked.unwrap_or(Asked {
+        let others = asked.unwrap_or(Demand {
             earliest: after,
             latest: after,
         });
-        *asked = Some(Asked {
+        *asked = Some(Demand {
             earliest: others.earliest.min(after),
             latest: others.latest.max(after),
         });
@@ -153,7 +153,7 @@ impl Tail {
     }
 
     /// Waits for readers to request more commits, and returns the requests since the last call.
-    pub(super) async fn next_ask(&self) -> Asked {
+    pub(super) async fn next_demand(&self) -> Demand {
         loop {
             if let Some(asked) = self.asked.lock().take() {
                 return asked;

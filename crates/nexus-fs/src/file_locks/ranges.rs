@@ -32,7 +32,7 @@ impl<H: Copy + PartialEq> Ranges<H> {
     }
 
     /// Returns a lock that conflicts with `new`.
-    pub(super) fn in_the_way(&self, new: &Held<H>) -> Option<&Held<H>> {
+    pub(super) fn conflicting(&self, new: &Held<H>) -> Option<&Held<H>> {
         self.0.iter().find(|held| {
             held.holder != new.holder
                 && (held.exclusive || new.exclusive)

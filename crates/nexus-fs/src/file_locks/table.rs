@@ -13,7 +13,7 @@ use super::{FILE_LOCKS_MAX, FileLock, FileLockKind};
 use crate::types::Ino;
 
 /// The maximum length of a chain of waiters that deadlock detection follows.
-const CIRCLE_MAX: usize = 64;
+const WAIT_CHAIN_MAX: usize = 64;
 
 /// The file locks of a zone.
 #[derive(Default)]
@@ -21,8 +21,8 @@ pub(crate) struct FileLocks(Mutex<Table>);
 
 #[derive(Default)]
 struct Table {
-    files: HashMap<File, OnFile>,
-    lockers: HashMap<u64, OfLocker>,
+    files: HashMap<File, FileState>,
+    lockers: HashMap<u64, LockerState>,
     last_locker: u64,
     /// The holders that are waiting for an `fcntl` lock, each with the file and the requested lock.
     waiting: HashMap<Holder, (File, Held<Holder>)>,
@@ -34,14 +34,14 @@ struct Table {
 type File = (Ino, FileLockKind);
 
 #[derive(Default)]
-struct OnFile {
+struct FileState {
     ranges: Ranges<Holder>,
     /// Wakes the waiters when a lock is released.
     changed: Arc<Notify>,
 }
 
 #[derive(Default)]
-struct OfLocker {
+struct LockerState {
     locks: usize,
     /// The number of releases by this locker.
     gave: u64,
@@ -58,7 +58,7 @@ pub(super) struct Holder {
 
 /// Whether other lockers have released locks since a locker last took one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum News {
+pub(super) enum OtherReleases {
     Some,
     None,
 }
@@ -77,7 +77,7 @@ impl FileLocks {
         let mut table = self.0.lock();
         table.last_locker += 1;
         let number = table.last_locker;
-        table.lockers.insert(number, OfLocker::default());
+        table.lockers.insert(number, LockerState::default());
         number
     }
 
@@ -98,32 +98,32 @@ impl FileLocks {
         }
     }
 
-    pub(super) fn take(&self, locker: u64, ino: Ino, lock: &FileLock) -> Result<News, Refused> {
+    pub(super) fn take(
+        &self,
+        locker: u64,
+        ino: Ino,
+        lock: &FileLock,
+    ) -> Result<OtherReleases, Refused> {
         let (file, new) = ((ino, lock.kind), held(locker, lock));
         self.0.lock().take(file, new)
     }
 
     /// Releases a range, and returns whether the owner still has other locks on the file.
-    pub(super) fn give_back(
-        &self,
-        locker: u64,
-        ino: Ino,
-        lock: &FileLock,
-    ) -> Result<bool, Refused> {
+    pub(super) fn release(&self, locker: u64, ino: Ino, lock: &FileLock) -> Result<bool, Refused> {
         let (file, lock) = ((ino, lock.kind), held(locker, lock));
         let mut table = self.0.lock();
         // Unlocking the middle of a lock splits it in two.
         if table.is_full(locker) && table.is_within_one(file, &lock) {
             return Err(Refused::TooMany);
         }
-        table.take_back(file, &lock);
+        table.remove_range(file, &lock);
         Ok(table.held(file, lock.holder, &(0..u64::MAX)).is_some())
     }
 
     /// Waits until no lock conflicts with `lock`.
     pub(super) async fn free(&self, locker: u64, ino: Ino, lock: &FileLock) -> Result<(), Refused> {
         let (file, new) = ((ino, lock.kind), held(locker, lock));
-        let _no_longer_waits = Waits(self, new.holder);
+        let _no_longer_waits = WaitGuard(self, new.holder);
         loop {
             let changed = self.0.lock().wait(file, &new)?;
             match changed {
@@ -133,10 +133,10 @@ impl FileLocks {
         }
     }
 
-    pub(super) fn in_the_way(&self, locker: u64, ino: Ino, lock: &FileLock) -> Option<FileLock> {
+    pub(super) fn conflicting(&self, locker: u64, ino: Ino, lock: &FileLock) -> Option<FileLock> {
         let (kind, new) = (lock.kind, held(locker, lock));
         let table = self.0.lock();
-        let found = table.files.get(&(ino, kind))?.ranges.in_the_way(&new)?;
+        let found = table.files.get(&(ino, kind))?.ranges.conflicting(&new)?;
         Some(FileLock {
             kind,
             owner: found.holder.owner,
@@ -152,7 +152,7 @@ impl FileLocks {
 }
 
 impl Table {
-    fn take(&mut self, file: File, new: Held<Holder>) -> Result<News, Refused> {
+    fn take(&mut self, file: File, new: Held<Holder>) -> Result<OtherReleases, Refused> {
         let locker = new.holder.locker;
         if file.1 == FileLockKind::Flock {
             self.give_up_for(file, &new);
@@ -161,38 +161,38 @@ impl Table {
             return Err(Refused::TooMany);
         }
         let on = self.files.entry(file).or_default();
-        if on.ranges.in_the_way(&new).is_some() {
+        if on.ranges.conflicting(&new).is_some() {
             return Err(Refused::Locked);
         }
         let shares = !new.exclusive;
         let replaces = self.change(file, locker, |ranges| ranges.put(new));
         if replaces && shares {
-            self.tell(file, locker);
+            self.notify_release(file, locker);
         }
         Ok(self.news_for(locker))
     }
 
-    fn news_for(&mut self, locker: u64) -> News {
+    fn news_for(&mut self, locker: u64) -> OtherReleases {
         let of_locker = self.lockers.entry(locker).or_default();
         let by_others = self.given_back - of_locker.gave;
         let heard = std::mem::replace(&mut of_locker.heard, by_others);
         match by_others > heard {
-            true => News::Some,
-            false => News::None,
+            true => OtherReleases::Some,
+            false => OtherReleases::None,
         }
     }
 
     /// Returns a notification to await before retrying, or `None` if no lock conflicts.
     fn wait(&mut self, file: File, new: &Held<Holder>) -> Result<Option<OwnedNotified>, Refused> {
         let on = self.files.get(&file);
-        let Some((on, in_the_way)) = on.and_then(|on| Some((on, on.ranges.in_the_way(new)?)))
+        let Some((on, conflicting)) = on.and_then(|on| Some((on, on.ranges.conflicting(new)?)))
         else {
             return Ok(None);
         };
         // The future receives every notification from now on, even before it is first polled.
         let changed = Arc::clone(&on.changed).notified_owned();
         if file.1 == FileLockKind::Fcntl {
-            if self.waits_for(in_the_way.holder, new.holder) {
+            if self.waits_for(conflicting.holder, new.holder) {
                 return Err(Refused::Deadlock);
             }
             self.waiting.insert(new.holder, (file, new.clone()));
@@ -219,15 +219,15 @@ impl Table {
     fn give_up_for(&mut self, file: File, new: &Held<Holder>) {
         let had = self.held(file, new.holder, &new.range);
         if had.is_some_and(|had| had.exclusive != new.exclusive) {
-            self.take_back(file, new);
+            self.remove_range(file, new);
         }
     }
 
-    fn take_back(&mut self, file: File, lock: &Held<Holder>) {
+    fn remove_range(&mut self, file: File, lock: &Held<Holder>) {
         let Holder { locker, .. } = lock.holder;
         let had = self.change(file, locker, |ranges| ranges.take(lock.holder, &lock.range));
         if had {
-            self.tell(file, locker);
+            self.notify_release(file, locker);
         }
     }
 
@@ -252,7 +252,7 @@ impl Table {
     }
 
     /// Records that a locker has released a lock, and wakes the waiters.
-    fn tell(&mut self, file: File, locker: u64) {
+    fn notify_release(&mut self, file: File, locker: u64) {
         self.given_back += 1;
         if let Some(of_locker) = self.lockers.get_mut(&locker) {
             of_locker.gave += 1;
@@ -268,13 +268,13 @@ impl Table {
     /// Returns whether `who` is waiting, directly or indirectly, for a lock that `other` holds.
     fn waits_for(&self, who: Holder, other: Holder) -> bool {
         let mut at = who;
-        for _ in 0..CIRCLE_MAX {
+        for _ in 0..WAIT_CHAIN_MAX {
             let waits = self.waiting.get(&at);
-            let in_the_way = waits.and_then(|(file, new)| {
+            let conflicting = waits.and_then(|(file, new)| {
                 let on = self.files.get(file)?;
-                on.ranges.in_the_way(new)
+                on.ranges.conflicting(new)
             });
-            match in_the_way {
+            match conflicting {
                 None => return false,
                 Some(held) if held.holder == other => return true,
                 Some(held) => at = held.holder,
@@ -285,9 +285,9 @@ impl Table {
 }
 
 /// A guard that removes a holder from the waiters when it is dropped.
-struct Waits<'a>(&'a FileLocks, Holder);
+struct WaitGuard<'a>(&'a FileLocks, Holder);
 
-impl Drop for Waits<'_> {
+impl Drop for WaitGuard<'_> {
     fn drop(&mut self) {
         self.0.0.lock().waiting.remove(&self.1);
     }

@@ -15,7 +15,7 @@ use super::file_state::{Chunks, OpenFile, Progress, State};
 use super::pieces::Spilled;
 use crate::cache::CachedInode;
 use crate::content::{CONTENT_BYTES_MAX, ChunkReader, Stored};
-use crate::locks::is_of_lost_lease;
+use crate::locks::is_lost_lease_error;
 use crate::log::ChangeKind;
 use crate::places::gone;
 use crate::records::InodeRecord;
@@ -59,7 +59,7 @@ impl State {
 
     /// Returns whether there is a draft that cannot share a version with writes by `context`. A
     /// version has one author and is fenced by one set of leases.
-    fn is_of_another(&self, context: &Context) -> bool {
+    fn has_other_writer(&self, context: &Context) -> bool {
         let writer = &self.writer;
         self.draft.is_some()
             && (writer.fences != context.fences
@@ -141,7 +141,7 @@ impl OpenFile {
         let (mut failed, mut why) = (Vec::new(), None);
         while handles.memory() + more > config.draft_bytes_max {
             let Some(fullest) = handles.fullest_but(&failed) else {
-                return why.map_or(Ok(()), |error| Err(too_much_waits(error)));
+                return why.map_or(Ok(()), |error| Err(buffer_full(error)));
             };
             // One file that cannot be written back must not block the writers of all other files.
             if let Err(error) = fullest.write_back(session).await {
@@ -210,13 +210,13 @@ impl OpenFile {
         let (file, session) = (Arc::clone(self), session.clone());
         in_background(async move {
             let _changing = file.changing.lock().await;
-            let is_of_another = file
+            let has_other_writer = file
                 .state
                 .lock()
                 .await
-                .is_of_another(&session.caller.context);
-            match is_of_another {
-                true => file.settle(&session.zone).await,
+                .has_other_writer(&session.caller.context);
+            match has_other_writer {
+                true => file.commit_or_discard(&session.zone).await,
                 false => file.store_draft(&session.zone).await,
             }
         })
@@ -227,19 +227,19 @@ impl OpenFile {
     /// another caller. The caller must hold `changing`.
     async fn state_for(&self, session: &Session) -> Result<MutexGuard<'_, State>> {
         let state = self.state.lock().await;
-        if !state.is_of_another(&session.caller.context) {
+        if !state.has_other_writer(&session.caller.context) {
             return Ok(state);
         }
         drop(state);
-        self.settle(&session.zone).await?;
+        self.commit_or_discard(&session.zone).await?;
         Ok(self.state.lock().await)
     }
 
     /// Commits another caller's draft, or discards it if the lease that fences it was lost. The
     /// draft's writer learns of the loss when it flushes. The caller must hold `changing`.
-    async fn settle(&self, zone: &Arc<Shared>) -> Result<bool> {
+    async fn commit_or_discard(&self, zone: &Arc<Shared>) -> Result<bool> {
         match self.store_draft(zone).await {
-            Err(error) if is_of_lost_lease(&error) => {
+            Err(error) if is_lost_lease_error(&error) => {
                 let mut state = self.state.lock().await;
                 state.drop_draft();
                 self.count(zone, &state);
@@ -350,7 +350,7 @@ pub(super) async fn in_background<T: Send + 'static>(
     })?
 }
 
-fn too_much_waits(why: Error) -> Error {
+fn buffer_full(why: Error) -> Error {
     Error::limit(
         "the buffer for unflushed writes is full and could not be written back; flush some \
          open files",

@@ -8,10 +8,10 @@ use nexus_kernel::{Durability, Error, Guard, Op, Result, Revision, Timestamp};
 use nexus_macros::compile_once;
 use nexus_service_api::Action;
 
+use super::cancellation::{QueuePlace, RowGuard, RunToCompletion};
 use super::judge::{Claim, Verdict, check_permits, expired, judge, live};
-use super::presence::{QueuePlace, SeenThrough, Tenure};
 use super::resource::{Target, lock_target, permit_lock};
-use super::rows::{LockRecord, Row, Standing, lease_key, place_key};
+use super::rows::{LockRecord, LockRows, Row, lease_key, place_key};
 use super::{
     AcquireOptions, Lease, LockCommit, WAITERS_MAX, check, lease_of, too_busy, with_holder,
 };
@@ -32,7 +32,7 @@ const PRESENT_EVERY: Duration = Duration::from_secs(10);
 enum Claimed {
     Granted(Lease),
     /// Other holders or waiters come first. The time is when the first of them expires.
-    Taken(Standing, Timestamp),
+    Taken(LockRows, Timestamp),
 }
 
 #[compile_once]
@@ -62,8 +62,8 @@ impl Session {
         let deadline = self.end_of_wait(options.wait);
         match self.claim(&mut target, &options, None).await? {
             Claimed::Granted(lease) => return Ok(lease),
-            Claimed::Taken(standing, _) if options.wait.is_zero() => {
-                return Err(taken(&target, &standing, self.zone.now()));
+            Claimed::Taken(stored, _) if options.wait.is_zero() => {
+                return Err(taken(&target, &stored, self.zone.now()));
             }
             Claimed::Taken(..) => {}
         }
@@ -91,9 +91,9 @@ impl Session {
                 permit_lock(&self.caller, target, Action::Write).await?;
             }
             let _alone = self.zone.locks.acquiring.lock(&target.name).await;
-            let standing = self.zone.standing(&target.lock).await?;
+            let stored = self.zone.lock_rows(&target.lock).await?;
             if let Some(place) = place
-                && !standing.queue.iter().any(|row| row.stamp == place.number)
+                && !stored.queue.iter().any(|row| row.stamp == place.number)
             {
                 return Err(place_lost(target));
             }
@@ -102,10 +102,10 @@ impl Session {
                 place: place.map(|place| place.number),
                 now: self.zone.now(),
             };
-            if let Verdict::Taken { until } = judge(&standing, claim)? {
-                return Ok(Claimed::Taken(standing, until));
+            if let Verdict::Taken { until } = judge(&stored, claim)? {
+                return Ok(Claimed::Taken(stored, until));
             }
-            let granted = self.grant(target, options, claim, &standing, place);
+            let granted = self.grant(target, options, claim, &stored, place);
             if let Some(lease) = granted.await? {
                 return Ok(Claimed::Granted(lease));
             }
@@ -119,27 +119,27 @@ impl Session {
         target: &Target,
         options: &AcquireOptions,
         claim: Claim,
-        standing: &Standing,
+        stored: &LockRows,
         place: Option<&QueuePlace>,
     ) -> Result<Option<Lease>> {
         let record = self.lock_record(options, claim.now, options.ttl);
         let mut change = LockCommit::new();
-        for row in expired(&standing.leases, claim.now, None) {
+        for row in expired(&stored.leases, claim.now, None) {
             change.end_lease(ChangeKind::LockExpire, target, row);
         }
-        for row in expired(&standing.queue, claim.now, claim.place) {
+        for row in expired(&stored.queue, claim.now, claim.place) {
             change.remove(place_key(&target.lock, row.stamp), row);
         }
         let leases = keys::lock_leases(&target.lock);
-        change.nobody_after(&leases, &standing.leases, standing.floor);
+        change.guard_none_after(&leases, &stored.leases, stored.floor);
         match place {
             Some(place) => {
                 change.guards.push(Guard::Present(place.key().clone()));
                 change.ops.push(Op::Delete(place.key().clone()));
             }
-            None => change.nobody_after(
+            None => change.guard_none_after(
                 &keys::lock_queue(&target.lock),
-                &standing.queue,
+                &stored.queue,
                 Revision::ZERO,
             ),
         }
@@ -176,17 +176,17 @@ impl Session {
     ) -> Result<(QueuePlace, LockRecord)> {
         for _ in 0..ATTEMPTS_MAX {
             let _alone = self.zone.locks.acquiring.lock(&target.name).await;
-            let standing = self.zone.standing(&target.lock).await?;
+            let stored = self.zone.lock_rows(&target.lock).await?;
             let now = self.zone.now();
-            check_queue(target, &standing, now)?;
-            let all = standing.leases.iter().chain(&standing.queue);
+            check_queue(target, &stored, now)?;
+            let all = stored.leases.iter().chain(&stored.queue);
             check_permits(options.mode, all.filter(|row| row.is_live(now)))?;
             let mut change = LockCommit::new();
-            for row in expired(&standing.queue, now, None) {
+            for row in expired(&stored.queue, now, None) {
                 change.remove(place_key(&target.lock, row.stamp), row);
             }
             let queue = keys::lock_queue(&target.lock);
-            change.nobody_after(&queue, &standing.queue, Revision::ZERO);
+            change.guard_none_after(&queue, &stored.queue, Revision::ZERO);
             let record =
                 self.lock_record(options, now, PRESENCE.min(until(now, deadline) + LAST_TRY));
             change
@@ -223,8 +223,8 @@ impl Session {
             }
             let now = self.zone.now();
             if now >= deadline {
-                let standing = self.zone.standing(&target.lock).await?;
-                return Err(taken(&target, &standing, now));
+                let stored = self.zone.lock_rows(&target.lock).await?;
+                return Err(taken(&target, &stored, now));
             }
             if now >= renewed.plus_nanos(nanos(PRESENT_EVERY)) {
                 self.stay_in_queue(&mut target, &place, &mut record, now)
@@ -268,13 +268,13 @@ impl Session {
         change: LockCommit,
         durability: Durability,
         key: fn(&[u8], u64) -> bytes::Bytes,
-    ) -> Result<Option<(Revision, Tenure)>> {
+    ) -> Result<Option<(Revision, RowGuard)>> {
         let (session, lock) = (self.clone(), target.lock.clone());
-        let put = SeenThrough::new(async move {
+        let put = RunToCompletion::new(async move {
             let committed = change.commit(&session, durability).await?;
             Ok(committed.map(|revision| {
                 let key = key(&lock, revision.0);
-                (revision, Tenure::new(&session.zone, &lock, key))
+                (revision, RowGuard::new(&session.zone, &lock, key))
             }))
         });
         put.await
@@ -298,7 +298,7 @@ impl Session {
 impl LockCommit {
     /// Guards the commit against rows added after those in `read`, or after `floor` if there are
     /// none.
-    fn nobody_after(&mut self, prefix: &[u8], read: &[Row], floor: Revision) {
+    fn guard_none_after(&mut self, prefix: &[u8], read: &[Row], floor: Revision) {
         let last = read.last().map_or(floor, |row| Revision(row.stamp));
         let later = keys::stamped_after(prefix, last);
         self.guards.push(Guard::RangeEmpty(later));
@@ -309,8 +309,8 @@ fn until(now: Timestamp, wake: Timestamp) -> Duration {
     Duration::from_nanos(u64::try_from(wake.0.saturating_sub(now.0)).unwrap_or(0))
 }
 
-fn check_queue(target: &Target, standing: &Standing, now: Timestamp) -> Result<()> {
-    if live(&standing.queue, now).count() < WAITERS_MAX {
+fn check_queue(target: &Target, stored: &LockRows, now: Timestamp) -> Result<()> {
+    if live(&stored.queue, now).count() < WAITERS_MAX {
         return Ok(());
     }
     Err(
@@ -329,14 +329,14 @@ fn place_lost(target: &Target) -> Error {
 }
 
 /// Returns the error for a lock that could not be acquired in time.
-fn taken(target: &Target, standing: &Standing, now: Timestamp) -> Error {
+fn taken(target: &Target, stored: &LockRows, now: Timestamp) -> Error {
     let error = Error::conflict(
         "the lock is held by someone else; wait longer, or ask the holder to release it",
     )
     .with("resource", target.shown());
-    let error = match live(&standing.leases, now).next() {
+    let error = match live(&stored.leases, now).next() {
         Some(row) => with_holder(error, row),
         None => error,
     };
-    error.with("waiters", live(&standing.queue, now).count())
+    error.with("waiters", live(&stored.queue, now).count())
 }

@@ -57,7 +57,7 @@ async fn fence_guard(caller: &Caller, fence: &Fence, now: Timestamp) -> Result<G
 }
 
 /// Returns whether a change was refused because a lease that fences it is not held.
-pub(crate) fn is_of_lost_lease(error: &Error) -> bool {
+pub(crate) fn is_lost_lease_error(error: &Error) -> bool {
     error.kind() == Kind::Conflict && error.fact("token").is_some()
 }
 

@@ -10,7 +10,7 @@ use nexus_service_api::Action;
 use super::inspect::seen;
 use super::judge::live;
 use super::resource::{Target, leased_target, lock_target, permit_lock};
-use super::rows::{Row, Standing, lease_key, read_lease};
+use super::rows::{LockRows, Row, lease_key, read_lease};
 use super::{Forced, Lease, LockCommit, check_ttl, lease_of, too_busy, with_holder};
 use crate::log::ChangeKind;
 use crate::records;
@@ -73,7 +73,7 @@ impl Session {
             let mut change = LockCommit::new();
             change.remove(lease_key(&target.lock, token), &row);
             if let Some(revision) = change.commit(self, durability).await? {
-                self.zone.locks.waiting.ring(&target.lock);
+                self.zone.locks.waiting.wake_first(&target.lock);
                 return Ok(revision);
             }
         }
@@ -95,10 +95,10 @@ impl Session {
     pub async fn force_unlock(&self, resource: &str, token: Option<u64>) -> Result<Forced> {
         let target = lock_target(&self.caller, resource, Action::Write).await?;
         for _ in 0..ATTEMPTS_MAX {
-            let standing = self.zone.standing(&target.lock).await?;
+            let stored = self.zone.lock_rows(&target.lock).await?;
             let now = self.zone.now();
             let meant = |row: &&Row| token.is_none_or(|token| row.stamp == token);
-            let ended: Vec<_> = standing.leases.iter().filter(meant).collect();
+            let ended: Vec<_> = stored.leases.iter().filter(meant).collect();
             if ended.is_empty() {
                 return Err(nobody_holds(&target));
             }
@@ -116,7 +116,7 @@ impl Session {
                 change.end_lease(kind, &target, row);
             }
             if let Some(revision) = change.commit(self, Durability::Sync).await? {
-                self.zone.locks.waiting.ring(&target.lock);
+                self.zone.locks.waiting.wake_first(&target.lock);
                 let leases = ended.into_iter().map(|row| lease_of(&target, row));
                 let leases = leases.collect();
                 return Ok(Forced { revision, leases });
@@ -159,13 +159,13 @@ impl Session {
             .with("token", token)
             .with("holder", &row.record.holder));
         }
-        let standing = self.zone.standing(&target.lock).await?;
-        Ok(lost(target, token, &standing, self.zone.now()))
+        let stored = self.zone.lock_rows(&target.lock).await?;
+        Ok(lost(target, token, &stored, self.zone.now()))
     }
 }
 
-fn lost(target: &Target, token: u64, standing: &Standing, now: Timestamp) -> Error {
-    let Some(row) = live(&standing.leases, now).next() else {
+fn lost(target: &Target, token: u64, stored: &LockRows, now: Timestamp) -> Error {
+    let Some(row) = live(&stored.leases, now).next() else {
         return nobody_holds(target).with("token", token);
     };
     let error = Error::conflict(

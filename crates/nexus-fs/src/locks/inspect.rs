@@ -8,7 +8,7 @@ use nexus_service_api::Action;
 use super::holding::nobody_holds;
 use super::judge::live;
 use super::resource::{Target, lock_target, permit_names};
-use super::rows::{Row, Standing};
+use super::rows::{LockRows, Row};
 use super::{LockPage, LockQuery, LockState, Waiter, lease_of};
 use crate::keys::{self, LockOn};
 use crate::path;
@@ -35,8 +35,8 @@ impl Session {
     /// `PermissionDenied`.
     pub async fn inspect_lock(&self, resource: &str) -> Result<LockState> {
         let target = lock_target(&self.caller, resource, Action::Read).await?;
-        let standing = self.zone.standing(&target.lock).await?;
-        let state = state(&target, &standing, self.zone.now());
+        let stored = self.zone.lock_rows(&target.lock).await?;
+        let state = state(&target, &stored, self.zone.now());
         state.ok_or_else(|| nobody_holds(&target))
     }
 
@@ -79,8 +79,8 @@ impl Session {
             if !is_below(&target, prefix) {
                 continue;
             }
-            let standing = self.zone.standing(&lock).await?;
-            let found = state(&target, &standing, self.zone.now());
+            let stored = self.zone.lock_rows(&lock).await?;
+            let found = state(&target, &stored, self.zone.now());
             if let Some(state) = found.filter(|state| concerns(state, query.holder.as_deref())) {
                 rows += state.leases.len() + state.waiters.len();
                 locks.push(state);
@@ -144,13 +144,13 @@ fn concerns(state: &LockState, who: Option<&str>) -> bool {
 }
 
 /// Builds the public state of a lock, or returns `None` if it has no live holder or waiter.
-fn state(target: &Target, standing: &Standing, now: Timestamp) -> Option<LockState> {
-    let leases = live(&standing.leases, now).map(|row| lease_of(target, row));
+fn state(target: &Target, stored: &LockRows, now: Timestamp) -> Option<LockState> {
+    let leases = live(&stored.leases, now).map(|row| lease_of(target, row));
     let state = LockState {
         resource: target.name.clone(),
         path: target.path.clone(),
         leases: leases.collect(),
-        waiters: live(&standing.queue, now).map(waiter).collect(),
+        waiters: live(&stored.queue, now).map(waiter).collect(),
     };
     Some(state).filter(|state| !state.leases.is_empty() || !state.waiters.is_empty())
 }

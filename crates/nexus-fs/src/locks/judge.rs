@@ -2,7 +2,7 @@
 
 use nexus_kernel::{Error, Result, Timestamp};
 
-use super::rows::{Row, Standing};
+use super::rows::{LockRows, Row};
 use super::{LEASES_MAX, LockMode};
 
 /// A request for a lease.
@@ -29,9 +29,9 @@ pub(super) enum Verdict {
 ///
 /// `Conflict` for a counting lock that is in use with a different number of permits, and
 /// `LimitExceeded` if the lock has too many holders.
-pub(super) fn judge(standing: &Standing, claim: Claim) -> Result<Verdict> {
-    let holders: Vec<&Row> = live(&standing.leases, claim.now).collect();
-    let queue = live(&standing.queue, claim.now);
+pub(super) fn judge(stored: &LockRows, claim: Claim) -> Result<Verdict> {
+    let holders: Vec<&Row> = live(&stored.leases, claim.now).collect();
+    let queue = live(&stored.queue, claim.now);
     let before: Vec<&Row> = queue
         .filter(|row| claim.place.is_none_or(|own| row.stamp < own))
         .collect();
@@ -39,7 +39,7 @@ pub(super) fn judge(standing: &Standing, claim: Claim) -> Result<Verdict> {
     if let Some(until) = before.iter().map(|row| row.until()).min() {
         return Ok(Verdict::Taken { until });
     }
-    if !goes_with(claim.mode, &holders) {
+    if !is_compatible(claim.mode, &holders) {
         let until = holders.iter().map(|row| row.until()).min();
         return Ok(Verdict::Taken {
             until: until.expect("a claim conflicts only if there is a holder"),
@@ -68,7 +68,7 @@ pub(super) fn expired(
         .filter(move |row| !row.is_live(now) && before.is_none_or(|place| row.stamp < place))
 }
 
-fn goes_with(mode: LockMode, holders: &[&Row]) -> bool {
+fn is_compatible(mode: LockMode, holders: &[&Row]) -> bool {
     match mode {
         LockMode::Exclusive => holders.is_empty(),
         LockMode::Shared => holders.iter().all(|row| row.mode == LockMode::Shared),

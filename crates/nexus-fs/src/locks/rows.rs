@@ -112,7 +112,7 @@ impl Row {
 
 /// A consistent view of all rows of one lock. Leases and queue entries are each in commit order.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Standing {
+pub(super) struct LockRows {
     /// No lease at or below this revision exists or can appear later.
     pub floor: Revision,
     pub leases: Vec<Row>,
@@ -121,13 +121,13 @@ pub(super) struct Standing {
 
 impl Shared {
     /// Reads all rows of a lock in one scan.
-    pub(super) async fn standing(&self, lock: &Bytes) -> Result<Standing> {
-        let mut standing = Standing {
+    pub(super) async fn lock_rows(&self, lock: &Bytes) -> Result<LockRows> {
+        let mut stored = LockRows {
             floor: self.locks.floors.of(lock),
-            ..Standing::default()
+            ..LockRows::default()
         };
         let range = KeyRange {
-            start: keys::stamped_after(&keys::lock_leases(lock), standing.floor).start,
+            start: keys::stamped_after(&keys::lock_leases(lock), stored.floor).start,
             end: KeyRange::prefix(lock.clone()).end,
         };
         let scan = Scan::forward(range, LEASES_MAX + WAITERS_MAX);
@@ -143,16 +143,16 @@ impl Shared {
             let is_lease = parsed.is_lease;
             let row = Row::read(&entry.key, entry.value)?;
             if is_lease {
-                standing.leases.push(row);
+                stored.leases.push(row);
             } else {
-                standing.queue.push(row);
+                stored.queue.push(row);
             }
         }
-        let first = standing.leases.first().map(|row| row.stamp);
+        let first = stored.leases.first().map(|row| row.stamp);
         self.locks
             .floors
-            .learn(lock, standing.floor, first, page.revision);
-        Ok(standing)
+            .learn(lock, stored.floor, first, page.revision);
+        Ok(stored)
     }
 }
 

@@ -15,7 +15,7 @@ pub(crate) struct Waiting(Mutex<HashMap<Bytes, BTreeMap<u64, Arc<Notify>>>>);
 
 impl Waiting {
     /// Wakes the first waiter of a lock.
-    pub(super) fn ring(&self, lock: &Bytes) {
+    pub(super) fn wake_first(&self, lock: &Bytes) {
         if let Some(first) = self.0.lock().get(lock).and_then(BTreeMap::first_key_value) {
             first.1.notify_one();
         }

@@ -72,17 +72,17 @@ impl MountedStores {
         if kept.is_empty() {
             return Ok(false);
         }
-        let step = Step::Custom(Box::new(Keeping(kept)));
+        let step = Step::Custom(Box::new(AdoptDirectories(kept)));
         quietly(caller.run(step, Durability::Relaxed)).await?;
         Ok(true)
     }
 }
 
 /// A step that makes the zone the owner of these directories.
-struct Keeping(BTreeSet<u64>);
+struct AdoptDirectories(BTreeSet<u64>);
 
 #[async_trait]
-impl CustomStep for Keeping {
+impl CustomStep for AdoptDirectories {
     async fn apply(&self, tx: &mut Tx<'_>) -> Result<Option<u64>> {
         for ino in &self.0 {
             if tx.inode(*ino).await?.is_some() {

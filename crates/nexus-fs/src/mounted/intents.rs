@@ -2,7 +2,7 @@
 //! authors.
 //!
 //! An intent is durable before the request is sent to the store, and the commit of its change
-//! removes it. [`settling`](super::settling) recovers the intents that are left over.
+//! removes it. [`recovery`](super::recovery) recovers the intents that are left over.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -37,7 +37,7 @@ pub(super) struct Intent {
     pub(super) key: String,
     /// What the zone has under this name until the change is committed.
     pub(super) before: Option<Version>,
-    pub(super) deed: Deed,
+    pub(super) deed: IntendedChange,
     pub(super) author: Author,
 }
 
@@ -58,7 +58,7 @@ impl Version {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Deed {
+pub(super) enum IntendedChange {
     /// `etag` is the zone's content hash, not the store's etag.
     Put {
         etag: String,
@@ -72,7 +72,7 @@ pub(super) enum Deed {
     RemoveFolder,
 }
 
-impl Deed {
+impl IntendedChange {
     /// Returns `None` for a change that no store can hold, such as a symbolic link.
     fn of(change: &NameChange<'_>, before: Option<Version>) -> Result<Option<Self>> {
         let Some(now) = &change.now else {
@@ -187,13 +187,13 @@ impl LeftOver {
 }
 
 /// The intents of one transaction. Any that remain when it is dropped become leftovers.
-pub(super) struct Intended {
+pub(super) struct PendingIntents {
     /// The intent number of the first change.
     first: u64,
     intents: Vec<(Arc<Mounted>, Intent)>,
 }
 
-impl Intended {
+impl PendingIntents {
     /// Returns the operations that delete these intents.
     pub(super) fn ends(&self) -> Vec<Op> {
         self.intents
@@ -208,7 +208,7 @@ impl Intended {
     }
 }
 
-impl Drop for Intended {
+impl Drop for PendingIntents {
     fn drop(&mut self) {
         for (mount, intent) in self.intents.drain(..) {
             mount.left_over.add(intent);
@@ -222,14 +222,14 @@ impl MountedStores {
         &self,
         context: &Context,
         changed: &[(Arc<Dir>, &NameChange<'_>)],
-    ) -> Result<Intended> {
+    ) -> Result<PendingIntents> {
         let count = changed.len() as u64;
         let first = self.next_intent.fetch_add(count, Ordering::Relaxed);
         let (mut intents, mut ops) = (Vec::new(), Vec::new());
         for (number, (dir, change)) in (first..).zip(changed) {
             let before = change.before.as_ref();
             let before = before.map(|named| Version::of(named.ino, named.record.as_ref()));
-            let Some(deed) = Deed::of(change, before)? else {
+            let Some(deed) = IntendedChange::of(change, before)? else {
                 continue;
             };
             let intent = Intent {
@@ -248,19 +248,19 @@ impl MountedStores {
             // Allow files to be removed on a full disk.
             ops.push(Op::Delete(Bytes::from_static(keys::ROOM)));
         }
-        let intended = Intended { first, intents };
+        let intended = PendingIntents { first, intents };
         self.commit(ops, Durability::Sync).await?;
         Ok(intended)
     }
 
     /// Deletes the intents of all but the first `tried` changes, because the rest never reached the
     /// store.
-    pub(super) async fn withdraw(&self, mut intended: Intended, tried: u64) {
+    pub(super) async fn withdraw(&self, mut intended: PendingIntents, tried: u64) {
         let first = intended.first + tried;
         let intents = &mut intended.intents;
         let at = intents.partition_point(|(_, intent)| intent.number < first);
         let intents = intents.split_off(at);
-        let mut withdrawn = Intended { first, intents };
+        let mut withdrawn = PendingIntents { first, intents };
         // If the commit fails, the intents become leftovers and recovery checks the store.
         if self
             .commit(withdrawn.ends(), Durability::Relaxed)

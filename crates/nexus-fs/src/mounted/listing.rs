@@ -17,10 +17,10 @@ use nexus_store_api::{ExternalObject, ExternalStore, ListRequest, Listing};
 use parking_lot::Mutex;
 use tokio::sync::RwLock;
 
+use super::import::{DirectoryDiff, Scanned, StoreEntry};
 use super::names::{name_of, part_of, part_of_second};
 use super::naming::Naming;
 use super::registry::{Mounted, MountedStores, quietly};
-use super::taking::{Differing, Scanned, Seen};
 use crate::caller::Caller;
 use crate::external::NameChange;
 use crate::records::{ExternalRecord, kind_of};
@@ -47,7 +47,7 @@ pub(super) struct Dir {
 #[derive(Default)]
 pub(super) struct Listed {
     since: Option<Instant>,
-    reach: Reach,
+    reach: ListedRange,
     next: Option<String>,
     naming: Naming,
     /// Names that the store returned ahead of their position in name order.
@@ -57,7 +57,7 @@ pub(super) struct Listed {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) enum Reach {
+pub(super) enum ListedRange {
     #[default]
     Nothing,
     Upto(String),
@@ -67,7 +67,7 @@ pub(super) enum Reach {
 /// The maximum number of individual lookups that are remembered.
 const SINGLE_MAX: usize = 10_000;
 
-impl Reach {
+impl ListedRange {
     pub(super) fn has(&self, name: &str) -> bool {
         match self {
             Self::Nothing => false,
@@ -102,7 +102,7 @@ impl Dir {
     }
 
     /// Invalidates the cached listing, so that the next access queries the store.
-    pub(super) fn look_again(&self) {
+    pub(super) fn invalidate(&self) {
         *self.whole.lock() = None;
         self.outdated.store(true, Ordering::Release);
     }
@@ -134,7 +134,7 @@ impl Dir {
     }
 
     /// Discards the cached listing if it is too old or has been invalidated.
-    fn begin_anew(&self, listed: &mut Listed) {
+    fn discard_if_stale(&self, listed: &mut Listed) {
         let old = listed
             .since
             .is_some_and(|since| since.elapsed() >= self.mount.fresh());
@@ -150,11 +150,11 @@ impl MountedStores {
     }
 
     /// Invalidates the cached listing of the directory that holds an object.
-    pub(super) fn look_again_for(&self, object: &ExternalRecord) {
+    pub(super) fn invalidate_for(&self, object: &ExternalRecord) {
         let prefix = object.key.trim_end_matches(|letter| letter != '/');
         for dir in &self.dirs {
             if dir.mount.number == object.mount && dir.prefix == prefix {
-                dir.look_again();
+                dir.invalidate();
             }
         }
     }
@@ -164,8 +164,8 @@ impl MountedStores {
             return Ok(());
         }
         let mut listed = dir.listed.write().await;
-        dir.begin_anew(&mut listed);
-        if listed.reach == Reach::Nothing {
+        dir.discard_if_stale(&mut listed);
+        if listed.reach == ListedRange::Nothing {
             self.take_page(dir, &mut listed).await?;
         }
         let known = listed.single.get(name);
@@ -187,11 +187,11 @@ impl MountedStores {
         }
         let mut listed = dir.listed.write().await;
         if !again {
-            dir.begin_anew(&mut listed);
+            dir.discard_if_stale(&mut listed);
         }
         let reached = match last {
             Some(last) => listed.reach.has(last),
-            None => listed.reach == Reach::All,
+            None => listed.reach == ListedRange::All,
         };
         if !reached {
             self.take_page(dir, &mut listed).await?;
@@ -218,7 +218,7 @@ impl MountedStores {
         let mut listed = dir.listed.write().await;
         dir.forget(&mut listed);
         let mut folders = Vec::new();
-        while listed.reach != Reach::All {
+        while listed.reach != ListedRange::All {
             let taken = self.take_page(&dir, &mut listed).await?;
             sync.names += taken.sync.names;
             sync.added += taken.sync.added;
@@ -254,7 +254,7 @@ impl MountedStores {
         Ok(())
     }
 
-    async fn take_page(&self, dir: &Dir, listed: &mut Listed) -> Result<Taken> {
+    async fn take_page(&self, dir: &Dir, listed: &mut Listed) -> Result<Imported> {
         let began = Instant::now();
         let store = self.store(&dir.mount).await?;
         let request = ListRequest {
@@ -266,13 +266,13 @@ impl MountedStores {
         let mut page = store.list(&request).await?;
         let last = last_part(dir, &page).map(str::to_owned);
         let reach = match (&page.next, &last) {
-            (None, _) => Reach::All,
+            (None, _) => ListedRange::All,
             (Some(_), Some(last)) => {
                 let late = late_folders(&*store, dir, &page, last).await?;
                 page.folders.extend(late);
                 // A page that ends with the folder `a/` may follow one that ended with `a-b`.
                 let before = listed.reach.last().unwrap_or_default();
-                Reach::Upto(last.as_str().max(before).to_owned())
+                ListedRange::Upto(last.as_str().max(before).to_owned())
             }
             (Some(_), None) => listed.reach.clone(),
         };
@@ -296,7 +296,7 @@ impl MountedStores {
         listed.early.extend(early);
         listed.since = Some(began);
         listed.next = page.next;
-        if reach == Reach::All {
+        if reach == ListedRange::All {
             *dir.whole.lock() = Some(began);
         }
         listed.reach = reach;
@@ -304,7 +304,7 @@ impl MountedStores {
     }
 
     /// Reads the zone's entries that are beyond the `old` listed range and within the `new` one.
-    async fn scan(&self, dir: &Dir, old: &Reach, new: &Reach) -> Result<Scanned> {
+    async fn scan(&self, dir: &Dir, old: &ListedRange, new: &ListedRange) -> Result<Scanned> {
         let tree = self.tree()?;
         let view = tree.view(At::Latest).await?;
         let mut after = old.last().map(str::to_owned);
@@ -324,20 +324,21 @@ impl MountedStores {
     async fn take(
         &self,
         dir: &Dir,
-        mut seen: BTreeMap<String, Seen>,
+        mut seen: BTreeMap<String, StoreEntry>,
         mut gone: Vec<String>,
         scanned: &Scanned,
-    ) -> Result<Taken> {
-        for waiting in self.settle_in(dir, &seen).await? {
+    ) -> Result<Imported> {
+        for waiting in self.recover_in(dir, &seen).await? {
             seen.remove(&waiting);
             gone.retain(|name| *name != waiting);
         }
-        let mut taken = Taken::default();
+        let mut taken = Imported::default();
         taken.sync.names = seen.len() as u64;
         let caller = self.caller(&dir.mount)?;
         let is_bucket = !self.store(&dir.mount).await?.has_empty_folders();
         quietly(async {
-            let differing = Differing::find(&caller, dir, &seen, gone, scanned, is_bucket).await?;
+            let differing =
+                DirectoryDiff::find(&caller, dir, &seen, gone, scanned, is_bucket).await?;
             taken.sync.added = differing.added;
             taken.sync.changed = differing.changed;
             taken.sync.removed = differing.removed;
@@ -346,9 +347,9 @@ impl MountedStores {
                     .run_all(&differing.steps, Durability::Relaxed)
                     .await?;
             }
-            taken.folders = self.meet_folders(&caller, dir, &seen).await?;
+            taken.folders = self.register_folders(&caller, dir, &seen).await?;
             for (ino, key) in differing.own_directories {
-                self.meet(dir, ino, key);
+                self.register_folder(dir, ino, key);
                 taken.folders.push(ino);
             }
             Ok(taken)
@@ -357,23 +358,23 @@ impl MountedStores {
     }
 
     /// Registers the zone's directories that correspond to the listed folders.
-    async fn meet_folders(
+    async fn register_folders(
         &self,
         caller: &Caller,
         dir: &Dir,
-        seen: &BTreeMap<String, Seen>,
+        seen: &BTreeMap<String, StoreEntry>,
     ) -> Result<Vec<u64>> {
         let view = caller.tree.view(At::Latest).await?;
         let mut met = Vec::new();
         for (name, what) in seen {
-            let Seen::Folder(key) = what else {
+            let StoreEntry::Folder(key) = what else {
                 continue;
             };
             let Some((dentry, _)) = view.dentry(dir.ino, name).await? else {
                 continue;
             };
             if kind_of(dentry.kind)? == FileKind::Directory {
-                self.meet(dir, dentry.ino, key.clone());
+                self.register_folder(dir, dentry.ino, key.clone());
                 met.push(dentry.ino);
             }
         }
@@ -381,7 +382,7 @@ impl MountedStores {
     }
 
     /// Registers a subdirectory of `above` as the folder with this key.
-    pub(super) fn meet(&self, above: &Dir, ino: u64, key: String) {
+    pub(super) fn register_folder(&self, above: &Dir, ino: u64, key: String) {
         let object = ExternalRecord {
             mount: above.mount.number,
             key,
@@ -394,7 +395,7 @@ impl MountedStores {
 
 /// The result of importing one listing.
 #[derive(Default)]
-struct Taken {
+struct Imported {
     sync: StoreSync,
     /// The inode numbers of the subdirectories.
     folders: Vec<u64>,

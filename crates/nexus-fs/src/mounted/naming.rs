@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use nexus_store_api::ExternalObject;
 
+use super::import::StoreEntry;
 use super::names::{name_of, second_name_of};
-use super::taking::Seen;
 
 /// Assigns names to the keys of one directory, page by page.
 #[derive(Default)]
@@ -26,7 +26,7 @@ impl Naming {
         prefix: &str,
         (objects, folders): (Vec<ExternalObject>, Vec<String>),
         last: Option<&str>,
-    ) -> (BTreeMap<String, Seen>, u64) {
+    ) -> (BTreeMap<String, StoreEntry>, u64) {
         let (mut seen, mut hidden) = (BTreeMap::new(), 0);
         let mut show = |name: Option<String>, what| match name {
             Some(name) => drop(seen.insert(name, what)),
@@ -41,7 +41,7 @@ impl Naming {
             if object.size > 0 {
                 self.files.insert(part.to_owned());
             }
-            show(name_of(part).map(Cow::into_owned), Seen::File(object));
+            show(name_of(part).map(Cow::into_owned), StoreEntry::File(object));
         }
         for key in folders {
             let part = key.strip_prefix(prefix);
@@ -52,7 +52,7 @@ impl Naming {
                 true => second_name_of(part),
                 false => name_of(part).map(Cow::into_owned),
             };
-            show(name, Seen::Folder(key));
+            show(name, StoreEntry::Folder(key));
         }
         if let Some(last) = last {
             // All keys between `a` and `a/` begin with `a`.

@@ -95,7 +95,7 @@ const STORED_MAX: usize = 1_000;
 /// An attached store.
 pub(super) struct Mounted {
     pub(super) number: u64,
-    pub(super) kept: Kept,
+    pub(super) kept: StoreConfig,
     pub(super) left_over: LeftOver,
     /// `None` until the store is first used.
     pub(super) store: Mutex<Option<Arc<dyn ExternalStore>>>,
@@ -103,7 +103,7 @@ pub(super) struct Mounted {
 
 /// The stored configuration of an attached store.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Kept {
+pub(super) struct StoreConfig {
     /// The inode number of the directory at which the store is attached.
     pub(super) directory: u64,
     pub(super) store: String,
@@ -112,7 +112,7 @@ pub(super) struct Kept {
 }
 
 impl Mounted {
-    fn new(number: u64, kept: Kept, store: Option<Arc<dyn ExternalStore>>) -> Arc<Self> {
+    fn new(number: u64, kept: StoreConfig, store: Option<Arc<dyn ExternalStore>>) -> Arc<Self> {
         Arc::new(Self {
             number,
             kept,
@@ -200,7 +200,7 @@ impl MountedStores {
                     .with("stores_max", MOUNTS_MAX),
             );
         }
-        let kept = Kept {
+        let kept = StoreConfig {
             directory,
             store: new.store,
             read_only: new.read_only,

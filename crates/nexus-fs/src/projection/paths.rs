@@ -65,7 +65,7 @@ pub(super) fn refreshed(tree: Arc<Tree>, at: Revision, places: BTreeMap<String, 
 fn inserted(tree: Arc<Tree>, at: Revision, places: BTreeMap<String, Place>) -> Edits {
     Box::pin(try_stream! {
         let mut walk = Walk::over(tree.view(At::Revision(at)).await?, places);
-        let mut gathered = Gathered::default();
+        let mut gathered = RowBuffer::default();
         while let Some((path, ino, inode)) = walk.next().await? {
             gathered.add(walk.view, path, ino, &inode.record).await?;
             if gathered.is_full() {
@@ -129,14 +129,14 @@ impl<'v> Walk<'v> {
 }
 
 #[derive(Default)]
-struct Gathered {
+struct RowBuffer {
     files: Vec<Vec<Cell>>,
     metadata: Vec<Vec<Cell>>,
     tags: Vec<Vec<Cell>>,
     metadata_bytes: usize,
 }
 
-impl Gathered {
+impl RowBuffer {
     async fn add(
         &mut self,
         view: View<'_>,

@@ -43,7 +43,7 @@ pub(super) fn grep(
                 found = search(Arc::clone(&plan), Ok(found.rest)).await?;
             }
         }
-        missed.told()?;
+        missed.report()?;
     })
 }
 

@@ -44,7 +44,7 @@ impl Missed {
 
     /// Returns the first skipped file's error, with the number of skipped files and the names of
     /// others.
-    pub(super) fn told(&self) -> Result<()> {
+    pub(super) fn report(&self) -> Result<()> {
         let files = std::mem::take(&mut *self.0.lock());
         let Some(error) = files.first else {
             return Ok(());

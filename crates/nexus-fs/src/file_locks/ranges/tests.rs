@@ -47,7 +47,7 @@ fn they_are_as_if_each_byte_had_a_lock_of_its_own() {
         };
         let clashes = (0..HOLDERS).any(clashes);
         assert_eq!(
-            ranges.in_the_way(&new).is_some(),
+            ranges.conflicting(&new).is_some(),
             clashes,
             "{ranges:?} {new:?}"
         );

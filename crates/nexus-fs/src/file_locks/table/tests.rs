@@ -1,6 +1,6 @@
 use futures::poll;
 
-use super::{FileLocks, News, Refused};
+use super::{FileLocks, OtherReleases, Refused};
 use crate::file_locks::FileLockKind::{Fcntl, Flock};
 use crate::file_locks::{FILE_LOCKS_MAX, FileLock, FileLockKind};
 use crate::types::Ino;
@@ -32,9 +32,9 @@ async fn who_waits_hears_when_nobody_is_in_the_way() {
             range: 0..9,
             ..exclusive.clone()
         };
-        assert_eq!(locks.give_back(one, FILE, &half), Ok(true));
+        assert_eq!(locks.release(one, FILE, &half), Ok(true));
         assert!(poll!(&mut free).is_pending());
-        assert_eq!(locks.give_back(one, FILE, &exclusive), Ok(false));
+        assert_eq!(locks.release(one, FILE, &exclusive), Ok(false));
         free.await.unwrap();
     }
     let table = locks.0.lock();
@@ -92,7 +92,7 @@ async fn who_would_wait_for_ever_is_told() {
     // A third who waits for them is in no circle.
     let mut third = Box::pin(locks.free(other, FILE, &exclusive[0]));
     assert!(poll!(&mut third).is_pending());
-    locks.give_back(one, FILE, &exclusive[1]).unwrap();
+    locks.release(one, FILE, &exclusive[1]).unwrap();
     first.await.unwrap();
 }
 
@@ -108,7 +108,7 @@ async fn the_locks_of_a_locker_go_with_it() {
     assert!(poll!(&mut free).is_pending());
     locks.leave(one);
     free.await.unwrap();
-    assert_eq!(locks.take(other, FILE, &wanted), Ok(News::Some));
+    assert_eq!(locks.take(other, FILE, &wanted), Ok(OtherReleases::Some));
     locks.leave(other);
     let table = locks.0.lock();
     assert!(table.files.is_empty() && table.lockers.is_empty());
@@ -121,17 +121,17 @@ fn who_takes_a_lock_hears_whether_others_gave_one_back() {
     let (one, other) = (locks.join(), locks.join());
     let exclusive = lock(Flock, 1, true);
     let turns = [
-        (one, News::None),
-        (one, News::None),
-        (other, News::Some),
-        (other, News::None),
-        (one, News::Some),
-        (one, News::None),
-        (other, News::Some),
+        (one, OtherReleases::None),
+        (one, OtherReleases::None),
+        (other, OtherReleases::Some),
+        (other, OtherReleases::None),
+        (one, OtherReleases::Some),
+        (one, OtherReleases::None),
+        (other, OtherReleases::Some),
     ];
     for (locker, news) in turns {
         assert_eq!(locks.take(locker, FILE, &exclusive), Ok(news));
-        locks.give_back(locker, FILE, &exclusive).unwrap();
+        locks.release(locker, FILE, &exclusive).unwrap();
     }
 }
 
@@ -152,8 +152,8 @@ fn a_locker_has_so_many_locks_and_no_more() {
         range: 1..2,
         ..bytes(0)
     };
-    let refused = locks.give_back(one, FILE, &middle);
+    let refused = locks.release(one, FILE, &middle);
     assert_eq!(refused, Err(Refused::TooMany));
-    locks.give_back(one, FILE, &bytes(0)).unwrap();
+    locks.release(one, FILE, &bytes(0)).unwrap();
     locks.take(one, FILE, &bytes(2)).unwrap();
 }

@@ -15,15 +15,15 @@ use tokio::sync::Notify;
 use crate::shared::Shared;
 
 /// A future that continues in the background if it is dropped. Its result is then discarded.
-pub(super) struct SeenThrough<T: Send + 'static>(Option<BoxFuture<'static, T>>);
+pub(super) struct RunToCompletion<T: Send + 'static>(Option<BoxFuture<'static, T>>);
 
-impl<T: Send + 'static> SeenThrough<T> {
+impl<T: Send + 'static> RunToCompletion<T> {
     pub(super) fn new(work: impl Future<Output = T> + Send + 'static) -> Self {
         Self(Some(work.boxed()))
     }
 }
 
-impl<T: Send + 'static> Future for SeenThrough<T> {
+impl<T: Send + 'static> Future for RunToCompletion<T> {
     type Output = T;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<T> {
@@ -36,7 +36,7 @@ impl<T: Send + 'static> Future for SeenThrough<T> {
     }
 }
 
-impl<T: Send + 'static> Drop for SeenThrough<T> {
+impl<T: Send + 'static> Drop for RunToCompletion<T> {
     fn drop(&mut self) {
         // Without a runtime the process is about to end.
         if let (Some(work), Ok(runtime)) = (self.0.take(), Handle::try_current()) {
@@ -47,14 +47,14 @@ impl<T: Send + 'static> Drop for SeenThrough<T> {
 
 /// A guard for a lock's row: a lease that its holder has not received yet, or a queue entry.
 /// Dropping the guard removes the row. If the removal fails, the row expires eventually.
-pub(super) struct Tenure {
+pub(super) struct RowGuard {
     zone: Arc<Shared>,
     lock: Bytes,
     key: Bytes,
     kept: bool,
 }
 
-impl Tenure {
+impl RowGuard {
     pub(super) fn new(zone: &Arc<Shared>, lock: &Bytes, key: Bytes) -> Self {
         Self {
             zone: Arc::clone(zone),
@@ -70,7 +70,7 @@ impl Tenure {
     }
 }
 
-impl Drop for Tenure {
+impl Drop for RowGuard {
     fn drop(&mut self) {
         if self.kept {
             return;
@@ -88,7 +88,7 @@ impl Drop for Tenure {
                      expires"
                 );
             }
-            zone.locks.waiting.ring(&lock);
+            zone.locks.waiting.wake_first(&lock);
         });
     }
 }
@@ -98,11 +98,11 @@ pub(super) struct QueuePlace {
     /// The revision of the commit that joined the queue, which determines the order.
     pub number: u64,
     bell: Arc<Notify>,
-    row: Option<Tenure>,
+    row: Option<RowGuard>,
 }
 
 impl QueuePlace {
-    pub(super) fn new(row: Tenure, number: u64) -> Self {
+    pub(super) fn new(row: RowGuard, number: u64) -> Self {
         Self {
             number,
             bell: row.zone.locks.waiting.join(&row.lock, number),
@@ -110,7 +110,7 @@ impl QueuePlace {
         }
     }
 
-    fn row(&self) -> &Tenure {
+    fn row(&self) -> &RowGuard {
         self.row
             .as_ref()
             .expect("the row is taken only when the entry ends")
@@ -138,7 +138,7 @@ impl QueuePlace {
             .take()
             .expect("the row is taken only when the entry ends");
         row.zone.locks.waiting.leave(&row.lock, self.number);
-        row.zone.locks.waiting.ring(&row.lock);
+        row.zone.locks.waiting.wake_first(&row.lock);
         row.keep();
     }
 }

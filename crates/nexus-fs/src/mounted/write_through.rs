@@ -14,7 +14,7 @@ use nexus_service_api::Context;
 use nexus_store_api::{Changed, Condition, ExternalObject, ExternalStore};
 use tokio::sync::OwnedRwLockReadGuard;
 
-use super::intents::Intended;
+use super::intents::PendingIntents;
 use super::listing::{Dir, Listed};
 use super::registry::{MountedStores, is_quiet, quietly};
 use crate::caller::Caller;
@@ -57,7 +57,7 @@ impl External for MountedStores {
         match opened {
             Ok(blob) => Ok(blob.body),
             Err(error) if matches!(error.kind(), Kind::Conflict | Kind::NotFound) => {
-                self.look_again_for(object);
+                self.invalidate_for(object);
                 Err(Error::not_found(
                     "the file was changed externally in its attached store; list its \
                      directory again to see the current state",
@@ -82,7 +82,7 @@ impl External for MountedStores {
             if let Some(dir) = self.dir(change.parent) {
                 // Entries of a new directory come later in `changes`, because its inode number is
                 // higher.
-                self.meet_new(&dir, change)?;
+                self.register_new(&dir, change)?;
                 held.insert(dir.ino, Arc::clone(&dir));
                 changed.push((dir, change));
             }
@@ -131,7 +131,7 @@ impl External for MountedStores {
 /// Changes that the stores have but the zone has not committed. The field order matters: the
 /// intents are dropped first, so a listing that waits on the guards finds them as leftovers.
 struct Uncommitted {
-    intended: Intended,
+    intended: PendingIntents,
     _guards: Vec<OwnedRwLockReadGuard<Listed>>,
 }
 
@@ -207,8 +207,8 @@ impl MountedStores {
                 let done = self.read_into_zone(*ino, record).await;
                 done.map_err(|error| match error.kind() {
                     Kind::NotFound => {
-                        dir.look_again();
-                        were_first(&dir.key(&change.name).unwrap_or_default()).because(error)
+                        dir.invalidate();
+                        external_conflict(&dir.key(&change.name).unwrap_or_default()).because(error)
                     }
                     _ => error,
                 })?;
@@ -217,7 +217,7 @@ impl MountedStores {
         Ok(!read.is_empty())
     }
 
-    fn meet_new(&self, dir: &Dir, change: &NameChange<'_>) -> Result<()> {
+    fn register_new(&self, dir: &Dir, change: &NameChange<'_>) -> Result<()> {
         let Some(Named {
             ino,
             is_new: true,
@@ -228,7 +228,7 @@ impl MountedStores {
             return Ok(());
         };
         if record.is_dir() {
-            self.meet(dir, *ino, format!("{}/", dir.key(&change.name)?));
+            self.register_folder(dir, *ino, format!("{}/", dir.key(&change.name)?));
         }
         Ok(())
     }
@@ -266,7 +266,7 @@ impl MountedStores {
             if before.is_some_and(InodeRecord::is_dir) {
                 store.remove_folder(&key).await?;
             } else if let Changed::Refused(Some(found)) = store.delete(&key, &condition).await? {
-                return Err(self.others_were_first(dir, &key, &condition, &found));
+                return Err(self.conflict_with(dir, &key, &condition, &found));
             }
             return Ok(None);
         };
@@ -337,27 +337,25 @@ impl MountedStores {
             {
                 Ok(found)
             }
-            Changed::Refused(Some(found)) => {
-                Err(self.others_were_first(dir, key, condition, &found))
-            }
+            Changed::Refused(Some(found)) => Err(self.conflict_with(dir, key, condition, &found)),
             Changed::Refused(None) => {
-                dir.look_again();
-                Err(were_first(key))
+                dir.invalidate();
+                Err(external_conflict(key))
             }
         }
     }
 
     /// Returns the error for an object that differs from what the zone expects, and marks the
     /// directory stale so that the next listing imports the change.
-    fn others_were_first(
+    fn conflict_with(
         &self,
         dir: &Dir,
         key: &str,
         condition: &Condition,
         found: &ExternalObject,
     ) -> Error {
-        dir.look_again();
-        let error = were_first(key);
+        dir.invalidate();
+        let error = external_conflict(key);
         let error = error
             .with("store_etag", &found.etag)
             .with("store_size", found.size);
@@ -378,7 +376,7 @@ fn no_links() -> Error {
     )
 }
 
-fn were_first(key: &str) -> Error {
+fn external_conflict(key: &str) -> Error {
     Error::conflict(
         "the file was changed externally in its attached store; read it again and redo \
          your change",
@@ -392,7 +390,7 @@ async fn read_content(caller: &Caller, ino: u64, record: &InodeRecord) -> Result
     let body = content.stream(record, 0..record.size).await?;
     let stored = content.store_stream(body, Durability::Sync).await?;
     let shown_as = record.etag.clone();
-    let step = Step::Custom(Box::new(Reading {
+    let step = Step::Custom(Box::new(CopyContent {
         ino,
         stored,
         shown_as,
@@ -400,14 +398,14 @@ async fn read_content(caller: &Caller, ino: u64, record: &InodeRecord) -> Result
     caller.run_all(&[step], Durability::Relaxed).await.map(drop)
 }
 
-struct Reading {
+struct CopyContent {
     ino: u64,
     stored: crate::content::Stored,
     shown_as: Bytes,
 }
 
 #[async_trait]
-impl CustomStep for Reading {
+impl CustomStep for CopyContent {
     async fn apply(&self, tx: &mut Tx<'_>) -> Result<Option<u64>> {
         let mut record = tx.inode_mut(self.ino).await?.clone();
         // Do nothing if another task has already copied the content or the file has changed.

@@ -11,32 +11,32 @@ use tokio::sync::{OwnedMutexGuard, watch};
 
 /// The locks of the uploads that are in use or awaited, by upload name.
 #[derive(Default)]
-pub(crate) struct Turns(Mutex<HashMap<String, Weak<Line>>>);
+pub(crate) struct UploadLocks(Mutex<HashMap<String, Weak<LockState>>>);
 
-struct Line {
+struct LockState {
     /// The number of requests for the lock so far.
     came: watch::Sender<u64>,
     turn: Arc<tokio::sync::Mutex<()>>,
 }
 
 /// Exclusive access to one upload, until it is dropped.
-pub(crate) struct Turn {
+pub(crate) struct UploadGuard {
     number: u64,
     came: watch::Receiver<u64>,
-    _line: Arc<Line>,
+    _line: Arc<LockState>,
     _held: OwnedMutexGuard<()>,
 }
 
-impl Turns {
+impl UploadLocks {
     /// Signals the current holder to stop, and waits until it has released the lock.
-    pub(crate) async fn take(&self, name: &str) -> Turn {
+    pub(crate) async fn take(&self, name: &str) -> UploadGuard {
         let line = self.line(name);
         let mut number = 0;
         line.came.send_modify(|came| {
             *came += 1;
             number = *came;
         });
-        Turn {
+        UploadGuard {
             number,
             came: line.came.subscribe(),
             _held: Arc::clone(&line.turn).lock_owned().await,
@@ -44,13 +44,13 @@ impl Turns {
         }
     }
 
-    fn line(&self, name: &str) -> Arc<Line> {
+    fn line(&self, name: &str) -> Arc<LockState> {
         let mut lines = self.0.lock();
         if let Some(line) = lines.get(name).and_then(Weak::upgrade) {
             return line;
         }
         lines.retain(|_, line| line.strong_count() > 0);
-        let line = Arc::new(Line {
+        let line = Arc::new(LockState {
             came: watch::Sender::new(0),
             turn: Arc::default(),
         });
@@ -59,9 +59,9 @@ impl Turns {
     }
 }
 
-impl Turn {
+impl UploadGuard {
     /// Waits until a newer request wants the lock.
-    pub(crate) async fn is_over(&mut self) {
+    pub(crate) async fn preempted(&mut self) {
         let number = self.number;
         let newer = self.came.wait_for(|came| *came > number).await;
         newer.expect("the lock's state owns the sender");

@@ -30,16 +30,16 @@ impl Owner {
 
 /// Counts the open feeds.
 #[derive(Default)]
-pub(super) struct Places(Mutex<Taken>);
+pub(super) struct FeedSlots(Mutex<Counts>);
 
 #[derive(Default)]
-struct Taken {
+struct Counts {
     all: usize,
     /// The count for each owner that has at least one open feed.
     of: HashMap<Owner, usize>,
 }
 
-impl Places {
+impl FeedSlots {
     /// Takes one of the zone's `most` slots for `owner`.
     ///
     /// # Errors
@@ -69,7 +69,7 @@ impl Places {
     }
 
     /// Releases a slot and returns the number of feeds that are still open.
-    pub(super) fn give_back(&self, owner: &Owner) -> usize {
+    pub(super) fn release(&self, owner: &Owner) -> usize {
         let mut taken = self.0.lock();
         taken.all -= 1;
         if let Some(own) = taken.of.get_mut(owner) {

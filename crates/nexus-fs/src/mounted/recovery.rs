@@ -11,11 +11,11 @@ use async_trait::async_trait;
 use nexus_kernel::{Durability, Kind, Result};
 use nexus_store_api::{ExternalObject, ExternalStore};
 
-use super::intents::{Deed, Intent, Version};
+use super::import::StoreEntry;
+use super::intents::{IntendedChange, Intent, Version};
 use super::listing::Dir;
 use super::names::name_of;
 use super::registry::{Mounted, MountedStores, quietly};
-use super::taking::Seen;
 use crate::caller::Caller;
 use crate::content::Stored;
 use crate::path;
@@ -26,12 +26,12 @@ use crate::types::{At, MkdirOptions, RemoveOptions, WriteOptions};
 
 impl MountedStores {
     /// Recovers leftover intents in the background, so that opening a zone never waits for a store.
-    pub(super) fn settle_in_background(self: &Arc<Self>) {
+    pub(super) fn recover_in_background(self: &Arc<Self>) {
         for mount in self.all() {
             let (stores, intents) = (Arc::clone(self), mount.left_over.below(""));
             tokio::spawn(async move {
                 for intent in &intents {
-                    if let Err(failure) = stores.settle(&mount, intent).await {
+                    if let Err(failure) = stores.recover(&mount, intent).await {
                         tracing::warn!(%failure, "could not check interrupted changes against an attached store; \
                              the check is retried when their directory is next listed");
                         return;
@@ -44,10 +44,10 @@ impl MountedStores {
     /// Recovers the intents that a listing would otherwise mistake for external changes: those in
     /// the directory, and those below folders that appear or disappear. Returns the names that must
     /// stay unchanged because the store denied the access needed to check them.
-    pub(super) async fn settle_in(
+    pub(super) async fn recover_in(
         &self,
         dir: &Dir,
-        seen: &BTreeMap<String, Seen>,
+        seen: &BTreeMap<String, StoreEntry>,
     ) -> Result<Vec<String>> {
         let mut waiting = Vec::new();
         for intent in dir.mount.left_over.below(&dir.prefix) {
@@ -64,7 +64,7 @@ impl MountedStores {
                     continue;
                 }
             }
-            match Box::pin(self.settle(&dir.mount, &intent)).await {
+            match Box::pin(self.recover(&dir.mount, &intent)).await {
                 // A new folder may contain other entries, so import it and leave the intent
                 // pending.
                 Err(error) if error.kind() == Kind::PermissionDenied && folder.is_some() => {}
@@ -77,7 +77,7 @@ impl MountedStores {
         Ok(waiting)
     }
 
-    async fn settle(&self, mount: &Mounted, intent: &Intent) -> Result<()> {
+    async fn recover(&self, mount: &Mounted, intent: &Intent) -> Result<()> {
         let _turn = mount.left_over.turn.lock().await;
         if !mount.left_over.has(intent) {
             return Ok(());
@@ -123,7 +123,7 @@ impl MountedStores {
             etag: object.etag,
             ..ExternalRecord::default()
         });
-        let step = Step::Custom(Box::new(Done {
+        let step = Step::Custom(Box::new(RecoveredChange {
             path,
             before: intent.before,
             step,
@@ -152,9 +152,9 @@ impl MountedStores {
             only_directory: false,
         };
         let (done, step) = match &intent.deed {
-            Deed::Delete => (store.head(key).await?.is_none(), remove(path)),
-            Deed::RemoveFolder => (!store.has_folder(key).await?, remove(path)),
-            Deed::MakeFolder { mode } => {
+            IntendedChange::Delete => (store.head(key).await?.is_none(), remove(path)),
+            IntendedChange::RemoveFolder => (!store.has_folder(key).await?, remove(path)),
+            IntendedChange::MakeFolder { mode } => {
                 let options = MkdirOptions {
                     parents: true,
                     mode: Some(*mode),
@@ -162,7 +162,7 @@ impl MountedStores {
                 };
                 (store.has_folder(key).await?, Step::Mkdir { path, options })
             }
-            Deed::Put { etag, size, mode } => {
+            IntendedChange::Put { etag, size, mode } => {
                 let found = store.head(key).await?;
                 let Some(object) = found.filter(|object| object.size == *size) else {
                     return Ok(None);
@@ -201,7 +201,7 @@ impl MountedStores {
 
 /// A step for a change that reached the store. It does nothing if the zone's entry has changed
 /// since, for example because a later attempt of the same transaction committed.
-struct Done {
+struct RecoveredChange {
     path: String,
     before: Option<Version>,
     step: Step,
@@ -209,7 +209,7 @@ struct Done {
 }
 
 #[async_trait]
-impl CustomStep for Done {
+impl CustomStep for RecoveredChange {
     async fn apply(&self, tx: &mut Tx<'_>) -> Result<Option<u64>> {
         let mut there = None;
         if let Ok(dentry) = tx.resolve(&self.path, false).await?.found() {

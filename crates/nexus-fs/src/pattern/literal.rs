@@ -8,7 +8,7 @@ use crate::session::Session;
 use crate::types::At;
 
 /// A function that compiles a glob relative to a directory.
-pub(crate) type Reading = fn(&str, &str) -> Result<PathPattern>;
+pub(crate) type Compile = fn(&str, &str) -> Result<PathPattern>;
 
 impl Session {
     /// Compiles `text` relative to the directory `base`. Text that is not a valid glob, or contains
@@ -17,7 +17,7 @@ impl Session {
         &self,
         text: &str,
         base: &str,
-        read: Reading,
+        read: Compile,
         at: &At,
     ) -> Result<PathPattern> {
         let pattern = read(text, base);

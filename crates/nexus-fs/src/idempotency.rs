@@ -32,7 +32,7 @@ impl Session {
 
     /// Returns a `Session` without an idempotency key or progress record, for a change that takes
     /// several commits.
-    pub(crate) fn any_number_of_times(&self) -> Self {
+    pub(crate) fn without_idempotency(&self) -> Self {
         Self {
             receipt: None,
             note: None,
@@ -42,7 +42,7 @@ impl Session {
 
     /// Returns the state that this change was applied to, if it has already been committed. Call it
     /// after reading the newest state, which may already include the change.
-    pub(crate) async fn made_on(&self) -> Result<Option<At>> {
+    pub(crate) async fn committed_base(&self) -> Result<Option<At>> {
         let Some(receipt) = &self.receipt else {
             return Ok(None);
         };
@@ -57,7 +57,7 @@ impl Session {
         F: Future<Output = Result<T>>,
     {
         let newest = read(At::Latest).await;
-        Ok(match self.made_on().await? {
+        Ok(match self.committed_base().await? {
             Some(then) => read(then).await,
             None => newest,
         })

@@ -9,7 +9,7 @@ use nexus_kernel::{Kind, Result};
 use nexus_store_api::ExternalObject;
 use nexus_tree::log::ChangeKind;
 
-use super::listing::{Dir, Reach};
+use super::listing::{Dir, ListedRange};
 use super::names::part_of_second;
 use crate::cache::CachedInode;
 use crate::caller::Caller;
@@ -25,7 +25,7 @@ const DIRECTORY_MODE: u32 = 0o755;
 
 /// An entry of a store's listing.
 #[derive(Clone, Debug)]
-pub(super) enum Seen {
+pub(super) enum StoreEntry {
     File(ExternalObject),
     /// A folder, with the key prefix of its contents.
     Folder(String),
@@ -35,13 +35,13 @@ pub(super) enum Seen {
 /// within the second.
 #[derive(Default)]
 pub(super) struct Scanned {
-    pub(super) span: (Reach, Reach),
+    pub(super) span: (ListedRange, ListedRange),
     pub(super) children: Vec<Child>,
 }
 
 impl Scanned {
     /// Returns the names that are not in the store's listing.
-    pub(super) fn without(&self, seen: &BTreeMap<String, Seen>) -> Vec<String> {
+    pub(super) fn without(&self, seen: &BTreeMap<String, StoreEntry>) -> Vec<String> {
         let mut seen = seen.keys().peekable();
         let names = self.children.iter().map(|child| &child.name);
         let unseen = names.filter(|name| {
@@ -56,7 +56,7 @@ impl Scanned {
         &self,
         view: &View<'_>,
         dir: u64,
-        seen: &BTreeMap<String, Seen>,
+        seen: &BTreeMap<String, StoreEntry>,
     ) -> Result<Vec<Option<Arc<CachedInode>>>> {
         let mut children = self.children.iter().peekable();
         let mut inos = Vec::with_capacity(seen.len());
@@ -78,7 +78,7 @@ impl Scanned {
 
 /// The changes that make a directory match its store.
 #[derive(Default)]
-pub(super) struct Differing {
+pub(super) struct DirectoryDiff {
     pub(super) steps: Vec<Step>,
     pub(super) added: u64,
     pub(super) changed: u64,
@@ -88,11 +88,11 @@ pub(super) struct Differing {
     pub(super) own_directories: Vec<(u64, String)>,
 }
 
-impl Differing {
+impl DirectoryDiff {
     pub(super) async fn find(
         caller: &Caller,
         dir: &Dir,
-        seen: &BTreeMap<String, Seen>,
+        seen: &BTreeMap<String, StoreEntry>,
         gone: Vec<String>,
         scanned: &Scanned,
         is_bucket: bool,
@@ -104,7 +104,7 @@ impl Differing {
         };
         let view = caller.tree.view(At::Latest).await?;
         let mut differing = Self::default();
-        let mut taking = Taking {
+        let mut import = ImportEntries {
             mount: dir.mount.number,
             dir: dir.ino,
             path: path.clone(),
@@ -133,10 +133,12 @@ impl Differing {
         let inodes = scanned.inodes(&view, dir.ino, seen).await?;
         for ((name, what), there) in seen.iter().zip(inodes) {
             match (there.as_ref().map(|there| &there.record), what) {
-                (Some(record), Seen::Folder(_)) if record.is_dir() => continue,
-                (Some(record), Seen::File(object)) if is_same(record, object) => continue,
-                (Some(record), Seen::File(_)) if !record.is_dir() => differing.changed += 1,
-                (Some(record), Seen::File(object)) if is_bucket && is_marker(record, object) => {
+                (Some(record), StoreEntry::Folder(_)) if record.is_dir() => continue,
+                (Some(record), StoreEntry::File(object)) if is_same(record, object) => continue,
+                (Some(record), StoreEntry::File(_)) if !record.is_dir() => differing.changed += 1,
+                (Some(record), StoreEntry::File(object))
+                    if is_bucket && is_marker(record, object) =>
+                {
                     let dentry = view.dentry(dir.ino, name).await?;
                     let own = dentry.map(|(dentry, _)| (dentry.ino, format!("{}/", object.key)));
                     differing.own_directories.extend(own);
@@ -148,10 +150,10 @@ impl Differing {
                 }
                 (None, _) => differing.added += 1,
             }
-            taking.names.push((name.clone(), what.clone()));
+            import.names.push((name.clone(), what.clone()));
         }
-        if !taking.names.is_empty() {
-            differing.steps.push(Step::Custom(Box::new(taking)));
+        if !import.names.is_empty() {
+            differing.steps.push(Step::Custom(Box::new(import)));
         }
         Ok(differing)
     }
@@ -179,29 +181,29 @@ fn is_same(record: &InodeRecord, object: &ExternalObject) -> bool {
 }
 
 /// A step that creates or updates a directory's entries from a store's listing.
-struct Taking {
+struct ImportEntries {
     mount: u64,
     dir: u64,
     path: String,
-    names: Vec<(String, Seen)>,
+    names: Vec<(String, StoreEntry)>,
 }
 
 #[async_trait]
-impl CustomStep for Taking {
+impl CustomStep for ImportEntries {
     async fn apply(&self, tx: &mut Tx<'_>) -> Result<Option<u64>> {
         let names = self.names.iter().map(|(name, _)| (self.dir, name.clone()));
         tx.preload([], names.collect::<Vec<_>>()).await?;
         for (name, what) in &self.names {
             match what {
-                Seen::File(object) => self.take_file(tx, name, object).await?,
-                Seen::Folder(key) => self.take_folder(tx, name, key).await?,
+                StoreEntry::File(object) => self.take_file(tx, name, object).await?,
+                StoreEntry::Folder(key) => self.take_folder(tx, name, key).await?,
             }
         }
         Ok(None)
     }
 }
 
-impl Taking {
+impl ImportEntries {
     async fn take_file(&self, tx: &mut Tx<'_>, name: &str, object: &ExternalObject) -> Result<()> {
         let external = ExternalRecord {
             mount: self.mount,

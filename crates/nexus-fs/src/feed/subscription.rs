@@ -8,8 +8,8 @@ use std::time::Duration;
 use nexus_kernel::{Result, Revision};
 use tokio::sync::watch;
 
-use super::places::Owner;
-use super::tail::{Asked, Found, PAUSE_MIN};
+use super::slots::Owner;
+use super::tail::{Demand, Found, PAUSE_MIN};
 use crate::session::Session;
 use crate::shared::Shared;
 
@@ -59,7 +59,7 @@ impl Reader {
 impl Drop for Reader {
     fn drop(&mut self) {
         let tail = &self.zone.tail;
-        if tail.readers.give_back(&self.owner) == 0 {
+        if tail.readers.release(&self.owner) == 0 {
             tail.forget();
         }
     }
@@ -79,7 +79,7 @@ impl Shared {
 /// Reads new commits for all feeds until the future is dropped.
 pub(crate) async fn run(zone: Arc<Shared>) {
     loop {
-        let asked = zone.tail.next_ask().await;
+        let asked = zone.tail.next_demand().await;
         if let Err(error) = read_on(&zone, asked).await {
             // Waiting feeds soon read the store themselves, and get the error from there.
             zone.tail.restart(asked.latest);
@@ -97,7 +97,7 @@ pub(crate) async fn run(zone: Arc<Shared>) {
 }
 
 /// Reads commits that change files until every waiting feed has something new.
-async fn read_on(zone: &Shared, asked: Asked) -> Result<()> {
+async fn read_on(zone: &Shared, asked: Demand) -> Result<()> {
     let tail = &zone.tail;
     tail.begin_at(asked.earliest);
     let mut end = tail.end();

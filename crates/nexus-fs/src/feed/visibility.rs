@@ -37,7 +37,7 @@ impl Session {
         let mut is_whole = true;
         for change in record.changes {
             let (kind, moved) = (change.kind, change.old_path.is_some());
-            let near = self.near_side(change, record.revision).await?;
+            let near = self.visible_change(change, record.revision).await?;
             is_whole &= near
                 .as_ref()
                 .is_some_and(|near| near.kind == kind && near.old_path.is_some() == moved);
@@ -52,7 +52,7 @@ impl Session {
 
     /// Returns a change as this caller may see it. A move to a hidden path appears as a deletion,
     /// and a move from a hidden path omits its source.
-    async fn near_side(&self, mut change: Change, when: Revision) -> Result<Option<Change>> {
+    async fn visible_change(&self, mut change: Change, when: Revision) -> Result<Option<Change>> {
         let sees_old = match &change.old_path {
             Some(old) => self.may_know(&change, old, when).await?,
             None => false,

@@ -14,10 +14,10 @@ use crate::session::Session;
 use crate::shared::Shared;
 use crate::types::At;
 
-pub(crate) struct Whereabouts(pub(crate) Arc<Shared>);
+pub(crate) struct Locator(pub(crate) Arc<Shared>);
 
 #[async_trait]
-impl Places for Whereabouts {
+impl Places for Locator {
     async fn find(&self, who: &Context, action: Action, path: &str) -> Result<Place> {
         let (session, view) = (
             Session::new(&self.0, who.clone()),
