@@ -29,7 +29,7 @@ mod pairs;
 mod side;
 mod walk;
 
-use gather::{Gather, Way};
+use gather::{Collector, Method};
 pub use page::{DIFF_TREE_LIMIT_MAX, TreeDiffPage, TreeDiffQuery};
 use side::{NEW, OLD, Side};
 
@@ -137,7 +137,7 @@ impl Session {
         new: (&str, At),
         options: DiffTreeOptions,
     ) -> Result<TreeDiff> {
-        self.compare_trees(old, new, options, Way::Shorter).await
+        self.compare_trees(old, new, options, Method::Shorter).await
     }
 
     fn compare_trees<'a>(
@@ -145,7 +145,7 @@ impl Session {
         old: (&'a str, At),
         new: (&'a str, At),
         options: DiffTreeOptions,
-        way: Way,
+        way: Method,
     ) -> Compiled<'a, TreeDiff> {
         Box::pin(async move {
             let sides = [
@@ -179,17 +179,17 @@ impl Session {
             Ok::<_, Error>(Side::new(view, at, found, path.to_owned(), chain))
         });
         let sides = [from.await?, to.await?];
-        self.compare_sides(sides, options, Way::Shorter).await
+        self.compare_sides(sides, options, Method::Shorter).await
     }
 
     async fn compare_sides(
         &self,
         sides: [Side<'_>; 2],
         options: DiffTreeOptions,
-        way: Way,
+        way: Method,
     ) -> Result<TreeDiff> {
         let (from, to) = (sides[OLD].at, sides[NEW].at);
-        let mut gather = Gather::new(self, sides);
+        let mut gather = Collector::new(self, sides);
         gather.gather(way).await?;
         let (sides, found) = gather.done();
         let changes = compare::changes(self, sides, found, options).await?;

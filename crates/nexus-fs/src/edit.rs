@@ -8,21 +8,21 @@
 mod diff;
 mod explain;
 mod fit;
-mod likeness;
+mod fuzzy;
 mod literals;
 mod nearest;
 mod normal;
 mod numbering;
 mod occurrences;
-mod pieces;
 mod place;
+mod tokens;
 mod typing;
 mod work;
 
 use nexus_kernel::{Error, Result};
 
 use fit::{Fit, LineEnds, Passage};
-use likeness::begins_a_line;
+use fuzzy::begins_a_line;
 use place::{Candidates, Place};
 use work::{WORK_MAX, Work, cost};
 

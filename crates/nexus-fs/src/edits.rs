@@ -1,4 +1,4 @@
-//! Edits a text file in place: reads it, applies the search and replace of [`crate::edit`], and
+//! Edits a text file in place: reads it, applies the search and replace of the `edit` module, and
 //! writes the result if the file is unchanged.
 
 use nexus_kernel::{Durability, Error, Kind, Result, Revision};

@@ -25,10 +25,10 @@ use crate::types::{At, FileKind, Ino, RemoveOptions};
 use crate::view::View;
 use crate::{keys, path};
 
-mod bounds;
 mod copies;
 mod finding;
-mod leftovers;
+mod permission;
+mod scrub;
 mod trees;
 
 pub use trees::TreeErasure;
@@ -113,7 +113,7 @@ impl Session {
         if_match: Option<Etag>,
     ) -> Result<Erasure> {
         let collecting = tx.collecting().await?;
-        let mut files = self.remove_for_good(tx, path, if_match).await?;
+        let mut files = self.remove_permanently(tx, path, if_match).await?;
         let parts = parts(tx.view()).await?;
         let (mut erasure, mut seen) = (Erasure::default(), HashSet::new());
         let refused = |error: Error| error.with("path", path);
@@ -156,7 +156,7 @@ impl Session {
 
     /// Removes the file at `path`. Returns the files that previously had the name, followed by the
     /// current file, which is marked with `true`.
-    async fn remove_for_good(
+    async fn remove_permanently(
         &self,
         tx: &mut Tx<'_>,
         path: &str,
@@ -165,7 +165,10 @@ impl Session {
         let place = tx.resolve(path, false).await?;
         tx.permit(Action::Delete, &place).await?;
         if place.kind().is_some_and(|kind| kind != FileKind::File) {
-            return Err(Error::wrong_type("only files can be forgotten; name each file separately").with("path", path));
+            return Err(Error::wrong_type(
+                "only files can be forgotten; name each file separately",
+            )
+            .with("path", path));
         }
         // For a missing path, the chain of inodes ends at the nearest existing directory.
         let parent = path::names(&place.path)
@@ -240,7 +243,7 @@ impl Session {
 }
 
 /// The first and the last revision in which a state was current.
-type Held = (Revision, Revision);
+type Lifetime = (Revision, Revision);
 
 #[derive(Default)]
 struct Erasure {
@@ -258,7 +261,7 @@ impl Erasure {
         &mut self,
         tx: &mut Tx<'_>,
         ino: u64,
-    ) -> Result<(Vec<(InodeRecord, Held)>, Vec<u64>)> {
+    ) -> Result<(Vec<(InodeRecord, Lifetime)>, Vec<u64>)> {
         let algorithm = tx.tree().content.algorithm();
         let (mut states, mut earlier) = (Vec::new(), Vec::new());
         if !self.inodes.insert(ino) {

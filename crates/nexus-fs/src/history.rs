@@ -116,10 +116,10 @@ impl Session {
         let (ino, state) = self.version_state(path, version).await?;
         let stat = state.record.stat(ino, state.since)?;
         if stat.size > crate::READ_WHOLE_BYTES_MAX {
-            return Err(
-                Error::limit("a version larger than 64 MiB cannot be read in one piece; stream it")
-                    .with("size", stat.size),
-            );
+            return Err(Error::limit(
+                "a version larger than 64 MiB cannot be read in one piece; stream it",
+            )
+            .with("size", stat.size));
         }
         let bytes = self
             .zone
@@ -207,10 +207,10 @@ fn check_limit(limit: usize) -> Result<()> {
     if limit <= VERSIONS_LIMIT_MAX {
         return Ok(());
     }
-    Err(
-        Error::limit("at most 10000 versions can be listed at a time; lower the limit, and continue \
-             with the versions before the last one returned")
-            .with("limit", limit)
-            .with("limit_max", VERSIONS_LIMIT_MAX),
+    Err(Error::limit(
+        "at most 10000 versions can be listed at a time; lower the limit, and continue \
+             with the versions before the last one returned",
     )
+    .with("limit", limit)
+    .with("limit_max", VERSIONS_LIMIT_MAX))
 }

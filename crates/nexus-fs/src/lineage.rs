@@ -209,6 +209,8 @@ fn within(asked: usize, usual: usize, max: usize, what: &'static str) -> Result<
     if asked <= max {
         return Ok(if asked == 0 { usual } else { asked });
     }
-    let error = Error::limit("a lineage query is limited to a depth of 64 steps and 10000 entries per page");
+    let error = Error::limit(
+        "a lineage query is limited to a depth of 64 steps and 10000 entries per page",
+    );
     Err(error.with(what, asked).with("max", max))
 }

@@ -45,7 +45,7 @@ pub(crate) async fn run(zone: Arc<Shared>) {
     loop {
         // The tree is out of the namespace, so files that an attached store has under the same
         // names are not part of it.
-        match quietly(session.clear_queue()).await {
+        match quietly(session.purge_all_queued()).await {
             Ok(()) => {
                 wait = RETRY_AFTER;
                 session.zone.detached.notified().await;
@@ -65,7 +65,7 @@ pub(crate) async fn run(zone: Arc<Shared>) {
 
 impl Session {
     /// Tries to purge every queued tree, and returns the first error.
-    async fn clear_queue(&self) -> Result<()> {
+    async fn purge_all_queued(&self) -> Result<()> {
         let view = self.zone.view(crate::At::Latest).await?;
         let mut range = keys::purge_queue();
         let mut outcome = Ok(());
@@ -75,33 +75,33 @@ impl Session {
                 return outcome;
             };
             range.start = next_key(&entry.key);
-            let cleared = self.clear_queued(entry.key).await;
+            let cleared = self.purge_queued(entry.key).await;
             outcome = outcome.and(cleared);
         }
     }
 
-    async fn clear_queued(&self, queued: Bytes) -> Result<()> {
+    async fn purge_queued(&self, queued: Bytes) -> Result<()> {
         let top = keys::purged(&queued);
-        match self.clear_tree(top, &queued).await? {
-            Cleared::Yes => self.commit_clear(&queued, || Work::Done { top }).await,
-            Cleared::TakenBack => Ok(Cleared::TakenBack),
+        match self.purge_tree(top, &queued).await? {
+            Purged::Yes => self.commit_purge(&queued, || Work::Done { top }).await,
+            Purged::Cancelled => Ok(Purged::Cancelled),
         }
         .map(drop)
     }
 
     /// Removes everything below a detached directory, deepest first. Entries that a fork only
     /// inherits have no rows to remove.
-    async fn clear_tree(&self, top: u64, queued: &Bytes) -> Result<Cleared> {
+    async fn purge_tree(&self, top: u64, queued: &Bytes) -> Result<Purged> {
         let mut stack = vec![Level::new(top, String::new(), top)];
         while let Some(level) = stack.last_mut() {
             if self.zone.held_trees.contain(top) {
                 // The tree stays queued until the hold on it is released.
-                return Ok(Cleared::TakenBack);
+                return Ok(Purged::Cancelled);
             }
             if level.is_read {
                 let level = stack.pop().expect("the stack is not empty");
-                if self.clear_directory(&level, top, queued).await? == Cleared::TakenBack {
-                    return Ok(Cleared::TakenBack);
+                if self.purge_directory(&level, top, queued).await? == Purged::Cancelled {
+                    return Ok(Purged::Cancelled);
                 }
                 continue;
             }
@@ -115,30 +115,30 @@ impl Session {
             level.is_read = last.is_none() && (dirs.is_empty() || is_forked(dir));
             level.after = last.filter(|_| is_forked(dir));
             let files = self.to_remove(&view, dir, files).await?;
-            if self.clear_files(dir, &files, queued).await? == Cleared::TakenBack {
-                return Ok(Cleared::TakenBack);
+            if self.purge_files(dir, &files, queued).await? == Purged::Cancelled {
+                return Ok(Purged::Cancelled);
             }
             let below = dirs.into_iter();
             stack.extend(below.map(|child| Level::new(dir, child.name, child.dentry.ino)));
         }
-        Ok(Cleared::Yes)
+        Ok(Purged::Yes)
     }
 
     /// Removes files in batches that are as large as one commit allows.
-    async fn clear_files(&self, dir: u64, files: &[Child], queued: &Bytes) -> Result<Cleared> {
+    async fn purge_files(&self, dir: u64, files: &[Child], queued: &Bytes) -> Result<Purged> {
         let mut rest = Parts::new(files);
         while let Some(files) = rest.next() {
             let work = || Work::Files {
                 dir,
                 files: files.to_vec(),
             };
-            match self.commit_clear(queued, work).await {
+            match self.commit_purge(queued, work).await {
                 Err(error) => rest.smaller(error)?,
-                Ok(Cleared::TakenBack) => return Ok(Cleared::TakenBack),
-                Ok(Cleared::Yes) => rest.done(),
+                Ok(Purged::Cancelled) => return Ok(Purged::Cancelled),
+                Ok(Purged::Yes) => rest.done(),
             }
         }
-        Ok(Cleared::Yes)
+        Ok(Purged::Yes)
     }
 
     /// Returns the files that need an explicit removal: those that have their own rows, other hard
@@ -162,7 +162,7 @@ impl Session {
     }
 
     /// Removes a directory whose contents have been purged.
-    async fn clear_directory(&self, level: &Level, top: u64, queued: &Bytes) -> Result<Cleared> {
+    async fn purge_directory(&self, level: &Level, top: u64, queued: &Bytes) -> Result<Purged> {
         let Level {
             parent, dir, name, ..
         } = level;
@@ -172,11 +172,11 @@ impl Session {
                 name: name.clone(),
                 dir: *dir,
             };
-            if self.commit_clear(queued, work).await? == Cleared::TakenBack {
-                return Ok(Cleared::TakenBack);
+            if self.commit_purge(queued, work).await? == Purged::Cancelled {
+                return Ok(Purged::Cancelled);
             }
         }
-        Ok(Cleared::Yes)
+        Ok(Purged::Yes)
     }
 
     /// Returns whether a directory or its name has rows of its own, as opposed to being only
@@ -193,16 +193,16 @@ impl Session {
     }
 
     /// Commits one batch of the purge, provided that the tree is still queued.
-    async fn commit_clear(&self, queued: &Bytes, work: impl Fn() -> Work) -> Result<Cleared> {
+    async fn commit_purge(&self, queued: &Bytes, work: impl Fn() -> Work) -> Result<Purged> {
         for attempt in 0..ATTEMPTS_MAX {
             let mut tx = Tx::begin(&self.caller, attempt);
             if tx.view().get(queued).await?.is_none() {
-                return Ok(Cleared::TakenBack);
+                return Ok(Purged::Cancelled);
             }
             tx.insist(Guard::Present(queued.clone()));
             clear(&mut tx, work(), queued).await?;
             if tx.commit(Durability::Relaxed).await?.is_some() {
-                return Ok(Cleared::Yes);
+                return Ok(Purged::Yes);
             }
         }
         Err(Error::conflict(
@@ -242,10 +242,10 @@ enum Work {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Cleared {
+enum Purged {
     Yes,
     /// The delete is being undone.
-    TakenBack,
+    Cancelled,
 }
 
 async fn clear(tx: &mut Tx<'_>, work: Work, queued: &Bytes) -> Result<()> {

@@ -109,8 +109,10 @@ impl Session {
         if known.len() >= RETENTION_POLICIES_MAX
             && known.iter().all(|policy| policy.pattern != pattern)
         {
-            return Err(Error::limit("the zone has too many retention policies; remove some")
-                .with("policies_max", RETENTION_POLICIES_MAX));
+            return Err(
+                Error::limit("the zone has too many retention policies; remove some")
+                    .with("policies_max", RETENTION_POLICIES_MAX),
+            );
         }
         let policy = RetentionPolicy {
             pattern: pattern.to_owned(),
@@ -197,10 +199,10 @@ impl Session {
             }
             tokio::task::yield_now().await;
         }
-        Err(
-            Error::conflict("the retention policies kept being changed by other writers; try again")
-                .with("attempts", ATTEMPTS_MAX),
+        Err(Error::conflict(
+            "the retention policies kept being changed by other writers; try again",
         )
+        .with("attempts", ATTEMPTS_MAX))
     }
 }
 
@@ -235,11 +237,11 @@ pub(crate) fn check_row(pattern: &[u8], value: &Bytes) -> Result<(), &'static st
 fn check_limits(limits: RetentionLimits) -> Result<()> {
     let ages = RETENTION_AGE_MIN..=RETENTION_AGE_MAX;
     if let Some(age) = limits.max_age.filter(|age| !ages.contains(age)) {
-        return Err(
-            Error::invalid("the maximum age must be between 1 second and 100 years; set no age to keep \
-                 history for ever")
-                .with("max_age_ms", age.as_millis()),
-        );
+        return Err(Error::invalid(
+            "the maximum age must be between 1 second and 100 years; set no age to keep \
+                 history for ever",
+        )
+        .with("max_age_ms", age.as_millis()));
     }
     if limits.max_versions == Some(0) {
         return Err(Error::invalid(

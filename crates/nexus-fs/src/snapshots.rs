@@ -198,7 +198,10 @@ impl Session {
     pub async fn snapshots(&self, query: SnapshotQuery) -> Result<SnapshotPage> {
         let limit = if query.limit == 0 { 100 } else { query.limit };
         if limit > SNAPSHOTS_LIMIT_MAX {
-            return Err(Error::limit("a page can hold at most 10000 snapshots; lower the limit").with("limit", limit));
+            return Err(
+                Error::limit("a page can hold at most 10000 snapshots; lower the limit")
+                    .with("limit", limit),
+            );
         }
         let wanted = self.wanted(&query).await?;
         let view = self.zone.view(At::Latest).await?;
@@ -226,10 +229,10 @@ impl Session {
         })
     }
 
-    async fn wanted(&self, query: &SnapshotQuery) -> Result<Wanted> {
-        let mut wanted = Wanted {
+    async fn wanted(&self, query: &SnapshotQuery) -> Result<SnapshotFilter> {
+        let mut wanted = SnapshotFilter {
             tag: query.tag.clone(),
-            ..Wanted::default()
+            ..SnapshotFilter::default()
         };
         if let Some(path) = &query.path {
             let view = self.zone.view(At::Latest).await?;
@@ -321,14 +324,14 @@ impl Session {
 
 /// The filter of a snapshot query.
 #[derive(Default)]
-struct Wanted {
+struct SnapshotFilter {
     path: Option<String>,
     /// The inode that `path` resolves to now.
     directory: Option<u64>,
     tag: Option<String>,
 }
 
-impl Wanted {
+impl SnapshotFilter {
     fn holds(&self, record: &SnapshotRecord) -> bool {
         let here = |path| record.path == path || self.directory == Some(record.directory);
         let tagged = |tag| record.tags.contains(tag);

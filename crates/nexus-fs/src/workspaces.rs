@@ -342,7 +342,9 @@ impl<'v> Rows<'v> {
         cursor: Option<&str>,
     ) -> Result<Self> {
         if !(1..=WORKSPACES_LIMIT_MAX).contains(&limit) {
-            return Err(Error::limit("the page limit must be between 1 and 10000").with("limit", limit));
+            return Err(
+                Error::limit("the page limit must be between 1 and 10000").with("limit", limit)
+            );
         }
         if let Some(cursor) = cursor {
             let mut after = range.start.to_vec();

@@ -22,9 +22,12 @@ pub(super) const PAGE: usize = 1_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(
     not(test),
-    expect(dead_code, reason = "tests select each method in order to compare them")
+    expect(
+        dead_code,
+        reason = "tests select each method in order to compare them"
+    )
 )]
-pub(super) enum Way {
+pub(super) enum Method {
     /// Use the method that is likely to read less.
     Shorter,
     /// Read the operation log, if it accounts for every difference.
@@ -63,7 +66,7 @@ impl Found {
 }
 
 /// Two trees, and the differences found so far.
-pub(super) struct Gather<'a> {
+pub(super) struct Collector<'a> {
     pub session: &'a Session,
     pub sides: [Side<'a>; 2],
     pub found: Found,
@@ -75,7 +78,7 @@ pub(super) struct Gather<'a> {
     pub names_left: u64,
 }
 
-impl<'a> Gather<'a> {
+impl<'a> Collector<'a> {
     pub(super) fn new(session: &'a Session, sides: [Side<'a>; 2]) -> Self {
         Self {
             session,
@@ -91,9 +94,9 @@ impl<'a> Gather<'a> {
         (self.sides, self.found)
     }
 
-    pub(super) async fn gather(&mut self, way: Way) -> Result<()> {
-        if way != Way::Walk && self.log_may_tell().await? {
-            if way == Way::Shorter && self.try_walk().await? {
+    pub(super) async fn gather(&mut self, way: Method) -> Result<()> {
+        if way != Method::Walk && self.can_use_log().await? {
+            if way == Method::Shorter && self.try_walk().await? {
                 return Ok(());
             }
             self.forget();
@@ -118,7 +121,7 @@ impl<'a> Gather<'a> {
 
     /// Returns whether the operation log can explain how one tree became the other. It cannot if
     /// the roots are different directories, or if the log has been compacted.
-    async fn log_may_tell(&self) -> Result<bool> {
+    async fn can_use_log(&self) -> Result<bool> {
         let [old, new] = &self.sides;
         if old.top_directory().is_none() || old.top_ino() != new.top_ino() {
             return Ok(false);

@@ -10,7 +10,7 @@ use std::collections::{HashMap, HashSet};
 use nexus_kernel::{Result, Revision, Scan};
 
 use super::DIFF_TREE_NAMES_MAX;
-use super::gather::Gather;
+use super::gather::Collector;
 use super::side::{NEW, Name, OLD};
 use crate::keys;
 use crate::log::{self, Change, ChangeKind};
@@ -61,7 +61,7 @@ impl Touched {
     }
 }
 
-impl Gather<'_> {
+impl Collector<'_> {
     /// Finds the differences from the operation log between the two points. Returns `false` if the
     /// log is not sufficient.
     pub(super) async fn by_log(&mut self) -> Result<bool> {

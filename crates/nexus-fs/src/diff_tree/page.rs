@@ -63,10 +63,10 @@ impl Session {
     pub async fn diff_tree_page(&self, query: TreeDiffQuery) -> Result<TreeDiffPage> {
         let limit = if query.limit == 0 { LIMIT } else { query.limit };
         if limit > DIFF_TREE_LIMIT_MAX {
-            return Err(
-                Error::limit("a page of a comparison can hold at most 10000 changes; lower the limit")
-                    .with("limit", limit),
-            );
+            return Err(Error::limit(
+                "a page of a comparison can hold at most 10000 changes; lower the limit",
+            )
+            .with("limit", limit));
         }
         let (from, to, skip) = match query.cursor.as_deref().map(Cursor::parse).transpose()? {
             Some(Cursor { from, to, skip }) => (At::Revision(from), At::Revision(to), skip),

@@ -6,7 +6,7 @@ use nexus_kernel::{Durability, Kind, Revision};
 use nexus_service_api::{Context, SystemClock};
 use nexus_testkit::authorizer::Open;
 
-use super::gather::Way;
+use super::gather::Method;
 use super::{DiffTreeOptions, TreeChange, TreeChangeKind, TreeDiff, TreeDiffQuery};
 use crate::{
     At, BatchStep, ForkOptions, MkdirOptions, MoveOptions, RemoveOptions, Replace, Session,
@@ -64,10 +64,10 @@ async fn both_ways(
 ) -> TreeDiff {
     let (old, new) = ((old.0, At::Revision(old.1)), (new.0, At::Revision(new.1)));
     let by = |way| files.compare_trees(old.clone(), new.clone(), options, way);
-    let by_log = by(Way::Log).await.unwrap();
-    let by_walk = by(Way::Walk).await.unwrap();
+    let by_log = by(Method::Log).await.unwrap();
+    let by_walk = by(Method::Walk).await.unwrap();
     assert_eq!(by_log, by_walk, "by log (left) and by walk (right)");
-    assert_eq!(by(Way::Shorter).await.unwrap(), by_log);
+    assert_eq!(by(Method::Shorter).await.unwrap(), by_log);
     by_log
 }
 

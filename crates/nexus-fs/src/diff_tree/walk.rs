@@ -6,14 +6,14 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use nexus_kernel::{Freshness, Result};
 
-use super::gather::{Gather, PAGE};
+use super::gather::{Collector, PAGE};
 use super::side::{NEW, Name, OLD, is_directory};
 use crate::forks::{in_part, is_forked};
 use crate::keys;
 use crate::records::DentryRecord;
 use crate::view::{Child, View};
 
-impl Gather<'_> {
+impl Collector<'_> {
     /// Compares the trees by listing both. Returns `false` if the budget of names ran out.
     pub(super) async fn by_walk(&mut self) -> Result<bool> {
         let [old, new] = [OLD, NEW].map(|side| self.sides[side].top);
@@ -195,7 +195,10 @@ impl Merged {
                 .as_ref()
                 .or(right.as_ref())
                 .map(|child| child.name.clone());
-            names.push((name.expect("at least one of the two listings has the name"), [left, right]));
+            names.push((
+                name.expect("at least one of the two listings has the name"),
+                [left, right],
+            ));
         }
         Ok(names)
     }

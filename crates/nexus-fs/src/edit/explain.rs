@@ -9,8 +9,8 @@ use super::nearest::nearest;
 use super::normal::{Normal, normal_quote};
 use super::numbering::without_line_numbers;
 use super::occurrences::{cuts_a_word, occurrences};
-use super::pieces::{Pieces, plain};
 use super::place::{Candidates, Place, line_of, origin};
+use super::tokens::{Tokens, plain};
 use super::work::{Work, cost};
 use super::{Difference, Edit, EditMatch, Strategy, TOLERANT_TEXT_BYTES_MAX};
 use nexus_api::quoting::shown;
@@ -20,7 +20,7 @@ const LINES_MAX: usize = 20;
 /// The maximum number of differences that are reported, and the number of them included in the
 /// message.
 const DIFFERENCES_MAX: usize = 20;
-const DIFFERENCES_TOLD_MAX: usize = 3;
+const DIFFERENCES_IN_MESSAGE_MAX: usize = 3;
 /// A new text with fewer tokens than this could occur in the file by chance.
 const TOKENS_OF_NEW_MIN: usize = 3;
 
@@ -66,8 +66,8 @@ pub(super) fn describe(
         let quote = &candidates.edit.old;
         described.differences = match candidates.strategy {
             Strategy::Exact => Vec::new(),
-            Strategy::None => in_the_way(found, place.line, quote),
-            _ => forgiven(found, place.line, quote),
+            Strategy::None => blocking_differences(found, place.line, quote),
+            _ => tolerated_differences(found, place.line, quote),
         };
         described
             .differences
@@ -98,12 +98,12 @@ fn closest(text: &str, normal: &Normal, old: &str, work: &mut Work) -> Option<Pl
 
 /// Returns the line at which the edit's new text is already present.
 fn already_at(text: &str, normal: &Normal, edit: &Edit, work: &mut Work) -> Option<u64> {
-    let is_telling = Pieces::of(&edit.new).tokens.len() >= TOKENS_OF_NEW_MIN;
+    let is_telling = Tokens::of(&edit.new).tokens.len() >= TOKENS_OF_NEW_MIN;
     if !is_telling {
         return None;
     }
     let whole = |range: &Range<usize>| {
-        work.spend(range.len(), cost::IN_VAIN)?;
+        work.spend(range.len(), cost::REJECTED_MATCH)?;
         Ok((!cuts_a_word(&normal.text, range)).then(|| range.clone()))
     };
     let places = occurrences(&normal.text, &normal_quote(&edit.new), whole).ok()?;
@@ -113,12 +113,12 @@ fn already_at(text: &str, normal: &Normal, edit: &Edit, work: &mut Work) -> Opti
 
 /// Returns the differences that prevent a passage starting on `line` from matching the quote. White
 /// space is reported only if nothing else differs.
-fn in_the_way<'a>(found: &'a str, line: u64, quote: &'a str) -> Vec<Difference> {
-    let (theirs, ours) = (Pieces::of(quote), Pieces::of(found));
+fn blocking_differences<'a>(found: &'a str, line: u64, quote: &'a str) -> Vec<Difference> {
+    let (theirs, ours) = (Tokens::of(quote), Tokens::of(found));
     let mut differences = Vec::new();
     // Typographic variants are tolerated, so they do not prevent a match.
     let in_plain_form =
-        |pieces: &Pieces<'a>| pieces.tokens.iter().map(|token| plain(token)).collect();
+        |pieces: &Tokens<'a>| pieces.tokens.iter().map(|token| plain(token)).collect();
     let (theirs_plain, ours_plain): (Vec<_>, Vec<_>) =
         (in_plain_form(&theirs), in_plain_form(&ours));
     for change in compared(&theirs_plain, &ours_plain) {
@@ -141,15 +141,15 @@ fn in_the_way<'a>(found: &'a str, line: u64, quote: &'a str) -> Vec<Difference> 
         });
     }
     if differences.is_empty() {
-        return forgiven(found, line, quote);
+        return tolerated_differences(found, line, quote);
     }
     differences
 }
 
 /// Returns the tolerated differences of a passage that has a counterpart for each token of the
 /// quote. A repeated difference is reported once.
-fn forgiven(found: &str, line: u64, quote: &str) -> Vec<Difference> {
-    let (theirs, ours) = (Pieces::of(quote), Pieces::of(found));
+fn tolerated_differences(found: &str, line: u64, quote: &str) -> Vec<Difference> {
+    let (theirs, ours) = (Tokens::of(quote), Tokens::of(found));
     let mut differences: Vec<Difference> = Vec::new();
     if theirs.tokens.len() != ours.tokens.len() {
         return differences;
@@ -197,8 +197,11 @@ fn several(found: &EditMatch) -> String {
 
 fn nothing(text: &str, closest: &EditMatch, edit: &Edit) -> String {
     let mut problem = format!("edit {} matches nothing", closest.edit_index);
-    let mut add =
-        |part: std::fmt::Arguments<'_>| problem.write_fmt(part).expect("writing to a string cannot fail");
+    let mut add = |part: std::fmt::Arguments<'_>| {
+        problem
+            .write_fmt(part)
+            .expect("writing to a string cannot fail")
+    };
     if let Some(line) = closest.already_at {
         add(format_args!(
             "; it seems to be applied already: its new text is at line {line}"
@@ -213,10 +216,14 @@ fn nothing(text: &str, closest: &EditMatch, edit: &Edit) -> String {
     } else if first > 0 {
         add(format_args!("; closest are lines {first} to {last}"));
     }
-    for difference in closest.differences.iter().take(DIFFERENCES_TOLD_MAX) {
+    for difference in closest.differences.iter().take(DIFFERENCES_IN_MESSAGE_MAX) {
         add(format_args!("; {difference}"));
     }
-    if let Some(more @ 1..) = closest.differences.len().checked_sub(DIFFERENCES_TOLD_MAX) {
+    if let Some(more @ 1..) = closest
+        .differences
+        .len()
+        .checked_sub(DIFFERENCES_IN_MESSAGE_MAX)
+    {
         add(format_args!("; and {more} more differences"));
     }
     add(format_args!("; {}", advice(text, edit)));

@@ -5,12 +5,12 @@
 
 use super::Edit;
 use super::diff::kept;
-use super::pieces::Pieces;
+use super::tokens::Tokens;
 
 /// The new text of an edit, aligned with its old text.
 pub(super) struct Fit<'a> {
-    old: Pieces<'a>,
-    new: Pieces<'a>,
+    old: Tokens<'a>,
+    new: Tokens<'a>,
     /// For each token of the new text, the index of the old token that it repeats.
     kept: Vec<Option<usize>>,
 }
@@ -27,14 +27,14 @@ pub(super) struct Passage<'a> {
 
 impl<'a> Fit<'a> {
     pub(super) fn new(edit: &'a Edit) -> Self {
-        let (old, new) = (Pieces::of(&edit.old), Pieces::of(&edit.new));
+        let (old, new) = (Tokens::of(&edit.old), Tokens::of(&edit.new));
         let kept = kept(&old.tokens, &new.tokens);
         Self { old, new, kept }
     }
 
     /// Returns the replacement for a passage that matches the old text.
     pub(super) fn replace(&self, passage: &Passage<'_>) -> String {
-        let found = Pieces::of(passage.text);
+        let found = Tokens::of(passage.text);
         let shift = Shift::between(&self.old, &found, passage);
         let mut gaps_left = vec![true; self.old.gaps.len()];
         let mut fitted = String::new();
@@ -64,7 +64,7 @@ impl<'a> Fit<'a> {
                 fitted.push_str(found.unwrap_or(token));
             }
         }
-        let ends = |pieces: &Pieces<'_>| pieces.gaps.last().is_some_and(|gap| gap.contains('\n'));
+        let ends = |pieces: &Tokens<'_>| pieces.gaps.last().is_some_and(|gap| gap.contains('\n'));
         if ends(&self.old) && !ends(&found) {
             let len = split_line_end(&fitted).0.len();
             fitted.truncate(len);
@@ -94,7 +94,7 @@ struct Shift<'a> {
 }
 
 impl<'a> Shift<'a> {
-    fn between(old: &Pieces<'a>, found: &Pieces<'a>, passage: &Passage<'_>) -> Self {
+    fn between(old: &Tokens<'a>, found: &Tokens<'a>, passage: &Passage<'_>) -> Self {
         let mut pairs: Vec<(&str, &str)> = Vec::new();
         if passage.is_exact {
             return Self { pairs };

@@ -16,7 +16,7 @@ use super::work::{Work, cost};
 /// The maximum length of a quote.
 const QUOTE_BYTES_MAX: usize = 64 << 10;
 /// A passage less similar than this is not reported.
-const WORTH_NAMING: f64 = 0.5;
+const SIMILARITY_MIN: f64 = 0.5;
 
 /// A passage of the text and its similarity to the quote.
 #[derive(Clone, Debug, PartialEq)]
@@ -37,7 +37,7 @@ pub(super) fn nearest(text: &str, quote: &str, work: &mut Work) -> Result<Option
         return Ok(None);
     };
     let window = search.window(closest)?;
-    Ok((window.similarity >= WORTH_NAMING).then_some(window))
+    Ok((window.similarity >= SIMILARITY_MIN).then_some(window))
 }
 
 /// A position at which a passage similar to the quote may end.

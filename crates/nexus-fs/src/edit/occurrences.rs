@@ -6,7 +6,7 @@ use memchr::memmem;
 use nexus_kernel::{Error, Result};
 
 use super::MATCHES_MAX;
-use super::pieces::is_wordy;
+use super::tokens::is_wordy;
 
 /// Returns the non-overlapping occurrences of `sought` in order, as adjusted by `accept`. An
 /// occurrence that `accept` rejects does not hide an overlapping one.

@@ -5,11 +5,11 @@ use std::ops::Range;
 
 use nexus_kernel::{Error, Result};
 
-use super::likeness::{self, Read, begins_a_line};
+use super::fuzzy::{self, Read, begins_a_line};
 use super::normal::{Normal, normal_quote};
 use super::numbering::without_line_numbers;
 use super::occurrences::{cuts_a_number, occurrences};
-use super::pieces::is_wordy;
+use super::tokens::is_wordy;
 use super::work::{Work, cost};
 use super::{Edit, Strategy, TOLERANT_TEXT_BYTES_MAX};
 
@@ -65,14 +65,14 @@ pub(super) fn find<'a>(
         .with("bytes_max", TOLERANT_TEXT_BYTES_MAX));
     }
     let read = Read::new(text);
-    let ranges = whatever_its_blanks(&read, &edit.old, work)?;
+    let ranges = ignoring_whitespace(&read, &edit.old, work)?;
     if !ranges.is_empty() {
         return Ok(found(Strategy::Whitespace, alike(text, ranges)));
     }
     if threshold >= 1.0 {
         return Ok(found(Strategy::None, Vec::new()));
     }
-    let mut similar = likeness::find(&read, &edit.old, work)?;
+    let mut similar = fuzzy::find(&read, &edit.old, work)?;
     similar.retain(|(_, similarity)| *similarity >= threshold);
     if similar.is_empty() {
         return Ok(
@@ -90,7 +90,7 @@ fn exact(text: &str, old: &str, work: &mut Work) -> Result<Vec<Range<usize>>> {
         let parts_line_end = old.starts_with('\n') && text[..range.start].ends_with('\r');
         let parts = parts_line_end || (!is_part && cuts_a_number(text, range));
         if parts {
-            work.spend(old.len(), cost::IN_VAIN)?;
+            work.spend(old.len(), cost::REJECTED_MATCH)?;
         }
         Ok((!parts).then(|| range.clone()))
     })
@@ -98,13 +98,13 @@ fn exact(text: &str, old: &str, work: &mut Work) -> Result<Vec<Range<usize>>> {
 
 /// Finds matches after normalising indentation, trailing white space, repeated spaces and line
 /// endings.
-fn whatever_its_blanks(read: &Read<'_>, old: &str, work: &mut Work) -> Result<Vec<Range<usize>>> {
+fn ignoring_whitespace(read: &Read<'_>, old: &str, work: &mut Work) -> Result<Vec<Range<usize>>> {
     work.spend(read.text.len(), cost::NORMAL)?;
     let normal = Normal::new(read.text);
     let quote = Read::new(old);
     occurrences(&normal.text, &normal_quote(old), |range| {
         let range = origin(read.text, &normal, range);
-        let similarity = likeness::similarity(read, &range, &quote, work)?;
+        let similarity = fuzzy::similarity(read, &range, &quote, work)?;
         Ok(similarity.map(|_| range))
     })
 }
@@ -115,7 +115,7 @@ fn numbered(read: &Read<'_>, edit: &Edit, work: &mut Work) -> Result<Option<Cand
     let Some(unnumbered) = without_line_numbers(edit) else {
         return Ok(None);
     };
-    let ranges = whatever_its_blanks(read, &unnumbered.edit.old, work)?;
+    let ranges = ignoring_whitespace(read, &unnumbered.edit.old, work)?;
     let mut places = alike(read.text, ranges);
     places.retain(|Place { range, line, .. }| {
         let after = read.text[range.end..].trim_start_matches([' ', '\t', '\r']);

@@ -10,7 +10,7 @@ use std::sync::LazyLock;
 use memchr::memmem;
 use nexus_kernel::Result;
 
-use super::pieces::is_wordy;
+use super::tokens::is_wordy;
 use super::work::{Work, cost};
 
 /// A sorted list of common English words that no single typing error turns into another English
@@ -30,7 +30,7 @@ const OF_SENTENCES: [&str; 20] = [
 
 /// Returns whether a word could contain a typing error: it is long enough, consists of letters, and
 /// is lower case after the first letter.
-pub(super) fn may_slip(word: &str) -> bool {
+pub(super) fn may_have_typo(word: &str) -> bool {
     word.len() >= LETTERS_MIN
         && word.bytes().all(|byte| byte.is_ascii_alphabetic())
         && word.bytes().skip(1).all(|byte| byte.is_ascii_lowercase())

@@ -14,7 +14,7 @@ pub(super) mod cost {
     /// Searching for an exact match and copying the text.
     pub(in crate::edit) const EXACT: u64 = 1;
     /// Finding an occurrence that turns out to be part of a longer token.
-    pub(in crate::edit) const IN_VAIN: u64 = 4;
+    pub(in crate::edit) const REJECTED_MATCH: u64 = 4;
     /// Normalising white space.
     pub(in crate::edit) const NORMAL: u64 = 32;
     /// Checking whether a word is part of a sentence, per word.

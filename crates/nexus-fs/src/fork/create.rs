@@ -102,7 +102,7 @@ async fn fork(tx: &mut Tx<'_>, from: &str, to: &str, options: &ForkOptions) -> R
     // Guard against any directory moving, and any file crossing from one part to another, before
     // the commit.
     tx.moves_directory();
-    insist_on_files(tx).await?;
+    guard_crossing_files(tx).await?;
     // Guard against the origin being removed.
     tx.inode(origin).await?;
     let base = tx.tree().revision().await?;
@@ -197,7 +197,7 @@ async fn check_readers(
 }
 
 /// Adds a guard that fails the commit if any file crosses from one part to another before it.
-async fn insist_on_files(tx: &mut Tx<'_>) -> Result<()> {
+async fn guard_crossing_files(tx: &mut Tx<'_>) -> Result<()> {
     let key = Bytes::from_static(keys::FILES_CROSSED);
     let crossed = tx.view().get(&key).await?;
     tx.insist(match crossed {
@@ -237,8 +237,8 @@ async fn parts_below(tx: &Tx<'_>, dir: u64) -> Result<Vec<u64>> {
             if row.key < range.start {
                 continue;
             }
-            let (part, parent) =
-                keys::parse_border(&row.key).ok_or_else(|| unreadable("name that leads into another fork"))?;
+            let (part, parent) = keys::parse_border(&row.key)
+                .ok_or_else(|| unreadable("name that leads into another fork"))?;
             range.start = next_key(&row.key);
             if !parts.contains(&part) {
                 if !below.has(parent).await? {

@@ -16,12 +16,12 @@ use crate::tx::Tx;
 pub use nexus_api::{MergeOptions, MergeStrategy};
 
 mod apply;
+mod attributes;
 mod change;
 mod contents;
-mod deeds;
-mod details;
-mod made;
+mod in_place;
 mod names;
+mod new_entry;
 mod places;
 mod plan;
 mod sides;

@@ -126,7 +126,7 @@ impl Session {
                 sources: None,
                 dry_run,
             };
-            let released = self.go_over(&mut pass, progress, manner, &mut report);
+            let released = self.run_steps(&mut pass, progress, manner, &mut report);
             let released = released.await?;
             report.oldest_readable = pass.plan.floor;
             let blobs = released.blobs(zone).await?;
@@ -135,7 +135,7 @@ impl Session {
     }
 
     /// Runs the steps of a pass. In a dry run, returns the contents that would be released.
-    async fn go_over(
+    async fn run_steps(
         &self,
         pass: &mut Pass<'_>,
         mut progress: ProgressRow,
@@ -152,7 +152,7 @@ impl Session {
             self.caller.check_goes_on()?;
             if manner != Manner::DryRun && !zone.raise_floor(pass.plan.floor, &mut progress).await?
             {
-                pass.look_again(&mut progress).await?;
+                pass.reload_progress(&mut progress).await?;
                 continue;
             }
             let (step, next) = pass.step(&cursor).await?;
@@ -163,7 +163,7 @@ impl Session {
                 released.add(step.released);
                 check_released(&released)?;
             } else if !zone.take(step, &next, &mut progress).await? {
-                pass.look_again(&mut progress).await?;
+                pass.reload_progress(&mut progress).await?;
                 continue;
             }
             report.rows += rows;
@@ -203,11 +203,11 @@ fn check_released(released: &Released) -> Result<()> {
     if released.len() <= RELEASED_MAX {
         return Ok(());
     }
-    Err(
-        Error::limit("too many contents would be released for a dry run to report; collect without a \
-             dry run")
-            .with("contents_max", RELEASED_MAX),
+    Err(Error::limit(
+        "too many contents would be released for a dry run to report; collect without a \
+             dry run",
     )
+    .with("contents_max", RELEASED_MAX))
 }
 
 /// The progress row as it was last read or written.
@@ -243,7 +243,7 @@ impl ProgressRow {
 impl Pass<'_> {
     /// Reloads the progress row after a lost race. If the row has changed, a policy may have
     /// changed too, so the plan is rebuilt.
-    async fn look_again(&mut self, progress: &mut ProgressRow) -> Result<()> {
+    async fn reload_progress(&mut self, progress: &mut ProgressRow) -> Result<()> {
         let found = self.zone.progress().await?;
         if found.revision() != progress.revision() {
             self.plan = Plan::make(self.zone, self.now).await?;
@@ -275,7 +275,9 @@ impl Shared {
             durability: Durability::Relaxed,
             ..Txn::default()
         };
-        let raised = self.go_on_from(progress, progress.bytes(), txn).await?;
+        let raised = self
+            .commit_with_progress(progress, progress.bytes(), txn)
+            .await?;
         if raised {
             self.floor.raise(floor);
         }
@@ -303,7 +305,7 @@ impl Shared {
         let value = records::encode(&Progress {
             cursor: next.clone(),
         });
-        let taken = self.go_on_from(progress, value, txn).await?;
+        let taken = self.commit_with_progress(progress, value, txn).await?;
         if taken {
             self.retention
                 .collected
@@ -314,7 +316,7 @@ impl Shared {
 
     /// Commits `txn` and rewrites the progress row, provided that the row has not changed since it
     /// was read.
-    async fn go_on_from(
+    async fn commit_with_progress(
         &self,
         progress: &mut ProgressRow,
         value: Bytes,

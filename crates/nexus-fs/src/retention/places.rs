@@ -22,7 +22,7 @@ const DIRECTORIES_MAX: usize = 10_000;
 pub(crate) struct Places {
     /// Cached directory paths. `None` marks a directory that has no path.
     directories: HashMap<u64, Option<String>>,
-    /// The zone's count of directory moves when the cache was filled.
+    /// The revision of the last directory move when the cache was filled.
     topology: u64,
 }
 

@@ -79,7 +79,9 @@ impl SnapshotChange<'_> {
             Self::Expire { name, now } => {
                 let record = writable(session, tx, name).await?;
                 if !record.has_expired(*now) {
-                    return Err(Error::conflict("the snapshot has not expired, because its expiry was changed"));
+                    return Err(Error::conflict(
+                        "the snapshot has not expired, because its expiry was changed",
+                    ));
                 }
                 Ok(((*name).to_owned(), delete(tx, name, record)?))
             }
@@ -241,11 +243,11 @@ fn check_description(description: &str) -> Result<()> {
     if description.len() <= SNAPSHOT_DESCRIPTION_BYTES_MAX {
         return Ok(());
     }
-    Err(
-        Error::limit("the snapshot's description is too long; put the text in a file in the directory")
-            .with("bytes", description.len())
-            .with("bytes_max", SNAPSHOT_DESCRIPTION_BYTES_MAX),
+    Err(Error::limit(
+        "the snapshot's description is too long; put the text in a file in the directory",
     )
+    .with("bytes", description.len())
+    .with("bytes_max", SNAPSHOT_DESCRIPTION_BYTES_MAX))
 }
 
 fn check_tags(tags: &[String]) -> Result<()> {
@@ -277,7 +279,8 @@ fn check_expiry(expires: Option<Timestamp>, now: Timestamp) -> Result<()> {
 }
 
 fn taken(name: &str) -> Error {
-    Error::already_exists("a snapshot with this name already exists; choose another name").with("snapshot", name)
+    Error::already_exists("a snapshot with this name already exists; choose another name")
+        .with("snapshot", name)
 }
 
 fn sorted(tags: &[String]) -> Vec<String> {

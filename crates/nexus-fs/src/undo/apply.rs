@@ -6,11 +6,11 @@ use bytes::Bytes;
 use nexus_kernel::{Durability, Guard, Op, Result};
 
 use super::UndoKind;
-use super::following::follow;
 use super::plan::{InodePlan, Moves, NewContents, Plan};
 use super::report::Step;
 use super::rows::{InodeRows, Rows};
 use super::values::{Contents, Merged};
+use super::version_chain::follow;
 use crate::fork::is_forked;
 use crate::keys;
 use crate::lineage::{Origin, Source, SourceKind};
@@ -33,7 +33,7 @@ pub(super) async fn apply(
     for ((parent, name), dentry) in &plan.names {
         tx.set_name(*parent, name, *dentry).await?;
     }
-    stop_clearing(tx, plan).await?;
+    cancel_purge(tx, plan).await?;
     for (ino, moves) in &plan.moves {
         move_inode(tx, *ino, moves, rows).await?;
     }
@@ -174,7 +174,7 @@ pub(super) async fn is_dir_there(tx: &Tx<'_>, ino: u64) -> Result<Option<bool>> 
 
 /// Removes restored trees from the purge queue. If only part of a tree is restored, the tree is
 /// queued again so that the purge re-reads what remains.
-async fn stop_clearing(tx: &mut Tx<'_>, plan: &Plan) -> Result<()> {
+async fn cancel_purge(tx: &mut Tx<'_>, plan: &Plan) -> Result<()> {
     let mut tops = BTreeSet::new();
     for (ino, moves) in &plan.moves {
         if moves.is_removal() {
@@ -225,7 +225,7 @@ fn revive(tx: &mut Tx<'_>, ino: u64, moves: &Moves, rows: Option<&InodeRows>) ->
         tx.moves_directory();
     } else {
         if let Some(contents) = Contents::of(&record) {
-            insist_on_history(tx, ino, &contents, rows);
+            guard_history(tx, ino, &contents, rows);
         }
         record.begin_version(rows.newest_version + 1);
     }
@@ -238,7 +238,7 @@ fn revive(tx: &mut Tx<'_>, ino: u64, moves: &Moves, rows: Option<&InodeRows>) ->
 
 /// Guards the history row that references the content, so that the content is not collected before
 /// the commit.
-fn insist_on_history(tx: &mut Tx<'_>, ino: u64, contents: &Contents, rows: &InodeRows) {
+fn guard_history(tx: &mut Tx<'_>, ino: u64, contents: &Contents, rows: &InodeRows) {
     if let Some((ino, end)) = rows.ended(ino, contents) {
         tx.insist(Guard::Present(keys::ended_inode(ino, end)));
     }
@@ -263,7 +263,7 @@ async fn change_inode(
         }
         Some(NewContents::Back(contents)) => {
             record.begin_version(rows.newest_version + 1);
-            insist_on_history(tx, ino, contents, rows);
+            guard_history(tx, ino, contents, rows);
             set_contents(&mut record, contents);
             set_author(&mut record, tx.caller.actor());
         }

@@ -157,12 +157,13 @@ impl Session {
         options: &UndoOptions,
         prefix: Option<&str>,
     ) -> Result<Operations> {
-        let mut gathered = Gathered::new(prefix);
+        let mut gathered = OperationCollector::new(prefix);
         match &options.what {
             UndoWhat::Operation(revision) => {
                 self.zone.check_reached(*revision).await?;
                 self.check_reaches_back_to(*revision).await?;
-                self.take_all_in_sight(&[*revision], &mut gathered).await?;
+                self.collect_all_visible(&[*revision], &mut gathered)
+                    .await?;
             }
             UndoWhat::Range { from, to } => {
                 check_range(*from, *to)?;
@@ -227,7 +228,10 @@ impl Session {
     /// because a record can be megabytes in size.
     pub(super) async fn some_records(&self, revisions: &[Revision]) -> Result<Vec<Whole>> {
         self.caller.check_goes_on()?;
-        debug_assert!(revisions.len() <= RECORDS, "the records are read in one request");
+        debug_assert!(
+            revisions.len() <= RECORDS,
+            "the records are read in one request"
+        );
         let keys: Vec<Bytes> = revisions.iter().map(|r| keys::log(*r)).collect();
         let metastore = &self.zone.metastore;
         let values = metastore.get_many(&keys, Freshness::Linearizable).await?;
@@ -254,14 +258,14 @@ impl Session {
         Ok(kept)
     }
 
-    async fn take_all_in_sight(
+    async fn collect_all_visible(
         &self,
         revisions: &[Revision],
-        gathered: &mut Gathered<'_>,
+        gathered: &mut OperationCollector<'_>,
     ) -> Result<()> {
         for revisions in revisions.chunks(RECORDS) {
             for whole in self.some_records(revisions).await? {
-                self.take_in_sight(whole, gathered).await?;
+                self.collect_visible(whole, gathered).await?;
             }
         }
         Ok(())
@@ -273,7 +277,7 @@ impl Session {
         after: Revision,
         until: Revision,
         wanted: impl Fn(&Record) -> bool,
-        gathered: &mut Gathered<'_>,
+        gathered: &mut OperationCollector<'_>,
     ) -> Result<()> {
         let mut looked = 0;
         let mut pages = self.scan_log(keys::log_between(after, until));
@@ -291,14 +295,14 @@ impl Session {
                 if wanted(&head.record)
                     && let Some(whole) = head.whole(&*self.zone.metastore).await?
                 {
-                    self.take_in_sight(whole, gathered).await?;
+                    self.collect_visible(whole, gathered).await?;
                 }
             }
         }
         Ok(())
     }
 
-    async fn of_session(&self, session: &str, gathered: &mut Gathered<'_>) -> Result<()> {
+    async fn of_session(&self, session: &str, gathered: &mut OperationCollector<'_>) -> Result<()> {
         let range = keys::session_log_between(session, Revision::ZERO, Revision(u64::MAX - 1));
         let mut pages = self.scan_log(range);
         let mut revisions = Vec::new();
@@ -307,7 +311,7 @@ impl Session {
             revisions.extend(rows.iter().map(|row| Revision(keys::last_number(&row.key))));
             check_count(revisions.len())?;
         }
-        self.take_all_in_sight(&revisions, gathered).await?;
+        self.collect_all_visible(&revisions, gathered).await?;
         // The session index keeps the last entry whose record was collected, so this detects an
         // incomplete session.
         if let Some(first) = revisions.first() {
@@ -335,13 +339,17 @@ impl Session {
 
     /// Collects the changes of an operation that are visible to the caller and within the requested
     /// path. The other changes are dropped.
-    async fn take_in_sight(&self, whole: Whole, gathered: &mut Gathered<'_>) -> Result<()> {
+    async fn collect_visible(
+        &self,
+        whole: Whole,
+        gathered: &mut OperationCollector<'_>,
+    ) -> Result<()> {
         let Whole { mut record, bytes } = whole;
         let (mut seen, mut hidden) = (Vec::new(), BTreeSet::new());
         let changes = std::mem::take(&mut record.changes).into_iter();
         for change in changes.filter(|change| !change.kind.leaves_files()) {
             if self
-                .is_in_sight(&change, record.revision, gathered.prefix)
+                .is_change_visible(&change, record.revision, gathered.prefix)
                 .await?
             {
                 seen.push(change);
@@ -358,7 +366,7 @@ impl Session {
 
     /// Returns whether a change is visible and within `prefix`. For a move, this must hold for both
     /// paths.
-    async fn is_in_sight(
+    async fn is_change_visible(
         &self,
         change: &Change,
         when: Revision,
@@ -432,12 +440,12 @@ fn check_range(from: Revision, to: Revision) -> Result<()> {
     if from <= to && from > Revision::ZERO {
         return Ok(());
     }
-    Err(
-        Error::invalid("invalid range of operations; the first revision must be at least 1 and not after \
-             the last")
-            .with("from", from)
-            .with("to", to),
+    Err(Error::invalid(
+        "invalid range of operations; the first revision must be at least 1 and not after \
+             the last",
     )
+    .with("from", from)
+    .with("to", to))
 }
 
 fn check_count(operations: usize) -> Result<()> {
@@ -452,14 +460,14 @@ fn check_count(operations: usize) -> Result<()> {
 }
 
 /// Accumulates the selected operations, and enforces the size limits of one undo.
-struct Gathered<'p> {
+struct OperationCollector<'p> {
     prefix: Option<&'p str>,
     operations: Operations,
     changes: usize,
     bytes: usize,
 }
 
-impl<'p> Gathered<'p> {
+impl<'p> OperationCollector<'p> {
     const fn new(prefix: Option<&'p str>) -> Self {
         Self {
             prefix,

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use nexus_kernel::Revision;
 
 use super::OnConflict;
+use super::classify::{Classified, Classifier};
 use super::collect::Name;
-use super::judge::{Judge, Judged};
 use super::rows::Rows;
 
 /// The causes of the conflicts of each inode, whether or not they are overridden.
@@ -20,12 +20,12 @@ pub(super) struct Cause {
     /// Whether the cause is that retention has collected the earlier state, instead of a later
     /// operation.
     pub collected: bool,
-    pub loses: Loses,
+    pub loses: Loss,
 }
 
 /// The foreign work that would be lost if a conflict were overridden.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Loses {
+pub(super) enum Loss {
     /// Nothing would be lost, because the foreign operations only moved or removed an entry.
     Nothing,
     /// The foreign changes to this inode would be lost.
@@ -39,10 +39,10 @@ impl Cause {
         by: None,
         can_force: false,
         collected: true,
-        loses: Loses::Nothing,
+        loses: Loss::Nothing,
     };
 
-    pub(super) const fn work(by: Option<Revision>, can_force: bool, loses: Loses) -> Self {
+    pub(super) const fn work(by: Option<Revision>, can_force: bool, loses: Loss) -> Self {
         Self {
             by,
             can_force,
@@ -53,20 +53,20 @@ impl Cause {
 }
 
 /// How the caller wants conflicts to be handled.
-pub(super) struct Choice {
+pub(super) struct ConflictPolicy {
     pub on_conflict: OnConflict,
     /// The inodes at the paths that the caller chose to discard.
-    pub given_up: BTreeSet<u64>,
+    pub discarded: BTreeSet<u64>,
 }
 
-impl Choice {
+impl ConflictPolicy {
     pub(super) fn forces(&self) -> bool {
         self.on_conflict == OnConflict::Force
     }
 
     /// Returns whether to override an inode's conflicts when that loses no foreign work.
     pub(super) fn is_chosen(&self, ino: u64) -> bool {
-        self.forces() || self.given_up.contains(&ino)
+        self.forces() || self.discarded.contains(&ino)
     }
 
     /// Returns whether a change is undone despite a conflict. Foreign work is never lost unless the
@@ -74,9 +74,9 @@ impl Choice {
     pub(super) fn overrules(&self, ino: u64, cause: &Cause) -> bool {
         cause.can_force
             && match cause.loses {
-                Loses::Nothing => self.is_chosen(ino),
-                Loses::Inode(of) => self.given_up.contains(&of),
-                Loses::Below(_) => false,
+                Loss::Nothing => self.is_chosen(ino),
+                Loss::Inode(of) => self.discarded.contains(&of),
+                Loss::Below(_) => false,
             }
     }
 }
@@ -84,17 +84,17 @@ impl Choice {
 /// Returns the files that have later foreign writes, each with the operations responsible. Also
 /// returns the names that foreign writes have given to another inode, each with that inode.
 pub(super) fn row_conflicts<F: Fn(Revision) -> bool>(
-    judge: &Judge<'_, F>,
-    judged: &Judged,
+    classifier: &Classifier<'_, F>,
+    classified: &Classified,
     rows: &Rows,
 ) -> (Conflicts, Vec<(Name, u64)>) {
     let (mut conflicts, mut taken) = (Conflicts::new(), Vec::new());
-    let mut add = |ino: u64, by: &[Revision], loses: Loses| {
+    let mut add = |ino: u64, by: &[Revision], loses: Loss| {
         let by = by.iter().map(|by| Cause::work(Some(*by), true, loses));
         conflicts.entry(ino).or_default().extend(by);
     };
-    let gaining = gaining(judged, rows);
-    for (name, standing) in &judged.names {
+    let gaining = gaining(classified, rows);
+    for (name, standing) in &classified.names {
         let (timeline, by) = (&rows.names[name], standing.conflicts());
         let values = timeline.writes.iter().filter_map(|(_, value)| *value);
         let Some(dentry) = timeline.before.into_iter().chain(values).next() else {
@@ -104,35 +104,35 @@ pub(super) fn row_conflicts<F: Fn(Revision) -> bool>(
         // the file another name.
         let is_back = standing.before() == Some(timeline.now());
         if !by.is_empty() && (!is_back || gaining.contains(&dentry.ino)) {
-            let loses = match judge.named_by_others(timeline) {
-                Some(there) if !is_back && !judged.is_ours_alone(there.ino) => {
+            let loses = match classifier.named_by_others(timeline) {
+                Some(there) if !is_back && !classified.is_ours_alone(there.ino) => {
                     taken.push((name.clone(), there.ino));
-                    Loses::Inode(there.ino)
+                    Loss::Inode(there.ino)
                 }
-                _ => Loses::Nothing,
+                _ => Loss::Nothing,
             };
             add(dentry.ino, by, loses);
         }
     }
-    for (ino, inode) in &judged.inodes {
-        let loses = match judge.has_stayed(&rows.inodes[ino]) {
-            true => Loses::Inode(*ino),
+    for (ino, inode) in &classified.inodes {
+        let loses = match classifier.has_stayed(&rows.inodes[ino]) {
+            true => Loss::Inode(*ino),
             // A foreign write has deleted the file.
-            false => Loses::Nothing,
+            false => Loss::Nothing,
         };
         add(*ino, &inode.values_of_others(), loses);
-        add(*ino, &inode.namings, Loses::Nothing);
+        add(*ino, &inode.namings, Loss::Nothing);
     }
-    for (ino, instead, by) in &judged.displaced {
-        add(*ino, by, Loses::Inode(*instead));
+    for (ino, instead, by) in &classified.displaced {
+        add(*ino, by, Loss::Inode(*instead));
     }
-    for (ino, there) in displaced(judged, rows) {
-        let merged = judged.inodes[&there].merged.as_ref();
+    for (ino, there) in displaced(classified, rows) {
+        let merged = classified.inodes[&there].merged.as_ref();
         let by = merged.map_or(&[][..], |merged| &merged.by);
-        add(ino, by, Loses::Inode(there));
+        add(ino, by, Loss::Inode(there));
     }
     conflicts.retain(|_, causes| !causes.is_empty());
-    let inodes = judged.inodes.iter();
+    let inodes = classified.inodes.iter();
     for (ino, _) in inodes.filter(|(_, inode)| inode.is_collected()) {
         conflicts.insert(*ino, BTreeSet::from([Cause::COLLECTED]));
     }
@@ -141,11 +141,11 @@ pub(super) fn row_conflicts<F: Fn(Revision) -> bool>(
 
 /// Returns the inodes that cannot get their name back, each with the file of ours that keeps the
 /// name because it contains foreign writes.
-pub(super) fn displaced(judged: &Judged, rows: &Rows) -> Vec<(u64, u64)> {
-    let names = judged.names.iter();
+pub(super) fn displaced(classified: &Classified, rows: &Rows) -> Vec<(u64, u64)> {
+    let names = classified.names.iter();
     let displaced = names.filter_map(|(name, standing)| {
         let (was, there) = ((*standing.before()?)?.ino, (*rows.names[name].now())?.ino);
-        let stays = judged.inodes.get(&there);
+        let stays = classified.inodes.get(&there);
         let stays = stays.is_some_and(|inode| inode.is_made && !inode.goes());
         (stays && was != there).then_some((was, there))
     });
@@ -153,8 +153,8 @@ pub(super) fn displaced(judged: &Judged, rows: &Rows) -> Vec<(u64, u64)> {
 }
 
 /// Returns the inodes that the undo would give a name that they do not have now.
-fn gaining(judged: &Judged, rows: &Rows) -> BTreeSet<u64> {
-    let names = judged.names.iter();
+fn gaining(classified: &Classified, rows: &Rows) -> BTreeSet<u64> {
+    let names = classified.names.iter();
     let wanted = names.filter_map(|(name, standing)| {
         let before = standing.before()?;
         let is_change = before != rows.names[name].now();

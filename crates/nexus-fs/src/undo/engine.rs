@@ -8,18 +8,18 @@ use std::collections::BTreeSet;
 use nexus_kernel::{Error, Result, Revision};
 
 use super::apply::{apply, is_dir_there};
+use super::classify::{Classified, Classifier, ForeignWrites};
 use super::collect::DeletedTree;
-use super::conflicts::{Cause, Choice, Conflicts, Loses, displaced, row_conflicts};
-use super::given_up::{inodes_at, normalized};
+use super::conflicts::{Cause, ConflictPolicy, Conflicts, Loss, displaced, row_conflicts};
+use super::discard::{inodes_at, normalized};
+use super::exclusions::Exclusions;
 use super::groups::Groups;
-use super::judge::{Judge, Judged, Others};
 use super::plan::Plan;
 use super::report::{effects, permit, steps};
 use super::rows::Rows;
-use super::staying::Staying;
-use super::structure::{Problem, Structure};
+use super::structure::{Problem, TreeCheck};
 use super::texts::Texts;
-use super::work::{Attempt, Ours, Settled, Work};
+use super::work::{Attempt, FinalPlan, Ours, Work};
 use super::{OnConflict, UndoOptions, UndoReport, busy};
 use crate::keys;
 use crate::lineage::SourceKind;
@@ -78,23 +78,23 @@ impl Session {
                 self.check_reaches_back_to(first).await?;
                 let touched = operations.touched();
                 let looks = match options.dry_run {
-                    true => Some(self.as_regrown(&touched.deleted).await?),
+                    true => Some(self.preview_rebuild(&touched.deleted).await?),
                     false => None,
                 };
                 let ours = touched.deleted.iter().filter(|_| looks.is_none());
-                let held = self.regrow_deleted(ours.chain(&trees)).await?;
+                let held = self.rebuild_deleted(ours.chain(&trees)).await?;
                 let mut lost: Vec<(u64, String)> = Vec::new();
                 for held in &held {
                     lost.extend(held.lost_paths(&touched));
                 }
-                for (top, paths) in looks.iter().flat_map(|regrown| &regrown.lost) {
+                for (top, paths) in looks.iter().flat_map(|preview| &preview.lost) {
                     lost.extend(touched.below(*top, paths.clone()));
                 }
                 let work = Work {
                     ours: Ours::Operations(&operations),
                     touched: &touched,
                     held: &held,
-                    regrown: looks.as_ref(),
+                    preview: looks.as_ref(),
                     lost,
                     on_conflict: options.on_conflict,
                     discard: &discard,
@@ -136,46 +136,46 @@ impl Work<'_> {
         Box::pin(async move {
             let mut tx = Tx::begin(&session.caller, attempt);
             tx.depends_on_path();
-            if let Some(regrown) = self.regrown {
-                tx.show(regrown);
+            if let Some(preview) = self.preview {
+                tx.show(preview);
             }
             let ours = |revision: Revision| self.ours.contain(revision);
             let mut rows = Rows::load(&mut tx, self.touched, ours).await?;
-            let others = Others::look_up(session, &rows, ours).await?;
-            let judge = Judge {
+            let others = ForeignWrites::look_up(session, &rows, ours).await?;
+            let classifier = Classifier {
                 ours,
                 others: &others,
             };
-            let choice = Choice {
+            let choice = ConflictPolicy {
                 on_conflict: self.on_conflict,
-                given_up: inodes_at(&tx, self.discard).await?,
+                discarded: inodes_at(&tx, self.discard).await?,
             };
-            judge.unite(&mut rows, &choice.given_up);
-            let mut judged = judge.judge(&rows);
-            self.check_known(&rows, &judged)?;
+            classifier.unite(&mut rows, &choice.discarded);
+            let mut classified = classifier.classify(&rows);
+            self.check_known(&rows, &classified)?;
             self.merge_lines(
                 session,
-                (&rows, &choice.given_up),
-                &judge,
-                &mut judged,
+                (&rows, &choice.discarded),
+                &classifier,
+                &mut classified,
                 texts,
             )
             .await?;
-            let settled = self
-                .settle(session, &tx, (&rows, &mut judged), &judge, &choice)
+            let final_plan = self
+                .finalise_plan(session, &tx, (&rows, &mut classified), &classifier, &choice)
                 .await?;
             self.ours.check_readable(session).await?;
-            let steps = steps(&tx, &settled.plan).await?;
+            let steps = steps(&tx, &final_plan.plan).await?;
             permit(session, &steps).await?;
             let told = self
-                .conflicts(session, &tx, &rows, &settled, &choice)
+                .conflicts(session, &tx, &rows, &final_plan, &choice)
                 .await?;
             let report = UndoReport {
                 operations: self.operations(),
                 effects: effects(&steps),
-                merged: self.merged(session, &tx, &judged).await?,
+                merged: self.merged(session, &tx, &classified).await?,
                 conflicts: told.conflicts,
-                kept: settled.kept.clone(),
+                kept: final_plan.kept.clone(),
                 ..UndoReport::default()
             };
             if self.dry_run {
@@ -185,35 +185,35 @@ impl Work<'_> {
                 return Err(conflict(&report));
             }
             let is_left = match choice.forces() {
-                true => told.can_go_on,
+                true => told.can_override,
                 false => told.stands,
             };
-            let wholly = !is_left && settled.kept.is_empty();
-            self.carry_out(session, tx, (&rows, settled), (report, wholly))
+            let wholly = !is_left && final_plan.kept.is_empty();
+            self.commit_plan(session, tx, (&rows, final_plan), (report, wholly))
                 .await
         })
     }
 
     /// Commits the final plan, unless it needs rows that have been purged. `wholly` is true if
     /// nothing remains to be undone afterwards.
-    async fn carry_out(
+    async fn commit_plan(
         &self,
         session: &Session,
         mut tx: Tx<'_>,
-        (rows, settled): (&Rows, Settled),
+        (rows, final_plan): (&Rows, FinalPlan),
         (report, wholly): (UndoReport, bool),
     ) -> Result<Attempt> {
-        let Some(deleted) = self.deleted_trees(&tx, &settled.plan).await? else {
+        let Some(deleted) = self.deleted_trees(&tx, &final_plan.plan).await? else {
             return Ok(Attempt::Lost);
         };
         if !deleted.is_empty() {
             return Ok(Attempt::Deleted(deleted));
         }
-        let plan = settled.plan.without_what_goes(&tx).await?;
+        let plan = final_plan.plan.without_removed_directories(&tx).await?;
         if plan.names.is_empty() && plan.inodes.is_empty() {
             return self.nothing_to_do(report).map(Attempt::Done);
         }
-        settled
+        final_plan
             .guards
             .into_iter()
             .for_each(|guard| tx.insist(guard));
@@ -278,11 +278,11 @@ impl Work<'_> {
     }
 
     /// Fails a restore if retention has collected a state that it needs.
-    fn check_known(&self, rows: &Rows, judged: &Judged) -> Result<()> {
+    fn check_known(&self, rows: &Rows, classified: &Classified) -> Result<()> {
         let Ours::After(point) = self.ours else {
             return Ok(());
         };
-        let mut gone = judged
+        let mut gone = classified
             .inodes
             .iter()
             .filter(|(_, inode)| inode.is_collected());
@@ -314,53 +314,57 @@ impl Work<'_> {
 
     /// Excludes the changes that cannot be undone, and then those that depend on them, until the
     /// remaining plan produces a valid tree.
-    async fn settle<F: Fn(Revision) -> bool>(
+    async fn finalise_plan<F: Fn(Revision) -> bool>(
         &self,
         session: &Session,
         tx: &Tx<'_>,
-        (rows, judged): (&Rows, &mut Judged),
-        judge: &Judge<'_, F>,
-        choice: &Choice,
-    ) -> Result<Settled> {
+        (rows, classified): (&Rows, &mut Classified),
+        classifier: &Classifier<'_, F>,
+        choice: &ConflictPolicy,
+    ) -> Result<FinalPlan> {
         let groups = self.groups(rows);
-        let (mut conflicts, taken) = row_conflicts(judge, judged, rows);
-        let mut staying = Staying::new(&groups);
+        let (mut conflicts, taken) = row_conflicts(classifier, classified, rows);
+        let mut staying = Exclusions::new(&groups);
         let taken = taken.into_iter();
-        let taken = taken.filter(|(_, there)| !choice.given_up.contains(there));
+        let taken = taken.filter(|(_, there)| !choice.discarded.contains(there));
         taken.for_each(|(name, _)| staying.leave_taken(name));
         for (ino, causes) in &conflicts {
             let causes = causes.iter();
             causes.for_each(|cause| staying.leave(choice, *ino, cause));
         }
         if choice.forces() {
-            let whole = judge.spare(rows, judged, &choice.given_up).into_iter();
-            let displacing = displaced(judged, rows).into_iter().map(|(_, there)| there);
+            let whole = classifier
+                .spare(rows, classified, &choice.discarded)
+                .into_iter();
+            let displacing = displaced(classified, rows)
+                .into_iter()
+                .map(|(_, there)| there);
             let whole = whole.chain(displacing);
             whole.for_each(|ino| staying.leave_whole(ino));
         }
-        keep_made(tx, judged, &conflicts, &mut staying).await?;
+        keep_made(tx, classified, &conflicts, &mut staying).await?;
         let contains = |revision: Revision| self.ours.contain(revision);
         // Directories of ours that are kept because they contain foreign entries.
         let mut shared = BTreeSet::new();
         loop {
-            for (ino, there) in staying.spread(judged, rows) {
-                let cause = Cause::work(None, true, Loses::Inode(there));
+            for (ino, there) in staying.spread(classified, rows) {
+                let cause = Cause::work(None, true, Loss::Inode(there));
                 conflicts.entry(ino).or_default().insert(cause);
                 staying.leave(choice, ino, &cause);
             }
-            let mut plan = Plan::new(judged, rows, &staying);
+            let mut plan = Plan::new(classified, rows, &staying);
             let is_overruled = |ino: u64| choice.is_chosen(ino) && !staying.is_named(ino);
-            plan.take_other_names(tx, (rows, judged), is_overruled)
+            plan.take_other_names(tx, (rows, classified), is_overruled)
                 .await?;
-            let structure = Structure {
+            let structure = TreeCheck {
                 session,
                 tx,
                 rows,
-                judged,
+                classified,
                 staying: &staying,
                 plan: &plan,
                 hidden: &self.touched.hidden,
-                given_up: &choice.given_up,
+                discarded: &choice.discarded,
                 is_restore: matches!(self.ours, Ours::After(_)),
                 ours: &contains,
             };
@@ -373,8 +377,10 @@ impl Work<'_> {
                 more.leave(choice, ino, &cause);
             }
             if more.len() == staying.len() {
-                return Ok(Settled {
-                    kept: structure.to_give_up(&conflicts, &shared, choice).await?,
+                return Ok(FinalPlan {
+                    kept: structure
+                        .paths_to_discard(&conflicts, &shared, choice)
+                        .await?,
                     plan,
                     conflicts,
                     guards: found.guards,
@@ -407,11 +413,11 @@ impl Work<'_> {
 /// directories. Those directories cause no conflict unless the file does.
 async fn keep_made(
     tx: &Tx<'_>,
-    judged: &Judged,
+    classified: &Classified,
     conflicts: &Conflicts,
-    staying: &mut Staying<'_>,
+    staying: &mut Exclusions<'_>,
 ) -> Result<()> {
-    let made = judged.inodes.iter();
+    let made = classified.inodes.iter();
     let kept = made.filter(|(_, inode)| inode.is_made && !inode.goes());
     let mut climbed = BTreeSet::new();
     for (ino, _) in kept {
@@ -425,7 +431,7 @@ async fn keep_made(
                 break;
             };
             here = inode.record.parent;
-            if judged.is_made(here) {
+            if classified.is_made(here) {
                 staying.leave_named(here);
             }
         }

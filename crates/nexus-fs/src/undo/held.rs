@@ -17,7 +17,7 @@ impl HeldTrees {
         *self.0.lock().entry(top).or_default() += 1;
     }
 
-    pub(super) fn let_go(&self, top: u64) {
+    pub(super) fn release_hold(&self, top: u64) {
         let mut held = self.0.lock();
         if let Some(count) = held.get_mut(&top) {
             *count -= 1;

@@ -20,7 +20,7 @@ const RESTORED: u32 = u32::MAX;
 
 /// A text from which changes are removed, newest first.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Remains {
+pub(super) struct RevertedText {
     /// The text, with a line feed after every line, including the last.
     lines: String,
     /// Whether the real text ends in a line feed.
@@ -34,7 +34,7 @@ pub(super) struct Remains {
     odds: Vec<UndoLines>,
 }
 
-impl Remains {
+impl RevertedText {
     pub(super) fn of(text: &str, since: Vec<usize>) -> Self {
         let lines = ended(text).into_owned();
         let count = lines.split_inclusive('\n').count();
@@ -170,7 +170,7 @@ struct Merging<'m, 't> {
     now: Vec<&'t str>,
     origins: Vec<u32>,
     at: usize,
-    remains: &'m mut Remains,
+    remains: &'m mut RevertedText,
 }
 
 impl Merging<'_, '_> {
@@ -197,7 +197,7 @@ impl Merging<'_, '_> {
                     self.restore(&our.lines);
                 }
                 (Some(our), their) if their.is_none_or(|their| their.lines != our.lines) => {
-                    self.is_at_odds(theirs_here);
+                    self.record_conflict(theirs_here);
                 }
                 _ => self.keep(theirs_here),
             }
@@ -224,7 +224,7 @@ impl Merging<'_, '_> {
     }
 
     /// Records a conflict and keeps the current lines, because both sides changed them.
-    fn is_at_odds(&mut self, count: usize) {
+    fn record_conflict(&mut self, count: usize) {
         let here = self.at..self.at + count;
         let known = self.origins[here].iter().find(|line| **line != RESTORED);
         let above = self.origins[..self.at]

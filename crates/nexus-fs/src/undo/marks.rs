@@ -49,13 +49,13 @@ fn without_changes(record: Record) -> Record {
 
 /// The new status of an operation.
 #[derive(Clone, Copy, PartialEq)]
-enum Becomes {
+enum MarkChange {
     /// The operation is undone by this commit.
     Undone,
     /// The operation is undone by an earlier undo that is back in effect.
     UndoneAgain(Revision),
     /// The operation is back in effect, because its undo is being undone.
-    Standing,
+    InEffect,
 }
 
 impl Session {
@@ -68,10 +68,10 @@ impl Session {
         operations: &Operations,
         wholly: bool,
     ) -> Result<()> {
-        let mut all: BTreeMap<Revision, Becomes> = BTreeMap::new();
+        let mut all: BTreeMap<Revision, MarkChange> = BTreeMap::new();
         let mut work: Vec<(Record, bool)> = Vec::new();
         for (revision, record) in &operations.records {
-            all.insert(*revision, Becomes::Undone);
+            all.insert(*revision, MarkChange::Undone);
             work.push((record.with_changes(Vec::new()), false));
         }
         while let Some((record, stands)) = work.pop() {
@@ -87,8 +87,8 @@ impl Session {
             let turned = about.into_iter().filter(|of| by_it(of) != stands);
             let turned: Vec<Revision> = turned.collect();
             let becomes = match stands {
-                true => Becomes::UndoneAgain(record.revision),
-                false => Becomes::Standing,
+                true => MarkChange::UndoneAgain(record.revision),
+                false => MarkChange::InEffect,
             };
             all.extend(turned.iter().map(|of| (*of, becomes)));
             let heads = self.of_records(&turned, without_changes).await?;
@@ -103,7 +103,7 @@ impl Session {
 
 async fn write_marks(
     tx: &mut Tx<'_>,
-    all: &BTreeMap<Revision, Becomes>,
+    all: &BTreeMap<Revision, MarkChange>,
     wholly: bool,
 ) -> Result<()> {
     let keys: Vec<Bytes> = all.keys().map(|of| keys::undo_mark(*of)).collect();
@@ -126,13 +126,13 @@ async fn write_marks(
     for (key, becomes) in keys.into_iter().zip(all.values()) {
         match becomes {
             // Part of the operation is still in effect.
-            Becomes::Undone | Becomes::UndoneAgain(_) if !wholly => {}
-            Becomes::Undone => tx.also(Op::Put(key, Bytes::new())),
-            Becomes::UndoneAgain(by) => {
+            MarkChange::Undone | MarkChange::UndoneAgain(_) if !wholly => {}
+            MarkChange::Undone => tx.also(Op::Put(key, Bytes::new())),
+            MarkChange::UndoneAgain(by) => {
                 let by = Bytes::copy_from_slice(&by.0.to_be_bytes());
                 tx.also(Op::Put(key, by));
             }
-            Becomes::Standing => tx.also(Op::Delete(key)),
+            MarkChange::InEffect => tx.also(Op::Delete(key)),
         }
     }
     Ok(())

@@ -173,8 +173,8 @@ impl<'p> Places<'p> {
             Ok((parent, name.to_owned()))
         });
         let mut names: Vec<Name> = names.collect::<Result<_>>()?;
-        if let Some(regrown) = self.view.overlay {
-            names.extend_from_slice(regrown.names_of(ino));
+        if let Some(preview) = self.view.overlay {
+            names.extend_from_slice(preview.names_of(ino));
         }
         Ok(names)
     }

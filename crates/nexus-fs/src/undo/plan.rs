@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use nexus_kernel::{Result, Revision};
 
+use super::classify::{Classified, ClassifiedInode};
 use super::collect::Name;
-use super::judge::{Judged, JudgedInode};
+use super::exclusions::Exclusions;
 use super::places::Places;
 use super::rows::Rows;
-use super::staying::Staying;
-use super::timeline::Standing;
+use super::timeline::WriteStatus;
 use super::values::{Attributes, Contents, Merged};
 use crate::keys;
 use crate::path::DEPTH_MAX;
@@ -59,7 +59,7 @@ pub(super) enum NewContents {
 }
 
 impl NewContents {
-    fn of(inode: &JudgedInode) -> Option<Self> {
+    fn of(inode: &ClassifiedInode) -> Option<Self> {
         match &inode.merged {
             Some(merged) => Some(Self::Merged(merged.clone())).filter(|_| !merged.is_now),
             None => inode.contents.known_before().flatten().map(Self::Back),
@@ -75,9 +75,9 @@ impl InodePlan {
 
 impl Plan {
     /// Plans to revert every classified row, except those that are excluded.
-    pub(super) fn new(judged: &Judged, rows: &Rows, staying: &Staying<'_>) -> Self {
+    pub(super) fn new(classified: &Classified, rows: &Rows, staying: &Exclusions<'_>) -> Self {
         let mut plan = Self::default();
-        for (name, standing) in &judged.names {
+        for (name, standing) in &classified.names {
             let Some(before) = standing.before() else {
                 continue;
             };
@@ -91,7 +91,7 @@ impl Plan {
                 plan.rename(name, *row.now(), then);
             }
         }
-        for (ino, inode) in &judged.inodes {
+        for (ino, inode) in &classified.inodes {
             let is_kept_away = staying.is_named(*ino) && !rows.inodes[ino].is_there();
             if inode.goes() || is_kept_away || staying.is_whole(*ino) {
                 continue;
@@ -153,7 +153,7 @@ impl Plan {
     /// Drops the changes inside directories that are being removed or are already deleted. Such a
     /// directory is removed with its contents as they are, and is restored that way if this undo is
     /// undone. This does not apply in an attached store, which has to be notified of each name.
-    pub(super) async fn without_what_goes(self, tx: &Tx<'_>) -> Result<Self> {
+    pub(super) async fn without_removed_directories(self, tx: &Tx<'_>) -> Result<Self> {
         let mut after = Places::after(tx.view(), &self);
         let mut going = BTreeSet::new();
         for (parent, _) in self.names.keys() {
@@ -213,14 +213,14 @@ impl Plan {
     pub(super) async fn take_other_names(
         &mut self,
         tx: &Tx<'_>,
-        (rows, judged): (&Rows, &Judged),
+        (rows, classified): (&Rows, &Classified),
         is_overruled: impl Fn(u64) -> bool,
     ) -> Result<()> {
-        for (name, standing) in &judged.names {
-            let Standing::Touched { first, by, .. } = standing else {
+        for (name, standing) in &classified.names {
+            let WriteStatus::Touched { first, by, .. } = standing else {
                 continue;
             };
-            let by = judged.taken_back.get(name).unwrap_or(by);
+            let by = classified.taken_back.get(name).unwrap_or(by);
             let now = rows.names[name].now().map(|dentry| dentry.ino);
             let values = rows.names[name]
                 .writes
@@ -233,10 +233,10 @@ impl Plan {
                 let moves = self.moves.get(&dentry.ino);
                 let gains = moves.is_some_and(|moves| !moves.gained.is_empty());
                 gains
-                    || judged
+                    || classified
                         .inodes
                         .get(&dentry.ino)
-                        .is_some_and(JudgedInode::goes)
+                        .is_some_and(ClassifiedInode::goes)
             };
             let ours = ours.filter(is_moved);
             let Some(ours) = ours.filter(|dentry| is_overruled(dentry.ino)) else {

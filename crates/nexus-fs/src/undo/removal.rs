@@ -4,13 +4,13 @@
 use bytes::Bytes;
 use nexus_kernel::{Guard, KeyRange, Result, Revision};
 
+use super::classify::{ClassifiedInode, ForeignWrites};
 use super::collect::Name;
-use super::conflicts::{Cause, Loses};
-use super::judge::{JudgedInode, Others};
+use super::conflicts::{Cause, Loss};
 use super::places::{Places, is_dir};
 use super::plan::Moves;
 use super::rows::{read_inode, read_name};
-use super::structure::{Findings, Problem, Structure};
+use super::structure::{Findings, Problem, TreeCheck};
 use super::timeline::{Foreign, Timeline};
 use super::values::{Attributes, Contents};
 use crate::fork::is_forked;
@@ -22,7 +22,7 @@ use crate::view::{Child, next_key};
 const PAGE: usize = 1_000;
 
 /// An entry that must not be removed with its directory.
-pub(super) struct Stays {
+pub(super) struct KeptEntry {
     pub ino: u64,
     by: Option<Revision>,
     can_force: bool,
@@ -37,7 +37,7 @@ struct Search<'f> {
     made: Revision,
     /// The maximum number of entries to find.
     max: usize,
-    found: Vec<Stays>,
+    found: Vec<KeptEntry>,
     /// Directories that have not been searched yet.
     stack: Vec<u64>,
     findings: &'f mut Findings,
@@ -49,7 +49,7 @@ impl Search<'_> {
     }
 }
 
-impl Structure<'_, '_> {
+impl TreeCheck<'_, '_> {
     /// Checks that removing a directory removes only the entries that were created with it.
     pub(super) async fn of_removal(
         &self,
@@ -74,12 +74,12 @@ impl Structure<'_, '_> {
             return Ok(None);
         };
         let loses = match self.is_restore {
-            true => Loses::Nothing,
+            true => Loss::Nothing,
             false if stays.can_force && self.can_stay(ino, made).await? => {
                 findings.shared.push(ino);
                 return Ok(None);
             }
-            false => Loses::Below(ino),
+            false => Loss::Below(ino),
         };
         let cause = Cause::work(stays.by, stays.can_force, loses);
         Ok(Some(Problem { ino, cause }))
@@ -89,7 +89,7 @@ impl Structure<'_, '_> {
     /// else is undone. It cannot if it was copied as a whole, because the copied entries can only
     /// be removed together with it.
     async fn can_stay(&self, dir: u64, made: Revision) -> Result<bool> {
-        if !self.judged.is_made(dir) || is_forked(dir) {
+        if !self.classified.is_made(dir) || is_forked(dir) {
             return Ok(false);
         }
         let mut pages = self.tx.view().child_pages(dir, PAGE);
@@ -114,8 +114,8 @@ impl Structure<'_, '_> {
     /// name. The entries that it had then are removed with it. For a foreign directory, no entries
     /// are.
     fn made(&self, ino: u64, name: &Name) -> Option<Revision> {
-        let judged = self.judged.inodes.get(&ino);
-        if judged.is_some_and(|inode| inode.is_made) {
+        let classified = self.classified.inodes.get(&ino);
+        if classified.is_some_and(|inode| inode.is_made) {
             let first = self.rows.inodes[&ino].timeline.writes.first();
             return first.map(|(revision, _)| *revision);
         }
@@ -143,7 +143,7 @@ impl Structure<'_, '_> {
         made: Revision,
         max: usize,
         findings: &mut Findings,
-    ) -> Result<Vec<Stays>> {
+    ) -> Result<Vec<KeptEntry>> {
         let mut search = Search {
             made,
             max,
@@ -223,8 +223,8 @@ impl Structure<'_, '_> {
         ino: u64,
         since: Revision,
         made: Revision,
-    ) -> Result<Option<Stays>> {
-        let stays = |by, can_force| Stays {
+    ) -> Result<Option<KeptEntry>> {
+        let stays = |by, can_force| KeptEntry {
             ino,
             by,
             can_force,
@@ -239,7 +239,7 @@ impl Structure<'_, '_> {
         if since <= made
             || is_moved
             || self.comes_along(ino)
-            || self.given_up.contains(&ino)
+            || self.discarded.contains(&ino)
             || self.is_name_back(name, since, made).await?
         {
             return Ok(None);
@@ -285,10 +285,10 @@ impl Structure<'_, '_> {
                 None => self.inode_shown_since(ino).await?,
             };
             let is_left = since > made && self.staying.is_named(ino);
-            let is_theirs = since > made && !(self.ours)(since) && !self.given_up.contains(&ino);
+            let is_theirs = since > made && !(self.ours)(since) && !self.discarded.contains(&ino);
             let is_theirs = is_theirs && !self.is_inode_back(ino, made).await?;
             if is_left || is_theirs {
-                search.found.push(Stays {
+                search.found.push(KeptEntry {
                     ino,
                     by: self.whose(since, ino),
                     can_force: true,
@@ -328,13 +328,17 @@ impl Structure<'_, '_> {
         Ok(self.is_back(&contents, &others) && self.is_back(&attributes, &others))
     }
 
-    async fn others<V>(&self, timeline: &Timeline<V>) -> Result<Others> {
+    async fn others<V>(&self, timeline: &Timeline<V>) -> Result<ForeignWrites> {
         let revisions = timeline.writes.iter().map(|(revision, _)| *revision);
         let foreign = revisions.filter(|revision| !(self.ours)(*revision));
-        Others::of(self.session, foreign.collect()).await
+        ForeignWrites::of(self.session, foreign.collect()).await
     }
 
-    fn is_back<V: Clone + PartialEq>(&self, timeline: &Timeline<V>, others: &Others) -> bool {
+    fn is_back<V: Clone + PartialEq>(
+        &self,
+        timeline: &Timeline<V>,
+        others: &ForeignWrites,
+    ) -> bool {
         let foreign = |revision| others.foreign(revision);
         timeline.standing_foreign(self.ours, foreign).is_empty()
     }
@@ -345,7 +349,11 @@ impl Structure<'_, '_> {
         if !(self.ours)(revision) {
             return Some(revision);
         }
-        let conflicts = self.judged.inodes.get(&ino).map(JudgedInode::conflicts);
+        let conflicts = self
+            .classified
+            .inodes
+            .get(&ino)
+            .map(ClassifiedInode::conflicts);
         conflicts.and_then(|conflicts| conflicts.last().copied())
     }
 }

@@ -3,14 +3,14 @@
 use nexus_kernel::{Result, Revision};
 use nexus_service_api::Action;
 
+use super::classify::Classified;
 use super::collect::Name;
-use super::conflicts::Choice;
-use super::judge::Judged;
+use super::conflicts::ConflictPolicy;
 use super::places::{Found, Places};
 use super::plan::{Moves, Plan};
 use super::rows::Rows;
-use super::sight::{permit_one, readable_path, visible_actors};
-use super::work::{Settled, Work};
+use super::visibility::{permit_one, readable_path, visible_actors};
+use super::work::{FinalPlan, Work};
 use super::{UndoConflict, UndoEffect, UndoKind, UndoMerged};
 use crate::session::Session;
 use crate::tx::Tx;
@@ -172,12 +172,12 @@ pub(super) async fn permit(session: &Session, steps: &[Step]) -> Result<()> {
 
 /// The conflicts, limited to the details that the caller may see.
 #[derive(Default)]
-pub(super) struct ToldConflicts {
+pub(super) struct ReportedConflicts {
     pub conflicts: Vec<UndoConflict>,
     /// Whether any conflict is not overridden.
     pub stands: bool,
     /// Whether any of those remaining conflicts could be overridden.
-    pub can_go_on: bool,
+    pub can_override: bool,
 }
 
 impl Work<'_> {
@@ -186,17 +186,17 @@ impl Work<'_> {
         session: &Session,
         tx: &Tx<'_>,
         rows: &Rows,
-        settled: &Settled,
-        choice: &Choice,
-    ) -> Result<ToldConflicts> {
-        let conflicts = &settled.conflicts;
+        final_plan: &FinalPlan,
+        choice: &ConflictPolicy,
+    ) -> Result<ReportedConflicts> {
+        let conflicts = &final_plan.conflicts;
         let revisions = conflicts.values().flatten();
         let mut revisions: Vec<Revision> = revisions.filter_map(|cause| cause.by).collect();
         revisions.sort_unstable();
         revisions.dedup();
         let actors = visible_actors(session, &revisions).await?;
         let mut now = Places::now(tx.view());
-        let mut told = ToldConflicts::default();
+        let mut told = ReportedConflicts::default();
         for (ino, by) in conflicts {
             let Some(path) = self.path_of_conflict(session, *ino, rows, &mut now).await? else {
                 continue;
@@ -209,7 +209,7 @@ impl Work<'_> {
                 let actor = revision.and_then(|by| actors.get(&by).cloned()).flatten();
                 let stands = !choice.overrules(*ino, cause);
                 told.stands |= stands;
-                told.can_go_on |= stands && cause.can_force;
+                told.can_override |= stands && cause.can_force;
                 told.conflicts.push(UndoConflict {
                     path: path.clone(),
                     revision: revision.filter(|_| actor.is_some()),
@@ -219,7 +219,7 @@ impl Work<'_> {
                 });
             }
         }
-        let lost = self.lost(session, &settled.plan).await?;
+        let lost = self.lost(session, &final_plan.plan).await?;
         told.stands |= !lost.is_empty();
         told.conflicts.extend(lost);
         told.conflicts.sort_unstable();
@@ -232,11 +232,11 @@ impl Work<'_> {
         &self,
         session: &Session,
         tx: &Tx<'_>,
-        judged: &Judged,
+        classified: &Classified,
     ) -> Result<Vec<UndoMerged>> {
         let mut now = Places::now(tx.view());
         let mut told = Vec::new();
-        for (ino, inode) in &judged.inodes {
+        for (ino, inode) in &classified.inodes {
             let Some(merged) = &inode.merged else {
                 continue;
             };

@@ -57,7 +57,7 @@ impl Session {
             let mut trees: Vec<DeletedTree> = Vec::new();
             let mut texts = Texts::default();
             for attempt in 0..ATTEMPTS_MAX {
-                let held = self.regrow_deleted(trees.iter()).await?;
+                let held = self.rebuild_deleted(trees.iter()).await?;
                 let mut comparison = Comparison::new(self, point);
                 for seed in &seeds {
                     let above = |other: &String| other != seed && path::is_within(seed, other);
@@ -69,7 +69,7 @@ impl Session {
                     ours: Ours::After(point),
                     touched: &comparison.touched,
                     held: &held,
-                    regrown: None,
+                    preview: None,
                     lost: Vec::new(),
                     on_conflict: OnConflict::Force,
                     discard: &[],

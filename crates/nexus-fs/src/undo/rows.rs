@@ -291,7 +291,7 @@ pub(super) async fn read_name(
         Some(stored) => Some(*stored),
         None => tx.view().dentry(name.0, &name.1).await?,
     };
-    goes_on(&mut spans, now.as_ref().map(live));
+    push_current(&mut spans, now.as_ref().map(live));
     Ok(Timeline::new(&spans, first))
 }
 
@@ -318,7 +318,7 @@ pub(super) async fn read_inode(
         end: live.end,
         value: Known::Is(live.value),
     });
-    goes_on(&mut states, now);
+    push_current(&mut states, now);
     let versions = states.iter().filter_map(|span| span.value.value());
     let newest = versions.map(|record| record.version).max();
     Ok(InodeRows {
@@ -334,7 +334,7 @@ pub(super) async fn read_inode(
 
 /// Appends the current state. A state that has ended but is shown through the overlay is treated as
 /// returning later, by no operation.
-fn goes_on<V>(spans: &mut Vec<Span<V>>, now: Option<Span<V>>) {
+fn push_current<V>(spans: &mut Vec<Span<V>>, now: Option<Span<V>>) {
     let Some(mut now) = now else { return };
     if spans.last().is_some_and(|last| last.end > Some(now.since)) {
         now.since = RETURN;

@@ -6,13 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use nexus_kernel::{Guard, Result, Revision};
 
+use super::classify::Classified;
 use super::collect::Name;
-use super::conflicts::{Cause, Loses};
-use super::judge::Judged;
+use super::conflicts::{Cause, Loss};
+use super::exclusions::Exclusions;
 use super::places::{Places, Where};
 use super::plan::{Moves, Plan};
 use super::rows::Rows;
-use super::staying::Staying;
 use crate::keys;
 use crate::records::{DentryRecord, InodeRecord};
 use crate::session::Session;
@@ -31,26 +31,26 @@ pub(super) struct Problem {
 
 impl Problem {
     fn new(ino: u64, by: Option<Revision>, can_force: bool) -> Self {
-        let cause = Cause::work(by, can_force, Loses::Nothing);
+        let cause = Cause::work(by, can_force, Loss::Nothing);
         Self { ino, cause }
     }
 
-    fn final_one(ino: u64, by: Option<Revision>) -> Self {
+    fn unforceable(ino: u64, by: Option<Revision>) -> Self {
         Self::new(ino, by, false)
     }
 }
 
-pub(super) struct Structure<'s, 't> {
+pub(super) struct TreeCheck<'s, 't> {
     pub session: &'s Session,
     pub tx: &'s Tx<'t>,
     pub rows: &'s Rows,
-    pub judged: &'s Judged,
-    pub staying: &'s Staying<'s>,
+    pub classified: &'s Classified,
+    pub staying: &'s Exclusions<'s>,
     pub plan: &'s Plan,
     /// Inodes that must be left unchanged.
     pub hidden: &'s BTreeMap<u64, Revision>,
     /// Inodes whose foreign changes may be discarded.
-    pub given_up: &'s BTreeSet<u64>,
+    pub discarded: &'s BTreeSet<u64>,
     /// Whether this is a restore, which undoes every change since a point.
     pub is_restore: bool,
     pub ours: &'s (dyn Fn(Revision) -> bool + Sync),
@@ -79,7 +79,7 @@ impl Findings {
     }
 }
 
-impl Structure<'_, '_> {
+impl TreeCheck<'_, '_> {
     pub(super) async fn check(&self) -> Result<Findings> {
         let view = self.tx.view();
         let (mut now, mut after) = (Places::now(view), Places::after(view, self.plan));
@@ -94,7 +94,7 @@ impl Structure<'_, '_> {
         let kept_away = self.kept_away();
         for (ino, moves) in &self.plan.moves {
             if moves.is_removal() && kept_away.contains(ino) {
-                findings.problems.push(Problem::final_one(*ino, None));
+                findings.problems.push(Problem::unforceable(*ino, None));
             } else if moves.is_removal() {
                 let problem = self.of_removal(*ino, moves, &mut now, &mut findings);
                 let problem = problem.await?;
@@ -106,7 +106,7 @@ impl Structure<'_, '_> {
         }
         for ino in self.plan.moves.keys().chain(self.plan.inodes.keys()) {
             let hidden = self.hidden.get(ino);
-            let problem = hidden.map(|by| Problem::final_one(*ino, Some(*by)));
+            let problem = hidden.map(|by| Problem::unforceable(*ino, Some(*by)));
             findings.problems.extend(problem);
         }
         for ino in self.plan.inodes.keys() {
@@ -128,7 +128,7 @@ impl Structure<'_, '_> {
     /// Returns the inodes that had a name before and will not get it back. They must keep their
     /// current name.
     fn kept_away(&self) -> BTreeSet<u64> {
-        let names = self.judged.names.iter();
+        let names = self.classified.names.iter();
         let kept_away = names.filter_map(|(name, standing)| {
             let was = (*standing.before()?)?;
             let is = match self.plan.names.get(name) {
@@ -154,13 +154,13 @@ impl Structure<'_, '_> {
             Where::Gone => match self.plan.removal_with(parent, self.tx.view()).await? {
                 // An older entry that was in a directory of ours still needs that directory.
                 Some(top) if self.was_there(dentry.ino) && !self.was_there(top) => {
-                    return Ok(Some(Problem::final_one(top, None)));
+                    return Ok(Some(Problem::unforceable(top, None)));
                 }
                 Some(_) => return Ok(None),
                 None => self.tx.view().removal_of(parent).await?,
             },
         };
-        Ok(Some(Problem::final_one(dentry.ino, by)))
+        Ok(Some(Problem::unforceable(dentry.ino, by)))
     }
 
     /// Returns whether an inode is older than the operations being undone, even if it is in a
@@ -183,7 +183,7 @@ impl Structure<'_, '_> {
         let Some((record, _)) = self.tx.stored_inode(ino) else {
             let comes_back = self.plan.inodes.get(&ino);
             let comes_back = comes_back.is_some_and(|plan| plan.contents.is_some());
-            if comes_back || self.was_only_cleared(ino).await? {
+            if comes_back || self.was_only_purged(ino).await? {
                 return Ok(None);
             }
             let by = self.tx.view().removal_of(ino).await?;
@@ -194,11 +194,11 @@ impl Structure<'_, '_> {
         if record.is_dir()
             && let Some(by) = self.second_name(ino, record).await?
         {
-            return Ok(Some(Problem::final_one(ino, Some(by))));
+            return Ok(Some(Problem::unforceable(ino, Some(by))));
         }
         let links = (record.links as usize + moves.gained.len()).saturating_sub(moves.lost.len());
         if links > LINKS_MAX as usize {
-            return Ok(Some(Problem::final_one(ino, None)));
+            return Ok(Some(Problem::unforceable(ino, None)));
         }
         let mut deleted_in = None;
         for (parent, _) in &moves.lost {
@@ -232,7 +232,7 @@ impl Structure<'_, '_> {
 
     /// Returns whether an inode is gone only because its last name was purged, and that name did
     /// not come from the operations being undone.
-    async fn was_only_cleared(&self, ino: u64) -> Result<bool> {
+    async fn was_only_purged(&self, ino: u64) -> Result<bool> {
         let names = |dentry: &DentryRecord| dentry.ino == ino;
         let given = self.rows.names.values().any(|row| {
             let ours = row
@@ -266,7 +266,7 @@ impl Structure<'_, '_> {
             return Ok(None);
         }
         let by = self.tx.view().removal_of(ino).await?;
-        Ok(Some(Problem::final_one(ino, by)))
+        Ok(Some(Problem::unforceable(ino, by)))
     }
 
     /// Checks that a file would not exceed the limit on metadata keys.
@@ -286,6 +286,6 @@ impl Structure<'_, '_> {
                 None => keys.remove(&key[..]),
             };
         }
-        Ok((keys.len() > KEYS_MAX).then(|| Problem::final_one(ino, None)))
+        Ok((keys.len() > KEYS_MAX).then(|| Problem::unforceable(ino, None)))
     }
 }

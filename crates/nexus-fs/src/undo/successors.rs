@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use nexus_kernel::Revision;
 
-use super::judge::Judge;
+use super::classify::Classifier;
 use super::rows::{InodeRows, Rows};
 use super::timeline::{Known, Timeline};
 use super::values::{Contents, naming};
@@ -19,15 +19,15 @@ use crate::types::FileKind;
 /// Maps each file to the file that it replaced and the revision of the replacement.
 type Replaced = BTreeMap<u64, (u64, Revision)>;
 
-impl<F: Fn(Revision) -> bool> Judge<'_, F> {
+impl<F: Fn(Revision) -> bool> Classifier<'_, F> {
     /// Combines the files that have replaced each other, if they have foreign writes after ours.
     /// Files being discarded are not combined.
-    pub(super) fn unite(&self, rows: &mut Rows, given_up: &BTreeSet<u64>) {
+    pub(super) fn unite(&self, rows: &mut Rows, discarded: &BTreeSet<u64>) {
         let replaced = self.replaced(rows);
         let older: BTreeSet<u64> = replaced.values().map(|(older, _)| *older).collect();
         let mut united: BTreeMap<u64, u64> = BTreeMap::new();
         for last in replaced.keys() {
-            if older.contains(last) || given_up.contains(last) {
+            if older.contains(last) || discarded.contains(last) {
                 continue;
             }
             let mut line = vec![*last];
@@ -38,7 +38,7 @@ impl<F: Fn(Revision) -> bool> Judge<'_, F> {
                 // One of these files has already been combined with another.
                 continue;
             }
-            let whole = Whole::of(&line, &replaced, rows);
+            let whole = CombinedHistory::of(&line, &replaced, rows);
             if self.is_contested(&whole) {
                 line.iter().skip(1).for_each(|older| {
                     united.insert(*older, *last);
@@ -98,7 +98,7 @@ impl<F: Fn(Revision) -> bool> Judge<'_, F> {
     }
 
     /// Returns whether foreign writes changed or moved a file after our first write.
-    fn is_contested(&self, whole: &Whole) -> bool {
+    fn is_contested(&self, whole: &CombinedHistory) -> bool {
         let contents = whole.record.side(Contents::of);
         let mut writes = contents.writes.iter().map(|(by, _)| *by);
         let Some(first) = writes.find(|by| (self.ours)(*by)) else {
@@ -139,12 +139,12 @@ fn made(rows: &Rows, ino: u64) -> Revision {
 }
 
 /// The combined history of files that have replaced each other, as seen through their name.
-struct Whole {
+struct CombinedHistory {
     record: Timeline<Known<InodeRecord>>,
     metadata: BTreeMap<String, Timeline<Known<Bytes>>>,
 }
 
-impl Whole {
+impl CombinedHistory {
     /// Combines the files in `line`, which are ordered newest first.
     fn of(line: &[u64], replaced: &Replaced, rows: &Rows) -> Self {
         let nothing = Timeline::default();
@@ -195,7 +195,7 @@ fn joined<V: Clone + PartialEq>(parts: &[(Option<Revision>, &Timeline<V>)]) -> T
 
 impl Rows {
     /// Makes the newest file in `line` represent all of them.
-    fn inherit(&mut self, line: &[u64], whole: Whole) {
+    fn inherit(&mut self, line: &[u64], whole: CombinedHistory) {
         let older = line[1..].iter();
         let older: Vec<(u64, InodeRows)> = older
             .filter_map(|ino| Some((*ino, self.inodes.remove(ino)?)))

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use nexus_kernel::Result;
 
-use super::lines::{Ages, Remains};
+use super::lines::{Ages, RevertedText};
 use super::values::Contents;
 use crate::compute::compute;
 use crate::fork::{MERGE_LINE_STEPS_MAX, MERGE_TEXT_BYTES_MAX, as_text, steps_to_compare};
@@ -24,7 +24,7 @@ const BYTES_MAX: u64 = 1 << 30;
 pub(super) type Stretch = [Option<Contents>; 2];
 
 /// The sequence of changes that produced a text.
-pub(super) struct Course {
+pub(super) struct TextHistory {
     /// Our changes, oldest first.
     pub ours: Vec<Stretch>,
     /// The contents that foreign writes produced, each with the number of our changes that preceded
@@ -33,7 +33,7 @@ pub(super) struct Course {
     pub now: Contents,
 }
 
-impl Course {
+impl TextHistory {
     /// Returns a cache key that identifies the texts and their order.
     fn key(&self) -> Vec<Bytes> {
         let etag =
@@ -52,7 +52,7 @@ impl Course {
 /// A cache of texts with our changes removed, keyed by the etags of their inputs, so that a retry
 /// after a lost race does not repeat the work.
 pub(super) struct Texts {
-    known: HashMap<Vec<Bytes>, Option<Arc<Remains>>>,
+    known: HashMap<Vec<Bytes>, Option<Arc<RevertedText>>>,
     steps: u64,
     bytes: u64,
 }
@@ -73,8 +73,8 @@ impl Texts {
     pub(super) async fn without_ours(
         &mut self,
         session: &Session,
-        course: &Course,
-    ) -> Result<Option<Arc<Remains>>> {
+        course: &TextHistory,
+    ) -> Result<Option<Arc<RevertedText>>> {
         let key = course.key();
         if let Some(known) = self.known.get(&key) {
             return Ok(known.clone());
@@ -88,14 +88,18 @@ impl Texts {
         Ok(remains)
     }
 
-    async fn take_away(&mut self, session: &Session, course: &Course) -> Result<Option<Remains>> {
+    async fn take_away(
+        &mut self,
+        session: &Session,
+        course: &TextHistory,
+    ) -> Result<Option<RevertedText>> {
         let Some(now) = self.text(session, Some(&course.now)).await? else {
             return Ok(None);
         };
         let Some(since) = self.ages(session, course, &now).await? else {
             return Ok(None);
         };
-        let mut remains = Remains::of(&now, since);
+        let mut remains = RevertedText::of(&now, since);
         for (earlier, [before, after]) in course.ours.iter().enumerate().rev() {
             session.caller.check_goes_on()?;
             let before = self.text(session, before.as_ref()).await?;
@@ -125,7 +129,7 @@ impl Texts {
     async fn ages(
         &mut self,
         session: &Session,
-        course: &Course,
+        course: &TextHistory,
         now: &str,
     ) -> Result<Option<Vec<usize>>> {
         let Some([_, first]) = course.ours.first().filter(|_| course.others.len() > 1) else {

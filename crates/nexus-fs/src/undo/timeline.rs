@@ -61,7 +61,7 @@ pub(super) enum Foreign {
 
 /// Whether the writes being undone are still in effect in a row.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Standing<V> {
+pub(super) enum WriteStatus<V> {
     /// None of them contributes to the row's current value.
     Untouched,
     /// They are in effect, and the row's value before them was `before`. `by` lists any later
@@ -73,7 +73,7 @@ pub(super) enum Standing<V> {
     },
 }
 
-impl<V> Standing<V> {
+impl<V> WriteStatus<V> {
     pub(super) fn conflicts(&self) -> &[Revision] {
         match self {
             Self::Untouched => &[],
@@ -90,7 +90,7 @@ impl<V> Standing<V> {
     }
 }
 
-impl<V> Standing<Known<V>> {
+impl<V> WriteStatus<Known<V>> {
     /// Returns whether the value to restore has been collected.
     pub(super) const fn is_collected(&self) -> bool {
         matches!(
@@ -103,7 +103,7 @@ impl<V> Standing<Known<V>> {
     }
 }
 
-impl<V: Clone> Standing<Known<V>> {
+impl<V: Clone> WriteStatus<Known<V>> {
     /// Returns the value to restore, if there is something to undo and the value is known.
     pub(super) fn known_before(&self) -> Option<Option<V>> {
         match self.before()? {
@@ -191,7 +191,7 @@ impl<V: Clone + PartialEq> Timeline<V> {
         &self,
         ours: impl Fn(Revision) -> bool,
         foreign: impl Fn(Revision) -> Foreign,
-    ) -> Standing<V> {
+    ) -> WriteStatus<V> {
         self.stack(&ours, foreign).standing(ours)
     }
 
@@ -345,20 +345,20 @@ impl<'t, V: Clone + PartialEq> Stack<'t, V> {
         }
     }
 
-    fn standing(&self, ours: impl Fn(Revision) -> bool) -> Standing<V> {
+    fn standing(&self, ours: impl Fn(Revision) -> bool) -> WriteStatus<V> {
         let Some(index) = self
             .entries
             .iter()
             .position(|(revision, _)| ours(*revision))
         else {
-            return Standing::Untouched;
+            return WriteStatus::Untouched;
         };
         let before = match index.checked_sub(1) {
             Some(below) => self.entries[below].1,
             None => self.before,
         };
         let others = self.entries[index..].iter().map(|(revision, _)| *revision);
-        Standing::Touched {
+        WriteStatus::Touched {
             first: self.entries[index].0,
             before: before.clone(),
             by: others.filter(|revision| !ours(*revision)).collect(),

@@ -5,8 +5,8 @@ use nexus_kernel::{Durability, Guard, Result, Revision};
 use super::collect::{DeletedTree, Operations, Touched};
 use super::conflicts::Conflicts;
 use super::plan::Plan;
-use super::regrow::Held;
-use super::regrown::Regrown;
+use super::rebuild::PurgeHold;
+use super::rebuild_preview::RebuildPreview;
 use super::{OnConflict, UndoReport};
 use crate::session::Session;
 
@@ -52,9 +52,9 @@ pub(super) struct Work<'w> {
     pub ours: Ours<'w>,
     pub touched: &'w Touched,
     /// The trees that have been rebuilt and are protected from purging.
-    pub held: &'w [Held],
+    pub held: &'w [PurgeHold],
     /// In a dry run, the overlay that shows the trees that would be rebuilt.
-    pub regrown: Option<&'w Regrown>,
+    pub preview: Option<&'w RebuildPreview>,
     /// The files that cannot be restored with those trees, each with its tree's root.
     pub lost: Vec<(u64, String)>,
     pub on_conflict: OnConflict,
@@ -65,7 +65,7 @@ pub(super) struct Work<'w> {
 }
 
 /// A final plan, which produces a valid tree.
-pub(super) struct Settled {
+pub(super) struct FinalPlan {
     pub(super) plan: Plan,
     pub(super) conflicts: Conflicts,
     pub(super) guards: Vec<Guard>,

@@ -372,10 +372,10 @@ proptest! {
         let (mut text, mut quoted) = (String::new(), Vec::new());
         for line in lines {
             for (form, blank, is_changed) in line {
-                let (written, other, forgiven) = FORMS[form];
+                let (written, other, tolerated_differences) = FORMS[form];
                 text.extend([written, blank.as_str()]);
                 let other = if is_changed { other } else { written };
-                quoted.push((other, " ", forgiven || !is_changed));
+                quoted.push((other, " ", tolerated_differences || !is_changed));
             }
             text.push('\n');
             quoted.last_mut().expect("a line has a word").1 = "\n";
@@ -395,7 +395,7 @@ proptest! {
             prop_assert_eq!(left, bare(&text));
         } else if left_out == (0, 0) && !bare(&old).contains(['"', '\'']) {
             // Between quotes a blank counts.
-            prop_assert!(quoted.iter().any(|(_, _, forgiven)| !forgiven), "{:?} in {:?}", old, text);
+            prop_assert!(quoted.iter().any(|(_, _, tolerated_differences)| !tolerated_differences), "{:?} in {:?}", old, text);
         }
     }
 }

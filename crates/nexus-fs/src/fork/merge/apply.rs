@@ -5,9 +5,9 @@ use std::collections::{HashMap, HashSet};
 
 use nexus_kernel::{Error, Result};
 
-use super::made::Made;
 use super::names::RemovedDirectory;
-use super::places::{Directory, Is, Spot};
+use super::new_entry::NewEntry;
+use super::places::{Directory, Is, Location};
 use super::plan::Plan;
 use crate::path::{self, is_within};
 use crate::steps::{Step, is_empty};
@@ -17,20 +17,24 @@ use crate::types::{MoveOptions, RemoveOptions, Replace};
 /// A new directory or a move, which needs a free name in the target.
 pub(super) enum Placement {
     /// Creates a directory that corresponds to the fork's directory `ino`.
-    Make { ino: u64, made: Made, at: Spot },
+    Make {
+        ino: u64,
+        made: NewEntry,
+        at: Location,
+    },
     /// Moves the entry that was at `from` before the merge.
-    Move { from: String, to: Spot },
+    Move { from: String, to: Location },
 }
 
 /// A new file or link, or an entry whose directory is missing from the target. It is created after
 /// all directories are in place.
 pub(super) struct Addition {
     pub at: Where,
-    pub made: Made,
+    pub made: NewEntry,
 }
 
 pub(super) enum Where {
-    Spot(Spot),
+    Location(Location),
     /// A path whose missing parent directories are created too.
     Path(String),
 }
@@ -48,9 +52,10 @@ impl Plan {
     /// Applies the whole plan, and returns whether there was anything to do. In-place changes come
     /// first. Directories are removed once they are empty.
     pub(super) async fn apply(mut self, tx: &mut Tx<'_>, top: &str) -> Result<bool> {
-        let mut any =
-            !(self.deeds.is_empty() && self.placements.is_empty() && self.additions.is_empty());
-        for deed in self.deeds {
+        let mut any = !(self.in_place_changes.is_empty()
+            && self.placements.is_empty()
+            && self.additions.is_empty());
+        for deed in self.in_place_changes {
             deed.apply(tx).await?;
         }
         let mut moves = Moves::default();
@@ -63,8 +68,10 @@ impl Plan {
         for Addition { at, made } in self.additions {
             match at {
                 Where::Path(path) => made.make_with_parents(tx, path).await?,
-                Where::Spot(spot) => {
-                    let path = moves.path_of(&spot).expect("the parent directory has been created");
+                Where::Location(spot) => {
+                    let path = moves
+                        .path_of(&spot)
+                        .expect("the parent directory has been created");
                     made.make(tx, path).await?;
                 }
             }
@@ -115,7 +122,7 @@ impl Moves {
             if rest.is_empty() {
                 return Ok(going);
             }
-            self.put_aside(tx, &rest, top).await?;
+            self.move_to_temporary_name(tx, &rest, top).await?;
         }
     }
 
@@ -147,7 +154,12 @@ impl Moves {
 
     /// Breaks a cycle of moves by giving one waiting entry a temporary name, so that another entry
     /// can take its old name.
-    async fn put_aside(&mut self, tx: &mut Tx<'_>, waiting: &[Placement], top: &str) -> Result<()> {
+    async fn move_to_temporary_name(
+        &mut self,
+        tx: &mut Tx<'_>,
+        waiting: &[Placement],
+        top: &str,
+    ) -> Result<()> {
         let from = waiting.iter().find_map(|placement| match placement {
             Placement::Move { from, .. } if !self.aside.contains(from) => Some(from.clone()),
             _ => None,
@@ -190,7 +202,7 @@ impl Moves {
 
     /// Returns the current path of a directory entry, or `None` if its directory has not been
     /// created yet.
-    fn path_of(&self, spot: &Spot) -> Option<String> {
+    fn path_of(&self, spot: &Location) -> Option<String> {
         let Directory { path, is } = &spot.directory;
         let directory = match is {
             Is::There(_) => self.now(path),

@@ -4,10 +4,10 @@ use nexus_kernel::Result;
 
 use super::apply::{Addition, Placement, Where};
 use super::contents::Texts;
-use super::deeds::Act;
-use super::made::Made;
+use super::in_place::InPlaceAction;
 use super::names::RemovedDirectory;
-use super::places::{Is, Places, Spot, by_inode, name_in_fork};
+use super::new_entry::NewEntry;
+use super::places::{Is, Location, Places, by_inode, name_in_fork};
 use super::plan::Plan;
 use super::sides::Sides;
 use super::{MergeChangeKind, MergeConflictKind, MergeStrategy};
@@ -65,7 +65,7 @@ impl Planner<'_, '_> {
         }
         self.plan.freed.insert(path.clone());
         self.plan.note(MergeChangeKind::Removed, path.clone());
-        self.plan.does(path, Act::Remove);
+        self.plan.does(path, InPlaceAction::Remove);
         Ok(())
     }
 
@@ -111,7 +111,7 @@ impl Planner<'_, '_> {
     async fn place_new(
         &mut self,
         path: &str,
-        at: Spot,
+        at: Location,
         ino: u64,
         theirs: &InodeRecord,
     ) -> Result<()> {
@@ -120,12 +120,12 @@ impl Planner<'_, '_> {
             return Ok(());
         }
         self.plan.note(MergeChangeKind::Added, at.path());
-        let made = Made::of(self.sides.theirs(), path, ino, theirs).await?;
+        let made = NewEntry::of(self.sides.theirs(), path, ino, theirs).await?;
         if theirs.is_dir() {
             self.places.made(ino, at.path());
             self.plan.placements.push(Placement::Make { ino, made, at });
         } else {
-            let at = Where::Spot(at);
+            let at = Where::Location(at);
             self.plan.additions.push(Addition { at, made });
         }
         Ok(())
@@ -149,7 +149,7 @@ impl Planner<'_, '_> {
         }
         if self.conflict(MergeConflictKind::Removed, target.clone()) {
             let theirs = self.record_theirs(new).await?;
-            let made = Made::of(self.sides.theirs(), path, new.ino.0, &theirs).await?;
+            let made = NewEntry::of(self.sides.theirs(), path, new.ino.0, &theirs).await?;
             self.plan.note(MergeChangeKind::Added, target.clone());
             self.plan.taken.insert(target.clone());
             let at = Where::Path(target);
@@ -236,7 +236,11 @@ impl Planner<'_, '_> {
         Ok(Ours { path, ino, record })
     }
 
-    pub(super) async fn spot_in_before(&mut self, path: &str, ino: u64) -> Result<Option<Spot>> {
+    pub(super) async fn spot_in_before(
+        &mut self,
+        path: &str,
+        ino: u64,
+    ) -> Result<Option<Location>> {
         let Some((parent, name)) =
             name_in_fork(self.sides, &self.sides.before(), path, ino).await?
         else {
@@ -245,7 +249,11 @@ impl Planner<'_, '_> {
         self.spot(ino, parent, &name).await
     }
 
-    pub(super) async fn spot_in_theirs(&mut self, path: &str, ino: u64) -> Result<Option<Spot>> {
+    pub(super) async fn spot_in_theirs(
+        &mut self,
+        path: &str,
+        ino: u64,
+    ) -> Result<Option<Location>> {
         let Some((parent, name)) =
             name_in_fork(self.sides, &self.sides.theirs(), path, ino).await?
         else {
@@ -254,7 +262,7 @@ impl Planner<'_, '_> {
         self.spot(ino, parent, &name).await
     }
 
-    async fn spot(&mut self, ino: u64, parent: u64, name: &str) -> Result<Option<Spot>> {
+    async fn spot(&mut self, ino: u64, parent: u64, name: &str) -> Result<Option<Location>> {
         if ino == self.sides.root() {
             return self.top().await;
         }
@@ -263,13 +271,13 @@ impl Planner<'_, '_> {
 
     /// Returns the location of the target directory itself, which a merge can modify but never
     /// moves.
-    async fn top(&mut self) -> Result<Option<Spot>> {
+    async fn top(&mut self) -> Result<Option<Location>> {
         let place = self.tx.resolve(&self.sides.target.path, false).await?;
         let Some((parent, name)) = Tx::name_of(&place) else {
             return Ok(None);
         };
         let (directory, _) = path::split(&place.path).expect("the path is not the root");
-        Ok(Some(Spot {
+        Ok(Some(Location {
             directory: super::places::Directory {
                 path: directory.to_owned(),
                 is: Is::There(parent),

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use nexus_kernel::{Durability, Result};
 
 use super::change::{Ours, Planner};
-use super::deeds::Act;
-use super::made::{Source, target_of};
+use super::in_place::InPlaceAction;
+use super::new_entry::{Source, target_of};
 use super::text::{MERGE_TEXT_BYTES_MAX, Merged, as_text, merge};
 use super::{MergeChangeKind, MergeConflictKind, MergeStrategy};
 use crate::content::Stored;
@@ -38,7 +38,7 @@ impl Planner<'_, '_> {
     ) -> Result<()> {
         self.plan.note(MergeChangeKind::Taken, ours.path.clone());
         if theirs.file_kind() == FileKind::Symlink {
-            let leads = Act::Relink(target_of(theirs));
+            let leads = InPlaceAction::Relink(target_of(theirs));
             self.plan.does(ours.path.clone(), leads);
             return Ok(());
         }
@@ -49,7 +49,7 @@ impl Planner<'_, '_> {
     fn write(&mut self, path: &str, ino: u64, content: Arc<Stored>, ours: &Ours) {
         let path = path.to_owned();
         let source = Source { ino, path };
-        let write = Act::Write { content, source };
+        let write = InPlaceAction::Write { content, source };
         self.plan.does(ours.path.clone(), write);
     }
 

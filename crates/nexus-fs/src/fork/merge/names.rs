@@ -11,7 +11,7 @@ use nexus_kernel::Result;
 
 use super::apply::Placement;
 use super::change::{Ours, Planner};
-use super::places::Spot;
+use super::places::Location;
 use super::{MergeChange, MergeChangeKind, MergeConflictKind};
 use crate::diff_tree::{TreeChange, TreeChangeKind};
 use crate::path;
@@ -35,7 +35,7 @@ struct Move<'c> {
     /// Whether the move goes ahead: the target has the entry where the fork had it, and the move
     /// has not been excluded.
     goes: bool,
-    to: Option<Spot>,
+    to: Option<Location>,
 }
 
 impl Move<'_> {
@@ -150,7 +150,7 @@ impl Planner<'_, '_> {
         Ok(())
     }
 
-    pub(super) fn is_free(&self, spot: &Spot) -> bool {
+    pub(super) fn is_free(&self, spot: &Location) -> bool {
         spot.found.is_none() || self.plan.freed.contains(&spot.path())
     }
 
@@ -236,7 +236,7 @@ fn in_order(moves: Vec<Move<'_>>) -> Vec<Move<'_>> {
         let mut chain = Vec::new();
         let mut next = Some(i);
         while let Some(one) = next.and_then(|i| rest[i].take()) {
-            let to = one.to.as_ref().map(Spot::path);
+            let to = one.to.as_ref().map(Location::path);
             next = to.and_then(|to| frees.get(&to).copied());
             chain.push(one);
         }

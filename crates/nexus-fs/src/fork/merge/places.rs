@@ -27,13 +27,13 @@ pub(super) enum Is {
 
 /// A name in a directory of the target, and its current entry, if any.
 #[derive(Clone, Debug)]
-pub(super) struct Spot {
+pub(super) struct Location {
     pub directory: Directory,
     pub name: String,
     pub found: Option<DentryRecord>,
 }
 
-impl Spot {
+impl Location {
     /// Returns the path as it is before the merge.
     pub(super) fn path(&self) -> String {
         path::join(&self.directory.path, &self.name)
@@ -94,7 +94,7 @@ impl Places {
         tx: &mut Tx<'_>,
         sides: &Sides<'_>,
         (parent, name): (u64, &str),
-    ) -> Result<Option<Spot>> {
+    ) -> Result<Option<Location>> {
         let Some(parent) = self.directory(tx, sides, parent).await? else {
             return Ok(None);
         };
@@ -102,7 +102,7 @@ impl Places {
             Is::There(ino) => tx.name(ino, name).await?,
             Is::New(_) => None,
         };
-        Ok(Some(Spot {
+        Ok(Some(Location {
             directory: parent,
             name: name.to_owned(),
             found,

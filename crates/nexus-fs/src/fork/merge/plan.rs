@@ -8,7 +8,7 @@ use nexus_service_api::{Action, Context};
 use super::apply::{Addition, Placement};
 use super::change::Planner;
 use super::contents::Texts;
-use super::deeds::{Act, Deed};
+use super::in_place::{InPlaceAction, InPlaceChange};
 use super::names::{RemovedDirectory, of_kind};
 use super::places::Places;
 use super::sides::Sides;
@@ -27,7 +27,7 @@ use crate::types::FileKind;
 #[derive(Default)]
 pub(super) struct Plan {
     /// In-place changes and removals of files.
-    pub deeds: Vec<Deed>,
+    pub in_place_changes: Vec<InPlaceChange>,
     pub placements: Vec<Placement>,
     pub additions: Vec<Addition>,
     /// Directories that the fork has removed and that have not yet been checked for remaining
@@ -102,8 +102,8 @@ impl Plan {
         Ok(())
     }
 
-    pub(super) fn does(&mut self, path: String, act: Act) {
-        self.deeds.push(Deed { path, act });
+    pub(super) fn does(&mut self, path: String, act: InPlaceAction) {
+        self.in_place_changes.push(InPlaceChange { path, act });
     }
 
     pub(super) fn note(&mut self, kind: MergeChangeKind, path: String) {

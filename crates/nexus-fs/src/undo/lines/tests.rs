@@ -1,8 +1,8 @@
-use super::{Ages, Remains, UndoLines};
+use super::{Ages, RevertedText, UndoLines};
 
 /// Takes changes out of the last text: each is the one before and the one after it.
 fn without(changes: &[[&str; 2]], now: &str) -> (String, Vec<(u64, u64)>) {
-    let mut remains = Remains::of(now, Vec::new());
+    let mut remains = RevertedText::of(now, Vec::new());
     for [before, after] in changes.iter().rev() {
         remains.take_away(before, after, 0);
     }
@@ -124,7 +124,7 @@ fn a_line_that_others_put_there_again_is_theirs() {
     let now = ages.text().to_owned();
     let since = ages.into_lines();
     assert_eq!(since, [1, 0, 1, 2]);
-    let mut remains = Remains::of(&now, since);
+    let mut remains = RevertedText::of(&now, since);
     remains.take_away("a\n", "a\nours\n", 0);
     assert_eq!(remains.odds(), [UndoLines { first: 3, count: 1 }]);
     assert_eq!(remains.into_text(), now);

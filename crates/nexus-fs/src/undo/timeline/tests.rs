@@ -1,6 +1,6 @@
 use nexus_kernel::Revision;
 
-use super::{Foreign, Span, Standing, Timeline};
+use super::{Foreign, Span, Timeline, WriteStatus};
 
 /// A row that was `before` and then, at each revision, became a value.
 fn row(before: Option<char>, writes: &[(u64, Option<char>)]) -> Timeline<char> {
@@ -22,12 +22,12 @@ fn foreign(revision: Revision) -> Foreign {
     }
 }
 
-fn standing(row: &Timeline<char>, ours: &[u64]) -> Standing<char> {
+fn standing(row: &Timeline<char>, ours: &[u64]) -> WriteStatus<char> {
     row.standing(|revision| ours.contains(&revision.0), foreign)
 }
 
-fn touched(first: u64, before: Option<char>, by: &[u64]) -> Standing<char> {
-    Standing::Touched {
+fn touched(first: u64, before: Option<char>, by: &[u64]) -> WriteStatus<char> {
+    WriteStatus::Touched {
         first: Revision(first),
         before,
         by: by.iter().copied().map(Revision).collect(),
@@ -52,7 +52,7 @@ fn what_others_wrote_later_stands_on_it() {
 #[test]
 fn what_was_undone_is_not_there_to_be_undone() {
     let row = row(Some('a'), &[(1, Some('b')), (101, Some('a'))]);
-    assert_eq!(standing(&row, &[1]), Standing::Untouched);
+    assert_eq!(standing(&row, &[1]), WriteStatus::Untouched);
 }
 
 #[test]

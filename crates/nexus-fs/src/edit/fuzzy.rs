@@ -11,7 +11,7 @@ use nexus_kernel::Result;
 use super::literals::Literals;
 use super::normal::Normal;
 use super::occurrences::{cuts_a_word, occurrences};
-use super::pieces::{Pieces, is_wordy, plain};
+use super::tokens::{Tokens, is_wordy, plain};
 use super::typing;
 use super::work::{Work, cost};
 
@@ -72,14 +72,14 @@ pub(super) fn find(
 /// Returns a form of the text in which all passages that might match are equal. Long words are
 /// reduced to their first and last letters.
 fn outline(text: &str) -> Normal {
-    let pieces = Pieces::of(text);
+    let pieces = Tokens::of(text);
     let mut outline = Normal::with_capacity(text.len());
     for (i, (token, start)) in pieces.tokens.iter().zip(&pieces.starts).enumerate() {
         if i > 0 {
             let gap = pieces.gaps[i];
             outline.push(what_counts_of_gap(&pieces, i), start - gap.len(), gap.len());
         }
-        let shown = if typing::may_slip(token) {
+        let shown = if typing::may_have_typo(token) {
             [&token[..1], "\0", &token[token.len() - 1..]]
         } else {
             [plain(token), "", ""]
@@ -92,7 +92,7 @@ fn outline(text: &str) -> Normal {
 }
 
 /// Returns the significant part of the white space before a token.
-fn what_counts_of_gap(pieces: &Pieces<'_>, before: usize) -> &'static str {
+fn what_counts_of_gap(pieces: &Tokens<'_>, before: usize) -> &'static str {
     let (left, right) = (
         plain(pieces.tokens[before - 1]),
         plain(pieces.tokens[before]),
@@ -154,8 +154,8 @@ pub(super) fn similarity(
 ) -> Result<Option<f64>> {
     work.spend(range.len() + quote.text.len(), cost::NORMAL)?;
     let (found, quoted) = (
-        Pieces::of(&read.text[range.clone()]),
-        Pieces::of(quote.text),
+        Tokens::of(&read.text[range.clone()]),
+        Tokens::of(quote.text),
     );
     if found.tokens.len() != quoted.tokens.len() || cuts_a_word(read.text, range) {
         return Ok(None);

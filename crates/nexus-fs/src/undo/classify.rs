@@ -8,15 +8,15 @@ use nexus_kernel::{Result, Revision};
 
 use super::collect::Name;
 use super::rows::{InodeRows, Rows};
-use super::timeline::{Foreign, Known, Standing, Timeline};
+use super::timeline::{Foreign, Known, Timeline, WriteStatus};
 use super::values::{Attributes, Contents, Merged, naming};
 use crate::log::{RESTORE, UNDO};
 use crate::records::DentryRecord;
 use crate::session::Session;
 
-pub(super) struct Judged {
-    pub names: BTreeMap<Name, Standing<DentryRecord>>,
-    pub inodes: BTreeMap<u64, JudgedInode>,
+pub(super) struct Classified {
+    pub names: BTreeMap<Name, WriteStatus<DentryRecord>>,
+    pub inodes: BTreeMap<u64, ClassifiedInode>,
     /// Inodes that cannot get their name back because foreign writes put another inode there. Each
     /// entry has the inode, the other inode and those writes.
     pub displaced: Vec<(u64, u64, Vec<Revision>)>,
@@ -25,7 +25,7 @@ pub(super) struct Judged {
     pub taken_back: BTreeMap<Name, Vec<Revision>>,
 }
 
-impl Judged {
+impl Classified {
     /// Returns whether we created an inode and no foreign write has changed it.
     pub(super) fn is_ours_alone(&self, ino: u64) -> bool {
         let inode = self.inodes.get(&ino);
@@ -37,10 +37,10 @@ impl Judged {
     }
 }
 
-pub(super) struct JudgedInode {
-    pub contents: Standing<Known<Contents>>,
-    pub attributes: Standing<Known<Attributes>>,
-    pub metadata: BTreeMap<String, Standing<Known<Bytes>>>,
+pub(super) struct ClassifiedInode {
+    pub contents: WriteStatus<Known<Contents>>,
+    pub attributes: WriteStatus<Known<Attributes>>,
+    pub metadata: BTreeMap<String, WriteStatus<Known<Bytes>>>,
     /// Foreign writes to the metadata, tags or attributes of a file that the undo would remove.
     pub uses: Vec<Revision>,
     /// Foreign writes that added or removed names of the file.
@@ -51,7 +51,7 @@ pub(super) struct JudgedInode {
     pub merged: Option<Merged>,
 }
 
-impl JudgedInode {
+impl ClassifiedInode {
     /// Returns whether the undo removes the inode, because it did not exist before and has no
     /// foreign lines to keep.
     pub(super) fn goes(&self) -> bool {
@@ -63,7 +63,7 @@ impl JudgedInode {
         let mut metadata = self.metadata.values();
         self.contents.is_collected()
             || self.attributes.is_collected()
-            || metadata.any(Standing::is_collected)
+            || metadata.any(WriteStatus::is_collected)
     }
 
     pub(super) fn conflicts(&self) -> Vec<Revision> {
@@ -74,7 +74,7 @@ impl JudgedInode {
 
     /// Returns the conflicting foreign writes to the content, attributes and metadata.
     pub(super) fn values_of_others(&self) -> Vec<Revision> {
-        let metadata = self.metadata.values().flat_map(Standing::conflicts);
+        let metadata = self.metadata.values().flat_map(WriteStatus::conflicts);
         let own = self.contents.conflicts().iter();
         let own = own.chain(self.attributes.conflicts());
         own.chain(metadata).chain(&self.uses).copied().collect()
@@ -82,9 +82,9 @@ impl JudgedInode {
 }
 
 /// The kind of each foreign write.
-pub(super) struct Others(BTreeMap<Revision, Foreign>);
+pub(super) struct ForeignWrites(BTreeMap<Revision, Foreign>);
 
-impl Others {
+impl ForeignWrites {
     pub(super) async fn look_up(
         session: &Session,
         rows: &Rows,
@@ -120,17 +120,17 @@ impl Others {
 }
 
 /// Classifies rows according to the writes made to them.
-pub(super) struct Judge<'j, F> {
+pub(super) struct Classifier<'j, F> {
     pub ours: F,
-    pub others: &'j Others,
+    pub others: &'j ForeignWrites,
 }
 
-impl<F: Fn(Revision) -> bool> Judge<'_, F> {
-    pub(super) fn judge(&self, rows: &Rows) -> Judged {
+impl<F: Fn(Revision) -> bool> Classifier<'_, F> {
+    pub(super) fn classify(&self, rows: &Rows) -> Classified {
         let (mut displaced, mut taken_back) = (Vec::new(), BTreeMap::new());
         let names = rows.names.iter().map(|(name, timeline)| {
             let mut standing = self.raw_standing(timeline);
-            if let Standing::Touched { before, by, .. } = &mut standing {
+            if let WriteStatus::Touched { before, by, .. } = &mut standing {
                 // A name that we removed together with a file of ours is not restored without that
                 // file.
                 let is_back = |it: &DentryRecord| !self.is_made_and_taken(rows, it.ino);
@@ -149,7 +149,7 @@ impl<F: Fn(Revision) -> bool> Judge<'_, F> {
         let names = names.collect();
         let inodes = rows.inodes.iter();
         let inodes = inodes.map(|(ino, inode)| (*ino, self.inode(inode)));
-        Judged {
+        Classified {
             names,
             inodes: inodes.collect(),
             displaced,
@@ -157,14 +157,14 @@ impl<F: Fn(Revision) -> bool> Judge<'_, F> {
         }
     }
 
-    fn inode(&self, rows: &InodeRows) -> JudgedInode {
+    fn inode(&self, rows: &InodeRows) -> ClassifiedInode {
         let content = rows.timeline.side(Contents::of);
         let contents = self.value(rows, &content);
         // Metadata that we removed together with a file of ours is not restored without that file.
         let stays_gone = contents.before().is_none() && self.is_taken_by_us(&content);
         let metadata = rows.metadata.iter().filter(|_| !stays_gone);
         let is_made = matches!(contents.before(), Some(None));
-        JudgedInode {
+        ClassifiedInode {
             attributes: self.value(rows, &rows.timeline.side(Attributes::of)),
             metadata: metadata
                 .map(|(key, timeline)| (key.clone(), self.standing(timeline)))
@@ -186,10 +186,10 @@ impl<F: Fn(Revision) -> bool> Judge<'_, F> {
         &self,
         rows: &InodeRows,
         timeline: &Timeline<Known<V>>,
-    ) -> Standing<Known<V>> {
+    ) -> WriteStatus<Known<V>> {
         let standing = self.standing(timeline);
         match standing.is_collected() && !rows.more_than_names {
-            true => Standing::Untouched,
+            true => WriteStatus::Untouched,
             false => standing,
         }
     }
@@ -236,15 +236,18 @@ impl<F: Fn(Revision) -> bool> Judge<'_, F> {
 
     /// Returns the status of a row, treating a row that already has the value to restore as
     /// untouched.
-    fn standing<V: Clone + PartialEq>(&self, timeline: &Timeline<V>) -> Standing<V> {
+    fn standing<V: Clone + PartialEq>(&self, timeline: &Timeline<V>) -> WriteStatus<V> {
         let standing = self.raw_standing(timeline);
         match standing.before() {
-            Some(before) if before == timeline.now() => Standing::Untouched,
+            Some(before) if before == timeline.now() => WriteStatus::Untouched,
             _ => standing,
         }
     }
 
-    pub(super) fn raw_standing<V: Clone + PartialEq>(&self, timeline: &Timeline<V>) -> Standing<V> {
+    pub(super) fn raw_standing<V: Clone + PartialEq>(
+        &self,
+        timeline: &Timeline<V>,
+    ) -> WriteStatus<V> {
         timeline.standing(&self.ours, |revision| self.others.foreign(revision))
     }
 

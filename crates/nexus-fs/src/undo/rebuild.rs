@@ -17,7 +17,7 @@ use super::busy;
 use super::collect::{DeletedTree, Touched};
 use super::places::{Places, Where};
 use super::rows::before;
-use super::sight::permit_one;
+use super::visibility::permit_one;
 use crate::keys;
 use crate::parts::Parts;
 use crate::path;
@@ -37,14 +37,14 @@ const STEP: usize = 256;
 const LOST_MAX: usize = 10_000;
 
 /// Prevents a tree from being purged until this value is dropped.
-pub(super) struct Held {
+pub(super) struct PurgeHold {
     zone: Arc<Shared>,
     pub(super) top: u64,
     /// The files that could not be restored, by their paths relative to the tree's root.
     pub(super) lost: Vec<String>,
 }
 
-impl Held {
+impl PurgeHold {
     fn new(zone: &Arc<Shared>, top: u64) -> Self {
         zone.held_trees.hold(top);
         let zone = Arc::clone(zone);
@@ -53,7 +53,7 @@ impl Held {
     }
 }
 
-impl Held {
+impl PurgeHold {
     /// Returns the full paths of the files that could not be restored, each paired with the tree's
     /// root.
     pub(super) fn lost_paths(&self, touched: &Touched) -> Vec<(u64, String)> {
@@ -61,9 +61,9 @@ impl Held {
     }
 }
 
-impl Drop for Held {
+impl Drop for PurgeHold {
     fn drop(&mut self) {
-        self.zone.held_trees.let_go(self.top);
+        self.zone.held_trees.release_hold(self.top);
         self.zone.detached.notify_one();
     }
 }
@@ -71,21 +71,21 @@ impl Drop for Held {
 impl Session {
     /// Rebuilds deleted trees while they are still detached. They are not purged again while the
     /// returned values are alive.
-    pub(super) async fn regrow_deleted(
+    pub(super) async fn rebuild_deleted(
         &self,
         trees: impl Iterator<Item = &DeletedTree>,
-    ) -> Result<Vec<Held>> {
+    ) -> Result<Vec<PurgeHold>> {
         let mut held = Vec::new();
         for tree in trees {
-            let mut tree_held = Held::new(&self.zone, tree.top);
-            tree_held.lost = self.regrow(*tree).await?;
+            let mut tree_held = PurgeHold::new(&self.zone, tree.top);
+            tree_held.lost = self.rebuild_tree(*tree).await?;
             held.push(tree_held);
         }
         Ok(held)
     }
 
     /// Rebuilds one tree, and returns the paths that could not be restored.
-    fn regrow<'a>(&'a self, tree: DeletedTree) -> Compiled<'a, Vec<String>> {
+    fn rebuild_tree<'a>(&'a self, tree: DeletedTree) -> Compiled<'a, Vec<String>> {
         Box::pin(async move {
             let mut lost = Vec::new();
             let then = View {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use nexus_kernel::Result;
 
 use super::change::{Ours, Planner};
-use super::deeds::Act;
+use super::in_place::InPlaceAction;
 use super::{MergeChangeKind, MergeConflictKind};
 use crate::records::InodeRecord;
 use crate::types::SetAttributes;
@@ -42,7 +42,8 @@ impl Planner<'_, '_> {
         };
         self.plan
             .note(MergeChangeKind::Attributes, ours.path.clone());
-        self.plan.does(ours.path.clone(), Act::SetAttributes(set));
+        self.plan
+            .does(ours.path.clone(), InPlaceAction::SetAttributes(set));
     }
 
     /// Merges each custom metadata value and each tag separately.
@@ -79,7 +80,8 @@ impl Planner<'_, '_> {
             return Ok(());
         }
         self.plan.note(MergeChangeKind::Metadata, ours.path.clone());
-        self.plan.does(ours.path.clone(), Act::SetMetadata(set));
+        self.plan
+            .does(ours.path.clone(), InPlaceAction::SetMetadata(set));
         Ok(())
     }
 }

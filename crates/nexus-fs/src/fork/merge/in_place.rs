@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use nexus_kernel::Result;
 
-use super::made::{Source, applied, write};
+use super::new_entry::{Source, applied, write};
 use crate::content::Stored;
 use crate::steps::{Step, put_metadata, set_attributes_of, set_metadata_of};
 use crate::tx::Tx;
@@ -14,12 +14,12 @@ use crate::types::{RemoveOptions, SetAttributes, WriteOptions};
 
 /// A change to the entry at a path, applied before anything moves. A symbolic link at the path is
 /// not followed.
-pub(super) struct Deed {
+pub(super) struct InPlaceChange {
     pub path: String,
-    pub act: Act,
+    pub act: InPlaceAction,
 }
 
-pub(super) enum Act {
+pub(super) enum InPlaceAction {
     /// Replaces the content of a file.
     Write {
         content: Arc<Stored>,
@@ -32,21 +32,21 @@ pub(super) enum Act {
     SetMetadata(Vec<(String, Option<Bytes>)>),
 }
 
-impl Deed {
+impl InPlaceChange {
     pub(super) async fn apply(self, tx: &mut Tx<'_>) -> Result<()> {
         let path = self.path;
         match self.act {
-            Act::Write { content, source } => {
+            InPlaceAction::Write { content, source } => {
                 let options = WriteOptions::default();
                 write(tx, path, content, options, &source).await?;
             }
-            Act::Relink(target) => relink(tx, path, target).await?,
-            Act::Remove => remove(tx, path).await?,
-            Act::SetAttributes(set) => {
+            InPlaceAction::Relink(target) => relink(tx, path, target).await?,
+            InPlaceAction::Remove => remove(tx, path).await?,
+            InPlaceAction::SetAttributes(set) => {
                 let place = tx.resolve(&path, false).await?;
                 set_attributes_of(tx, &place, &set).await?;
             }
-            Act::SetMetadata(set) => {
+            InPlaceAction::SetMetadata(set) => {
                 let place = tx.resolve(&path, false).await?;
                 set_metadata_of(tx, &place, &set).await?;
             }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use nexus_kernel::{Error, Kind, Result};
 use nexus_service_api::Action;
 
-use super::{Held, all};
+use super::{Lifetime, all};
 use crate::records::InodeRecord;
 use crate::session::Session;
 use crate::view::View;
@@ -18,7 +18,7 @@ impl Session {
         &self,
         view: View<'_>,
         ino: u64,
-        states: &[(InodeRecord, Held)],
+        states: &[(InodeRecord, Lifetime)],
         directories: Option<&[String]>,
     ) -> Result<()> {
         let Some(directories) = directories else {

@@ -5,26 +5,26 @@ use std::collections::BTreeSet;
 
 use nexus_kernel::Revision;
 
-use super::judge::{Judge, Judged, JudgedInode};
+use super::classify::{Classified, ClassifiedInode, Classifier};
 use super::rows::{InodeRows, Rows};
-use super::timeline::{Standing, Timeline};
+use super::timeline::{Timeline, WriteStatus};
 use super::values::{Attributes, Contents};
 
-impl<F: Fn(Revision) -> bool> Judge<'_, F> {
+impl<F: Fn(Revision) -> bool> Classifier<'_, F> {
     /// Keeps each value that a foreign write changed after ours, and undoes only our writes after
     /// that one. Inodes being discarded are exempt. Returns the inodes that must be left entirely
     /// unchanged.
     pub(super) fn spare(
         &self,
         rows: &Rows,
-        judged: &mut Judged,
-        given_up: &BTreeSet<u64>,
+        classified: &mut Classified,
+        discarded: &BTreeSet<u64>,
     ) -> Vec<u64> {
         let mut whole = Vec::new();
-        for (ino, inode) in &mut judged.inodes {
+        for (ino, inode) in &mut classified.inodes {
             let rows = &rows.inodes[ino];
             let spares = !inode.values_of_others().is_empty() && self.has_stayed(rows);
-            if spares && !given_up.contains(ino) && !self.spare_inode(rows, inode) {
+            if spares && !discarded.contains(ino) && !self.spare_inode(rows, inode) {
                 whole.push(*ino);
             }
         }
@@ -32,7 +32,7 @@ impl<F: Fn(Revision) -> bool> Judge<'_, F> {
     }
 
     /// Narrows the undo of one inode, and returns whether any part of it can still be undone.
-    fn spare_inode(&self, rows: &InodeRows, inode: &mut JudgedInode) -> bool {
+    fn spare_inode(&self, rows: &InodeRows, inode: &mut ClassifiedInode) -> bool {
         let is_contested = !inode.contents.conflicts().is_empty();
         // The file cannot be removed without losing the foreign changes to its attributes or
         // metadata.
@@ -41,12 +41,12 @@ impl<F: Fn(Revision) -> bool> Judge<'_, F> {
             return false;
         }
         if inode.merged.is_some() {
-            inode.contents = Standing::Untouched;
+            inode.contents = WriteStatus::Untouched;
         } else {
             self.spare_value(&rows.timeline.side(Contents::of), &mut inode.contents);
         }
         if inode.is_made {
-            inode.attributes = Standing::Untouched;
+            inode.attributes = WriteStatus::Untouched;
         } else {
             let attributes = rows.timeline.side(Attributes::of);
             self.spare_value(&attributes, &mut inode.attributes);
@@ -57,9 +57,9 @@ impl<F: Fn(Revision) -> bool> Judge<'_, F> {
         true
     }
 
-    fn spare_value<V: Clone + PartialEq>(&self, row: &Timeline<V>, standing: &mut Standing<V>) {
+    fn spare_value<V: Clone + PartialEq>(&self, row: &Timeline<V>, standing: &mut WriteStatus<V>) {
         let foreign = |revision| self.others.foreign(revision);
-        let Standing::Touched { before, by, .. } = standing else {
+        let WriteStatus::Touched { before, by, .. } = standing else {
             return;
         };
         if by.is_empty() {
@@ -68,7 +68,7 @@ impl<F: Fn(Revision) -> bool> Judge<'_, F> {
         by.clear();
         match row.made_by_others(&self.ours, foreign) {
             Some(theirs) if theirs != row.now() => *before = theirs.clone(),
-            _ => *standing = Standing::Untouched,
+            _ => *standing = WriteStatus::Untouched,
         }
     }
 }

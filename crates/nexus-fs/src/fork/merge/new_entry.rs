@@ -16,7 +16,7 @@ use crate::types::{FileKind, MkdirOptions, WriteOptions};
 use crate::view::View;
 
 /// A file, link or directory of the fork, with all its attributes and metadata except its times.
-pub(super) struct Made {
+pub(super) struct NewEntry {
     what: What,
     mode: u32,
     uid: u32,
@@ -40,7 +40,7 @@ pub(super) struct Source {
     pub path: String,
 }
 
-impl Made {
+impl NewEntry {
     /// Reads the fork's entry at a path.
     pub(super) async fn of(
         view: View<'_>,

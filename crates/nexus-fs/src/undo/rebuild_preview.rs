@@ -9,7 +9,7 @@ use nexus_kernel::{Kind, Result, Revision};
 use parking_lot::Mutex;
 
 use super::collect::{DeletedTree, Name};
-use super::regrow::{check_lost, is_dir, past_inode};
+use super::rebuild::{check_lost, is_dir, past_inode};
 use crate::cache::{CachedDentry, CachedInode};
 use crate::keys;
 use crate::path::DEPTH_MAX;
@@ -22,7 +22,7 @@ const PAGE: usize = 1_000;
 
 /// An overlay that shows partly purged trees as they were when they were deleted.
 #[derive(Default)]
-pub(crate) struct Regrown {
+pub(crate) struct RebuildPreview {
     trees: Vec<DeletedTree>,
     /// For each tree, the files that could not be restored, by their paths relative to its root.
     pub(super) lost: Vec<(u64, Vec<String>)>,
@@ -33,7 +33,7 @@ pub(crate) struct Regrown {
     known: Mutex<HashMap<u64, Option<Revision>>>,
 }
 
-impl Regrown {
+impl RebuildPreview {
     /// Returns the past view in which a directory is shown, if it is in one of the trees.
     pub(super) async fn then<'v>(&self, view: View<'v>, dir: u64) -> Result<Option<View<'v>>> {
         let revision = self.shown_as_of(view, dir).await?;
@@ -59,7 +59,7 @@ impl Regrown {
 }
 
 #[async_trait]
-impl Overlay for Regrown {
+impl Overlay for RebuildPreview {
     async fn dentry(&self, view: View<'_>, parent: u64, name: &str) -> Result<CachedDentry> {
         match self.then(view, parent).await? {
             Some(then) => then.dentry(parent, name).await,
@@ -116,9 +116,9 @@ async fn known_inode(then: View<'_>, ino: u64) -> Result<Option<Arc<CachedInode>
 
 impl Session {
     /// Builds an overlay for those of the trees that an undo would have to rebuild.
-    pub(super) async fn as_regrown(&self, trees: &[DeletedTree]) -> Result<Regrown> {
+    pub(super) async fn preview_rebuild(&self, trees: &[DeletedTree]) -> Result<RebuildPreview> {
         let view = self.zone.view(At::Latest).await?;
-        let mut regrown = Regrown::default();
+        let mut preview = RebuildPreview::default();
         for tree in trees {
             let page = view.scan(keys::purges_of(tree.top), 1).await?;
             let is_whole = match page.entries.first() {
@@ -126,12 +126,12 @@ impl Session {
                 None => view.get(&keys::inode(tree.top)).await?.is_some(),
             };
             if !is_whole && view.as_of(tree.revision).inode(tree.top).await?.is_some() {
-                regrown.trees.push(*tree);
-                let lost = self.look_through(*tree, &mut regrown.names).await?;
-                regrown.lost.push((tree.top, lost));
+                preview.trees.push(*tree);
+                let lost = self.look_through(*tree, &mut preview.names).await?;
+                preview.lost.push((tree.top, lost));
             }
         }
-        Ok(regrown)
+        Ok(preview)
     }
 
     /// Returns the files of a tree that could not be restored, and adds the names that existing

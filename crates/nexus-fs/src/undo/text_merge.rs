@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use nexus_kernel::{Result, Revision};
 
-use super::judge::{Judge, Judged, JudgedInode};
-use super::lines::Remains;
+use super::classify::{Classified, ClassifiedInode, Classifier};
+use super::lines::RevertedText;
 use super::rows::{InodeRows, Rows};
-use super::texts::{Course, Stretch, Texts};
-use super::timeline::{Known, Standing, Timeline};
+use super::texts::{Stretch, TextHistory, Texts};
+use super::timeline::{Known, Timeline, WriteStatus};
 use super::values::{Contents, Merged};
 use super::work::Work;
 use crate::etag::Etag;
@@ -22,19 +22,19 @@ impl Work<'_> {
     pub(super) async fn merge_lines<F: Fn(Revision) -> bool>(
         &self,
         session: &Session,
-        (rows, given_up): (&Rows, &BTreeSet<u64>),
-        judge: &Judge<'_, F>,
-        judged: &mut Judged,
+        (rows, discarded): (&Rows, &BTreeSet<u64>),
+        classifier: &Classifier<'_, F>,
+        classified: &mut Classified,
         texts: &mut Texts,
     ) -> Result<()> {
-        for (ino, inode) in &mut judged.inodes {
+        for (ino, inode) in &mut classified.inodes {
             let own = &rows.inodes[ino];
             let is_contested = !inode.contents.conflicts().is_empty();
-            if !is_contested || !is_file(own) || given_up.contains(ino) {
+            if !is_contested || !is_file(own) || discarded.contains(ino) {
                 continue;
             }
             let contents = own.timeline.side(Contents::of);
-            let merged = merged(session, judge, &contents, texts).await;
+            let merged = merged(session, classifier, &contents, texts).await;
             match merged {
                 Ok(merged) => inode.is_merged(merged),
                 Err(error) => {
@@ -48,10 +48,10 @@ impl Work<'_> {
     }
 }
 
-impl JudgedInode {
+impl ClassifiedInode {
     fn is_merged(&mut self, merged: Option<Merged>) {
         let Some(mut merged) = merged else { return };
-        let Standing::Touched { before, by, .. } = &mut self.contents else {
+        let WriteStatus::Touched { before, by, .. } = &mut self.contents else {
             return;
         };
         if merged.odds.is_empty() {
@@ -69,7 +69,7 @@ impl JudgedInode {
                 // The file is kept, and so are the foreign changes to its attributes and metadata.
                 self.uses.clear();
                 self.namings.clear();
-                self.attributes = Standing::Untouched;
+                self.attributes = WriteStatus::Untouched;
             }
         }
         self.merged = Some(merged);
@@ -91,11 +91,11 @@ fn is_of(contents: &Contents, text: &[u8]) -> bool {
 /// Returns the text without our changes, or `None` if it cannot be merged line by line.
 async fn merged<F: Fn(Revision) -> bool>(
     session: &Session,
-    judge: &Judge<'_, F>,
+    classifier: &Classifier<'_, F>,
     timeline: &Timeline<Known<Contents>>,
     texts: &mut Texts,
 ) -> Result<Option<Merged>> {
-    let Some(mut changes) = judge.stretches(timeline) else {
+    let Some(mut changes) = classifier.stretches(timeline) else {
         return Ok(None);
     };
     // A file that we deleted is restored as the foreign writes left it.
@@ -105,10 +105,10 @@ async fn merged<F: Fn(Revision) -> bool>(
         (None, Some([Some(last), _])) => (false, last),
         _ => return Ok(None),
     };
-    let Some(others) = judge.between(timeline, changes.len()) else {
+    let Some(others) = classifier.between(timeline, changes.len()) else {
         return Ok(None);
     };
-    let course = Course {
+    let course = TextHistory {
         ours: changes,
         others,
         now,
@@ -116,9 +116,9 @@ async fn merged<F: Fn(Revision) -> bool>(
     let Some(remains) = texts.without_ours(session, &course).await? else {
         return Ok(None);
     };
-    let Course { ours, now, .. } = course;
+    let TextHistory { ours, now, .. } = course;
     let odds = remains.odds();
-    let text = Bytes::from(Remains::clone(&remains).into_text());
+    let text = Bytes::from(RevertedText::clone(&remains).into_text());
     Ok(Some(Merged {
         is_now: is_there && is_of(&now, &text),
         text,
@@ -128,7 +128,7 @@ async fn merged<F: Fn(Revision) -> bool>(
     }))
 }
 
-impl<F: Fn(Revision) -> bool> Judge<'_, F> {
+impl<F: Fn(Revision) -> bool> Classifier<'_, F> {
     /// Returns the contents that foreign writes produced after each of our first `changes` changes,
     /// or `None` if any was collected.
     fn between(

@@ -3,15 +3,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::classify::Classified;
 use super::collect::Name;
-use super::conflicts::{Cause, Choice, Loses};
+use super::conflicts::{Cause, ConflictPolicy, Loss};
 use super::groups::Groups;
-use super::judge::Judged;
 use super::rows::Rows;
 
 /// The inodes that an undo excludes, either entirely or only with respect to their names.
 #[derive(Clone)]
-pub(super) struct Staying<'g> {
+pub(super) struct Exclusions<'g> {
     groups: &'g Groups,
     /// Excluded groups of files that have shared a name.
     together: BTreeSet<u64>,
@@ -23,7 +23,7 @@ pub(super) struct Staying<'g> {
     taken: BTreeSet<Name>,
 }
 
-impl<'g> Staying<'g> {
+impl<'g> Exclusions<'g> {
     pub(super) fn new(groups: &'g Groups) -> Self {
         Self {
             groups,
@@ -70,7 +70,7 @@ impl<'g> Staying<'g> {
 
     /// Excludes the changes that a conflict affects, unless the conflict is overridden. A forced
     /// undo excludes as little as possible, and reverts everything that loses no foreign work.
-    pub(super) fn leave(&mut self, choice: &Choice, ino: u64, cause: &Cause) {
+    pub(super) fn leave(&mut self, choice: &ConflictPolicy, ino: u64, cause: &Cause) {
         if choice.overrules(ino, cause) {
             return;
         }
@@ -79,7 +79,7 @@ impl<'g> Staying<'g> {
                 self.together.insert(self.groups.of(ino));
             }
             // The foreign changes to this inode are already preserved value by value.
-            Loses::Inode(of) if of == ino => {}
+            Loss::Inode(of) if of == ino => {}
             _ => self.leave_named(ino),
         }
     }
@@ -87,9 +87,9 @@ impl<'g> Staying<'g> {
     /// Propagates exclusions: an inode that keeps its name prevents another from getting that name
     /// back, so the other keeps its name too. Returns those inodes, each with the inode that
     /// occupies its old name.
-    pub(super) fn spread(&mut self, judged: &Judged, rows: &Rows) -> Vec<(u64, u64)> {
+    pub(super) fn spread(&mut self, classified: &Classified, rows: &Rows) -> Vec<(u64, u64)> {
         let mut wanted: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
-        for (name, standing) in &judged.names {
+        for (name, standing) in &classified.names {
             if let (Some(Some(was)), Some(is)) = (standing.before(), rows.names[name].now())
                 && was.ino != is.ino
             {

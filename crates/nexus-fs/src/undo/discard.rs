@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use nexus_kernel::{Error, Result, Revision};
 use nexus_service_api::Action;
 
-use super::conflicts::{Choice, Conflicts, Loses};
+use super::conflicts::{ConflictPolicy, Conflicts, Loss};
 use super::places::Places;
-use super::sight::readable_path;
-use super::structure::{Findings, Structure};
+use super::structure::{Findings, TreeCheck};
+use super::visibility::readable_path;
 use crate::path;
 use crate::resolve::{End, resolve};
 use crate::session::Session;
@@ -50,16 +50,16 @@ pub(super) async fn inodes_at(tx: &Tx<'_>, paths: &[String]) -> Result<BTreeSet<
     Ok(inodes)
 }
 
-impl Structure<'_, '_> {
+impl TreeCheck<'_, '_> {
     /// Returns the paths at which foreign work is kept, and would be discarded if the caller listed
     /// them.
-    pub(super) async fn to_give_up(
+    pub(super) async fn paths_to_discard(
         &self,
         conflicts: &Conflicts,
         shared: &BTreeSet<u64>,
-        choice: &Choice,
+        choice: &ConflictPolicy,
     ) -> Result<Vec<String>> {
-        let mut told = Told {
+        let mut told = VisiblePaths {
             session: self.session,
             now: Places::now(self.tx.view()),
             inodes: BTreeMap::new(),
@@ -73,14 +73,14 @@ impl Structure<'_, '_> {
                 .filter(|cause| seen.insert(cause.loses));
             for cause in open {
                 match cause.loses {
-                    Loses::Nothing => {}
-                    Loses::Inode(of) => {
+                    Loss::Nothing => {}
+                    Loss::Inode(of) => {
                         told.add(of).await?;
                         if of != *ino {
                             self.add_below(of, Revision::ZERO, &mut told).await?;
                         }
                     }
-                    Loses::Below(dir) => self.add_newer_below(dir, &mut told).await?,
+                    Loss::Below(dir) => self.add_newer_below(dir, &mut told).await?,
                 }
             }
         }
@@ -92,13 +92,13 @@ impl Structure<'_, '_> {
     }
 
     /// Adds the foreign entries that were put in a directory after we created or named it.
-    async fn add_newer_below(&self, dir: u64, told: &mut Told<'_>) -> Result<()> {
+    async fn add_newer_below(&self, dir: u64, told: &mut VisiblePaths<'_>) -> Result<()> {
         let made = self.made_where_it_is(dir).await?;
         self.add_below(dir, made, told).await
     }
 
     /// Adds the foreign entries in a directory.
-    async fn add_below(&self, dir: u64, made: Revision, told: &mut Told<'_>) -> Result<()> {
+    async fn add_below(&self, dir: u64, made: Revision, told: &mut VisiblePaths<'_>) -> Result<()> {
         let inode = self.tx.view().inode(dir).await?;
         if !inode.is_some_and(|inode| inode.record.is_dir()) {
             return Ok(());
@@ -113,13 +113,13 @@ impl Structure<'_, '_> {
 }
 
 /// Collects the paths of inodes, as far as the caller may read them.
-struct Told<'t> {
+struct VisiblePaths<'t> {
     session: &'t Session,
     now: Places<'t>,
     inodes: BTreeMap<u64, Option<String>>,
 }
 
-impl Told<'_> {
+impl VisiblePaths<'_> {
     async fn add(&mut self, ino: u64) -> Result<()> {
         if self.inodes.contains_key(&ino) || self.inodes.len() >= UNDO_DISCARD_MAX {
             return Ok(());

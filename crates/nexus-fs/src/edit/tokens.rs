@@ -3,7 +3,7 @@
 /// The tokens of a text and the white space between them. `gaps[i]` precedes `tokens[i]`, and there
 /// is one more gap at the end.
 #[derive(Debug)]
-pub(super) struct Pieces<'a> {
+pub(super) struct Tokens<'a> {
     pub(super) tokens: Vec<&'a str>,
     /// The offset of each token.
     pub(super) starts: Vec<usize>,
@@ -11,7 +11,7 @@ pub(super) struct Pieces<'a> {
     pub(super) gaps: Vec<&'a str>,
 }
 
-impl<'a> Pieces<'a> {
+impl<'a> Tokens<'a> {
     pub(super) fn of(text: &'a str) -> Self {
         let mut pieces = Self {
             tokens: Vec::new(),
