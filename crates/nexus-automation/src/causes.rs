@@ -1,11 +1,13 @@
-//! The workflows that led to a change, as one reader may know them.
+//! Filters the chain of workflows that caused a change, so that a caller sees only the paths of
+//! workflows that it may read.
 
 use nexus_fs::{At, Session};
 use nexus_service_api::Action;
 
 use crate::ground::administers;
 
-/// Stands for a workflow that the reader may not read. It keeps the length of the chain, which is what stops circles.
+/// The placeholder for a workflow that the caller may not read. Replacing the entry instead of
+/// removing it preserves the length of the chain, which is used to stop cycles.
 const HIDDEN: &str = "(hidden)";
 
 pub(crate) async fn seen_by(files: &Session, mut causes: Vec<String>) -> Vec<String> {
@@ -13,7 +15,8 @@ pub(crate) async fn seen_by(files: &Session, mut causes: Vec<String>) -> Vec<Str
         return causes;
     }
     for cause in &mut causes {
-        // It has to exist: once a restricted directory is deleted, nothing says that its paths were hidden.
+        // The file must also still exist: after a restricted directory is deleted, no record shows
+        // that its paths were hidden.
         if files.stat(cause, At::Latest).await.is_err()
             || files.check_may(Action::Read, cause).await.is_err()
         {

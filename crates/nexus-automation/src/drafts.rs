@@ -1,19 +1,22 @@
-//! What a `run` step does in its fork. It counts when that is merged.
+//! Tracks the sandbox forks of `run` steps. Changes in a fork are drafts that take effect only when
+//! the fork is merged, and a change that a hook rejected must prevent the merge.
 
 use std::collections::VecDeque;
 
 use parking_lot::Mutex;
 
-/// More than there are sandboxes at a time.
+/// The number of forks whose rejections are remembered. It exceeds the number of sandboxes that can
+/// exist at once.
 const REFUSALS_MAX: usize = 256;
 
-/// The fork that a path is in, or is.
+/// Returns the root of the sandbox fork that contains `path`, which may be `path` itself.
 pub(crate) fn fork_of(path: &str) -> Option<&str> {
     nexus_api::run_forks::sandbox_of(path).map(|(fork, _)| fork)
 }
 
-/// The first change that a hook has refused, for each of the last forks with one. A shell does not tell of a write that fails
-/// when the file is closed, so its script ends well, with a file that it has only emptied.
+/// The first hook rejection in each of the most recent forks that had one. A shell does not report
+/// a write that fails when the file is closed, so without this record a script could exit
+/// successfully after it had only truncated the file.
 #[derive(Default)]
 pub(crate) struct Refusals(Mutex<VecDeque<(String, String)>>);
 

@@ -1,4 +1,5 @@
-//! A change, as workflows and others outside are told it.
+//! Converts a change from the operation log into the JSON event that workflows, webhooks and
+//! exporters receive.
 
 use nexus_fs::{Change, ChangeKind, Record};
 use nexus_kernel::{Error, Result};
@@ -43,7 +44,7 @@ pub(crate) fn of_change(record: &Record, change: &Change) -> Value {
     })
 }
 
-/// In the JSON format of CloudEvents 1.0, with its extension `sequence`.
+/// Returns the change in the JSON format of CloudEvents 1.0, with the `sequence` extension.
 pub(crate) fn cloud_event(
     zone: &str,
     record: &Record,

@@ -1,4 +1,5 @@
-//! The changes of a zone, published to a message broker: in order, and each at least once with the same id.
+//! Exporters, which publish the changes of a zone to a message broker. Changes are published in
+//! order and at least once, and a repeated message keeps its id.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,14 +18,15 @@ use crate::sealing::{Stored, open_register};
 use crate::subscription::{Events, Position, Status, Subscribed, Tasks, taken};
 
 const EXPORTERS_MAX: usize = 16;
-/// Published at a time.
+/// The maximum number of messages in one published batch.
 const MESSAGES_MAX: usize = 256;
 
 #[derive(Clone, Serialize, Deserialize)]
 struct Exporter {
     #[serde(flatten)]
     of: Subscribed,
-    /// The URL with its password or token, sealed. Then `of` has the URL without.
+    /// The full URL, including its password or token, encrypted. If this is set, the URL in `of`
+    /// has no credentials.
     #[serde(skip_serializing_if = "Option::is_none")]
     login: Option<Stored>,
 }
@@ -37,7 +39,7 @@ impl Registered for Exporter {
     const NOUN: &'static str = "exporter";
 }
 
-/// The exporters of a zone. All of this is for administrators.
+/// The exporters of a zone. Only administrators can manage them.
 #[derive(nexus_macros::SendSync)]
 pub struct Exporters {
     ground: Arc<Ground>,
@@ -80,7 +82,7 @@ impl Exporters {
         });
     }
 
-    /// Makes one, if its broker can be reached.
+    /// Creates an exporter. Fails if the broker cannot be reached.
     pub async fn create(&self, files: &Session, ask: CreateExporter) -> Result<Subscription> {
         files.check_administers().await?;
         check_label(Exporter::NOUN, &ask.name)?;
@@ -102,9 +104,9 @@ impl Exporters {
         exporter.reseal(&self.ground);
         let new = || match self.all.all() {
             all if all.contains_key(&ask.name) => Err(taken(Exporter::NOUN, &ask.name)),
-            all if all.len() >= EXPORTERS_MAX => {
-                Err(Error::limit("a zone has at most 16 exporters; remove one"))
-            }
+            all if all.len() >= EXPORTERS_MAX => Err(Error::limit(
+                "a zone can have at most 16 exporters; remove one first",
+            )),
             _ => Ok(exporter),
         };
         let exporter = self.all.put(files.context(), &ask.name, new).await?;
@@ -112,7 +114,7 @@ impl Exporters {
         Ok(exporter.of.told(&ask.name, Status::default()))
     }
 
-    /// Which there are.
+    /// Lists the exporters of the zone.
     pub async fn list(&self, files: &Session) -> Result<ExporterList> {
         files.check_administers().await?;
         let all = self.all.all();
@@ -124,7 +126,7 @@ impl Exporters {
         })
     }
 
-    /// Ends one.
+    /// Stops and removes an exporter.
     pub async fn remove(&self, files: &Session, name: &str) -> Result<Subscription> {
         files.check_administers().await?;
         let (exporter, status) = (self.all.find(name)?, self.tasks.status(name));
@@ -154,7 +156,7 @@ impl Exporter {
         self.login.is_some()
     }
 
-    /// Where its position is.
+    /// Returns the name of the entry that stores the exporter's position in the change feed.
     fn entry(&self) -> String {
         format!("exporters/{}", self.of.id)
     }
@@ -163,7 +165,8 @@ impl Exporter {
 async fn connect(ground: &Ground, url: &str) -> Result<Arc<dyn Topic>> {
     let brokers = ground.means.brokers.as_ref().ok_or_else(|| {
         Error::unsupported(
-            "this node exports to no broker; name one in its setting `outbound.brokers`",
+            "no message broker is allowed on this node; add one to the setting \
+             `outbound.brokers`",
         )
     })?;
     brokers.connect(url).await

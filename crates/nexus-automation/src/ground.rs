@@ -1,4 +1,5 @@
-//! What all of automation stands on.
+//! The dependencies and per-zone context that workflows, webhooks, exporters and hooks share, and
+//! helpers for reading and writing their stored state.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -19,24 +20,25 @@ use serde::{Deserialize, Serialize};
 
 use crate::drafts::Refusals;
 
-/// Whoever waits for a time of day looks at the clock so often, since that can be set.
+/// How often a task that waits for a wall-clock time checks the clock, which may be adjusted while
+/// the task sleeps.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// What the zones of a node have in common for this.
+/// The dependencies of automation that all zones of a node share.
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct Means {
-    /// For webhooks, hooks and steps.
+    /// The HTTP client for webhooks, hooks and workflow steps.
     pub http: Arc<dyn HttpClient>,
-    /// Without them nothing is exported.
+    /// Connects to message brokers. If this is `None`, exporters are unavailable.
     pub brokers: Option<Arc<dyn Brokers>>,
-    /// Without it there are no plugins.
+    /// Loads plugins. If this is `None`, plugins are unavailable.
     pub plugins: Option<Arc<dyn PluginEngine>>,
-    /// The folder of the programs that hooks may run.
+    /// The folder that contains the programs that hooks may run.
     pub programs: Option<PathBuf>,
-    /// For `model` steps.
+    /// The language model for `model` steps.
     pub model: Option<Arc<dyn LanguageModel>>,
-    /// For metrics.
+    /// The counters behind the automation metrics.
     pub counts: Arc<Counts>,
     pub(crate) refusals: Arc<Refusals>,
     clock: Arc<dyn Clock>,
@@ -44,7 +46,7 @@ pub struct Means {
 }
 
 impl Means {
-    /// With nothing of what may be missing.
+    /// Creates the dependencies with every optional field set to `None`.
     #[must_use]
     pub fn new(
         http: Arc<dyn HttpClient>,
@@ -65,25 +67,25 @@ impl Means {
     }
 }
 
-/// Figures of all zones of a node.
+/// Automation metrics, summed over all zones of a node.
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct Counts {
-    /// Runs that have not ended.
+    /// The number of workflow executions that have not finished.
     pub runs_open: AtomicU64,
-    /// Runs that have succeeded.
+    /// The number of workflow executions that have succeeded.
     pub runs_succeeded: AtomicU64,
-    /// Runs that have failed.
+    /// The number of workflow executions that have failed.
     pub runs_failed: AtomicU64,
-    /// Events that wait to be sent again.
+    /// The number of webhook deliveries that are waiting for a retry.
     pub deliveries_pending: AtomicU64,
-    /// Events that were given up.
+    /// The number of webhook deliveries that were abandoned as dead letters.
     pub deliveries_dead: AtomicU64,
-    /// Calls of hooks that failed or were dropped.
+    /// The number of hook calls that failed or were dropped.
     pub hooks_failed: AtomicU64,
 }
 
-/// Somebody's part of a gauge, which goes with them.
+/// One task's contribution to a gauge. Dropping this value subtracts the contribution.
 pub(crate) struct Share {
     counts: Arc<Counts>,
     gauge: fn(&Counts) -> &AtomicU64,
@@ -111,23 +113,24 @@ impl Drop for Share {
     }
 }
 
-/// A zone with the services that automation uses.
+/// A zone, together with the services that its automation uses.
 pub struct Ground {
-    /// It is open for changes.
+    /// The zone, which must be open for writing.
     pub zone: Zone,
-    /// Its name.
+    /// The name of the zone.
     pub name: String,
-    /// Tells whose rights are still in force.
+    /// The users and API keys, used to check that an owner's credentials are still valid.
     pub people: People,
-    /// Has the secrets of workflows.
+    /// The vault that stores the secrets of workflows.
     pub vault: Arc<Vault>,
-    /// For the steps `parse`, `search` and `remember`.
+    /// The knowledge service, used by `parse`, `search` and `remember` steps.
     pub knowledge: Option<Arc<Knowledge>>,
-    /// Of the node.
+    /// The dependencies that all zones of the node share.
     pub means: Means,
 }
 
-/// Whose rights something has. They are looked up at each use, and end with the key or the account.
+/// The identity whose permissions a workflow, webhook, exporter or plugin uses. The permissions are
+/// looked up on each use, so they end when the API key or the account does.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Owner {
     pub voucher: Voucher,
@@ -135,7 +138,7 @@ pub(crate) struct Owner {
 }
 
 impl Ground {
-    /// In nanoseconds, as all times are stored.
+    /// Returns the current time in nanoseconds, the unit of all stored times.
     pub(crate) fn now(&self) -> i64 {
         self.means.clock.now().0
     }
@@ -150,19 +153,21 @@ impl Ground {
         format!("{:016x}", u64::from_be_bytes(self.random()))
     }
 
-    /// A tenth longer or shorter at most, so that what failed together does not come back together.
+    /// Varies a delay by up to 10% in either direction, so that tasks that failed together do not
+    /// retry together.
     pub(crate) fn jittered(&self, pause: Duration) -> Duration {
         let [byte] = self.random();
         pause.mul_f64(0.9 + f64::from(byte) / 255.0 / 5.0)
     }
 
-    /// The caller, who is about to set something up.
+    /// Returns the caller as the owner of something that it is about to create.
     pub(crate) fn owner(&self, files: &Session) -> Result<Owner> {
         check_may_change(files)?;
         let who = &files.context().principal;
         let voucher = self.people.voucher(who).ok_or_else(|| {
             Error::denied(
-                "this goes on with the rights of a key of this zone, and yours is none; make one",
+                "automation needs an API key of this zone as its owner; create a key and \
+                 repeat the request with it",
             )
         })?;
         Ok(Owner {
@@ -171,15 +176,19 @@ impl Ground {
         })
     }
 
-    /// Whether the caller is that owner. Another key of the same bearer is not: it may reach less.
+    /// Returns whether the caller is `owner`. Another API key of the same user does not count,
+    /// because it may have fewer permissions.
     pub(crate) fn is(&self, files: &Session, owner: &Owner) -> bool {
         self.people.voucher(&files.context().principal).as_ref() == Some(&owner.voucher)
     }
 
     pub(crate) fn files_of(&self, owner: &Owner) -> Result<Session> {
         let bearer = self.people.bearer(&owner.voucher).ok_or_else(|| {
-            Error::denied("the key or the account whose rights this has is in force no more; set it up again with another")
-                .with("owner", &owner.actor)
+            Error::denied(
+                "the owner's API key or account is no longer valid; set this automation up \
+                 again with a valid key",
+            )
+            .with("owner", &owner.actor)
         })?;
         Ok(self.zone.session(Context::new(Arc::new(bearer))))
     }
@@ -192,7 +201,7 @@ impl Ground {
         self.zone.session(Context::new(Arc::new(principal)))
     }
 
-    /// How long to sleep before looking whether a time has come.
+    /// Returns how long to sleep before checking again whether the time `due` has been reached.
     pub(crate) fn pause_until(&self, due: i64) -> Duration {
         let left = u64::try_from(due.saturating_sub(self.now())).unwrap_or(0);
         Duration::from_nanos(left).min(LOOK_EVERY)
@@ -202,7 +211,8 @@ impl Ground {
 pub(crate) fn check_may_change(files: &Session) -> Result<()> {
     match files.context().principal.rights {
         Rights::ReadOnly => Err(Error::denied(
-            "a key that only reads sets nothing in motion; use one that may write",
+            "a read-only API key cannot start or change automation; use a key that may \
+             write",
         )),
         _ => Ok(()),
     }
@@ -221,17 +231,21 @@ pub(crate) fn rfc3339(time: i64) -> String {
 }
 
 pub(crate) fn encode(entry: &impl Serialize) -> Bytes {
-    serde_json::to_vec(entry).expect("it is plain data").into()
+    serde_json::to_vec(entry)
+        .expect("plain data always serialises")
+        .into()
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(entry: &[u8]) -> Result<T> {
     serde_json::from_slice(entry).map_err(|why| {
-        Error::corrupt("an entry of the journal cannot be read; run the version that wrote it")
-            .because(why)
+        Error::corrupt(
+            "cannot decode the stored automation state; use the version of Nexus that wrote it",
+        )
+        .because(why)
     })
 }
 
-/// What an entry of the journal holds, if there is one.
+/// Reads and decodes an entry of the stored automation state, if the entry exists.
 pub(crate) async fn read_entry<T: DeserializeOwned>(
     journal: &Journal,
     name: &str,
@@ -239,22 +253,22 @@ pub(crate) async fn read_entry<T: DeserializeOwned>(
     journal.get(name).await?.as_deref().map(decode).transpose()
 }
 
-/// A number as part of an entry's name, where it sorts.
+/// Formats a number for use in an entry's name, so that names sort in numeric order.
 pub(crate) fn ordinal(number: u64) -> String {
     format!("{number:016x}")
 }
 
 pub(crate) fn from_ordinal(text: &str) -> Result<u64> {
     u64::from_str_radix(text, 16)
-        .map_err(|_| Error::invalid("this is no cursor of such a list; give `next` of a page"))
+        .map_err(|_| Error::invalid("invalid cursor; pass the `next` value of the previous page"))
 }
 
-/// Reads one page of a list from the journal, from the newest entry backwards.
+/// Reads one page of a list from the stored automation state, newest entry first.
 pub(crate) struct ListReader<'a> {
     journal: &'a Journal,
     prefix: &'a str,
     entries: std::vec::IntoIter<(String, Bytes)>,
-    /// Where the next page begins; none once the list is read to its end.
+    /// The cursor of the next page, or `None` if the whole list has been read.
     pub cursor: Option<String>,
 }
 
@@ -273,7 +287,8 @@ impl<'a> ListReader<'a> {
         })
     }
 
-    /// The next entry with its number; none at the end, or if the page `is_full`.
+    /// Returns the next entry and its number, or `None` at the end of the list or if `is_full` is
+    /// set.
     pub(crate) async fn next<T: DeserializeOwned>(
         &mut self,
         is_full: bool,
@@ -294,20 +309,21 @@ impl<'a> ListReader<'a> {
     }
 }
 
-/// The size of a page.
+/// Validates `limit` and returns the page size, which defaults to 50.
 pub(crate) fn page_size(limit: Option<usize>) -> Result<usize> {
     match limit.unwrap_or(50) {
         size @ 1..=1_000 => Ok(size),
-        size => Err(Error::invalid("`limit` is from 1 to 1000").with("limit", size)),
+        size => Err(Error::invalid("`limit` must be between 1 and 1000").with("limit", size)),
     }
 }
 
-/// No more of a text than so many bytes.
+/// Truncates `text` to at most `bytes` bytes, at a character boundary.
 pub(crate) fn beginning(text: &str, bytes: usize) -> &str {
     &text[..text.floor_char_boundary(bytes)]
 }
 
-/// serde_json writes any depth and reads 128, and an entry adds some levels to what it holds.
+/// Rejects JSON that is nested too deeply to be read back. `serde_json` writes any depth but reads
+/// only 128 levels, and a stored entry adds several levels around the value.
 pub(crate) fn check_depth(value: &serde_json::Value) -> Result<()> {
     fn fits(value: &serde_json::Value, levels: usize) -> bool {
         let mut parts = value.as_array().into_iter().flatten().chain(
@@ -321,7 +337,7 @@ pub(crate) fn check_depth(value: &serde_json::Value) -> Result<()> {
     match fits(value, 64) {
         true => Ok(()),
         false => Err(Error::limit(
-            "this JSON is nested more than 64 deep; give it as a text",
+            "the JSON value is nested more than 64 levels deep; pass it as a string instead",
         )),
     }
 }

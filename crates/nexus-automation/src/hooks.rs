@@ -1,4 +1,5 @@
-//! Hooks: who has set up which. [`table`] calls them.
+//! Registration of hooks, which are handlers that are called before or after file operations. This
+//! module adds, lists and removes hooks; [`table`] calls them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,7 +30,7 @@ use table::{Hook, Table, Target};
 const HOOKS_MAX: usize = 100;
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// When a hook is called, and how.
+/// Specifies when a hook is called, and its order, timeout and failure policy.
 #[derive(Clone, Serialize, Deserialize)]
 struct Rule {
     when: HookTime,
@@ -54,7 +55,7 @@ impl Registered for Added {
     const NOUN: &'static str = "hook";
 }
 
-/// The hooks and plugins of a zone. Administrators set them up.
+/// The hooks and plugins of a zone. Only administrators can add or remove them.
 #[derive(nexus_macros::SendSync)]
 pub struct Hooks {
     ground: Arc<Ground>,
@@ -63,7 +64,7 @@ pub struct Hooks {
     plugins: Mutex<plugins::Loaded>,
     table: Arc<Table>,
     telling: Mutex<Option<AbortOnDropHandle<()>>>,
-    /// Held from a change of a row until the table has it.
+    /// Held from the change of a stored registration until the hook table reflects that change.
     changing: tokio::sync::Mutex<()>,
 }
 
@@ -91,11 +92,12 @@ impl Hooks {
         Ok(hooks)
     }
 
-    /// Refuses a zone that is only read here, if hooks are to hear of reads: they run where it is changed.
+    /// Checks that a zone that is open read-only has no read hooks. Hooks run only in the process
+    /// that writes to the zone, so reads here would bypass them.
     ///
     /// # Errors
     ///
-    /// `Unsupported`; whatever the stores answer.
+    /// Returns `Unsupported` if the zone has a read hook, and any error from the underlying stores.
     pub async fn check_none_reads(zone: &Zone) -> Result<()> {
         let added = Register::<Added>::open(&*zone.settings()).await?.all();
         let installed = Register::<Installed>::open(&*zone.settings()).await?.all();
@@ -105,7 +107,7 @@ impl Hooks {
             .chain(installed.values().flat_map(|one| &one.rules));
         match rules.any(|rule| rule.actions.iter().any(|action| action == table::READ)) {
             true => Err(Error::unsupported(
-                "a zone with hooks on reads is read where it is served",
+                "a zone with read hooks can be read only through the node that serves it",
             )),
             false => Ok(()),
         }
@@ -125,7 +127,7 @@ impl Hooks {
         Hook::new(name.to_owned(), added.rule.clone(), target)
     }
 
-    /// Adds one, and tells the secret of one with an address.
+    /// Adds a hook. For a hook with a URL, the result includes the signing secret.
     pub async fn add(&self, files: &Session, ask: AddHook) -> Result<nexus_api::Hook> {
         files.check_administers().await?;
         check_label(Added::NOUN, &ask.name)?;
@@ -138,7 +140,7 @@ impl Hooks {
             (None, Some(name)) => Endpoint::Program(name),
             _ => {
                 return Err(Error::invalid(
-                    "a hook has either an address or a program; give one of them",
+                    "a hook needs either a URL or a program; specify exactly one",
                 ));
             }
         };
@@ -155,9 +157,9 @@ impl Hooks {
         let hook = self.hook(&ask.name, &added)?;
         let new = || match self.added.all() {
             all if all.contains_key(&ask.name) => Err(taken(Added::NOUN, &ask.name)),
-            all if all.len() >= HOOKS_MAX => {
-                Err(Error::limit("a zone has at most 100 hooks; remove some"))
-            }
+            all if all.len() >= HOOKS_MAX => Err(Error::limit(
+                "a zone can have at most 100 hooks; remove one first",
+            )),
             _ => Ok(added),
         };
         let _alone = self.changing.lock().await;
@@ -169,13 +171,13 @@ impl Hooks {
         })
     }
 
-    /// All, with those of plugins, in the order in which they are called.
+    /// Lists all hooks, including those of plugins, in the order in which they are called.
     pub async fn list(&self, files: &Session) -> Result<Vec<nexus_api::Hook>> {
         files.check_administers().await?;
         Ok(self.table.all().iter().map(|hook| hook.told()).collect())
     }
 
-    /// Ends one.
+    /// Removes a hook.
     pub async fn remove(&self, files: &Session, name: &str) -> Result<nexus_api::Hook> {
         files.check_administers().await?;
         let _alone = self.changing.lock().await;
@@ -186,7 +188,8 @@ impl Hooks {
     }
 }
 
-/// The zone holds the table, and its hooks hold the zone.
+/// Breaks a reference cycle: the zone holds the hook table, and the hooks in the table hold the
+/// zone.
 impl Drop for Hooks {
     fn drop(&mut self) {
         self.table.close();

@@ -1,8 +1,14 @@
-//! What happens in a zone by itself. This crate is meant for users who embed Nexus.
+//! Workflows, webhooks, exporters and hooks for a Nexus zone. This crate is meant for users who
+//! embed Nexus.
 //!
-//! [`Workflows`] do steps when files change or a time comes; [`Webhooks`] and [`Exporters`] tell others of changes;
-//! [`Hooks`] have a say in them. What somebody has set up is a row of a service, and so in the log. How far it has come is in
-//! the zone's [journal](nexus_fs::Journal). Only the process that changes a zone runs any of it, so in a cluster it happens once.
+//! [`Workflows`] run steps when files change or on a schedule. [`Webhooks`] and [`Exporters`]
+//! notify other systems of changes. [`Hooks`] are called before or after an operation, and can
+//! reject or rewrite it.
+//!
+//! Each registration is stored as a service row, so changes to it appear in the operation log.
+//! Progress, such as feed positions and execution records, is stored in the zone's
+//! [`Journal`](nexus_fs::Journal). Automation runs only in the process that writes to the zone, so
+//! in a cluster only one member runs it.
 #![deny(missing_docs)]
 
 use std::sync::Arc;
@@ -33,23 +39,24 @@ pub use workflows::{Ran, Sandbox, Workflows};
 /// The automation of one zone.
 #[derive(nexus_macros::SendSync)]
 pub struct Automation {
-    /// Its workflows.
+    /// The zone's workflows.
     pub workflows: Workflows,
-    /// Its webhooks.
+    /// The zone's webhooks.
     pub webhooks: Webhooks,
-    /// Its exporters.
+    /// The zone's exporters.
     pub exporters: Exporters,
-    /// Its hooks and plugins.
+    /// The zone's hooks and plugins.
     pub hooks: Hooks,
 }
 
 #[compile_once]
 impl Automation {
-    /// Hooks hold from here on; the rest waits for [`start`](Self::start).
+    /// Opens the automation of a zone. Hooks take effect immediately; workflows, webhooks and
+    /// exporters wait for [`start`](Self::start).
     ///
     /// # Errors
     ///
-    /// Whatever the stores answer.
+    /// Returns any error from the underlying stores.
     pub async fn open(ground: Ground) -> Result<Self> {
         let ground = Arc::new(ground);
         Ok(Self {
@@ -60,14 +67,16 @@ impl Automation {
         })
     }
 
-    /// Goes on where all of it was. Without a sandbox, `run` steps fail.
+    /// Starts workflows, webhooks and exporters, which resume from their stored progress. If
+    /// `sandbox` is `None`, `run` steps fail.
     pub fn start(&self, sandbox: Option<Arc<dyn Sandbox>>) {
         self.workflows.start(sandbox);
         self.webhooks.start();
         self.exporters.start();
     }
 
-    /// Stops at once; what was under way goes on at the next start.
+    /// Stops all automation without waiting for work to finish. Interrupted work resumes at the
+    /// next start.
     pub async fn close(&self) {
         self.workflows.close().await;
         self.webhooks.close().await;

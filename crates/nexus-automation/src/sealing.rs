@@ -1,4 +1,5 @@
-//! Secrets at rest: sealed with the master key, if the node has one.
+//! Encryption of stored secrets, such as webhook signing keys. Secrets are encrypted with the
+//! node's master key, or stored as plain text if the node has none.
 
 use nexus_kernel::Result;
 use nexus_service_api::Context;
@@ -8,7 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::ground::Ground;
 
-/// A secret in a row. A sealed one opens only for the purpose that it was stored for.
+/// A secret as it is stored in a row. An encrypted secret can be decrypted only with the `purpose`
+/// that it was stored with.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(untagged)]
 pub(crate) enum Stored {
@@ -29,7 +31,8 @@ impl Stored {
         }
     }
 
-    /// Seals it with the first master key, unless it is so or does not open. Returns whether it changed.
+    /// Encrypts the secret with the current (first) master key, unless it already uses that key or
+    /// cannot be decrypted. Returns whether the secret changed.
     pub(crate) fn reseal(&mut self, ground: &Ground, purpose: &str) -> bool {
         if matches!(self, Self::Sealed(sealed) if ground.vault.is_current(sealed)) {
             return false;
@@ -40,8 +43,8 @@ impl Stored {
     }
 }
 
-/// Opens a register and, where there is a master key, seals its secrets. `reseal` does that to one entry, and returns whether
-/// it changed.
+/// Opens a register and, if there is a master key, encrypts the secrets in it. `reseal` encrypts
+/// one entry and returns whether the entry changed.
 pub(crate) async fn open_register<T: Registered + Clone>(
     ground: &Ground,
     reseal: fn(&mut T, &Ground) -> bool,
@@ -58,7 +61,7 @@ pub(crate) async fn open_register<T: Registered + Clone>(
             has_changed = true;
         }
     }
-    // The former rows have the secrets as they were.
+    // Earlier versions of the rows still contain the secrets in their previous form.
     let system = ground.system();
     if let Err(error) = system.erase_service_history(T::SERVICE, has_changed).await {
         tracing::warn!(%error, "unencrypted secrets may remain in the metastore file; rotate them");

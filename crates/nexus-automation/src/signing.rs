@@ -1,4 +1,5 @@
-//! Signatures by the specification Standard Webhooks, in its symmetric scheme `v1`.
+//! Signs outgoing HTTP requests with the symmetric `v1` scheme of the Standard Webhooks
+//! specification.
 
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use sha2::Sha256;
 use crate::ground::Ground;
 use crate::sealing::Stored;
 
-/// The key, in Base64. It is stored as a [`Stored`].
+/// A signing key, encoded in Base64. It is stored as a [`Stored`].
 pub(crate) struct Secret(String);
 
 impl Secret {
@@ -21,7 +22,7 @@ impl Secret {
         Self(STANDARD.encode(ground.random::<32>()))
     }
 
-    /// `url` is where it signs for.
+    /// Returns the stored form of the key, bound to the `url` whose requests it signs.
     pub(crate) fn stored(&self, ground: &Ground, url: &str) -> Stored {
         Stored::new(ground, url, &self.0)
     }
@@ -30,24 +31,27 @@ impl Secret {
         stored.open(ground, url).map(Self)
     }
 
-    /// As verifiers take it.
+    /// Returns the key in the `whsec_` format that verification libraries accept.
     pub(crate) fn reveal(&self) -> String {
         format!("whsec_{}", self.0)
     }
 
     fn sign(&self, id: &str, seconds: i64, body: &[u8]) -> String {
-        let key = STANDARD.decode(&self.0).expect("it was encoded here");
-        let mut mac = Hmac::<Sha256>::new_from_slice(&key).expect("any length is a key");
+        let key = STANDARD
+            .decode(&self.0)
+            .expect("the key was encoded as Base64 by this module");
+        let mut mac =
+            Hmac::<Sha256>::new_from_slice(&key).expect("HMAC accepts a key of any length");
         mac.update(format!("{id}.{seconds}.").as_bytes());
         mac.update(body);
         format!("v1,{}", STANDARD.encode(mac.finalize().into_bytes()))
     }
 }
 
-/// A message of JSON on its way to an address.
+/// A JSON message to be signed and posted to a URL.
 pub(crate) struct Letter<'a> {
     pub url: &'a str,
-    /// The same whenever it is sent again.
+    /// The message id, which stays the same on every retry.
     pub id: &'a str,
     pub content_type: &'static str,
     pub body: Bytes,

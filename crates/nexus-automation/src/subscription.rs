@@ -1,5 +1,6 @@
-//! What webhooks and exporters have in common: each reads the change feed with its owner's sight, in a task of its own.
-//! So what is still to be sent is the log itself, and one that is slow holds up nobody.
+//! Code shared by webhooks and exporters. Each subscription reads the change feed in its own task,
+//! with its owner's permissions. The operation log therefore serves as the queue of unsent events,
+//! and a slow subscriber delays no other.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -18,30 +19,30 @@ use crate::ground::{Ground, Owner};
 use crate::workflows::causes_of;
 use crate::{causes, event};
 
-/// Where nothing is to be sent, the position is stored after so many commits.
+/// When there is nothing to send, the position is still stored after this many commits.
 const STORED_EVERY: u64 = 10_000;
-/// For saving how far it has come.
+/// How long a stopping task is given to save its progress.
 const STOPS_WITHIN: Duration = Duration::from_secs(2);
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 const RECOVERED_AFTER: Duration = Duration::from_secs(1);
 
-/// Who wants which changes where.
+/// The definition of a subscription: its owner, its destination and the changes that it selects.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Subscribed {
-    /// Tells it from an earlier one of its name.
+    /// Distinguishes this subscription from an earlier one with the same name.
     pub id: String,
     pub url: String,
     pub paths: Vec<String>,
     pub kinds: Vec<String>,
     pub actor: Option<String>,
     pub owner: Owner,
-    /// The revision after which it began.
+    /// The revision after which the subscription started.
     pub since: u64,
 }
 
 impl Subscribed {
-    /// Refuses what no feed would be opened for.
+    /// Validates the subscription by opening a feed with its filters.
     pub(crate) async fn check(&self, files: &Session) -> Result<()> {
         files
             .feed(self.query(Revision(self.since).into())?)
@@ -60,7 +61,7 @@ impl Subscribed {
         })
     }
 
-    /// The URL without user and password.
+    /// Returns the URL without its user name and password.
     pub(crate) fn public_url(&self) -> String {
         let (scheme, rest) = self.url.split_once("://").unwrap_or_default();
         let user_end = rest[..rest.find('/').unwrap_or(rest.len())].rfind('@');
@@ -83,7 +84,7 @@ impl Subscribed {
     }
 }
 
-/// A place in the feed, as it is stored.
+/// The stored form of a position in the change feed.
 #[derive(Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Position(u64, Option<u32>);
 
@@ -111,13 +112,15 @@ impl Position {
         Revision(self.0)
     }
 
-    /// Whether it is worth a commit of its own.
+    /// Returns whether this position is far enough ahead of `stored` to justify a commit that only
+    /// saves it.
     pub(crate) fn is_far_from(self, stored: Self) -> bool {
         self.0 >= stored.0 + STORED_EVERY
     }
 }
 
-/// Opens a feed; if what it was to begin with has been collected, at the oldest there is, and says so.
+/// Opens a feed. If the start position has been garbage-collected, starts at the oldest readable
+/// revision instead and also returns a description of the gap.
 pub(crate) async fn open_feed(
     files: &Session,
     mut query: FeedQuery,
@@ -132,20 +135,21 @@ pub(crate) async fn open_feed(
     let oldest = Revision(oldest.ok_or(gone)?);
     query.start = oldest.into();
     let gap = format!(
-        "history up to revision {oldest} was collected before it was read here; changes in it may have been missed"
+        "history up to revision {oldest} was garbage-collected before it was processed; \
+         some changes may have been missed"
     );
     tracing::warn!(gap, "automation has fallen behind");
     Ok((files.feed(query).await?, Some(gap)))
 }
 
-/// The CloudEvents of a subscription.
+/// Reads the changes that a subscription selects and converts them to CloudEvents.
 #[derive(nexus_macros::SendSync)]
 pub(crate) struct Events {
     ground: Arc<Ground>,
-    /// As the subscription's owner sees them.
+    /// A `Session` with the permissions of the subscription's owner.
     files: Session,
     feed: Feed,
-    /// Read and not yet sent, each with the position after it.
+    /// The events that have been read but not sent, each with the feed position that follows it.
     pub unsent: VecDeque<(Position, Value)>,
 }
 
@@ -169,7 +173,8 @@ impl Events {
         })
     }
 
-    /// If all is sent, waits so long for more; if there is still none, answers how far that holds.
+    /// Refills `unsent` if it is empty, waiting up to `wait` for changes. If none arrive, returns
+    /// the position up to which there is nothing to send.
     pub(crate) async fn fill(&mut self, wait: Duration) -> Result<Option<Position>> {
         if !self.unsent.is_empty() {
             return Ok(None);
@@ -192,17 +197,17 @@ impl Events {
     }
 }
 
-/// How a subscription is doing.
+/// The current status of a subscription.
 #[derive(Clone, Default)]
 pub(crate) struct Status {
     pub revision: Option<Revision>,
     pub retrying: usize,
     pub problem: Option<String>,
-    /// What it has missed.
+    /// A description of the history that the subscription missed, if any.
     gap: Option<String>,
 }
 
-/// The tasks of subscriptions, by name.
+/// The background tasks of subscriptions, by name.
 #[derive(Default)]
 pub(crate) struct Tasks(Mutex<HashMap<String, Task>>);
 
@@ -211,7 +216,7 @@ struct Task {
     shift: Arc<Shift>,
 }
 
-/// What a task has in common with whoever started it.
+/// The state that a task shares with the code that started it.
 #[derive(Default)]
 pub(crate) struct Shift {
     pub status: Mutex<Status>,
@@ -219,7 +224,8 @@ pub(crate) struct Shift {
 }
 
 impl Tasks {
-    /// Has `work` done until it ends well. After an error it begins again from what is stored.
+    /// Runs `work` in a task until it succeeds. After an error, `work` is called again with
+    /// backoff, and resumes from the stored progress.
     pub(crate) fn start<F>(&self, name: &str, work: impl Fn(Arc<Shift>) -> F + Send + 'static)
     where
         F: Future<Output = Result<()>> + Send,
@@ -234,10 +240,11 @@ impl Tasks {
                     return;
                 };
                 let before = own.status.lock().problem.replace(error.to_string());
-                // One that gets going and fails at once, as on a full disk, has not recovered.
+                // A task that starts and then fails immediately, for example on a full disk, has
+                // not recovered.
                 let had_recovered = before.is_none() && begun.elapsed() >= RECOVERED_AFTER;
                 let pause = next_pause.filter(|_| !had_recovered).unwrap_or_else(|| {
-                    tracing::warn!(%error, subscription, "nothing is sent for now");
+                    tracing::warn!(%error, subscription, "cannot send events; retrying");
                     PAUSE_MIN
                 });
                 own.stop
@@ -287,7 +294,7 @@ impl Task {
 
 pub(crate) fn taken(noun: &'static str, name: &str) -> Error {
     Error::already_exists(format!(
-        "there is such a {noun}; remove it, or take another name"
+        "the {noun} already exists; remove it or choose another name"
     ))
     .with("name", name)
 }

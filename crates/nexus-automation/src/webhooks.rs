@@ -1,4 +1,5 @@
-//! Webhooks: who has which. [`courier`] sends.
+//! Registration and management of webhooks, which post a zone's changes to a URL. [`courier`] sends
+//! the events.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +25,7 @@ mod ledger;
 use ledger::Ledger;
 
 const OF_ZONE_MAX: usize = 1_000;
-/// Of who is no administrator.
+/// The maximum number of webhooks for an owner who is not an administrator.
 const OF_OWNER_MAX: usize = 100;
 const DAY_SECONDS: u64 = 24 * 60 * 60;
 
@@ -33,7 +34,7 @@ struct Webhook {
     #[serde(flatten)]
     of: Subscribed,
     secret: Stored,
-    /// The one before, and until when it signs too.
+    /// The previous secret, and the time until which it is also used for signing.
     old_secret: Option<(Stored, i64)>,
 }
 
@@ -44,7 +45,7 @@ impl Webhook {
         self.secret.reseal(ground, &self.of.url) || old
     }
 
-    /// The secrets that sign at this time.
+    /// Returns the secrets that sign requests at the time `now`.
     fn secrets(&self, ground: &Ground, now: i64) -> Result<Vec<Secret>> {
         let old = self.old_secret.iter().filter(|(_, until)| now < *until);
         let stored = std::iter::once(&self.secret).chain(old.map(|(secret, _)| secret));
@@ -62,13 +63,14 @@ impl Registered for Webhook {
     const NOUN: &'static str = "webhook";
 }
 
-/// The webhooks of a zone. Each is seen and changed by whoever made it, and by administrators.
+/// The webhooks of a zone. A webhook can be viewed and changed only by its creator and by
+/// administrators.
 #[derive(nexus_macros::SendSync)]
 pub struct Webhooks {
     ground: Arc<Ground>,
     all: Register<Webhook>,
     tasks: Tasks,
-    /// Held while a task is replaced.
+    /// Held while a webhook's task is being replaced.
     changing: tokio::sync::Mutex<()>,
 }
 
@@ -105,13 +107,14 @@ impl Webhooks {
         match self.ground.is(files, &webhook.of.owner) || administers(files).await {
             true => Ok(webhook),
             false => Err(Error::denied(
-                "this webhook was made with another key; use that, or an administrator's",
+                "this webhook was created with a different API key; use that key or an \
+                 administrator's",
             )
             .with("name", name)),
         }
     }
 
-    /// Makes one, and tells its secret.
+    /// Creates a webhook. The result includes its signing secret.
     pub async fn create(&self, files: &Session, ask: CreateWebhook) -> Result<Subscription> {
         check_label(Webhook::NOUN, &ask.name)?;
         let of = Subscribed {
@@ -141,7 +144,8 @@ impl Webhooks {
                 .filter(|other| other.of.owner.actor == of.owner.actor);
             if all.len() >= OF_ZONE_MAX || own.count() >= own_max {
                 return Err(Error::limit(
-                    "a zone has at most 1000 webhooks, and a user 100; remove some",
+                    "a zone can have at most 1000 webhooks, and a user at most 100; \
+                     remove one first",
                 ));
             }
             Ok(Webhook {
@@ -159,7 +163,7 @@ impl Webhooks {
         })
     }
 
-    /// Those that the caller may see.
+    /// Lists the webhooks that the caller may see.
     pub async fn list(&self, files: &Session) -> Result<Vec<Subscription>> {
         let (sees_all, all) = (administers(files).await, self.all.all());
         let seen = all
@@ -170,7 +174,7 @@ impl Webhooks {
             .collect())
     }
 
-    /// Ends one.
+    /// Stops and removes a webhook.
     pub async fn remove(&self, files: &Session, name: &str) -> Result<Subscription> {
         let _alone = self.changing.lock().await;
         let (webhook, status) = (self.find(files, name).await?, self.tasks.status(name));
@@ -186,12 +190,14 @@ impl Webhooks {
         Ok(webhook.of.told(name, status))
     }
 
-    /// Gives one a new secret, and tells that.
+    /// Replaces a webhook's signing secret. The result includes the new secret.
     pub async fn rotate(&self, files: &Session, ask: RotateWebhookSecret) -> Result<Subscription> {
         check_may_change(files)?;
         let overlap = ask.overlap_seconds.unwrap_or(DAY_SECONDS);
         if overlap > 30 * DAY_SECONDS {
-            return Err(Error::invalid("the old secret signs for 30 days at most"));
+            return Err(Error::invalid(
+                "the overlap during which the old secret stays valid cannot exceed 30 days",
+            ));
         }
         let _alone = self.changing.lock().await;
         let (old, status) = (
@@ -200,7 +206,7 @@ impl Webhooks {
         );
         let (secret, url) = (Secret::new(&self.ground), &old.of.url);
         let until = later(self.ground.now(), Duration::from_secs(overlap));
-        // One whose master key is lost signs no more.
+        // An old secret whose master key is lost cannot sign, so it is dropped.
         let opens = old.secret.open(&self.ground, url).is_ok();
         let new = Webhook {
             of: old.of.clone(),
@@ -216,7 +222,7 @@ impl Webhooks {
         })
     }
 
-    /// Switches one on, and has it send again what is asked for.
+    /// Re-enables a webhook and resends the requested events.
     pub async fn replay(&self, files: &Session, ask: ReplayWebhook) -> Result<Subscription> {
         check_may_change(files)?;
         let _alone = self.changing.lock().await;
@@ -244,7 +250,7 @@ impl Webhooks {
         told
     }
 
-    /// What was sent to one.
+    /// Returns one page of a webhook's deliveries.
     pub async fn deliveries(&self, files: &Session, ask: ListDeliveries) -> Result<DeliveryPage> {
         let webhook = self.find(files, &ask.name).await?;
         ledger::page(

@@ -1,5 +1,6 @@
-//! Workflows: enabling and listing them. [`runs`] has what callers ask of their runs, [`engine`] decides what runs when, and
-//! [`runner`] does the steps.
+//! Enables, disables and lists workflows. [`runs`] contains the API operations on executions,
+//! [`engine`] schedules executions, and [`runner`] performs their steps. In this crate's
+//! identifiers, "run" usually means one execution of a workflow.
 
 use std::sync::Arc;
 
@@ -55,9 +56,9 @@ pub struct Workflows {
     ground: Arc<Ground>,
     catalog: Arc<Catalog>,
     engine: Arc<EngineHandle>,
-    /// Deletes runs whose history retention has collected.
+    /// The task that deletes executions whose history was removed by retention.
     expiring: parking_lot::Mutex<Option<AbortOnDropHandle<()>>>,
-    /// Held while one is enabled or disabled.
+    /// Held while a workflow is being enabled or disabled.
     changing: tokio::sync::Mutex<()>,
 }
 
@@ -94,13 +95,15 @@ impl Workflows {
         self.engine.close().await;
     }
 
-    /// Whether the zone has to stay open for them, though nobody asks anything.
+    /// Returns whether the zone must stay open without any requests, because an execution is
+    /// unfinished or a workflow is scheduled.
     #[must_use]
     pub fn are_busy(&self) -> bool {
         self.engine.is_busy()
     }
 
-    /// Enables a workflow that the caller may change, with the caller's rights.
+    /// Enables a workflow, which then runs with the caller's permissions. The caller must be
+    /// allowed to write the workflow's file.
     pub async fn enable(&self, files: &Session, ask: EnableWorkflow) -> Result<Workflow> {
         let (owner, path) = (
             self.ground.owner(files)?,
@@ -162,11 +165,13 @@ impl Workflows {
         })
     }
 
-    /// Refuses what would fail at each run, or use what its owner may not.
+    /// Rejects a workflow that would fail on every execution, or that uses something its owner may
+    /// not use.
     async fn check_allowed(&self, files: &Session, workflow: &Definition) -> Result<()> {
         if !workflow.source.secrets.is_empty() && !administers(files).await {
             return Err(Error::denied(
-                "a workflow with `secrets` can read them, so an administrator has to enable it",
+                "only an administrator can enable a workflow that uses `secrets`, because \
+                 the workflow can read them",
             ));
         }
         if workflow
@@ -175,7 +180,7 @@ impl Workflows {
             .is_some_and(|it| it.next_after(self.ground.now()).is_none())
         {
             return Err(Error::invalid(
-                "no time to come fits its `cron`; check the day and the month",
+                "the `cron` expression matches no future time; check the day and the month",
             ));
         }
         for name in &workflow.source.secrets {
@@ -191,7 +196,7 @@ impl Workflows {
         Ok(())
     }
 
-    /// Disables one: its owner may, and whoever may change its file.
+    /// Disables a workflow. The caller must be its owner or be allowed to write its file.
     pub async fn disable(&self, files: &Session, workflow: &str) -> Result<Workflow> {
         let path = self.find(files, workflow).await?;
         let _alone = self.changing.lock().await;
@@ -211,7 +216,8 @@ impl Workflows {
         self.told(files, &path).await
     }
 
-    /// Says where `run` steps are allowed, after a change of that.
+    /// Allows or forbids `run` steps in a directory, if the request names one. Returns the
+    /// directories in which they are allowed.
     pub async fn allow_commands(
         &self,
         files: &Session,
@@ -233,7 +239,7 @@ impl Workflows {
         })
     }
 
-    /// Those that the caller may read.
+    /// Lists the workflows that the caller may read.
     pub async fn list(&self, files: &Session, ask: ListWorkflows) -> Result<Vec<Workflow>> {
         let mut told = Vec::new();
         for path in self
@@ -245,7 +251,8 @@ impl Workflows {
         Ok(told)
     }
 
-    /// Of the files below a directory, and of those that are enabled though their files are gone.
+    /// Returns the paths of the workflow files under `directory`, including enabled workflows whose
+    /// files have been deleted.
     async fn paths(&self, files: &Session, directory: &str) -> Result<Vec<String>> {
         let directory = normalize(directory)?;
         let query = GlobQuery {
@@ -262,7 +269,7 @@ impl Workflows {
             paths.push(entry.path);
             if paths.len() > LISTED_MAX {
                 return Err(Error::limit(
-                    "there are too many workflows for one list; name a directory",
+                    "too many workflows to list; specify a directory to narrow the list",
                 ));
             }
         }
@@ -272,7 +279,8 @@ impl Workflows {
         Ok(paths)
     }
 
-    /// The paths of such enabled workflows that the caller may read.
+    /// Returns the paths of the enabled workflows that match the predicate and that the caller may
+    /// read.
     async fn readable(&self, files: &Session, such: impl Fn(&str) -> bool) -> Vec<String> {
         let mut paths = Vec::new();
         for path in self.catalog.rows.all().keys() {
@@ -283,7 +291,8 @@ impl Workflows {
         paths
     }
 
-    /// The path of a workflow that is given by path or by name. One that is enabled goes before those that are not.
+    /// Resolves a workflow's path or name to its path. Enabled workflows take precedence over
+    /// disabled ones with the same name.
     async fn find(&self, files: &Session, given: &str) -> Result<String> {
         if given.starts_with('/') {
             return normalize(given).map(str::to_owned);
@@ -296,11 +305,12 @@ impl Workflows {
         match &found[..] {
             [path] => Ok(path.clone()),
             [] => Err(Error::not_found(
-                "there is no such workflow; `nexus workflow list` tells which there are",
+                "workflow not found; `nexus workflows list` shows the available workflows",
             )
             .with("name", given.escape_debug())),
             [one, other, ..] => Err(Error::invalid(format!(
-                "several workflows have this name, like {one} and {other}; give a path"
+                "several workflows have this name, including {one} and {other}; specify a \
+                 path"
             ))),
         }
     }
@@ -341,7 +351,7 @@ impl Workflows {
     }
 }
 
-/// What its file says of a workflow, as of one that is not enabled.
+/// Describes a workflow from its definition alone, with the state set to disabled.
 fn described(path: &str, definition: Option<&Definition>) -> Workflow {
     Workflow {
         path: path.to_owned(),

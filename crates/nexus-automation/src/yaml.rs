@@ -1,4 +1,5 @@
-//! YAML that people write: how it is read, and what is said when it cannot be.
+//! Parses the YAML files that users write (workflows and plugin manifests), and turns parser errors
+//! into helpful messages.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -11,27 +12,30 @@ use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
 use serde::de::{DeserializeOwned, Error as _, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
-/// It has to fit the row that keeps it.
+/// The maximum size of a file. A workflow's text must fit in the row that stores it.
 const BYTES_MAX: u64 = 24 << 10;
 
-/// What the parser says, and what that means for who has typed it.
+/// Fragments of the parser's error messages, each with a clearer replacement.
 const PLAINER: [(&str, &str); 4] = [
     (
         "expected mapping start",
-        "keys with values belong here, like `manual: true`, or `{}` for none",
+        "expected keys with values, such as `manual: true`, or `{}` for none",
     ),
     (
         "unknown anchor",
-        "a value that begins with `*` is an alias in YAML; put it in quotes",
+        "a value that begins with `*` is an alias in YAML; put the value in quotes",
     ),
     (
         "expected string scalar",
-        "one text belongs here; put one that begins with `{` or `[` in quotes",
+        "expected a single string; put a value that begins with `{` or `[` in quotes",
     ),
-    ("DuplicateKeyPolicy", "a key is there twice; leave one out"),
+    (
+        "DuplicateKeyPolicy",
+        "duplicate key; remove one of the entries",
+    ),
 ];
 
-/// Keys that other programs have, and what they are called here.
+/// Keys from other workflow systems, each with its equivalent in Nexus.
 const ELSEWHERE: [(&str, &str); 5] = [
     ("name", "description"),
     ("jobs", "steps"),
@@ -40,16 +44,16 @@ const ELSEWHERE: [(&str, &str); 5] = [
     ("id", "name"),
 ];
 
-/// The text of a file, and its etag.
+/// Returns the text and the etag of a file.
 pub(crate) async fn text_of(files: &Session, path: &str) -> Result<(String, String)> {
     let FileBytes { stat, bytes } = files.read_range(path, At::Latest, 0..BYTES_MAX).await?;
     if stat.size > BYTES_MAX {
-        let message =
-            "this file has at most 24 KiB; put long texts and scripts into files of their own";
+        let message = "the file exceeds 24 KiB; move long text and scripts into separate files";
         return Err(Error::limit(message).with("path", path));
     }
     let text = nexus_text::decode(&bytes).ok_or_else(|| {
-        Error::invalid("this file is no text in UTF-8 or UTF-16; save it so").with("path", path)
+        Error::invalid("the file is not UTF-8 or UTF-16 text; save it in one of these encodings")
+            .with("path", path)
     })?;
     Ok((
         text,
@@ -58,7 +62,7 @@ pub(crate) async fn text_of(files: &Session, path: &str) -> Result<(String, Stri
 }
 
 pub(crate) fn parse<T: DeserializeOwned>(path: &str, text: &str) -> Result<T> {
-    // What aliases expand to counts too.
+    // The budget also counts the expansion of aliases.
     let budget = serde_saphyr::budget! { max_total_scalar_bytes: 64 << 10, max_nodes: 10_000, max_depth: 32 };
     let options =
         serde_saphyr::options! { strict_booleans: true, with_snippet: false, budget: budget };
@@ -86,7 +90,8 @@ pub(crate) fn parse<T: DeserializeOwned>(path: &str, text: &str) -> Result<T> {
     })
 }
 
-/// A word that is none of the known ones, with the nearest of these.
+/// Formats an unknown word for an error message, with the closest known word and the list of all
+/// known words.
 pub(crate) fn unknown<'k>(word: &str, known: impl IntoIterator<Item = &'k str>) -> String {
     let known: Vec<_> = known.into_iter().collect();
     let word = crate::ground::beginning(word, 100);
@@ -97,14 +102,14 @@ pub(crate) fn unknown<'k>(word: &str, known: impl IntoIterator<Item = &'k str>) 
     let word = word.escape_debug();
     match known.iter().max_by_key(likeness) {
         Some(nearest) => format!(
-            "`{word}`; the nearest is `{nearest}`, of: {}",
+            "`{word}`; the closest match is `{nearest}` (expected one of: {})",
             known.join(", ")
         ),
-        None => format!("`{word}`; there are none here"),
+        None => format!("`{word}`; none are defined"),
     }
 }
 
-/// A length of time like `90s` or `2h 30m`, up to a year.
+/// A duration such as `90s` or `2h 30m`, of at most one year.
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) struct Length(pub Duration);
@@ -120,22 +125,23 @@ impl TryFrom<String> for Length {
         let length =
             length.filter(|length| !length.is_zero() && *length <= Duration::from_hours(366 * 24));
         length.map(Self).ok_or(
-            "write a length of time with its unit, like 500ms, 90s, 10m, 12h or 30d, up to a year",
+            "invalid duration; expected a number with a unit, such as 500ms, 90s, 10m, \
+             12h or 30d, of at most one year",
         )
     }
 }
 
-/// A switch that is on when it is named, unless it says `false`.
+/// Deserialises a flag that is true when its key is present, unless the value is `false`.
 pub(crate) fn named<'de, D: Deserializer<'de>>(from: D) -> Result<bool, D::Error> {
     Ok(Option::<bool>::deserialize(from)?.unwrap_or(true))
 }
 
-/// One text, or a list of them.
+/// Deserialises a single string or a list of strings.
 pub(crate) fn texts<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Error> {
     short(from)
 }
 
-/// A thing as a whole, or only the texts that are the main part of it.
+/// Deserialises either the full form of a value, or a shorthand that gives only its main strings.
 pub(crate) fn short<'de, D: Deserializer<'de>, T: Deserialize<'de> + From<Vec<String>>>(
     from: D,
 ) -> Result<T, D::Error> {
@@ -145,7 +151,7 @@ pub(crate) fn short<'de, D: Deserializer<'de>, T: Deserialize<'de> + From<Vec<St
         type Value = T;
 
         fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-            f.write_str("a text or a list of texts")
+            f.write_str("a string or a list of strings")
         }
 
         fn visit_str<E>(self, text: &str) -> Result<T, E> {
@@ -164,7 +170,7 @@ pub(crate) fn short<'de, D: Deserializer<'de>, T: Deserialize<'de> + From<Vec<St
     from.deserialize_any(Either(PhantomData))
 }
 
-/// One kind of change, or a list of them.
+/// Deserialises a single kind of change or a list of kinds.
 pub(crate) fn kinds<'de, D: Deserializer<'de>>(
     from: D,
 ) -> Result<Vec<nexus_fs::ChangeKind>, D::Error> {

@@ -1,4 +1,4 @@
-//! What kind of place an address of IP is.
+//! Classifies IP addresses as global, internal or cloud metadata, for the outbound allow list.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -6,18 +6,18 @@ use ipnet::{Ipv4Net, Ipv6Net};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Class {
-    /// On the internet.
+    /// An address on the public internet.
     Global,
-    /// Private, loopback, or set aside for anything else.
+    /// A private, loopback or otherwise reserved address.
     Internal,
-    /// Where a cloud hands a machine its credentials.
+    /// A cloud metadata service, which gives a machine its credentials.
     Metadata,
 }
 
 const METADATA_V4: [Ipv4Addr; 5] = [
     Ipv4Addr::new(169, 254, 169, 254),
-    Ipv4Addr::new(169, 254, 170, 2),   // tasks of ECS
-    Ipv4Addr::new(169, 254, 170, 23),  // pods of EKS
+    Ipv4Addr::new(169, 254, 170, 2),   // ECS tasks
+    Ipv4Addr::new(169, 254, 170, 23),  // EKS pods
     Ipv4Addr::new(100, 100, 100, 200), // Alibaba
     Ipv4Addr::new(168, 63, 129, 16),   // Azure
 ];
@@ -30,13 +30,13 @@ const METADATA_V6: [Ipv6Addr; 2] = [
 const INTERNAL_V4: [Ipv4Net; 14] = [
     v4(0, 0, 0, 8),
     v4(10, 0, 0, 8),
-    v4(100, 64, 0, 10), // carriers' NAT
+    v4(100, 64, 0, 10), // carrier-grade NAT
     v4(127, 0, 0, 8),
     v4(169, 254, 0, 16),
     v4(172, 16, 0, 12),
     v4(192, 0, 0, 24),   // protocols
     v4(192, 0, 2, 24),   // documentation
-    v4(192, 88, 99, 24), // relays of 6to4
+    v4(192, 88, 99, 24), // 6to4 relays
     v4(192, 168, 0, 16),
     v4(198, 18, 0, 15),   // benchmarks
     v4(198, 51, 100, 24), // documentation
@@ -44,7 +44,7 @@ const INTERNAL_V4: [Ipv4Net; 14] = [
     v4(224, 0, 0, 3),     // multicast, reserved, broadcast
 ];
 
-/// No address outside it is global.
+/// The global unicast range. No IPv6 address outside it is global.
 const UNICAST_V6: Ipv6Net = v6(0x2000, 0, 3);
 
 const INTERNAL_V6: [Ipv6Net; 3] = [
@@ -76,7 +76,7 @@ pub(crate) fn class(address: IpAddr) -> Class {
     }
 }
 
-/// The address of IPv4 that a mapped one, one of NAT64 or one of 6to4 leads to.
+/// Returns the IPv4 address that is embedded in an IPv4-mapped, NAT64 or 6to4 address.
 fn carried(address: Ipv6Addr) -> Option<Ipv4Addr> {
     match address.segments() {
         [0, 0, 0, 0, 0, 0xffff, high, low]

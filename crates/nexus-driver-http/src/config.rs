@@ -1,4 +1,5 @@
-//! The setting `outbound.hosts`, and what follows from it. Nothing here touches the network.
+//! Parses the setting `outbound.hosts` and matches hosts against it. This module does not use the
+//! network.
 
 use std::net::IpAddr;
 use std::str::FromStr;
@@ -9,17 +10,18 @@ use url::Host;
 
 use crate::address::{Class, class};
 
-/// The hosts that a node may ask: a list with commas. Empty, or `none`, allows nothing.
+/// The hosts to which a node may send requests, parsed from a comma-separated list. An empty list,
+/// or `none`, allows no host.
 ///
 /// | entry | allows |
 /// | --- | --- |
 /// | `public` | every host whose addresses are all global |
-/// | `*.example.com` | the same, of the names below `example.com` |
-/// | `example.com` | that name, also at a private or loopback address |
-/// | `127.0.0.1`, `[::1]`, `10.0.0.0/8` | those addresses, by whatever name |
+/// | `*.example.com` | every subdomain of `example.com` whose addresses are all global |
+/// | `example.com` | that name, even if it resolves to a private or loopback address |
+/// | `127.0.0.1`, `[::1]`, `10.0.0.0/8` | those addresses, under any name |
 ///
-/// A name or an address may have a port, as `localhost:9000`; without one, every port is allowed. The address of a
-/// cloud's metadata is allowed only by an entry that is that very address.
+/// A name or an address may include a port, as in `localhost:9000`. Without a port, every port is
+/// allowed. A cloud metadata address is allowed only by an entry for exactly that address.
 #[derive(Clone, Debug, Default)]
 pub struct AllowedHosts(Vec<Entry>);
 
@@ -32,7 +34,7 @@ struct Entry {
 #[derive(Clone, Debug)]
 enum Hosts {
     Public,
-    /// With its leading dot.
+    /// A domain suffix, including its leading dot.
     Below(String),
     Name(String),
     Net(IpNet),
@@ -49,10 +51,11 @@ impl FromStr for AllowedHosts {
         let entries = texts.filter(|text| !text.is_empty()).map(|text| {
             Entry::parse(text).ok_or_else(|| {
                 Error::invalid(
-                    "the setting outbound.hosts is `none`, or a list with commas of entries like public, \
-                     example.com, *.example.com, localhost:9000, 127.0.0.1, [::1]:80 and 10.0.0.0/8",
+                    "invalid entry in outbound.hosts; expected `none`, or a \
+                     comma-separated list of entries such as public, example.com, \
+                     *.example.com, localhost:9000, 127.0.0.1, [::1]:80 and 10.0.0.0/8",
                 )
-                // An address with a password may have been pasted.
+                // Omit everything before `@`, in case a URL with a password was pasted.
                 .with("entry", text.rsplit('@').next().unwrap_or(text))
             })
         });
@@ -99,7 +102,8 @@ fn undotted(name: &str) -> &str {
 }
 
 impl AllowedHosts {
-    /// Whether an entry names this port. All other ports are treated alike.
+    /// Returns whether any entry names this port. All ports that no entry names share the same
+    /// rules.
     pub(crate) fn names_port(&self, port: u16) -> bool {
         self.0.iter().any(|entry| entry.port == Some(port))
     }
@@ -111,12 +115,13 @@ impl AllowedHosts {
     }
 }
 
-/// The entries that hold for one port.
+/// The entries that apply to one port.
 #[derive(Clone)]
 pub(crate) struct AllowedAtPort(Vec<Hosts>);
 
 impl AllowedAtPort {
-    /// For a name: whether there are addresses at which it would be allowed.
+    /// Returns whether the host could be allowed. For a name, the result also depends on the
+    /// addresses that it later resolves to.
     pub(crate) fn may_allow(&self, host: &Host<&str>) -> bool {
         let literal = |address: IpAddr| !self.among(None, &[address]).is_empty();
         match *host {
@@ -126,7 +131,7 @@ impl AllowedAtPort {
         }
     }
 
-    /// Those of a host's addresses that may be connected to.
+    /// Returns the subset of a host's addresses to which connections are allowed.
     pub(crate) fn among(&self, name: Option<&str>, addresses: &[IpAddr]) -> Vec<IpAddr> {
         let all_global = addresses.iter().all(|one| class(*one) == Class::Global);
         let allows = |hosts: &Hosts, address: IpAddr| match hosts {

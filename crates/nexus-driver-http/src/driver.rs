@@ -1,4 +1,4 @@
-//! The client, and the resolver that guards each of its connections.
+//! The HTTP client, and the DNS resolver that checks each connection against the allowed hosts.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
@@ -17,30 +17,31 @@ use crate::error::{Refusal, lost, refused};
 
 const IDLE_CONNECTIONS_PER_HOST: usize = 8;
 
-/// Asks the hosts that are allowed, and no others: not through a proxy, nor after a redirect.
+/// An HTTP client that connects only to allowed hosts. It does not use proxies or follow redirects.
 pub struct GuardedClient {
     hosts: AllowedHosts,
     clients: Mutex<HashMap<Route, Client>>,
 }
 
-/// A resolver is not told the port, so each port that the setting names has a client of its own.
+/// The key of a cached client. A resolver does not receive the port, so each port that the setting
+/// names needs its own client.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 struct Route {
     tls: bool,
     named_port: Option<u16>,
 }
 
-/// An address that has passed the check.
+/// A URL that has passed the check against the allowed hosts.
 struct Target {
     url: Url,
-    /// Host and port: all of it that an error may have.
+    /// The host and port, which are the only parts of the URL that an error may include.
     place: String,
     route: Route,
     allowed: AllowedAtPort,
 }
 
 impl GuardedClient {
-    /// Nothing is loaded or connected before the first request.
+    /// Creates a client. It loads no certificates and opens no connections until the first request.
     #[must_use]
     pub fn new(hosts: AllowedHosts) -> Self {
         Self {
@@ -60,11 +61,12 @@ impl GuardedClient {
         };
         let place = format!("{host}:{port}");
         if !url.username().is_empty() || url.password().is_some() {
-            let why = "an address may have no user or password; send them in a header";
+            let why =
+                "the URL must not contain a user name or password; send credentials in a header";
             return Err(Error::invalid(why).with("host", place));
         }
-        // A literal address never comes to the resolver (`HttpConnector::call_async` of hyper-util), so this is its
-        // only check. `Url` has brought it to one spelling.
+        // An IP literal bypasses the resolver (see `HttpConnector::call_async` in hyper-util), so
+        // this is its only check. `Url` has already normalised it.
         let allowed = self.hosts.at_port(port);
         if !allowed.may_allow(&host) {
             return Err(refused(&place));
@@ -87,10 +89,10 @@ impl GuardedClient {
             return Ok(client.clone());
         }
         let resolver = Resolver(target.allowed.clone());
-        // It reads the system's certificates from the disk.
+        // Building a client reads the system's certificates from disk, which blocks.
         let made = tokio::task::spawn_blocking(move || new_client(route.tls, resolver)).await;
         let client = made.map_err(|why| {
-            Error::unavailable("no client of HTTP can be made; try again").because(why)
+            Error::unavailable("cannot create the HTTP client; try again").because(why)
         })??;
         Ok(self.clients.lock().entry(route).or_insert(client).clone())
     }
@@ -132,13 +134,13 @@ impl HttpClient for GuardedClient {
         if !request.body.is_empty() {
             *outgoing.body_mut() = Some(request.body.into());
         } else if [Method::POST, Method::PUT, Method::PATCH].contains(outgoing.method()) {
-            // Some servers answer 411 without it.
+            // Some servers respond with 411 if `Content-Length` is missing.
             outgoing.headers_mut().insert(CONTENT_LENGTH, 0.into());
         }
         let asking = self.ask(&target, outgoing, request.answer_bytes_max);
         let answer = tokio::time::timeout(request.timeout, asking).await;
         answer.map_err(|_| {
-            Error::unavailable("the server did not answer in time; check that it works")
+            Error::unavailable("the request timed out; check that the server is working")
                 .with("host", &target.place)
                 .with("timeout", format_args!("{:?}", request.timeout))
                 .outcome_unknown()
@@ -147,7 +149,7 @@ impl HttpClient for GuardedClient {
 }
 
 fn new_client(tls: bool, resolver: Resolver) -> Result<Client> {
-    // It fails if there is one already.
+    // Installation fails if a provider is already installed, which is harmless.
     #[expect(
         deprecated,
         reason = "ring is the one provider here, and has no post-quantum algorithms"
@@ -161,11 +163,11 @@ fn new_client(tls: bool, resolver: Resolver) -> Result<Client> {
         .pool_max_idle_per_host(IDLE_CONNECTIONS_PER_HOST)
         .user_agent(concat!("nexus/", env!("CARGO_PKG_VERSION")));
     if !tls {
-        // Else `build` fails on a machine without certificates.
+        // Otherwise `build` fails on a machine that has no CA certificates.
         builder = builder.tls_certs_only([]);
     }
     builder.build().map_err(|why| {
-        Error::unavailable("no client of HTTPS can be made; install the system's certificates")
+        Error::unavailable("cannot create the HTTPS client; install the system's CA certificates")
             .because(why)
     })
 }
@@ -173,24 +175,29 @@ fn new_client(tls: bool, resolver: Resolver) -> Result<Client> {
 fn method(name: &str) -> Result<Method> {
     let method = name.parse().ok().filter(|it| *it != Method::CONNECT);
     method.ok_or_else(|| {
-        Error::invalid("this method of HTTP cannot be sent; use one like GET or POST")
+        Error::invalid("invalid or unsupported HTTP method; use, for example, GET or POST")
             .with("method", name.escape_debug())
     })
 }
 
-/// No error has a header's value, which may be a secret.
+/// Validates the request's headers. Errors never include a header's value, which may be a secret.
 fn headers(given: &[(String, String)]) -> Result<HeaderMap> {
     let mut headers = HeaderMap::new();
     for (name, value) in given {
-        let name: HeaderName = name.parse().map_err(|_| {
-            Error::invalid("the name of a header is not valid; use letters, digits and hyphens")
-        })?;
+        let name: HeaderName = name
+            .parse()
+            .map_err(|_| Error::invalid("invalid header name; use letters, digits and hyphens"))?;
         let invalid = |why: &'static str| Error::invalid(why).with("header", &name);
         if [HOST, CONTENT_LENGTH, TRANSFER_ENCODING].contains(&name) {
-            return Err(invalid("the node sets this header itself; leave it out"));
+            return Err(invalid(
+                "the node sets this header itself; remove it from the request",
+            ));
         }
         let value = value.parse().map_err(|_| {
-            invalid("a header has a line break or another control character; take it out")
+            invalid(
+                "the header's value contains a line break or another control character; \
+                 remove that character",
+            )
         })?;
         let added = headers.try_append(&name, value);
         added.map_err(|_| invalid("the request has too many headers; send fewer"))?;
@@ -198,7 +205,8 @@ fn headers(given: &[(String, String)]) -> Result<HeaderMap> {
     Ok(headers)
 }
 
-/// A connection is made to the very addresses that were checked, so a name gains nothing by changing them.
+/// A resolver that returns only allowed addresses. The connection uses exactly the addresses that
+/// were checked, which prevents DNS rebinding.
 struct Resolver(AllowedAtPort);
 
 impl Resolve for Resolver {

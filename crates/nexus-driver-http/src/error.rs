@@ -1,18 +1,20 @@
-//! Why a request failed, with no more of its address than host and port.
+//! Errors for failed HTTP requests. They include only the host and port of the URL, because the
+//! rest may be secret.
 
 use std::error::Error as _;
 
 use nexus_kernel::Error;
 
-/// How the resolver's refusal travels through reqwest.
+/// The error with which the resolver reports a forbidden host through reqwest.
 #[derive(Debug, thiserror::Error)]
 #[error("no address of this name is allowed")]
 pub(crate) struct Refusal;
 
 pub(crate) fn refused(place: &str) -> Error {
     Error::denied(
-        "the node may not reach this host; its operator can allow it in the setting outbound.hosts, \
-         where a private or local one has to be listed by its exact name, address or net",
+        "the node is not allowed to connect to this host; an operator can add it to the \
+         setting outbound.hosts, where a private or local host must be listed by its \
+         exact name, address or network",
     )
     .with("host", place)
 }
@@ -25,10 +27,13 @@ pub(crate) fn lost(place: &str, why: reqwest::Error) -> Error {
     }
     let error = match why.is_connect() {
         true => Error::unavailable(
-            "the server cannot be reached; check its address, its certificate and that it runs",
+            "cannot connect to the server; check the URL, the server's certificate and \
+             that the server is running",
         ),
-        false => Error::unavailable("the server gave no whole answer of HTTP; check that it works")
-            .outcome_unknown(),
+        false => Error::unavailable(
+            "the server did not send a complete HTTP response; check that it is working",
+        )
+        .outcome_unknown(),
     };
     let cause = causes().last().map_or(why.to_string(), ToString::to_string);
     error.with("host", place).with("cause", cause).because(why)

@@ -1,5 +1,5 @@
-//! A client of HTTP for addresses that users name, which reaches only the hosts that the node's operator allows.
-//! This crate is meant for users who embed Nexus.
+//! An HTTP client for URLs that users supply. It connects only to the hosts that the node's
+//! operator allows. This crate is meant for users who embed Nexus.
 #![deny(missing_docs)]
 
 mod address;

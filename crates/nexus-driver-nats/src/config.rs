@@ -1,4 +1,4 @@
-//! The address of a topic.
+//! Parses a NATS URL into its server, subject and credentials.
 
 use async_nats::Subject;
 use nexus_kernel::{Error, Result};
@@ -6,11 +6,12 @@ use percent_encoding::percent_decode_str;
 use url::Url;
 
 const USUAL_PORT: u16 = 4222;
-/// With the inbox for the answer it has to fit a line of the protocol, which has 4096 bytes.
+/// The subject and the reply inbox together must fit in a protocol line of 4096 bytes.
 const SUBJECT_BYTES_MAX: usize = 1024;
 
 pub(crate) struct Address {
-    /// Scheme, host and port. Credentials are kept apart, so that neither errors nor the library's logs have them.
+    /// The scheme, host and port. Credentials are stored separately, so that they appear neither in
+    /// errors nor in the NATS library's logs.
     pub(crate) server: String,
     pub(crate) subject: Subject,
     pub(crate) credentials: Credentials,
@@ -39,7 +40,8 @@ impl Address {
                 password: decoded(password)?,
             },
         };
-        // The `@` that ends a password is here if the password has a slash.
+        // If a password contains an unescaped slash, the `@` that ends it is parsed as part of the
+        // path.
         if url.path().contains('@') {
             return Err(malformed());
         }
@@ -51,7 +53,8 @@ impl Address {
     }
 }
 
-/// What begins with `$` is an order to the server, such as to delete a stream.
+/// Validates a subject. Subjects that begin with `$` are rejected because they are server commands,
+/// such as deleting a stream.
 fn subject(text: String) -> Result<Subject> {
     let is_wrong = |c: char| c.is_whitespace() || c.is_control() || c == '*' || c == '>';
     if text.len() > SUBJECT_BYTES_MAX
@@ -60,8 +63,8 @@ fn subject(text: String) -> Result<Subject> {
         || text.split('.').any(str::is_empty)
     {
         return Err(Error::invalid(
-            "an address of NATS ends with a subject like /nexus.events: words between dots, at most 1024 bytes, \
-             without spaces, wildcards or a leading $",
+            "invalid NATS subject; the URL must end in dot-separated words such as \
+             /nexus.events, of at most 1024 bytes, without spaces, wildcards or a leading $",
         ));
     }
     Ok(text.into())
@@ -74,7 +77,8 @@ fn decoded(text: &str) -> Result<String> {
 
 fn malformed() -> Error {
     Error::invalid(
-        "an address of NATS is like nats://host:4222/subject or tls://host:4222/subject, maybe with \
-         user:password@ or token@ before the host; write signs in those as in any URL, / as %2F",
+        "invalid NATS URL; expected nats://host:4222/subject or tls://host:4222/subject, \
+         optionally with user:password@ or token@ before the host; percent-encode special \
+         characters in credentials (/ as %2F)",
     )
 }

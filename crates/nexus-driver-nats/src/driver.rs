@@ -1,4 +1,4 @@
-//! Connecting and publishing.
+//! Connects to a NATS server and publishes messages to a JetStream subject.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,24 +17,26 @@ use tokio::time::timeout;
 use crate::config::{Address, Credentials};
 use crate::error::{no_stream, not_connected, not_stored, silent};
 
-/// For a connection, and for each message.
+/// The timeout for connecting, and for the acknowledgement of each message.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(5);
 const NAMES_STREAM_WITHIN: Duration = Duration::from_secs(2);
 const CONTENT_TYPE: &str = "application/cloudevents+json";
 
-/// Connects to `nats://[user:password@|token@]host[:port]/subject`, or the same with `tls://`, and to no other server
-/// of its cluster.
+/// Connects to `nats://[user:password@|token@]host[:port]/subject`, or to the same URL with
+/// `tls://`. Other servers of the NATS cluster are never contacted.
 ///
-/// The topic outlives its connection. A message that is sent again within the stream's window for duplicates, which
-/// is usually two minutes, is stored once.
+/// The returned topic reconnects when its connection is lost. A message that is sent again within
+/// the stream's duplicate window, usually two minutes, is stored only once.
 ///
 /// # Errors
 ///
-/// `InvalidArgument` for what is no such address; `Unavailable`, also for a subject that no stream stores.
+/// Returns `InvalidArgument` for a malformed URL. Returns `Unavailable` if the connection fails or
+/// no stream stores the subject.
 pub async fn connect(url: &str) -> Result<Arc<dyn Topic>> {
     let address = Address::parse(url)?;
     let context = open(&address).await?;
-    // A user who may only publish gets no answer to this, and learns of a missing stream by the first message.
+    // A user who may only publish gets no response to this request, and discovers a missing stream
+    // when the first message fails.
     let stream = context.stream_by_subject(address.subject.as_str());
     if let Ok(Err(why)) = timeout(NAMES_STREAM_WITHIN, stream).await
         && why.kind() == GetStreamByNameErrorKind::NotFound
@@ -55,7 +57,8 @@ async fn open(address: &Address) -> Result<Context> {
             ConnectOptions::with_user_and_password(name, password)
         }
     };
-    // Else the library tries for ever, even after its client is dropped (`handle_reconnect`). 0 means no limit.
+    // Otherwise the library reconnects forever, even after its client is dropped (see
+    // `handle_reconnect`). A value of 0 would mean no limit.
     let options = options.max_reconnects(1);
     let options = options.name("nexus").ignore_discovered_servers();
     let client = timeout(ANSWERS_WITHIN, Box::pin(options.connect(&address.server))).await;
@@ -66,7 +69,7 @@ async fn open(address: &Address) -> Result<Context> {
 
 struct NatsTopic {
     address: Address,
-    /// `None` after a failure.
+    /// The current connection, or `None` after a failure.
     context: Mutex<Option<Context>>,
 }
 
@@ -102,7 +105,8 @@ impl Topic for NatsTopic {
     async fn publish(&self, messages: Vec<Message>) -> Result<()> {
         let headers: Vec<_> = messages.iter().map(headers).collect::<Result<_>>()?;
         let context = self.connection().await?;
-        // One at a time: a server that refuses one message goes on to store those that were sent behind it.
+        // Publish one message at a time to preserve order: a server that rejects a message still
+        // stores the messages sent after it.
         for (headers, message) in headers.into_iter().zip(messages) {
             self.store(&context, headers, message).await?;
         }
@@ -112,7 +116,7 @@ impl Topic for NatsTopic {
 
 fn headers(message: &Message) -> Result<HeaderMap> {
     let id: HeaderValue = message.id.parse().map_err(|_| {
-        Error::invalid("the id of a message may have no line break")
+        Error::invalid("a message id must not contain a line break")
             .with("id", message.id.escape_debug())
     })?;
     let mut headers = HeaderMap::new();

@@ -1,4 +1,4 @@
-//! Why a broker did not store a message.
+//! Errors for failures to connect to NATS or to publish a message.
 
 use std::error::Error as _;
 
@@ -15,24 +15,28 @@ fn failed(address: &Address, why: &'static str) -> Error {
 }
 
 pub(crate) fn silent(address: &Address) -> Error {
-    let why = "NATS did not answer in time; check that it runs, and that the user may publish to \
-               the subject and subscribe to _INBOX.>";
+    let why = "the NATS request timed out; check that the server is running, and that the user may \
+         publish to the subject and subscribe to _INBOX.>";
     failed(address, why)
 }
 
 pub(crate) fn no_stream(address: &Address) -> Error {
-    let why = "no stream of NATS stores this subject; start the server with --jetstream, and make \
-               one with `nats stream add NAME --subjects SUBJECT --defaults`";
+    let why = "no NATS stream stores this subject; start the server with --jetstream, and create a \
+         stream with `nats stream add NAME --subjects SUBJECT --defaults`";
     failed(address, why)
 }
 
 pub(crate) fn not_connected(address: &Address, cause: ConnectError) -> Error {
     let why = match cause.kind() {
         ConnectErrorKind::Authentication | ConnectErrorKind::AuthorizationViolation => {
-            "NATS refuses the credentials; check the user and password, or the token, in the address"
+            "NATS rejected the credentials; check the user name and password, or the \
+             token, in the URL"
         }
-        ConnectErrorKind::Tls => "TLS with NATS fails; check that it has TLS, and its certificate",
-        _ => "NATS cannot be reached; check its address, and that it runs",
+        ConnectErrorKind::Tls => {
+            "the TLS connection to NATS failed; check that the server has TLS enabled and a \
+             valid certificate"
+        }
+        _ => "cannot connect to NATS; check the URL and that the server is running",
     };
     failed(address, why).because(cause)
 }
@@ -43,11 +47,13 @@ pub(crate) fn not_stored(address: &Address, cause: PublishError) -> Error {
         PublishErrorKind::TimedOut => silent(address),
         PublishErrorKind::MaxPayloadExceeded => failed(
             address,
-            "a message is larger than NATS takes; raise max_payload in its settings",
+            "the message exceeds the NATS size limit; raise max_payload in the NATS \
+             server's configuration",
         ),
         _ => failed(
             address,
-            "NATS did not store a message; check that it runs, and the limits of the stream",
+            "NATS did not store the message; check the stream's limits and that the \
+             server is running",
         ),
     };
     match cause.source() {

@@ -1,5 +1,6 @@
-//! A topic on a subject of NATS JetStream. The stream that stores the subject is its owner's to make.
-//! This crate is meant for users who embed Nexus.
+//! Publishes messages to a NATS JetStream subject. The driver does not create the stream that
+//! stores the subject; the stream must already exist. This crate is meant for users who embed
+//! Nexus.
 #![deny(missing_docs)]
 
 mod config;

@@ -1,4 +1,5 @@
-//! A real server for tests, which `cargo xtask setup` installs. Whatever fails here panics.
+//! Runs a real NATS server for tests. `cargo xtask setup` installs the server. Every function in
+//! this module panics on failure.
 
 use std::io::{BufRead, BufReader};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -13,23 +14,25 @@ use async_nats::jetstream::{self, Context, stream};
 use parking_lot::Mutex;
 use tempfile::TempDir;
 
-/// The one user of the server.
+/// The name of the server's only user.
 pub const USER: &str = "nexus";
-/// That user's.
+/// The password of [`USER`].
 pub const PASSWORD: &str = "pass-7f3a";
-/// The longest message that its stream takes, headers included.
+/// The maximum size of a message in the server's stream, including headers.
 pub const MESSAGE_BYTES_MAX: usize = 64 << 10;
 
 const STREAM: &str = "EVENTS";
 const STARTS_WITHIN: Duration = Duration::from_secs(60);
 const OF_DEBIAN: &str = "/usr/sbin/nats-server";
 
-/// Where the process listens, while there is one.
+/// The address on which the server process listens, or `None` while it is stopped.
 type Behind = Mutex<Option<SocketAddr>>;
 
-/// A server with one stream, for the subjects `events.>`. It ends when it is dropped.
+/// A NATS server with one stream, for the subjects `events.>`. The server is killed when this value
+/// is dropped.
 ///
-/// It is reached through a relay that holds its port while it is stopped, so that no other test can take that.
+/// Clients connect through a relay that keeps the port while the server is stopped, so that no
+/// other test can take the port.
 pub struct Server {
     front: SocketAddr,
     behind: Arc<Behind>,
@@ -37,28 +40,28 @@ pub struct Server {
     folder: TempDir,
 }
 
-/// A message as the stream has it.
+/// A message that is stored in the stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stored {
-    /// Where it was published.
+    /// The subject to which the message was published.
     pub subject: String,
-    /// Its header `Nats-Msg-Id`.
+    /// The `Nats-Msg-Id` header.
     pub id: String,
-    /// Its header `Content-Type`.
+    /// The `Content-Type` header.
     pub content_type: String,
-    /// As it was sent.
+    /// The payload, as it was sent.
     pub body: Vec<u8>,
 }
 
 impl Server {
-    /// Returns when the stream is there.
+    /// Starts the server, and returns after the stream has been created.
     pub async fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
         let mut server = Self {
             front: listener.local_addr().expect("it is bound"),
             behind: Arc::default(),
             process: None,
-            folder: TempDir::new().expect("a folder can be made"),
+            folder: TempDir::new().expect("a temporary folder can be created"),
         };
         let behind = Arc::downgrade(&server.behind);
         thread::spawn(move || relay(&listener, &behind));
@@ -70,17 +73,17 @@ impl Server {
             ..Default::default()
         };
         let made = server.context().await.create_stream(config).await;
-        made.expect("the stream is made");
+        made.expect("the stream can be created");
         server
     }
 
-    /// The address of a subject like `events.files`, with credentials.
+    /// Returns the URL, including credentials, for a subject such as `events.files`.
     #[must_use]
     pub fn url(&self, subject: &str) -> String {
         format!("nats://{USER}:{PASSWORD}@{}/{subject}", self.front)
     }
 
-    /// Kills it.
+    /// Kills the server process.
     pub fn stop(&mut self) {
         *self.behind.lock() = None;
         if let Some(mut process) = self.process.take() {
@@ -89,7 +92,7 @@ impl Server {
         }
     }
 
-    /// Starts it again, at the same address and with what it has stored.
+    /// Restarts the server at the same address, keeping its stored messages.
     pub fn restart(&mut self) {
         self.stop();
         let program = match Path::new(OF_DEBIAN).exists() {
@@ -117,7 +120,7 @@ impl Server {
         *self.behind.lock() = Some(address.expect("nats-server listens"));
     }
 
-    /// All that the stream has, the oldest first.
+    /// Returns all messages in the stream, oldest first.
     pub async fn messages(&self) -> Vec<Stored> {
         let stream = self.context().await.get_stream(STREAM).await;
         let stream = stream.expect("the stream is there");
@@ -147,7 +150,7 @@ impl Server {
 impl Drop for Server {
     fn drop(&mut self) {
         self.stop();
-        // The relay ends at its next connection.
+        // The relay exits when it accepts its next connection.
         self.behind = Arc::default();
         let _ = TcpStream::connect(self.front);
     }

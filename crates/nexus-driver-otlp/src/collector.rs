@@ -1,4 +1,5 @@
-//! The way to a collector of traces.
+//! The HTTP client that posts traces to the collector, and logs when the collector fails or
+//! recovers.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -9,7 +10,7 @@ use opentelemetry_http::{Bytes, HttpClient, HttpError, Request, Response};
 use reqwest::redirect::Policy;
 use reqwest::{Client, Url};
 
-/// From connecting to the head of the answer.
+/// The timeout from the start of connecting until the response headers arrive.
 const DEADLINE: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
@@ -21,7 +22,7 @@ pub(crate) struct Collector {
 
 impl Collector {
     pub(crate) fn at(url: Url) -> Result<Self> {
-        // Refused when there is one, which is as good.
+        // Installation fails if a provider is already installed, which is harmless.
         #[expect(
             deprecated,
             reason = "ring is the one provider here, and has no post-quantum algorithms"
@@ -30,10 +31,11 @@ impl Collector {
         let mut http = Client::builder()
             .redirect(Policy::none())
             .timeout(DEADLINE)
-            // A connection would not outlive the runtime of its call.
+            // Each request has its own runtime, so a pooled connection would be unusable
+            // afterwards.
             .pool_max_idle_per_host(0);
         if url.scheme() == "http" {
-            // Certificates are of no use, and the machine may have none.
+            // Plain HTTP needs no CA certificates, and the machine may have none.
             http = http.tls_certs_only([]);
         }
         Ok(Self {
@@ -43,7 +45,8 @@ impl Collector {
         })
     }
 
-    /// Blocks the thread that sends traces. That has no runtime, and the node's is gone when the last are sent.
+    /// Posts a request, blocking the exporter's thread. It creates its own runtime, because that
+    /// thread has none and the node's runtime has already stopped when the last traces are sent.
     fn post(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
@@ -79,10 +82,11 @@ impl HttpClient for Collector {
             (false, Some(problem)) => {
                 tracing::warn!(
                     problem,
-                    "the collector takes no traces; they are dropped until it does"
+                    "cannot send traces to the collector; they are dropped until it \
+                     recovers"
                 );
             }
-            (true, None) => tracing::info!("the collector takes traces again"),
+            (true, None) => tracing::info!("the collector is accepting traces again"),
             _ => {}
         }
         sent

@@ -1,4 +1,4 @@
-//! Turns the spans of Nexus into traces.
+//! Exports the `tracing` spans of Nexus as OpenTelemetry traces.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -19,12 +19,13 @@ use tracing_subscriber::{Layer, Registry};
 use crate::collector::Collector;
 use crate::config::OtlpConfig;
 
-/// How long the last spans have at a shutdown.
+/// How long a shutdown waits for the remaining spans to be sent.
 const FLUSH_WITHIN: Duration = Duration::from_secs(2);
-/// The outcomes that are the node's failure, and not the caller's.
+/// The request outcomes that indicate a failure of the node rather than of the caller.
 const FAILURES: [&str; 3] = ["unavailable", "corrupt", "internal"];
 
-/// Starts the export. Returns the layer for the subscriber of the process, and a function that sends the last spans.
+/// Starts the export. Returns a layer for the process's `tracing` subscriber, and a function that
+/// flushes the remaining spans.
 pub fn export(config: &OtlpConfig) -> Result<(impl Layer<Registry> + use<>, impl Fn() + use<>)> {
     let exporter = SpanExporter::builder()
         .with_http()
@@ -41,7 +42,7 @@ pub fn export(config: &OtlpConfig) -> Result<(impl Layer<Registry> + use<>, impl
         .with_sampler(Sampler::ParentBased(Box::new(by_share)))
         .with_resource(resource.build())
         .build();
-    // No events: what the log says, paths among it, stays on this machine.
+    // Export spans only. Log events can contain paths, which must stay on this machine.
     let ours = filter_fn(|what| {
         what.is_span() && *what.level() <= Level::INFO && what.target().starts_with("nexus_")
     });
@@ -52,27 +53,28 @@ pub fn export(config: &OtlpConfig) -> Result<(impl Layer<Registry> + use<>, impl
         .with_filter(ours.with_max_level_hint(Level::INFO));
     let flush = move || {
         if let Err(error) = provider.shutdown_with_timeout(FLUSH_WITHIN) {
-            tracing::warn!(%error, "the last traces were not sent");
+            tracing::warn!(%error, "cannot send the remaining traces during shutdown");
         }
     };
     Ok((layer, flush))
 }
 
-/// Names the span of a request, and continues the caller's trace. Call it before the span is entered.
+/// Names the span of a request and links it to the caller's trace. Call this before entering the
+/// span.
 pub fn begin_request(span: &Span, operation: &str, traceparent: Option<&str>) {
     if let Some(traceparent) = traceparent {
-        // One that cannot be read begins a new trace, as its standard asks.
+        // An invalid `traceparent` starts a new trace, as the W3C Trace Context standard requires.
         let headers = HashMap::from([("traceparent".to_owned(), traceparent.to_owned())]);
         let parent = TraceContextPropagator::new().extract_with_context(&Context::new(), &headers);
         if let Err(error) = span.set_parent(parent) {
-            tracing::debug!(%error, "the trace of a request is not continued");
+            tracing::debug!(%error, "cannot link the request to the caller's trace");
         }
     }
     span.record("otel.name", operation);
     span.record("otel.kind", "server");
 }
 
-/// Records who made a request, and its outcome.
+/// Records the actor and the outcome of a request in its span.
 pub fn end_request(span: &Span, actor: Option<&str>, outcome: &str) {
     if let Some(actor) = actor {
         span.set_attribute("actor", actor.to_owned());

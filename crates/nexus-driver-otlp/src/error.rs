@@ -1,4 +1,4 @@
-//! Why an export cannot start.
+//! Errors that prevent trace export from starting.
 
 use std::fmt::Display;
 
@@ -11,11 +11,16 @@ pub(crate) fn invalid_url(cause: impl Display) -> Error {
 }
 
 pub(crate) fn no_client(cause: reqwest::Error) -> Error {
-    Error::unavailable("no client of HTTP can be made; install the system's certificates")
-        .with("cause", cause)
+    Error::unavailable(
+        "cannot create the HTTP client for traces; install the system's CA certificates",
+    )
+    .with("cause", cause)
 }
 
 pub(crate) fn no_exporter(cause: ExporterBuildError) -> Error {
-    Error::invalid("traces cannot be sent; check `traces.endpoint` and the variables OTEL_*")
-        .because(cause)
+    Error::invalid(
+        "cannot start trace export; check `traces.endpoint` and the OTEL_* environment \
+         variables",
+    )
+    .because(cause)
 }

@@ -1,7 +1,8 @@
-//! Sends traces to an OpenTelemetry collector, by OTLP over HTTP. This crate is internal to Nexus.
+//! Sends traces to an OpenTelemetry collector, using OTLP over HTTP. This crate is internal to
+//! Nexus.
 //!
-//! A span that ends goes into a bounded queue, or is dropped if that is full. A thread of its own sends them, so no
-//! request waits for the collector.
+//! A finished span is added to a bounded queue, or dropped if the queue is full. A dedicated thread
+//! sends the spans, so requests never wait for the collector.
 #![deny(missing_docs)]
 
 mod collector;

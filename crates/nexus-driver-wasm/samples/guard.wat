@@ -1,8 +1,8 @@
-;; A plugin of the world in ../plugin.wit.
+;; A sample plugin that implements the world in ../plugin.wit.
 ;;
 ;; Its hook refuses content that begins with `SECRET`, and rewrites content that begins with `shout` to upper case.
 ;; To show the node's limits, it misbehaves when the whole content is `loop`, `trap` or `grow`.
-;; Its command `cat PATH` prints a file of text.
+;; Its command `cat PATH` prints a text file.
 (component
   (type $call-shape (record
     (field "before" bool)
@@ -17,7 +17,7 @@
   (import "verdict" (type $verdict (eq $verdict-shape)))
   (import "read" (func $read (param "path" string) (result (result (list u8) (error string)))))
 
-  ;; A module of its own, since `read` needs the memory before the main module is there.
+  ;; A separate module, because `read` needs the memory before the main module is instantiated.
   (core module $heap
     (memory (export "memory") 1)
     (global $free (mut i32) (i32.const 1024))
@@ -39,7 +39,7 @@
   (core module $main
     (import "node" "memory" (memory 1))
     (import "node" "read" (func $read (param i32 i32 i32)))
-    ;; The first 12 bytes are for the answer: its case, then the address and the length of what that carries.
+    ;; The first 12 bytes hold the result: its variant, then the address and length of its payload.
     (data (i32.const 16) "SECRET")
     (data (i32.const 24) "shout")
     (data (i32.const 32) "loop")
@@ -103,7 +103,7 @@
       (if (i32.and (call $is (local.get $name) (local.get $length) (i32.const 56) (i32.const 3))
                    (i32.eq (local.get $count) (i32.const 1)))
         (then
-          ;; What `read` answers is laid out as the answer of a command is. Bytes that are no UTF-8 are a trap.
+          ;; The result of `read` has the same layout as a command's result. Invalid UTF-8 causes a trap.
           (call $read (i32.load (local.get $arguments)) (i32.load offset=4 (local.get $arguments)) (i32.const 0))
           (return (i32.const 0))))
       (call $answer (i32.const 1) (i32.const 80) (i32.const 29))))

@@ -1,23 +1,25 @@
-//! What a plugin may use.
+//! The resource limits for plugins, and the Wasmtime configuration that enforces them.
 
 use wasmtime::{Config, Enabled, PoolingAllocationConfig, StoreLimits, StoreLimitsBuilder};
 
 pub(crate) const COMPONENT_BYTES_MAX: usize = 32 << 20;
-/// Of an answer, and of a path to read.
+/// The maximum size of a plugin's result, and of a path that it passes to `read`.
 pub(crate) const ANSWER_BYTES_MAX: usize = 16 << 20;
-/// Calls that run at one time; others wait.
+/// The maximum number of concurrent calls. Further calls wait.
 pub(crate) const CALLS_MAX: u32 = 32;
-/// Fewer, so that a plugin that hangs leaves room for the others.
+/// The limit for one plugin, so that a plugin that hangs leaves capacity for others.
 pub(crate) const CALLS_OF_ONE_PLUGIN_MAX: u32 = 8;
 
 const MEMORY_BYTES_MAX: usize = 64 << 20;
 const TABLE_ELEMENTS_MAX: usize = 50_000;
 const TABLES_MAX: u32 = 4;
 const CORE_INSTANCES_MAX: u32 = 32;
-/// So much of a memory or a table is cleared by writing to it, which is faster than having the kernel map it anew.
+/// This much of a memory or table is reset by overwriting it, which is faster than having the
+/// kernel remap it.
 const RESIDENT_BYTES: usize = 128 << 10;
 
-/// The pool has room for `CALLS_MAX` of the largest instances, and a plugin that asks for more is refused when it is loaded.
+/// Returns the engine's configuration. The pool has space for `CALLS_MAX` instances of the maximum
+/// size, and a plugin that declares more resources is rejected when it is loaded.
 pub(crate) fn engine() -> Config {
     let mut pool = PoolingAllocationConfig::new();
     pool.total_component_instances(CALLS_MAX)
@@ -37,7 +39,7 @@ pub(crate) fn engine() -> Config {
     let mut config = Config::new();
     config
         .allocation_strategy(pool)
-        // Else each memory of the pool takes 4 GiB of addresses.
+        // Otherwise each memory in the pool reserves 4 GiB of address space.
         .memory_reservation(MEMORY_BYTES_MAX as u64)
         .memory_may_move(false)
         .epoch_interruption(true)
@@ -45,7 +47,8 @@ pub(crate) fn engine() -> Config {
     config
 }
 
-/// Growing past a limit is a trap that names it, whatever the plugin would have made of a refusal.
+/// Returns the limits for one call. Growing beyond a limit causes a trap that names the limit,
+/// regardless of how the plugin would handle a failed allocation.
 pub(crate) fn limits() -> StoreLimits {
     StoreLimitsBuilder::new()
         .memory_size(MEMORY_BYTES_MAX)

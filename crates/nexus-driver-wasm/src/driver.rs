@@ -1,4 +1,4 @@
-//! Compiling a plugin, and calling it.
+//! Compiles WebAssembly plugins and calls their hooks and commands.
 
 use std::sync::Arc;
 
@@ -15,21 +15,22 @@ use crate::error::{no_engine, no_plugin, short, trapped};
 use crate::turns::Turns;
 use crate::world::{self, Host, PluginPre};
 
-/// Loads components, in binary or as WAT text.
+/// Loads plugins from WebAssembly components, in binary or WAT text format.
 ///
-/// 32 calls run at one time, 8 of them of one plugin; others wait. A call has no limit of time but that of whoever
-/// awaits it, and keeps its turn while it reads a file: so [`PluginFiles`] must not wait for another call.
+/// At most 32 calls run concurrently, and at most 8 for one plugin; further calls wait. The engine
+/// sets no timeout, so the caller must apply its own. A call keeps its slot while it reads a file,
+/// so [`PluginFiles`] must not wait for another plugin call.
 pub struct Engine {
     engine: wasmtime::Engine,
     turns: Arc<Turns>,
 }
 
 impl Engine {
-    /// Reserves addresses for all instances, and no memory yet.
+    /// Creates the engine. It reserves address space for all instances, but commits no memory yet.
     ///
     /// # Errors
     ///
-    /// `Unavailable` where the process may not have them.
+    /// Returns `Unavailable` if the process cannot reserve the address space or start a thread.
     pub fn new() -> Result<Self> {
         let engine = wasmtime::Engine::new(&config::engine()).map_err(|why| no_engine(&why))?;
         let turns = Turns::new(engine.clone()).map_err(|why| no_engine(&why.into()))?;
@@ -44,7 +45,8 @@ impl Engine {
 impl PluginEngine for Engine {
     async fn load(&self, component: Bytes) -> Result<Arc<dyn Plugin>> {
         if component.len() > COMPONENT_BYTES_MAX {
-            let why = "a plugin may have 32 MiB; build it optimised and without debug information";
+            let why = "the plugin exceeds 32 MiB; build it with optimisation and without debug \
+                 information";
             return Err(Error::invalid(why).with("size", component.len()));
         }
         let engine = self.engine.clone();
@@ -58,7 +60,7 @@ impl PluginEngine for Engine {
     }
 }
 
-/// Runs none of its code.
+/// Compiles and links a component without running any of its code.
 fn compile(engine: &wasmtime::Engine, bytes: &[u8]) -> wasmtime::Result<PluginPre<Host>> {
     let component = Component::new(engine, bytes)?;
     let mut linker = Linker::new(engine);
@@ -73,7 +75,8 @@ struct Compiled {
     turns: Arc<Turns>,
 }
 
-/// The store is first, so that its place in the pool is free before the next call has its turn.
+/// One running instance. `store` is declared first, so that it frees its place in the pool before
+/// the permits let the next call start.
 struct Instance<'a> {
     store: Store<Host>,
     _turns: [SemaphorePermit<'a>; 2],
@@ -81,14 +84,19 @@ struct Instance<'a> {
 
 impl Compiled {
     async fn instance(&self, files: Arc<dyn PluginFiles>) -> Result<(Instance<'_>, world::Plugin)> {
-        let own_turn = self.own_turns.acquire().await.expect("it is never closed");
+        let own_turn = self
+            .own_turns
+            .acquire()
+            .await
+            .expect("the semaphore is never closed");
         let turn = self.turns.take().await;
         let limits = config::limits();
         let mut store = Store::new(self.ready.engine(), Host { files, limits });
         store.limiter(|host| &mut host.limits);
         store.set_hostcall_fuel(ANSWER_BYTES_MAX);
         store.set_epoch_deadline(1);
-        // wasmtime's own way to yield wakes the task at once, and tokio then looks at timers and sockets only seldom.
+        // Wasmtime's built-in yield wakes the task immediately, so Tokio would rarely poll timers
+        // and sockets.
         store.epoch_deadline_callback(|_| {
             let pause = Box::pin(tokio::task::yield_now());
             Ok(UpdateDeadline::YieldCustom(1, pause))

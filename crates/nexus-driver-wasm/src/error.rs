@@ -1,10 +1,10 @@
-//! Why a plugin was not loaded, or gave no answer.
+//! Errors for plugins that cannot be loaded or that fail during a call.
 
 use nexus_kernel::Error;
 
 const WORDS_CHARS_MAX: usize = 1000;
 
-/// The beginning of a text whose length a plugin decides.
+/// Truncates a string whose length the plugin controls.
 pub(crate) fn short(text: &str) -> String {
     text.chars().take(WORDS_CHARS_MAX).collect()
 }
@@ -14,19 +14,19 @@ fn caused(error: Error, cause: &wasmtime::Error) -> Error {
 }
 
 pub(crate) fn no_engine(cause: &wasmtime::Error) -> Error {
-    let why = "the engine for plugins cannot start; it needs a thread and 4 GiB of virtual memory, \
-               so check the limits of the process";
+    let why = "cannot start the plugin engine; it needs a thread and 4 GiB of virtual memory, so \
+         check the process's resource limits";
     caused(Error::unavailable(why), cause)
 }
 
 pub(crate) fn no_plugin(cause: &wasmtime::Error) -> Error {
-    let why = "this is no plugin; build a WebAssembly component of the world in plugin.wit, with one \
-               memory of at most 64 MiB";
+    let why = "invalid plugin; expected a WebAssembly component that implements the world in \
+         plugin.wit, with one memory of at most 64 MiB";
     caused(Error::invalid(why), cause)
 }
 
 pub(crate) fn trapped(cause: &wasmtime::Error) -> Error {
-    let why = "the plugin failed, or went past its 64 MiB of memory or 16 MiB of answer; mend it, \
-               or remove it";
+    let why = "the plugin crashed, or exceeded its limit of 64 MiB of memory or 16 MiB of output; \
+         fix or disable the plugin";
     caused(Error::unavailable(why), cause)
 }

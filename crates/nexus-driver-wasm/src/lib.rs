@@ -1,5 +1,6 @@
-//! Plugins as WebAssembly components of the world in `plugin.wit`, run by wasmtime. All of it needs the feature `engine`.
-//! This crate is meant for users who embed Nexus.
+//! Runs Nexus plugins with Wasmtime. A plugin is a WebAssembly component that implements the world
+//! in `plugin.wit`. The crate is empty without the feature `engine`. This crate is meant for users
+//! who embed Nexus.
 #![cfg(feature = "engine")]
 #![deny(missing_docs)]
 

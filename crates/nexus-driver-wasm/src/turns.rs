@@ -1,6 +1,7 @@
-//! How many calls run at one time, and the clock that makes them yield.
+//! Limits the number of concurrent plugin calls, and runs the epoch timer that makes them yield.
 //!
-//! Epochs and not fuel, since they go by time, however much work one instruction like `memory.fill` is.
+//! Interruption uses epochs rather than fuel, because epochs measure time however much work a
+//! single instruction such as `memory.fill` does.
 
 use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -11,7 +12,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::config::CALLS_MAX;
 
-/// For so long a plugin keeps its thread.
+/// How long a plugin runs before it yields its thread.
 const TICK: Duration = Duration::from_millis(1);
 
 pub(crate) struct Turns {
@@ -20,8 +21,8 @@ pub(crate) struct Turns {
 }
 
 impl Turns {
-    /// The clock has a thread of its own, as plugins may hold all those of tokio. It rests while no call runs, and ends
-    /// when this is dropped.
+    /// Starts the timer on a dedicated thread, because plugins may occupy all of Tokio's threads.
+    /// The timer pauses while no call is running, and exits when this value is dropped.
     pub(crate) fn new(engine: wasmtime::Engine) -> std::io::Result<Self> {
         let free = Arc::new(Semaphore::new(CALLS_MAX as usize));
         let (wake_clock, woken) = sync_channel(1);
@@ -31,7 +32,7 @@ impl Turns {
             while watched.available_permits() < CALLS_MAX as usize || woken.recv().is_ok() {
                 #[expect(
                     clippy::disallowed_methods,
-                    reason = "it is time that a clock waits for"
+                    reason = "a timer has to wait for real time to pass"
                 )]
                 thread::sleep(TICK);
                 engine.increment_epoch();
@@ -41,8 +42,12 @@ impl Turns {
     }
 
     pub(crate) async fn take(&self) -> SemaphorePermit<'_> {
-        let turn = self.free.acquire().await.expect("it is never closed");
-        // If the channel is full, the clock will wake anyway.
+        let turn = self
+            .free
+            .acquire()
+            .await
+            .expect("the semaphore is never closed");
+        // If the channel is full, a wake-up is already pending.
         let _ = self.wake_clock.try_send(());
         turn
     }

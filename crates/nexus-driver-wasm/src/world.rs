@@ -1,4 +1,5 @@
-//! The world of `plugin.wit`, and the node's side of it.
+//! The generated bindings for the world in `plugin.wit`, and the host functions that plugins
+//! import.
 
 use std::sync::Arc;
 
@@ -13,7 +14,7 @@ wasmtime::component::bindgen!({
     exports: { default: async },
 });
 
-/// What one call has.
+/// The host state for one plugin call.
 pub(crate) struct Host {
     pub(crate) files: Arc<dyn PluginFiles>,
     pub(crate) limits: StoreLimits,

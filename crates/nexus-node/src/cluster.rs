@@ -1,4 +1,5 @@
-//! A node as a member of a cluster, in builds that have that.
+//! Defines the `nexus-node cluster` subcommands, and starts a node as a cluster member in builds
+//! that support clusters.
 
 use std::time::Duration;
 
@@ -7,62 +8,70 @@ mod commands;
 
 pub(crate) use commands::{run, start};
 
-/// What is done about the cluster of a data folder.
+/// A subcommand that manages the cluster to which a data folder belongs.
 #[derive(Clone, Debug, clap::Subcommand)]
 #[non_exhaustive]
 pub enum ClusterCommand {
-    /// Make this data folder the first member of a new cluster, with all that it has. The node must not run.
+    /// Create a cluster with this data folder, and all its data, as the first member. The node must
+    /// be stopped.
     Init {
-        /// Where the other nodes reach this one.
+        /// The address at which other members connect to this node.
         #[arg(long, value_name = "HOST:PORT")]
         address: String,
-        /// The folder was imported from a backup: leave out the revisions that the lost cluster may have used after it.
+        /// The data folder was restored from a backup. Skip the revision numbers that the lost
+        /// cluster may have used after the backup.
         #[arg(long)]
         restored: bool,
     },
-    /// Print a token with which one more node may join.
+    /// Print a token that lets one more node join the cluster.
     Invite {
-        /// How long it is good for, in s or m.
+        /// How long the token is valid, in seconds (s) or minutes (m).
         #[arg(long, value_name = "TIME", default_value = "60m", value_parser = crate::config::some_time)]
         valid: Duration,
     },
-    /// Make a new data folder a member of a cluster. Then start the node; it votes once it has caught up.
+    /// Add a new data folder to a cluster. Start the node afterwards; it becomes a voter once it
+    /// has caught up.
     Join {
-        /// Where the other nodes reach this one.
+        /// The address at which other members connect to this node.
         #[arg(long, value_name = "HOST:PORT")]
         address: String,
-        /// What `cluster invite` has printed on a member; `-` reads it from standard input.
+        /// The token that `cluster invite` printed on a member, or `-` to read the token from
+        /// standard input.
         token: String,
-        /// It votes and keeps the log, but has no files and never serves them: a small third node beside two.
+        /// Join as a witness, which votes and stores the Raft log but neither stores nor serves
+        /// files. Use it as a small third member beside two full members.
         #[arg(long)]
         witness: bool,
     },
-    /// Show the members, who leads, and how far each is.
+    /// Show the members, the leader and each member's replication progress.
     Status {
-        /// As JSON.
+        /// Print JSON.
         #[arg(long)]
         json: bool,
     },
-    /// Take a node out of the cluster for good.
+    /// Remove a member from the cluster permanently.
     Remove {
-        /// Its id or address.
+        /// The member's id or address.
         node: String,
     },
-    /// Have a node lead.
+    /// Transfer leadership to a member.
     Transfer {
-        /// Its id or address.
+        /// The member's id or address.
         node: String,
     },
-    /// Before a node is stopped: it hands over, leads no more, and refuses new clients, until it is started again.
+    /// Prepare a member to be stopped. It hands over leadership, and neither leads nor accepts new
+    /// clients until it is restarted.
     Drain {
-        /// Its id or address.
+        /// The member's id or address.
         node: String,
     },
-    /// Compare the nodes, and have each read and mend its contents. One that differs from most is quarantined.
+    /// Compare the members, and make each one verify and repair its file contents. A member that
+    /// differs from the majority is quarantined.
     Check,
-    /// When most nodes are lost for good: say what it would mean to go on with this one alone. The node must not run.
+    /// Show the plan for continuing with only this member after a majority was permanently lost.
+    /// The node must be stopped.
     Recover {
-        /// Do it.
+        /// Carry out the plan.
         #[arg(long)]
         apply: bool,
     },

@@ -1,7 +1,8 @@
-//! The configuration of a node: what was given ([`RawConfig`]) and what it means ([`Config`]).
+//! The configuration of a node. [`RawConfig`] holds the settings as text, and [`Config`] holds
+//! their parsed and validated values.
 //!
-//! Each setting is one row of [`settings`]. A layer overrides the one before it: defaults,
-//! the file, the environment, the command line.
+//! Each setting is declared once, in [`settings`]. Values come from the defaults, the configuration
+//! file, the environment and the command line; each source overrides those before it.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -35,203 +36,207 @@ pub(crate) use search::{EmbedderConfig, EndpointConfig, SearchConfig};
 use settings as set;
 use values::either;
 
-/// A configuration that can be started: every value is checked.
+/// A node's configuration, in which every value has been validated.
 #[derive(Clone, Debug, nexus_macros::SendSync)]
 #[non_exhaustive]
 pub struct Config {
-    /// The folder that holds everything, unless the stores point elsewhere.
+    /// The data folder. All data is stored there unless a store's URI names another location.
     pub data: PathBuf,
-    /// Where to listen.
+    /// The address and port to listen on.
     pub listen: SocketAddr,
-    /// With which certificate; in the clear if there is none.
+    /// The TLS certificate, or `None` to serve without encryption.
     pub tls: Option<TlsConfig>,
-    /// Who may run code on this machine, if anybody may.
+    /// The sandbox settings, or `None` if sandboxes are disabled.
     pub sandboxes: Option<SandboxConfig>,
-    /// Whether it starts only as a member of a cluster.
+    /// Whether the node refuses to start unless it is a cluster member.
     pub requires_cluster: bool,
-    /// How it serves as one.
+    /// The settings that apply if the node is a cluster member.
     pub member: MemberConfig,
-    /// These are the settings of a zone beside the root zone, of which there may be a thousand.
+    /// Whether this configuration is for a zone other than the root zone. A node may have a
+    /// thousand such zones.
     pub(crate) is_one_of_many: bool,
-    /// What the zone is kept in.
+    /// The stores that hold the zone.
     pub stores: StoreConfig,
-    /// Where contents come from, if they are to move.
+    /// The object store from which contents are being migrated, if any.
     pub objects_from: Option<StoreUri>,
-    /// What of them is on this machine, too, if they are in a bucket.
+    /// The local cache that is used if contents are stored in a bucket.
     pub object_cache: CacheConfig,
     /// Whether contents that were adopted with a bucket are protected from deletion.
     pub keeps_adopted: bool,
-    /// The zone's metastore is empty, so contents in its bucket belong to metadata that was lost.
+    /// Whether the zone's metastore is empty, in which case any contents in its bucket belong to
+    /// metadata that was lost.
     pub(crate) lacks_metadata: bool,
-    /// Whether the node refuses all changes, and reads its bucket without owning it.
+    /// Whether the node rejects all changes, and reads its bucket without owning it.
     pub read_only: bool,
-    /// How often the metadata is backed up into the bucket, if it is.
+    /// The interval between backups of the metadata to the bucket, or `None` if they are disabled.
     pub(crate) backup_every: Option<Duration>,
-    /// How many of those backups are kept.
+    /// The number of metadata backups to keep.
     pub(crate) backup_keep: usize,
-    /// Where the tables for SQL are; none to let the node choose.
+    /// The store for the SQL tables, or `None` to let the node choose.
     pub record_store: Option<StoreUri>,
-    /// The same database for a role that can only read.
+    /// The URI of the record store's database for a read-only role.
     pub record_reader: Option<StoreUri>,
-    /// The hosts that automation may reach.
+    /// The hosts to which automation may send HTTP requests.
     pub(crate) outbound_hosts: AllowedHosts,
-    /// The brokers that it may reach, each as `scheme://host:port`.
+    /// The message brokers that exporters may use, each as `scheme://host:port`.
     pub(crate) outbound_brokers: Vec<String>,
-    /// The folder of the programs that hooks may run.
+    /// The folder that contains the programs that hooks may run.
     pub(crate) hook_programs: Option<PathBuf>,
     /// Whether new personal directories are private.
     pub(crate) private_directories: bool,
-    /// How search works.
+    /// The settings for search and its models.
     pub(crate) search: SearchConfig,
-    /// What may be forgotten.
+    /// The cache store, which holds data that may be lost at any time.
     pub cache_store: StoreUri,
-    /// What the addresses of stores begin with that may be mounted.
+    /// The URI prefixes of the external stores that may be attached.
     pub mountable: Vec<String>,
-    /// Where the keys are that encrypt credentials.
+    /// The source of the master keys, which encrypt stored credentials.
     pub master_key: Option<KeySource>,
-    /// By which browsers reach the node.
+    /// The URL at which browsers reach the node.
     pub public_url: Option<String>,
-    /// The origins of pages that may call the node.
+    /// The origins of the web pages that may call the node (CORS).
     pub origins: Vec<String>,
-    /// Where users sign in, if not only by passwords.
+    /// The OpenID Connect provider, if users can sign in with one.
     pub provider: Option<ProviderConfig>,
-    /// Room on the disk that only what makes room may take, in bytes.
+    /// The number of bytes of disk space that are reserved for operations that free space.
     pub disk_reserve_bytes: u64,
-    /// How much memory caches may take.
+    /// The memory limits of the caches.
     pub memory: MemoryConfig,
-    /// How content is kept.
+    /// The settings for storing file contents.
     pub content: ContentConfig,
-    /// How long what is written to open files waits.
+    /// The limits on buffered writes to open files.
     pub handles: HandleConfig,
-    /// Most change feeds at a time.
+    /// The maximum number of concurrent change feeds.
     pub feeds_max: usize,
-    /// How often a key may ask; as often as it likes if there is none.
+    /// The request rate limit for each API key, or `None` for no limit.
     pub rate: Option<Rate>,
-    /// Between two collections of history.
+    /// The interval between retention passes, which remove old history.
     pub retention_every: Duration,
-    /// Where the zone is mounted, if it is.
+    /// The FUSE mount of the zone, if there is one.
     pub mount: Option<MountConfig>,
-    /// Whether locks that programs take on a mount hold among all mounts of the zone.
+    /// Whether file locks that programs take on a mount apply across all mounts of the zone.
     pub mount_shares_locks: bool,
-    /// What is logged, and how.
+    /// The log level and format.
     pub log: LogConfig,
-    /// What else the node tells about itself.
+    /// The settings for slow-request logging, traces and diagnostics.
     pub(crate) observing: ObservingConfig,
-    /// How long a shutdown waits for requests under way.
+    /// How long a shutdown waits for requests in progress.
     pub shutdown_deadline: Duration,
 }
 
-/// Where the node's certificate comes from.
+/// The source of the node's TLS certificate.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum TlsConfig {
-    /// The node makes one, and keeps it.
+    /// The node generates a self-signed certificate and stores it in the data folder.
     SelfMade,
-    /// From PEM files.
+    /// The certificate and its private key are read from PEM files.
     Files {
-        /// With its chain.
+        /// The file that contains the certificate, followed by its chain.
         certificate: PathBuf,
-        /// Without a passphrase.
+        /// The file that contains the private key, which must not have a passphrase.
         key: PathBuf,
     },
 }
 
-/// Who may have sandboxes, and what those do not see.
+/// Specifies which callers may use sandboxes, and which local paths are hidden from sandboxes.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct SandboxConfig {
-    /// Who has less may not.
+    /// The minimum rights that a caller needs to use a sandbox.
     pub least: Rights,
-    /// Beside what the other settings name.
+    /// The paths to hide, in addition to those that other settings name.
     pub hidden: Vec<PathBuf>,
 }
 
-/// A provider of OpenID Connect.
+/// The settings for an OpenID Connect provider.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ProviderConfig {
-    /// Its URL.
+    /// The provider's issuer URL.
     pub issuer: String,
-    /// What the node is called there.
+    /// The node's client id at the provider.
     pub client_id: String,
-    /// Where its secret is, if it has one.
+    /// The source of the client secret, if the client has one.
     pub client_secret: Option<KeySource>,
-    /// Where browsers come back.
+    /// The URL to which the provider redirects browsers after sign-in.
     pub redirect_uri: String,
-    /// For whom tokens must be, if not for the client.
+    /// The audience that tokens must have, if it differs from the client id.
     pub audience: Option<String>,
 }
 
-/// Which stores hold the zone.
+/// The stores that hold a zone.
 #[derive(Clone, Debug)]
 pub struct StoreConfig {
-    /// Names, attributes, history, small contents.
+    /// The store for names, attributes, history and small file contents.
     pub metastore: StoreUri,
-    /// Larger contents.
+    /// The store for larger file contents.
     pub objects: StoreUri,
 }
 
-/// What of a bucket is on this machine, too.
+/// The settings for the local cache of a bucket.
 #[derive(Clone, Debug)]
 pub struct CacheConfig {
-    /// Where; in the data folder if it is not given.
+    /// The cache folder. If this is `None`, the cache is in the data folder.
     pub folder: Option<PathBuf>,
-    /// Most bytes of contents that the bucket has as well.
+    /// The maximum number of bytes of cached contents that have already been uploaded.
     pub bytes_max: u64,
-    /// Whether writes are acknowledged before the bucket has them.
+    /// Whether writes are acknowledged before they have been uploaded to the bucket.
     pub acknowledges: bool,
-    /// Whether to take over what another node stored.
+    /// Whether to take over a bucket prefix that another node owns.
     pub adopts: bool,
 }
 
-/// How much memory caches may take, in bytes; what is not used is not taken.
+/// The memory limits of the caches, in bytes. Memory is allocated only as it is needed.
 #[derive(Clone, Copy, Debug)]
 pub struct MemoryConfig {
-    /// The metastore's pages.
+    /// The limit for the metastore's page cache.
     pub metastore_bytes: u64,
-    /// Inodes and directory entries.
+    /// The limit for cached inodes and directory entries.
     pub metadata_bytes: u64,
-    /// File content.
+    /// The limit for cached file contents.
     pub content_bytes: u64,
 }
 
-/// How content is kept.
+/// The settings for storing file contents.
 #[derive(Clone, Copy, Debug)]
 pub struct ContentConfig {
-    /// The hash that names it; takes effect when the zone is created.
+    /// The hash algorithm that identifies contents. It takes effect only when the zone is created.
     pub hash: HashAlgorithm,
-    /// Contents up to this size lie beside their metadata.
+    /// Contents of up to this many bytes are stored inline with their metadata.
     pub inline_bytes_max: usize,
 }
 
-/// How long what is written to open files waits until it is a version of the file.
+/// The limits on how long writes to open files are buffered before they are committed as a new
+/// version.
 #[derive(Clone, Copy, Debug)]
 pub struct HandleConfig {
-    /// Until so much of all files together is in memory.
+    /// The maximum number of buffered bytes, for all open files together.
     pub draft_bytes_max: usize,
-    /// Until the oldest of it is so old.
+    /// The maximum age of the oldest buffered write.
     pub draft_age_max: Duration,
 }
 
-/// Where the zone is mounted, and how.
+/// The directory and options of a FUSE mount.
 #[derive(Clone, Debug)]
 pub struct MountConfig {
-    /// An empty directory.
+    /// The mount point, which must be an empty directory.
     pub directory: PathBuf,
-    /// Whether changes are refused.
+    /// Whether the mount rejects changes.
     pub read_only: bool,
-    /// Whether the kernel gathers writes.
+    /// Whether the kernel's writeback cache is enabled.
     pub write_cache: bool,
-    /// For whom changes are made, in the operation log; who mounts may do what it may.
+    /// The actor on whose behalf the operation log records the mount's changes. This does not
+    /// affect the mount's permissions.
     pub on_behalf_of: Option<Arc<str>>,
 }
 
 impl MountConfig {
-    /// A mount on `directory`, in other ways as was given.
+    /// Returns the configuration for a mount on `directory`, taking the other options from `raw`.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for the first value that cannot be used.
+    /// Returns `InvalidArgument` for the first invalid value.
     pub fn new(raw: &RawConfig, directory: PathBuf) -> Result<Self> {
         Ok(Self {
             directory,
@@ -243,12 +248,12 @@ impl MountConfig {
 }
 
 impl Config {
-    /// Checks what was given.
+    /// Parses and validates the settings.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for the first value that cannot be used, naming the setting and
-    /// where it came from.
+    /// Returns `InvalidArgument` for the first invalid value. The error names the setting and the
+    /// source of its value.
     pub fn new(raw: &RawConfig) -> Result<Self> {
         let listen = raw.read(&set::LISTEN, values::address)?;
         let allow_remote = raw.read(&set::ALLOW_REMOTE, values::boolean)?;
@@ -314,8 +319,8 @@ impl Config {
         })
     }
 
-    /// The defaults with `settings` over them, by name: for tests and for programs that
-    /// embed a node.
+    /// Builds a configuration from the defaults and `settings`, which are pairs of name and value.
+    /// This is intended for tests and for programs that embed a node.
     ///
     /// ```
     /// # fn main() -> nexus_kernel::Result<()> {
@@ -326,7 +331,7 @@ impl Config {
     ///
     /// # Errors
     ///
-    /// As [`new`](Self::new), and for a name that is no setting.
+    /// Returns the same errors as [`new`](Self::new), and `InvalidArgument` for an unknown setting.
     pub fn with<'a>(settings: impl IntoIterator<Item = (&'a str, &'a str)>) -> Result<Self> {
         let mut raw = RawConfig::default();
         for (name, value) in settings {
@@ -343,7 +348,7 @@ fn tls(raw: &RawConfig) -> Result<Option<TlsConfig>> {
         (Some(certificate), Some(key)) => Ok(Some(TlsConfig::Files { certificate, key })),
         (None, None) => Ok(self_made.then_some(TlsConfig::SelfMade)),
         _ => Err(Error::invalid(
-            "TLS from files takes two settings; give tls.certificate and tls.key",
+            "tls.certificate and tls.key must be set together",
         )),
     }
 }
@@ -379,7 +384,8 @@ fn provider(raw: &RawConfig) -> Result<Option<ProviderConfig>> {
             audience: given(&set::OIDC_AUDIENCE),
         })),
         _ => Err(Error::invalid(
-            "signing in by OpenID Connect takes three settings; give oidc.issuer, oidc.client_id and public_url",
+            "OpenID Connect needs all three of the settings oidc.issuer, oidc.client_id \
+             and public_url",
         )),
     }
 }
@@ -394,21 +400,22 @@ fn rate(raw: &RawConfig) -> Result<Option<Rate>> {
 
 fn mount(raw: &RawConfig) -> Result<Option<MountConfig>> {
     let directory = raw.read(&set::MOUNT_DIRECTORY, values::maybe_path)?;
-    // What is wrong is said also where nothing is mounted.
+    // Report invalid mount options even if no mount is configured.
     let mount = MountConfig::new(raw, PathBuf::new())?;
     Ok(directory.map(|directory| MountConfig { directory, ..mount }))
 }
 
-/// Without TLS, keys would cross the network in the clear: that takes a decision.
+/// Requires explicit consent to listen on a non-loopback address without TLS, because API keys
+/// would cross the network unencrypted.
 fn check_listen(listen: SocketAddr, allow_remote: bool) -> Result<()> {
     if allow_remote || listen.ip().is_loopback() {
         return Ok(());
     }
     let local = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), listen.port());
     Err(Error::invalid(format!(
-        "this address can be reached from other machines, and keys and files would cross the \
-         network unencrypted; listen on {local}, say --tls, or say --allow-remote if the network is \
-         trusted or a TLS proxy stands in front"
+        "other machines can reach this address, so keys and files would cross the network \
+         unencrypted; listen on {local}, use --tls, or use --allow-remote if the network \
+         is trusted or the node is behind a TLS proxy"
     ))
     .with("listen", listen))
 }

@@ -1,4 +1,5 @@
-//! Nodes that take turns at serving the zones in a database.
+//! Acquires exclusive use of a PostgreSQL database that holds the zones. One node serves them while
+//! the others stand by.
 
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use crate::drivers::{self, Database};
 
 const ASK_EVERY: Duration = Duration::from_millis(500);
 
-/// None where the zones are in no database.
+/// Acquires the database without waiting. Returns `None` if the zones are not stored in a database.
 pub(crate) async fn take(config: &Config) -> Result<Option<Database>> {
     if !drivers::is_database(&config.stores.metastore) {
         return Ok(None);
@@ -18,13 +19,14 @@ pub(crate) async fn take(config: &Config) -> Result<Option<Database>> {
     let taken = drivers::take_database(config).await?;
     taken.map(Some).ok_or_else(|| {
         Error::unavailable(
-            "another node serves the zones in this database; stop it, and those that stand by",
+            "another node is serving the zones in this database; stop that node and any \
+             standby nodes first",
         )
         .with("store", &config.stores.metastore)
     })
 }
 
-/// Until this node has it.
+/// Waits until this node has acquired the database.
 pub(crate) async fn wait_for(config: &Config) -> Result<Database> {
     let mut told = String::new();
     loop {

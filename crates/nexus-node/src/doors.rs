@@ -1,4 +1,5 @@
-//! Which doors this build has beside those on the network: the mount.
+//! Selects the optional front ends of this build. The only one that is not a network protocol is
+//! the FUSE mount.
 
 #[cfg_attr(not(feature = "door-fuse"), path = "doors/no_fuse.rs")]
 mod fuse;

@@ -1,7 +1,8 @@
-//! Which drivers this build has: the one place that names them.
+//! Lists the drivers in this build, and opens the stores that a configuration names. No other
+//! module of the node refers to driver crates.
 //!
-//! To add a driver: a feature in `Cargo.toml`, a row in [`KNOWN`], an arm in [`Opening`], and a
-//! module beside `redb` that opens it.
+//! To add a driver, add a feature in `Cargo.toml`, an entry in [`KNOWN`], a match arm in
+//! [`Opening`], and a module beside `redb` that opens the store.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -50,12 +51,12 @@ mod s3;
 pub(crate) mod traces;
 pub(crate) mod zones;
 
-/// Most memory for what may be forgotten, where it is in memory.
+/// The memory limit of the in-memory cache store.
 const CACHE_BYTES_MAX: usize = 16 << 20;
 
 macro_rules! features {
     ($($name:literal)*) => {
-        /// Every feature that a build may have, and whether this one has it.
+        /// Every Cargo feature of the node, and whether this build enables it.
         pub(crate) const FEATURES: &[(&str, bool)] = &[$(($name, cfg!(feature = $name))),*];
     };
 }
@@ -106,7 +107,7 @@ const KNOWN: Catalog = {
     ])
 };
 
-/// What is mounted in its own layout.
+/// The kinds of external store that can be attached. Their files keep their native layout.
 pub(crate) const MOUNTABLE: &[Opener] = &[
     #[cfg(feature = "driver-folder")]
     Opener {
@@ -138,24 +139,26 @@ pub(crate) fn clock() -> Arc<dyn Clock> {
     Arc::new(SystemClock)
 }
 
-/// Whether a configuration names a folder of its own to keep data in.
+/// Returns whether any configured store needs a data folder.
 pub(crate) fn needs_data_folder(config: &Config) -> bool {
     let stores = [&config.stores.metastore, &config.stores.objects];
     stores.iter().any(|uri| uri.scheme() != "memory") || record_store(config).scheme() == "sqlite"
 }
 
-/// Where the tables for SQL are. Unless it is said, nothing of a zone in memory reaches the disk.
+/// Returns the URI of the store for the SQL tables. By default, an in-memory zone has none, so that
+/// it writes nothing to disk.
 pub(crate) fn record_store(config: &Config) -> StoreUri {
     let embeds = cfg!(feature = "driver-sqlite") && config.stores.metastore.scheme() != "memory";
     let usual = || {
         if embeds { "sqlite:" } else { "none:" }
             .parse()
-            .expect("both name a store")
+            .expect("both literals are valid store URIs")
     };
     config.record_store.clone().unwrap_or_else(usual)
 }
 
-/// Where search keeps what it works out. Nothing of a zone in memory reaches the disk.
+/// Returns the store for the data that search derives from files. An in-memory zone has none, so
+/// that it writes nothing to disk.
 pub(crate) fn derived_store(config: &Config, folder: &Path) -> Option<Arc<dyn DerivedStore>> {
     #[cfg(feature = "driver-sqlite")]
     if config.stores.metastore.scheme() != "memory" {
@@ -167,17 +170,19 @@ pub(crate) fn derived_store(config: &Config, folder: &Path) -> Option<Arc<dyn De
     None
 }
 
-/// Checks that this build has the drivers a configuration names, and that the address of a bucket can
-/// be one.
+/// Checks that this build has the drivers that a configuration names, and that bucket URIs are well
+/// formed.
 ///
 /// # Errors
 ///
-/// `Unsupported` with the feature that brings the missing one, `InvalidArgument` for an address.
+/// Returns `Unsupported`, naming the required feature, if a driver is missing. Returns
+/// `InvalidArgument` for a malformed URI.
 pub(crate) fn check(config: &Config) -> Result<()> {
     let stores = &config.stores;
     if stores.metastore.scheme() == "raft" {
         return Err(Error::unsupported(
-            "a cluster is no setting; leave `metastore` out, and begin one with `nexus-node cluster init`",
+            "a cluster is not configured through `metastore`; remove that setting and run \
+             `nexus-node cluster init`",
         ));
     }
     KNOWN.check(&stores.metastore, Pillar::Metastore)?;
@@ -198,39 +203,41 @@ pub(crate) fn check(config: &Config) -> Result<()> {
     }
     match config.objects_from {
         Some(_) if !cfg!(feature = "bucket") => Err(Error::unsupported(
-            "this build does not move contents; rebuild it with --features bucket",
+            "this build cannot move contents between object stores; rebuild it with \
+             --features bucket",
         )),
         _ => Ok(()),
     }
 }
 
-/// Refuses the settings that a read-only node could not honour.
+/// Rejects settings that conflict with `read_only`.
 fn check_read_only(config: &Config) -> Result<()> {
     let other = match config {
         _ if !config.read_only => return Ok(()),
         _ if config.object_cache.adopts => "`object_adopt`",
         _ if config.objects_from.is_some() => "`object_store_from`",
         _ if is_database(&config.stores.metastore) => "zones in PostgreSQL",
-        _ if DataFolder::is_of_member(&config.data) => "the data folder of a cluster's member",
+        _ if DataFolder::is_of_member(&config.data) => "the data folder of a cluster member",
         _ => return Ok(()),
     };
     Err(Error::invalid(format!(
-        "`read_only` cannot be used with {other}; leave one of them out"
+        "`read_only` cannot be used with {other}; remove one of them"
     )))
 }
 
-/// The bucket that a node keeps its contents in, if it is one.
+/// Returns the URI of the object store if it is a bucket.
 pub(crate) fn bucket_of(config: &Config) -> Option<&StoreUri> {
     let store = &config.stores.objects;
     (!["local", "memory"].contains(&store.scheme()) && !is_database(store)).then_some(store)
 }
 
-/// Whether it names a database of PostgreSQL.
+/// Returns whether `uri` names a PostgreSQL database.
 pub(crate) fn is_database(uri: &StoreUri) -> bool {
     POSTGRES.contains(&uri.scheme())
 }
 
-/// Contents elsewhere would be out of reach of the next node, and in reach of one that has lost its turn.
+/// Requires metadata and contents to be in PostgreSQL together. Contents stored elsewhere would be
+/// unreachable for a standby node, and still writable by a node that has lost the database.
 fn check_database(config: &Config) -> Result<()> {
     let (rows, objects) = (&config.stores.metastore, &config.stores.objects);
     let are_together = is_database(rows) && is_database(objects) && objects.rest().is_empty();
@@ -239,14 +246,16 @@ fn check_database(config: &Config) -> Result<()> {
         return Ok(());
     }
     Err(Error::invalid(
-        "zones in PostgreSQL have their contents there too: give its address as `metastore`, set `object_store` to \"postgresql:\", and leave `object_store_from` out",
+        "a zone in PostgreSQL must store both metadata and contents there; set \
+         `metastore` to the database URL, set `object_store` to \"postgresql:\", and do \
+         not set `object_store_from`",
     ))
 }
 
-/// A database with all zones, which this node has taken.
+/// A database that holds all zones, and of which this node has acquired exclusive use.
 pub(crate) struct Database {
     pub(crate) zones: Arc<dyn SharedZones>,
-    /// Cancelled when it has it no longer.
+    /// Cancelled when the node loses exclusive use of the database.
     pub(crate) lost: CancellationToken,
 }
 
@@ -263,17 +272,18 @@ pub(crate) async fn probe_database(config: &Config) -> Result<std::time::Duratio
     Err(KNOWN.missing(&config.stores.metastore, Pillar::Metastore))
 }
 
-/// The store of contents, and its drivers in the order in which they close.
+/// The object store, and its drivers in the order in which they must be closed.
 type Contents = (Arc<dyn ObjectStore>, Vec<Arc<dyn Managed>>);
 
-/// The settings and the folder of one zone. Stores without a place of their own are in that folder.
+/// The settings and folder from which one zone's stores are opened. A store whose URI has no path
+/// is placed in that folder.
 #[cfg_attr(
     not(any(
         feature = "driver-redb",
         feature = "driver-local",
         feature = "driver-sqlite"
     )),
-    expect(dead_code, reason = "memory needs no folder")
+    expect(dead_code, reason = "in-memory stores need no folder")
 )]
 pub(crate) struct Opening<'a> {
     pub config: &'a Config,
@@ -286,11 +296,13 @@ impl<'a> Opening<'a> {
         Self { config, folder }
     }
 
-    /// Blocks, after an unclean stop for as long as recovery takes.
+    /// Opens the zone's stores. This blocks, and after an unclean shutdown it blocks until recovery
+    /// has finished.
     pub(crate) async fn stores(&self) -> Result<OpenStores> {
         let is_read_only = self.config.read_only;
         check(self.config)?;
-        // The tables may be those of the node that a read-only one is a copy of.
+        // A read-only node must not use the tables, which may belong to the node whose data it has
+        // copied.
         let records = self.records()?.filter(|_| !is_read_only);
         let (metastore, driver) = self.metastore()?;
         let (objects, others) = Box::pin(bucket::contents(self, &*metastore)).await?;
@@ -363,8 +375,8 @@ impl<'a> Opening<'a> {
         }
     }
 
-    /// Opens the store of contents at `uri`. If that is a bucket, `cache` is the name of the folder for
-    /// what of it is in use.
+    /// Opens the object store at `uri`. If it is a bucket, `cache` is the name of the folder for
+    /// its local cache.
     pub(crate) async fn objects(
         &self,
         uri: &StoreUri,
@@ -388,7 +400,7 @@ impl<'a> Opening<'a> {
     }
 }
 
-/// It is not asked yet.
+/// Creates the OpenID Connect provider without contacting it.
 #[cfg(feature = "driver-oidc")]
 pub(crate) fn provider(given: &ProviderConfig) -> Result<Arc<dyn IdentityProvider>> {
     use nexus_driver_oidc::{OidcConfig, OidcProvider};
@@ -403,11 +415,11 @@ pub(crate) fn provider(given: &ProviderConfig) -> Result<Arc<dyn IdentityProvide
 #[cfg(not(feature = "driver-oidc"))]
 pub(crate) fn provider(_: &ProviderConfig) -> Result<Arc<dyn IdentityProvider>> {
     Err(Error::unsupported(
-        "this build was made without OpenID Connect; rebuild it with --features driver-oidc",
+        "this build has no OpenID Connect support; rebuild it with --features driver-oidc",
     ))
 }
 
-/// Connects to a topic of NATS.
+/// Connects to a NATS subject.
 async fn connect_to_broker(url: &str) -> Result<Arc<dyn Topic>> {
     #[cfg(feature = "driver-nats")]
     return nexus_driver_nats::connect(url).await;
@@ -415,12 +427,12 @@ async fn connect_to_broker(url: &str) -> Result<Arc<dyn Topic>> {
     {
         let _ = url;
         Err(Error::unsupported(
-            "this build has no NATS; rebuild it with --features driver-nats",
+            "this build has no NATS support; rebuild it with --features driver-nats",
         ))
     }
 }
 
-/// What runs WebAssembly plugins, if this build has it.
+/// Returns the engine for WebAssembly plugins, if this build has one.
 fn plugin_engine() -> Result<Option<Arc<dyn PluginEngine>>> {
     #[cfg(feature = "driver-wasm")]
     return Ok(Some(Arc::new(nexus_driver_wasm::Engine::new()?)));
@@ -428,8 +440,8 @@ fn plugin_engine() -> Result<Option<Arc<dyn PluginEngine>>> {
     Ok(None)
 }
 
-/// The bucket at `uri` without its local cache; none if it is no bucket. Unless it has to be `writable`, nothing is
-/// written to try it.
+/// Opens the bucket at `uri` without its local cache, or returns `None` if `uri` is not a bucket.
+/// Write access is tested only if `writable` is set.
 pub(crate) async fn bare_bucket(
     uri: &StoreUri,
     writable: bool,

@@ -1,4 +1,4 @@
-//! Turns the configuration into what the zones of a node run with.
+//! Builds the `Environment` in which a node's zones run from the node's configuration.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use nexus_service_api::{Entropy, SystemEntropy};
 use crate::config::Config;
 use crate::{drivers, system_files};
 
-/// Reads the secrets that the configuration names, and opens no store.
+/// Builds the environment. This reads the configured secrets but opens no store.
 pub(crate) fn environment(config: &Config) -> Result<Environment> {
     let entropy: Arc<dyn Entropy> = Arc::new(SystemEntropy);
     let knowledge = drivers::knowledge::means(config, Arc::clone(&entropy))?;

@@ -1,5 +1,5 @@
-//! The composition root: configuration, drivers, filesystem, services and doors, put
-//! together into a node. This crate is meant for users who embed Nexus.
+//! Assembles a Nexus node from its configuration, drivers, filesystem, services and front ends.
+//! This crate is meant for users who embed Nexus.
 //!
 //! ```no_run
 //! # async fn run() -> nexus_kernel::Result<()> {

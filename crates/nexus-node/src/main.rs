@@ -1,4 +1,4 @@
-//! `nexus-node`: runs a node until it is told to stop.
+//! The `nexus-node` program, which runs a node until it receives a signal to stop.
 
 fn main() -> std::process::ExitCode {
     nexus_node::run_program()

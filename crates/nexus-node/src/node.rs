@@ -1,4 +1,4 @@
-//! A node: everything put together, and taken apart again in order.
+//! Starts a node, and shuts its components down in the correct order.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -26,38 +26,39 @@ use crate::environment::environment;
 use crate::traces::Traces;
 use crate::{database, sandboxes, tls};
 
-/// A node to be started.
+/// The entry point for starting a node and for offline operations on its data.
 #[derive(Debug)]
 pub struct Node;
 
-/// A node that serves. Dropped without [`shutdown`](Self::shutdown), it stops as in a crash:
-/// nothing acknowledged is lost.
+/// A running node. Dropping it without calling [`shutdown`](Self::shutdown) stops it as a crash
+/// would; no acknowledged write is lost.
 pub struct RunningNode {
     address: SocketAddr,
     fingerprint: Option<String>,
     admin_key: Option<CreatedKey>,
-    /// None of a cluster's member, which opens the zone only while it leads.
+    /// The open zones. This is `None` for a cluster member, whose serving task opens them.
     zones: Option<OpenNode>,
     stop: CancellationToken,
-    /// None once it has ended.
+    /// The serving task, or `None` after it has ended.
     serving: Option<JoinHandle<()>>,
     mount: Option<Mount>,
     deadline: Duration,
 }
 
-/// A zone that is mounted, and nothing else: no door on the network is open.
+/// A zone that is mounted through FUSE and not served on the network.
 pub struct MountedZone {
     mount: Mount,
     zones: OpenNode,
 }
 
 impl Node {
-    /// As [`start`](Self::start), but where the zones are in a database, it waits until that answers and no other node has it. Meanwhile it does
-    /// not listen. None if `stop` is ready first.
+    /// Starts a node like [`start`](Self::start), but as a standby if the zones are in a database.
+    /// In that case it waits, without listening, until the database is reachable and no other node
+    /// is using it. Returns `None` if `stop` completes first.
     ///
     /// # Errors
     ///
-    /// As [`start`](Self::start).
+    /// Returns the same errors as [`start`](Self::start).
     pub async fn start_in_turn(
         config: Config,
         stop: impl Future<Output = ()>,
@@ -73,11 +74,12 @@ impl Node {
         start_on(config, database).await.map(Some)
     }
 
-    /// Begins, joins, asks or changes the cluster of the data folder. Answers a text for people.
+    /// Runs a `nexus-node cluster` subcommand for the data folder, and returns the text to print.
     ///
     /// # Errors
     ///
-    /// `Unsupported` in a build without clusters; else each says what stands in the way.
+    /// Returns `Unsupported` in a build without cluster support. Other errors describe why the
+    /// command failed.
     pub async fn cluster(config: &Config, command: ClusterCommand) -> Result<String> {
         Box::pin(cluster::run(config, command)).await
     }
@@ -85,61 +87,66 @@ impl Node {
 
 #[compile_once]
 impl Node {
-    /// Opens the data, and serves it. The address answers when this returns.
+    /// Opens the data and starts serving it. The node accepts connections when this returns.
     ///
     /// # Errors
     ///
-    /// `Unsupported` for a driver that is not in this build or data of a newer version,
-    /// `Unavailable` when the address or the data is in use, and whatever the stores answer.
+    /// Returns `Unsupported` if a driver is not in this build or the data was written by a newer
+    /// version, `Unavailable` if the address or the data is in use, and any error from the stores.
     pub async fn start(config: Config) -> Result<RunningNode> {
         let database = database::take(&config).await?;
         start_on(config, database).await
     }
 
-    /// Opens the data and mounts the zone, with no door on the network.
+    /// Opens the data and mounts the root zone, without listening on the network.
     ///
     /// # Errors
     ///
-    /// As [`start`](Self::start); `InvalidArgument` for a directory that cannot be mounted on.
+    /// Returns the same errors as [`start`](Self::start), and `InvalidArgument` if the directory
+    /// cannot be used as a mount point.
     pub async fn mount(config: &Config, mount: &MountConfig) -> Result<MountedZone> {
         let zones = open(config, database::take(config).await?).await?;
         let mount = mount_root(&zones, config, mount).await?;
         Ok(MountedZone { mount, zones })
     }
 
-    /// Checks that this build can start `config`, and read its secrets, without opening a store.
+    /// Checks that this build supports `config` and can read its secrets, without opening any
+    /// store.
     ///
     /// # Errors
     ///
-    /// `Unsupported` for a driver that is not in this build.
+    /// Returns `Unsupported` if a driver is not in this build.
     pub fn check(config: &Config) -> Result<()> {
         drivers::check(config)?;
         tls::check(config)?;
         environment(config).map(drop)
     }
 
-    /// Begins to send traces, if `config` names a collector. The layer belongs into the subscriber of the process.
+    /// Starts exporting traces if `config` names a collector. Add the returned layer to the
+    /// process's `tracing` subscriber.
     ///
     /// # Errors
     ///
-    /// `Unsupported` in a build without traces; `InvalidArgument` for the address.
+    /// Returns `Unsupported` in a build without trace export, and `InvalidArgument` if the
+    /// collector's URL is invalid.
     pub fn export_traces(config: &Config) -> Result<Option<(SpanLayer, Traces)>> {
         drivers::traces::export(config)
     }
 
-    /// Moves all contents from one store to the other, as the configuration says. What was moved before
-    /// an interruption stays moved.
+    /// Moves all contents from `object_store_from` to `object_store`. Progress is kept if the move
+    /// is interrupted.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` if it names no store to move from; `Unavailable` while a node runs on the data;
-    /// whatever the stores answer.
+    /// Returns `InvalidArgument` if `object_store_from` is not set, `Unavailable` while a node is
+    /// using the data, and any error from the stores.
     pub async fn copy_blobs(config: &Config) -> Result<()> {
         const LOOK_EVERY: Duration = Duration::from_millis(100);
         drivers::check(config)?;
         if config.objects_from.is_none() {
             return Err(Error::invalid(
-                "name the store that contents are to come from: --set object_store_from=local:",
+                "no source store is configured; name one with, for example, --set \
+                 object_store_from=local:",
             ));
         }
         let _lock = DataFolder::open(&config.data)?;
@@ -150,12 +157,12 @@ impl Node {
         stores.close_after(Ok(())).await
     }
 
-    /// Makes one more admin key in the data of a node that does not run: the way back in
-    /// when all admin keys are lost. Whoever can write the data folder may do that.
+    /// Creates an additional admin key in the data of a stopped node, to regain access after all
+    /// admin keys were lost. Anyone who can write to the data folder can do this.
     ///
     /// # Errors
     ///
-    /// `Unavailable` while a node runs on the data.
+    /// Returns `Unavailable` while a node is using the data.
     pub async fn make_admin_key(config: &Config) -> Result<CreatedKey> {
         let zones = open(config, database::take(config).await?).await?;
         let new = NewKey {
@@ -169,21 +176,23 @@ impl Node {
         };
         let key = zones.keys().create(&Context::system(), new).await;
         if let Err(error) = zones.close().await {
-            // The key is durable by now, and nobody else will ever see its secret.
-            tracing::error!(?error, "the data could not be closed well");
+            // The key is already durable and its secret is shown only once, so return it despite
+            // the error.
+            tracing::error!(?error, "cannot close the stores cleanly");
         }
         key
     }
 }
 
 impl RunningNode {
-    /// Where it listens.
+    /// Returns the address on which the node listens.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Its URL; with the name of this machine, if it serves TLS on all addresses.
+    /// Returns the node's URL. If the node serves TLS on all interfaces, the URL uses the machine's
+    /// host name.
     #[must_use]
     pub fn url(&self) -> String {
         let address = self.address;
@@ -196,48 +205,50 @@ impl RunningNode {
         }
     }
 
-    /// What clients know its certificate by, if it serves TLS.
+    /// Returns the fingerprint with which clients verify the node's certificate, if the node serves
+    /// TLS.
     #[must_use]
     pub fn fingerprint(&self) -> Option<&str> {
         self.fingerprint.as_deref()
     }
 
-    /// The admin key that was made at this start, if it was the first on its data. Its
-    /// secret cannot be had again.
+    /// Returns the admin key that was created if this was the first start on this data. Its secret
+    /// cannot be retrieved after this start.
     #[must_use]
     pub fn admin_key(&self) -> Option<&CreatedKey> {
         self.admin_key.as_ref()
     }
 
-    /// Where the zone is mounted, if it is.
+    /// Returns the directory on which the zone is mounted, if any.
     #[must_use]
     pub fn mounted_at(&self) -> Option<&Path> {
         self.mount.as_ref().map(Mount::directory)
     }
 
-    /// Waits until the node serves no longer, which without [`shutdown`](Self::shutdown)
-    /// means that it failed.
+    /// Waits until the node stops serving. Unless [`shutdown`](Self::shutdown) was called, this
+    /// means that the node has failed.
     ///
     /// # Cancel safety
     ///
-    /// May be dropped at will.
+    /// This method is cancel-safe.
     pub async fn ended(&mut self) {
         let Some(serving) = &mut self.serving else {
             return;
         };
         match serving.await {
-            Err(error) if error.is_panic() => tracing::error!(%error, "the server failed"),
+            Err(error) if error.is_panic() => tracing::error!(%error, "the server task panicked"),
             _ => {}
         }
         self.serving = None;
     }
 
-    /// Accepts nothing more, lets requests under way finish until the deadline, and closes
-    /// the data.
+    /// Stops accepting requests, waits until the shutdown deadline for those in progress, and
+    /// closes the stores.
     ///
     /// # Errors
     ///
-    /// Whatever the stores answer; what was acknowledged as durable is safe all the same.
+    /// Returns any error from the stores. Writes that were acknowledged as durable are safe even
+    /// then.
     #[compile_once]
     pub async fn shutdown(mut self) -> Result<()> {
         self.stop.cancel();
@@ -245,7 +256,7 @@ impl RunningNode {
             .await
             .is_err()
         {
-            tracing::warn!(deadline = ?self.deadline, "requests still under way are cut off");
+            tracing::warn!(deadline = ?self.deadline, "the shutdown deadline has passed; aborting the remaining requests");
             self.serving.iter().for_each(JoinHandle::abort);
             self.ended().await;
         }
@@ -264,26 +275,26 @@ impl RunningNode {
 }
 
 impl MountedZone {
-    /// Where it is mounted.
+    /// Returns the directory on which the zone is mounted.
     #[must_use]
     pub fn directory(&self) -> &Path {
         self.mount.directory()
     }
 
-    /// Waits until somebody else has unmounted it.
+    /// Waits until the directory is unmounted externally.
     ///
     /// # Cancel safety
     ///
-    /// May be dropped at will.
+    /// This method is cancel-safe.
     pub async fn ended(&mut self) {
         self.mount.ended().await;
     }
 
-    /// Unmounts and closes the data.
+    /// Unmounts the zone and closes the stores.
     ///
     /// # Errors
     ///
-    /// Whatever the stores answer.
+    /// Returns any error from unmounting or from the stores.
     #[compile_once]
     pub async fn close(self) -> Result<()> {
         let unmounted = self.mount.unmount().await;
@@ -292,7 +303,8 @@ impl MountedZone {
     }
 }
 
-/// Waits until this node has the database. What would keep it from taking over is reported at once.
+/// Waits until this node has acquired the database. Problems that would prevent a takeover are
+/// reported immediately.
 #[compile_once]
 async fn stand_by(config: &Config) -> Result<Database> {
     Node::check(config)?;
@@ -302,8 +314,8 @@ async fn stand_by(config: &Config) -> Result<Database> {
 
 #[compile_once]
 async fn start_on(config: Config, database: Option<Database>) -> Result<RunningNode> {
-    // Before the data is touched: a first admin key must not be made and then lost
-    // because nothing can be served.
+    // Bind before touching the data, so that a failure to listen cannot lose a newly created first
+    // admin key.
     let (listener, address) = listen(config.listen).await?;
     tls::check(&config)?;
     let lost = database.as_ref().map(|database| &database.lost);
@@ -319,13 +331,15 @@ async fn start_on(config: Config, database: Option<Database>) -> Result<RunningN
     };
     let data = drivers::needs_data_folder(&config).then_some(config.data.as_path());
     if data.is_some_and(DataFolder::is_of_member) {
-        // After its requests it hands over, and closes its stores.
+        // A member needs extra time after its last request to hand over leadership and close its
+        // stores.
         node.deadline += Duration::from_secs(10);
         let started = cluster::start(config, listener, node.stop.clone());
         let (serving, fingerprint) = Box::pin(started).await?;
         (node.serving, node.fingerprint) = (Some(serving), fingerprint);
     } else if config.requires_cluster {
-        let message = "this data folder is no member's, and `cluster.required` is set; have it join: nexus-node cluster join";
+        let message = "`cluster.required` is set but this data folder does not belong to a cluster \
+             member; run `nexus-node cluster join` first";
         return Err(Error::invalid(message).with("folder", config.data.display()));
     } else {
         let mut zones = open(&config, database).await?;
@@ -360,7 +374,8 @@ async fn open(config: &Config, database: Option<Database>) -> Result<OpenNode> {
     OpenNode::open(environment, lock).await
 }
 
-/// Whoever may mount may read the data folder, and so do anything.
+/// Mounts the root zone with full permissions, because a user who can do this can already read the
+/// data folder.
 async fn mount_root(zones: &OpenNode, config: &Config, mount: &MountConfig) -> Result<Mount> {
     let run = format!("mount:{}", mount.directory.display());
     let context = Context {
@@ -382,9 +397,10 @@ async fn listen(address: SocketAddr) -> Result<(TcpListener, SocketAddr)> {
     bound.map_err(|error| {
         let message = match error.kind() {
             std::io::ErrorKind::AddrInUse => {
-                "the address is in use, perhaps by another node; stop that one, or choose another with --listen"
+                "the address is in use, perhaps by another node; stop that process or \
+                 choose another address with --listen"
             }
-            _ => "this address cannot be listened on; choose another with --listen",
+            _ => "cannot listen on this address; choose another with --listen",
         };
         Error::unavailable(message)
             .with("listen", address)

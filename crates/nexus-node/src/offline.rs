@@ -1,4 +1,4 @@
-//! Imports and restores into the data of a node that does not run.
+//! Imports zone archives and restores backups into the data of a stopped node.
 
 use std::path::PathBuf;
 
@@ -15,45 +15,47 @@ use crate::drivers::zones::storage;
 use crate::node::Node;
 use crate::{database, drivers};
 
-/// What is to be imported.
+/// The options for importing a zone archive.
 #[derive(Clone, Debug)]
 pub struct ImportConfig {
-    /// The archive.
+    /// The path of the archive.
     pub archive: PathBuf,
-    /// Throw away what an import has left behind that was not ended.
+    /// Whether to discard the partial data of an unfinished import and start again.
     pub anew: bool,
 }
 
-/// Which backup.
+/// Selects the backup to list, check or restore.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct RestoreConfig {
-    /// A folder, or the URL of a bucket. By default, the bucket that `object_store` names.
+    /// The folder or bucket URL that holds the backups. The default is the bucket that
+    /// `object_store` names.
     pub source: Option<String>,
-    /// Its number. By default, the newest.
+    /// The number of the backup. The default is the newest.
     pub backup: Option<u64>,
 }
 
-/// What was restored or checked.
+/// The result of restoring or checking a backup.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Restored {
-    /// The backup.
+    /// The backup that was restored or checked.
     pub backup: BackupInfo,
-    /// Its zones, the root zone first.
+    /// A report for each zone in the backup, starting with the root zone.
     pub zones: Vec<RestoreReport>,
-    /// Whether the restore took a bucket prefix over, and protected its contents from `gc` and erasure.
+    /// Whether the restore took over a bucket prefix and protected its contents from `gc` and
+    /// erasure.
     pub is_protected: bool,
 }
 
 impl Node {
-    /// Brings the archive of a zone into a data folder that no node has used yet, or goes on with
-    /// that where it stopped. `watch` is told how many bytes of the archive are done.
+    /// Imports a zone archive into an unused data folder, or resumes an interrupted import. `watch`
+    /// is called with the number of bytes of the archive that have been processed.
     ///
     /// # Errors
     ///
-    /// As [`nexus_fs::Zone::import`]; `Unavailable` while a node runs on the data, `InvalidArgument` for
-    /// stores that forget what they hold.
+    /// Returns the errors of [`nexus_fs::Zone::import`], `Unavailable` while a node is using the
+    /// data, and `InvalidArgument` if the stores are in memory.
     pub async fn import_zone(
         config: &Config,
         import: &ImportConfig,
@@ -62,18 +64,22 @@ impl Node {
         Self::import_zone_as(config, import, ROOT_ZONE, watch).await
     }
 
-    /// The same as the zone of this name, which the root zone lists and has nothing of, as after an import of its own.
+    /// Imports an archive like [`import_zone`](Self::import_zone), but into the zone named `zone`.
+    /// The root zone must list that zone and the zone must have no data yet, as is the case after
+    /// the root zone has been imported.
     ///
     /// # Errors
     ///
-    /// As [`import_zone`](Self::import_zone); `NotFound` for a zone that is not listed.
+    /// Returns the same errors as [`import_zone`](Self::import_zone), and `NotFound` if the zone is
+    /// not listed.
     pub async fn import_zone_as(
         config: &Config,
         import: &ImportConfig,
         zone: &str,
         mut watch: impl FnMut(u64),
     ) -> Result<Imported> {
-        // Through a channel, so that the import is not compiled again for each caller's closure.
+        // Report progress through a channel, so that the import is not compiled again for each
+        // caller's closure type.
         let (done, mut reports) = unbounded_channel();
         let watching = async {
             while let Some(bytes) = reports.recv().await {
@@ -86,20 +92,22 @@ impl Node {
 
 #[compile_once]
 impl Node {
-    /// The backups of a source, oldest first.
+    /// Lists the backups in a folder or bucket, oldest first.
     ///
     /// # Errors
     ///
-    /// Those of the folder or bucket.
+    /// Returns any error from reading the folder or bucket.
     pub async fn list_backups(config: &Config, which: &RestoreConfig) -> Result<Vec<BackupInfo>> {
         nexus_host::list_backups(&storage(config), which.source.as_deref()).await
     }
 
-    /// Restores each zone of a backup into a temporary folder, and verifies it. No node is disturbed.
+    /// Restores each zone of a backup into a temporary folder and verifies it. Running nodes are
+    /// not affected.
     ///
     /// # Errors
     ///
-    /// `NotFound` if there is no such backup; those of the folder or bucket.
+    /// Returns `NotFound` if the backup does not exist, and any error from reading the folder or
+    /// bucket.
     pub async fn check_backup(config: &Config, which: &RestoreConfig) -> Result<Restored> {
         let (storage, source) = (storage(config), which.source.as_deref());
         let (backup, zones) = nexus_host::check_backup(&storage, source, which.backup).await?;
@@ -110,14 +118,17 @@ impl Node {
         })
     }
 
-    /// Restores all zones of a backup into a data folder that no node has used, or resumes that.
+    /// Restores all zones of a backup into an unused data folder, or resumes an interrupted
+    /// restore.
     ///
-    /// If the backup is in the bucket that `object_store` names, the contents stay where they are, and this data folder
-    /// takes the bucket prefix over from the node that had it. As after any takeover, they are protected from `gc`.
+    /// If the backup is in the bucket that `object_store` names, the contents are not copied.
+    /// Instead, this data folder takes over the bucket prefix from its previous owner. As after any
+    /// takeover, the contents are then protected from `gc`.
     ///
     /// # Errors
     ///
-    /// `NotFound` if there is no such backup, `Conflict` for a data folder that has been used; those of the stores.
+    /// Returns `NotFound` if the backup does not exist, `Conflict` if the data folder has already
+    /// been used, and any error from the stores.
     pub async fn restore(config: &Config, which: &RestoreConfig) -> Result<Restored> {
         check(config)?;
         let (mut config, source) = (config.clone(), which.source.as_deref());
@@ -145,18 +156,19 @@ async fn import_file(
     archive.import(&storage, import.anew, done).await
 }
 
-/// Refuses settings with which nothing can be imported.
+/// Rejects a configuration into which data cannot be imported.
 fn check(config: &Config) -> Result<()> {
     drivers::check(config)?;
     match drivers::needs_data_folder(config) {
         true => Ok(()),
         false => Err(Error::invalid(
-            "these stores forget what they hold when the import ends; name others",
+            "the configured stores are in memory and would lose the data when this \
+             command ends; configure durable stores",
         )),
     }
 }
 
-/// Takes the data folder, and the database if the zones are in one.
+/// Locks the data folder, and acquires the database if the zones are stored in one.
 async fn lock(config: &Config) -> Result<(DataFolder, Storage)> {
     let (folder, mut storage) = (DataFolder::open(&config.data)?, storage(config));
     check_kind(&config.data, drivers::is_database(&config.stores.metastore))?;

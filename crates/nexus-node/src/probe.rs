@@ -1,4 +1,5 @@
-//! Trying the stores of a configuration, without making a zone, and also while a node runs on them.
+//! Tests the stores of a configuration for `nexus-node config check`. The test creates no zone, and
+//! is safe while a node is using the stores.
 
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
@@ -8,25 +9,26 @@ use crate::config::{Config, StoreUri};
 use crate::drivers::{self, Opening};
 use crate::node::Node;
 
-/// What trying a store came to.
+/// The result of testing one store.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Probe {
-    /// The setting that names it.
+    /// The name of the setting that configures the store.
     pub setting: &'static str,
-    /// The store.
+    /// The store's URI.
     pub store: StoreUri,
-    /// How it went, or what is wrong.
+    /// The outcome of the test, or the error that occurred.
     pub outcome: Result<Probed>,
 }
 
 #[compile_once]
 impl Node {
-    /// Opens each store of `config`, and times a round trip.
+    /// Opens each store in `config` and measures one round trip to it.
     ///
     /// # Errors
     ///
-    /// As [`check`](Self::check); what is wrong with the data folder.
+    /// Returns an error if a driver is not in this build, the TLS files are invalid or the data
+    /// folder is unusable.
     pub async fn probe(config: &Config) -> Result<Vec<Probe>> {
         drivers::check(config)?;
         crate::tls::check(config)?;

@@ -1,4 +1,4 @@
-//! The commands of the `nexus-node` program.
+//! Parses the arguments of the `nexus-node` program and runs the selected command.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -22,21 +22,21 @@ mod parsing;
 mod restoring;
 mod welcome;
 
-/// How long the process waits for work on other threads once everything is closed.
+/// How long the process waits for other threads to finish after everything has been closed.
 const THREADS_END_WITHIN: Duration = Duration::from_secs(1);
 
-/// Runs the command that the arguments of the process name.
+/// Runs the command that the process's arguments select.
 pub fn run_program() -> ExitCode {
     if let Some(ended) = parsing::if_asked() {
         return ended;
     }
-    // Whatever a driver makes is its owner's alone.
+    // Make every file that a driver creates accessible only to its owner.
     umask(Mode::RWXG | Mode::RWXO);
     match run(Cli::parse()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             tracing::debug!(?error, "failed");
-            // Nobody is left to tell when standard error is gone too.
+            // If standard error is closed too, the error cannot be reported anywhere.
             let _ = writeln!(std::io::stderr(), "nexus-node: {error}");
             ExitCode::FAILURE
         }
@@ -84,17 +84,17 @@ fn check(raw: &RawConfig) -> Result<()> {
         ))?;
     }
     if !wrong.is_empty() {
-        return Err(
-            Error::unavailable("not all stores work; their lines say why")
-                .with("stores", wrong.join(", ")),
-        );
+        return Err(Error::unavailable(
+            "some stores failed the check; see the lines above for the causes",
+        )
+        .with("stores", wrong.join(", ")));
     }
     print("the configuration is good\n")
 }
 
 fn serve(raw: &RawConfig) -> Result<()> {
     let config = Config::new(raw)?;
-    // Dropped after the runtime, when all spans have ended.
+    // `_traces` is dropped after the runtime, when all spans have ended.
     let (spans, _traces) = Node::export_traces(&config)?.unzip();
     logging::start(&config.log, spans);
     raise_file_limit();
@@ -107,12 +107,12 @@ fn serve(raw: &RawConfig) -> Result<()> {
         print(&welcome::text(&node))?;
         tokio::select! {
             () = signals.next() => {}
-            () = node.ended() => return Err(Error::unavailable("the node stopped; its log says why")),
+            () = node.ended() => return Err(Error::unavailable("the node stopped unexpectedly; see its log for the cause")),
         }
         tracing::info!("stopping; a second signal stops at once");
         tokio::select! {
             outcome = node.shutdown() => outcome,
-            () = signals.next() => Err(Error::unavailable("stopped at once; nothing durable is lost")),
+            () = signals.next() => Err(Error::unavailable("stopped immediately by a second signal; no durable data was lost")),
         }
     });
     runtime.shutdown_timeout(THREADS_END_WITHIN);
@@ -136,7 +136,7 @@ fn mount(raw: &RawConfig, directory: PathBuf) -> Result<()> {
         tracing::info!("unmounting; a second signal stops at once");
         tokio::select! {
             outcome = zone.close() => outcome,
-            () = signals.next() => Err(Error::unavailable("stopped at once; nothing durable is lost")),
+            () = signals.next() => Err(Error::unavailable("stopped immediately by a second signal; no durable data was lost")),
         }
     });
     runtime.shutdown_timeout(THREADS_END_WITHIN);
@@ -152,7 +152,7 @@ fn make_admin_key(raw: &RawConfig) -> Result<()> {
 fn copy_blobs(raw: &RawConfig) -> Result<()> {
     let config = logged(raw)?;
     runtime()?.block_on(Node::copy_blobs(&config))?;
-    print("all contents have moved; take `object_store_from` out of the configuration\n")
+    print("all contents have moved; remove `object_store_from` from the configuration\n")
 }
 
 fn import_zone(raw: &RawConfig, command: ImportZone) -> Result<()> {
@@ -169,7 +169,7 @@ fn import_zone(raw: &RawConfig, command: ImportZone) -> Result<()> {
     print(&importing::text(&imported?, command.json))
 }
 
-/// Checks the configuration, and starts the log.
+/// Validates the configuration and starts logging.
 fn logged(raw: &RawConfig) -> Result<Config> {
     let config = Config::new(raw)?;
     logging::start(&config.log, None);
@@ -181,7 +181,7 @@ fn runtime() -> Result<Runtime> {
         .enable_all()
         .build();
     runtime.map_err(|error| {
-        Error::unavailable("no threads could be started; check the limits of this user")
+        Error::unavailable("cannot start worker threads; check this user's resource limits")
             .with("cause", &error)
             .because(error)
     })
@@ -191,7 +191,7 @@ fn print(text: &str) -> Result<()> {
     let mut out = std::io::stdout().lock();
     let done = out.write_all(text.as_bytes()).and_then(|()| out.flush());
     done.map_err(|error| {
-        Error::unavailable("standard output cannot be written to; check where it leads")
+        Error::unavailable("cannot write to standard output; check where it is redirected")
             .with("cause", &error)
             .because(error)
     })

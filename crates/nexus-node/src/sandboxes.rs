@@ -1,4 +1,5 @@
-//! What sandboxes need of this machine, and what they must not see of it.
+//! Configures server-side sandboxes: the program that runs them, the node's URL and the local paths
+//! that are hidden from them.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -11,10 +12,11 @@ use nexus_server::{Runner, Sandboxes, Tls};
 use crate::config::{Config, KeySource, TlsConfig};
 
 const PROGRAM: &str = "nexus";
-/// Where systemd and container runtimes hand secrets to a service.
+/// The folders in which systemd and container runtimes provide secrets to a service.
 const HANDED_SECRETS: [&str; 2] = ["/run/credentials", "/run/secrets"];
 
-/// Those of a node that listens at `address`, if the configuration lets anybody have some.
+/// Sets up sandboxes for a node that listens on `address`. Returns `None` if the configuration
+/// disables them.
 pub(crate) async fn open(
     config: &Config,
     data: Option<&Path>,
@@ -26,7 +28,8 @@ pub(crate) async fn open(
     };
     let data = data.and_then(whole).ok_or_else(|| {
         Error::invalid(
-            "sandboxes need a data folder, and a node in memory has none; take `sandboxes.for` out",
+            "sandboxes need a data folder, which an in-memory node does not have; remove \
+             the setting `sandboxes.for`",
         )
     })?;
     if address.ip().is_unspecified() {
@@ -40,12 +43,12 @@ pub(crate) async fn open(
     runner.fingerprint = tls.map(|tls| tls.fingerprint().to_owned());
     let hidden = own_places(config).into_iter().chain(wanted.hidden.clone());
     let hidden = hidden.filter_map(|path| whole(&path));
-    // A user without a home has the root for one.
+    // A user without a home folder has `/` as its home, which must not be hidden.
     runner.hidden = hidden.filter(|path| path.parent().is_some()).collect();
     Ok(Some(Arc::new(Sandboxes::new(runner, wanted.least))))
 }
 
-/// Wherever the node has files of the zones, or secrets.
+/// Returns every local path at which the node keeps zone data or secrets.
 fn own_places(config: &Config) -> Vec<PathBuf> {
     let mut places = vec![config.data.clone()];
     places.extend(HANDED_SECRETS.map(PathBuf::from));
@@ -89,6 +92,9 @@ fn whole(path: &Path) -> Option<PathBuf> {
 
 fn program() -> Result<PathBuf> {
     find_program(PROGRAM).ok_or_else(|| {
-        Error::invalid("sandboxes are run by `nexus`, which is neither beside this program nor on the PATH; install it, or take `sandboxes.for` out")
+        Error::invalid(
+            "sandboxes need the `nexus` program, which is neither beside this program nor on \
+             the PATH; install it or remove the setting `sandboxes.for`",
+        )
     })
 }

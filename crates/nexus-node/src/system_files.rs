@@ -1,4 +1,5 @@
-//! What the node tells of itself under `/__sys__`.
+//! Builds the files under `/__sys__` that describe the node: its settings, build features, version
+//! and instance id.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Chooses the node's certificate: from the files that are named, or its own.
+//! Loads the node's TLS certificate from the configured files, or uses a self-signed certificate.
 
 use std::fs;
 use std::path::Path;
@@ -9,7 +9,7 @@ use nexus_server::Tls;
 
 use crate::config::{Config, TlsConfig};
 
-/// Checks the files that are named, if any are.
+/// Validates the configured certificate and key files, if there are any.
 pub(crate) fn check(config: &Config) -> Result<()> {
     match &config.tls {
         Some(TlsConfig::Files { certificate, key }) => read(certificate, key).map(drop),
@@ -17,8 +17,8 @@ pub(crate) fn check(config: &Config) -> Result<()> {
     }
 }
 
-/// What the port is served with. Without a data folder a certificate of its own lasts as long as
-/// the node runs.
+/// Returns the TLS configuration for the listener. Without a data folder, a self-signed certificate
+/// lasts only until the node stops.
 pub(crate) fn open(config: &Config, data: Option<&Path>) -> Result<Option<Tls>> {
     let (listen, public_url) = (config.listen.ip(), config.public_url.as_deref());
     let tls = match (&config.tls, data) {
@@ -39,9 +39,11 @@ pub(crate) fn open(config: &Config, data: Option<&Path>) -> Result<Option<Tls>> 
 fn read(certificate: &Path, key: &Path) -> Result<Tls> {
     let bytes = |file: &Path| {
         fs::read(file).map_err(|error| {
-            Error::invalid("a file for TLS cannot be read; check its name and permissions")
-                .with("file", file.display())
-                .with("cause", error)
+            Error::invalid(
+                "cannot read a TLS certificate or key file; check its path and permissions",
+            )
+            .with("file", file.display())
+            .with("cause", error)
         })
     };
     Tls::from_pem(&bytes(certificate)?, &bytes(key)?).map_err(|error| {

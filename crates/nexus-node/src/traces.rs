@@ -1,6 +1,7 @@
-//! Traces on their way to a collector.
+//! The guard that keeps trace export running and flushes it when dropped.
 
-/// Spans are sent for as long as this is kept. Dropping it sends the last ones, and blocks up to 2 seconds for that.
+/// A guard that keeps spans being exported. Dropping it sends the remaining spans, which blocks for
+/// up to 2 seconds.
 #[must_use]
 pub struct Traces {
     pub(crate) flush: Box<dyn Fn() + Send + Sync>,

@@ -1,4 +1,5 @@
-//! Parses the URLs of buckets, like `s3://BUCKET/PREFIX?region=eu-central-1`, and their credentials.
+//! Parses bucket URLs, such as `s3://BUCKET/PREFIX?region=eu-central-1`, and stored credentials for
+//! buckets.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,12 +10,13 @@ use percent_encoding::percent_decode_str;
 
 use crate::store_uri::StoreUri;
 
-/// The parts of an address. Its options are taken one by one; what is left over is a slip.
+/// A parsed bucket URL. The caller removes the options that it knows one by one, and any that
+/// remain are reported as errors.
 pub struct Address<'a> {
     uri: &'a StoreUri,
     /// The name of the bucket.
     pub bucket: String,
-    /// Without a slash at its ends.
+    /// The key prefix, without leading or trailing slashes.
     pub prefix: String,
     options: BTreeMap<String, String>,
     known: Vec<&'static str>,
@@ -23,16 +25,17 @@ pub struct Address<'a> {
 impl<'a> Address<'a> {
     /// # Errors
     ///
-    /// `InvalidArgument` without a bucket, and with a name or password: those stand where others
-    /// can read them, in process lists and logs.
+    /// Returns `InvalidArgument` if the URL has no bucket, or if it contains a user name or
+    /// password, which others could read in process lists and logs.
     pub fn new(uri: &'a StoreUri) -> Result<Self> {
         let wrong = |why: &'static str| Error::invalid(why).with("store", uri);
-        let shape = "write the address of a bucket like s3://bucket/folder";
+        let shape = "invalid bucket URL; expected, for example, s3://bucket/folder";
         let rest = uri.rest().strip_prefix("//").ok_or_else(|| wrong(shape))?;
         let (place, options) = rest.split_once('?').unwrap_or((rest, ""));
         if place.contains('@') {
             return Err(wrong(
-                "an address holds no name or password; give credentials by the environment",
+                "a bucket URL must not contain a user name or password; pass credentials \
+                 in environment variables",
             ));
         }
         let (bucket, prefix) = place.split_once('/').unwrap_or((place, ""));
@@ -43,7 +46,8 @@ impl<'a> Address<'a> {
         for option in options.split('&').filter(|option| !option.is_empty()) {
             let (name, value) = option.split_once('=').unwrap_or((option, ""));
             if named.insert(decode(name), decode(value)).is_some() {
-                return Err(wrong("an option stands there twice").with("option", decode(name)));
+                return Err(wrong("an option appears twice in the store's URL")
+                    .with("option", decode(name)));
             }
         }
         Ok(Self {
@@ -55,7 +59,7 @@ impl<'a> Address<'a> {
         })
     }
 
-    /// Takes an option out.
+    /// Removes the option `name` and parses its value.
     pub fn option<T: FromStr>(&mut self, name: &'static str) -> Result<Option<T>>
     where
         T::Err: fmt::Display,
@@ -65,18 +69,18 @@ impl<'a> Address<'a> {
             return Ok(None);
         };
         value.parse().map(Some).map_err(|why: T::Err| {
-            Error::invalid("an option of the store's address has a value that it can't have")
+            Error::invalid("an option in the store's URL has an invalid value")
                 .with("option", name)
                 .with("problem", why)
                 .with("store", self.uri)
         })
     }
 
-    /// Refuses what nobody took.
+    /// Fails if the URL has an option that was not removed with [`option`](Self::option).
     pub fn end(self) -> Result<()> {
         match self.options.keys().next() {
             None => Ok(()),
-            Some(option) => Err(Error::invalid("the store's address has no such option")
+            Some(option) => Err(Error::invalid("unknown option in the store's URL")
                 .with("option", option)
                 .with("options", self.known.join(", "))
                 .with("store", self.uri)),
@@ -84,7 +88,8 @@ impl<'a> Address<'a> {
     }
 }
 
-/// Finds `name` in a credential, which is lines of a shell script, an `.env` file or one profile.
+/// Returns the value of `name` in a credential, which consists of `NAME=VALUE` lines from a shell
+/// script, an `.env` file or a single profile.
 pub fn credential_value(text: &str, name: &'static str) -> Result<String> {
     let mut values = text.lines().filter_map(|line| {
         let (named, value) = line.trim().trim_start_matches("export ").split_once('=')?;
@@ -95,7 +100,11 @@ pub fn credential_value(text: &str, name: &'static str) -> Result<String> {
     });
     match (values.next(), values.next()) {
         (Some(value), None) => Ok(value.to_owned()),
-        _ => Err(Error::invalid("the credential lacks a line NAME=VALUE that this store needs, or has it twice; set it again").with("name", name)),
+        _ => Err(Error::invalid(
+            "the credential must contain exactly one NAME=VALUE line for this name; set the \
+             credential again",
+        )
+        .with("name", name)),
     }
 }
 

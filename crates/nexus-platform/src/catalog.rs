@@ -1,34 +1,36 @@
-//! The drivers that a setting may name, and the errors for those that this build lacks.
+//! The catalog of store drivers that a setting may name, and the errors for drivers that are not in
+//! this build.
 
 use nexus_kernel::{Error, Result};
 
 use crate::store_uri::StoreUri;
 
-/// What a store is for.
+/// The role of a store.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Pillar {
-    /// Names, attributes and history.
+    /// Stores names, attributes and history.
     Metastore,
-    /// Contents.
+    /// Stores file contents.
     Objects,
-    /// The tables for SQL.
+    /// Stores the SQL tables.
     Records,
-    /// What may be forgotten.
+    /// Stores temporary data that may be lost at any time.
     Cache,
 }
 
 /// Whether this build has a driver.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Support {
-    /// It has.
+    /// The driver is in this build.
     Built,
-    /// This Cargo feature adds it.
+    /// The driver needs this Cargo feature.
     Needs(&'static str),
-    /// A later version may have it.
+    /// The driver is not implemented in this version.
     Planned,
 }
 
-/// A driver: its URI schemes, what it can store, and whether it is built.
+/// A catalog entry: a driver's URI schemes, the roles that it supports, and whether it is in this
+/// build.
 pub type Known = (&'static [&'static str], &'static [Pillar], Support);
 
 /// All drivers that a setting may name.
@@ -47,12 +49,17 @@ impl Catalog {
     pub fn missing(&self, uri: &StoreUri, pillar: Pillar) -> Error {
         let error = match self.support(uri, pillar) {
             Some(Support::Needs(feature)) => Error::unsupported(format!(
-                "this build was made without that driver; rebuild it with --features {feature}"
+                "this build does not include the driver for this store; rebuild it with \
+                 --features {feature}"
             )),
             Some(_) => Error::unsupported(
-                "this version has no such driver yet; choose one of those it has",
+                "this version has no driver for this store; choose one of the available \
+                 schemes",
             ),
-            None => Error::invalid("no driver of that name keeps such data; choose one that does"),
+            None => Error::invalid(
+                "no driver with this scheme can be used for this setting; choose one of the \
+                 available schemes",
+            ),
         };
         let setting = match pillar {
             Pillar::Metastore => "metastore",

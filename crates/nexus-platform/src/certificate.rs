@@ -1,4 +1,4 @@
-//! The self-signed certificate of a node, which it keeps in `tls/` of the data folder.
+//! Generates a node's self-signed TLS certificate and stores it under `tls/` in the data folder.
 
 use std::fs::{self, File};
 use std::io;
@@ -15,14 +15,16 @@ const FOLDER: &str = "tls";
 const CERTIFICATE: &str = "certificate.pem";
 const KEY: &str = "key.pem";
 
-/// The files of the certificate and its key. They are [generated](generate) if the data folder has none.
+/// Returns the paths of the certificate and its key. They are [generated](generate) if the data
+/// folder has none.
 pub fn kept(data: &Path, listen: IpAddr, public_url: Option<&str>) -> Result<(PathBuf, PathBuf)> {
     let folder = data.join(FOLDER);
     if matches!(folder.try_exists(), Ok(false)) {
         let (certificate, key) = generate(listen, public_url)?;
         store(data, &certificate, &key).map_err(|error| {
             Error::unavailable(
-                "the node's certificate cannot be stored; check the data folder's disk",
+                "cannot store the node's TLS certificate; check the disk that holds the \
+                 data folder",
             )
             .with("folder", folder.display())
             .with("cause", error)
@@ -31,8 +33,8 @@ pub fn kept(data: &Path, listen: IpAddr, public_url: Option<&str>) -> Result<(Pa
     Ok((folder.join(CERTIFICATE), folder.join(KEY)))
 }
 
-/// A certificate that does not expire, and its key. Its names are for clients that cannot go by
-/// a fingerprint.
+/// Generates a certificate that does not expire, and its key. It includes host names for clients
+/// that cannot verify a fingerprint.
 pub fn generate(listen: IpAddr, public_url: Option<&str>) -> Result<(String, String)> {
     let mut names = ["localhost", "127.0.0.1", "::1"].map(String::from).to_vec();
     let address = Some(listen).filter(|ip| !ip.is_unspecified());
@@ -54,8 +56,11 @@ pub fn generate(listen: IpAddr, public_url: Option<&str>) -> Result<(String, Str
         Ok((params.self_signed(&key)?.pem(), key.serialize_pem()))
     });
     made.map_err(|error| {
-        Error::unavailable("no certificate could be made; give one by tls.certificate and tls.key")
-            .with("cause", error)
+        Error::unavailable(
+            "cannot generate a TLS certificate; provide one with the settings tls.certificate \
+             and tls.key",
+        )
+        .with("cause", error)
     })
 }
 
@@ -68,7 +73,7 @@ fn host_of(url: &str) -> Option<String> {
     host.map(str::to_owned)
 }
 
-/// Both or neither, also across a crash.
+/// Stores both files atomically, so that a crash leaves either both or neither.
 fn store(data: &Path, certificate: &str, key: &str) -> io::Result<()> {
     let draft = data.join(FOLDER).with_extension("new");
     fs::create_dir_all(&draft)?;

@@ -1,10 +1,10 @@
-//! The folder a node keeps everything in: made private, locked, and marked with a format.
+//! Creates and locks a node's data folder, and checks its permissions and format version.
 //!
 //! ```text
 //! nexus-data/
-//!   LOCK         held locked while a node runs; the text is its process id
-//!   FORMAT       which layout the folder has
-//!   ...          what the drivers keep
+//!   LOCK         locked while a node runs; contains that node's process id
+//!   FORMAT       the version of the folder's layout
+//!   ...          the drivers' files
 //! ```
 
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
@@ -21,20 +21,20 @@ pub mod restoring;
 #[cfg(test)]
 mod tests;
 
-/// The layout of a node by itself.
+/// The format of a standalone node's folder.
 const FORMAT: u32 = 1;
-/// That of a cluster's member, whose stores nothing but the cluster's log may change.
+/// The format of a cluster member's folder, whose stores may be changed only through the Raft log.
 const MEMBER_FORMAT: u32 = 2;
 const FORMAT_FILE: &str = "FORMAT";
 const FORMAT_DRAFT: &str = "FORMAT.new";
 const FORMAT_LEAD: &str = "nexus data folder, format ";
-/// Longest FORMAT and LOCK that are looked at.
+/// The maximum number of bytes that are read from the FORMAT and LOCK files.
 const TEXT_BYTES_MAX: u64 = 1024;
 const LOCK_FILE: &str = "LOCK";
 /// Permission bits that a data folder must not have.
 const WRITABLE_BY_OTHERS: u32 = 0o022;
 
-/// A data folder that belongs to this process until dropped.
+/// A data folder that this process has locked. Dropping the value releases the lock.
 #[derive(Debug)]
 pub struct DataFolder {
     path: PathBuf,
@@ -42,38 +42,39 @@ pub struct DataFolder {
 }
 
 impl DataFolder {
-    /// Takes the folder, making it if there is none.
+    /// Locks the folder, creating it if it does not exist.
     ///
     /// # Errors
     ///
-    /// `Unavailable` when another node has it or it cannot be used, `Unsupported` when its
-    /// format is newer than this build, `InvalidArgument` when it holds something else or
-    /// others can write to it,
-    /// `Corrupt` when its format cannot be read.
+    /// Returns `Unavailable` if another node has locked the folder or it is inaccessible, and
+    /// `Unsupported` if its format is newer than this build. Returns `InvalidArgument` if it
+    /// contains unrelated files or other users can write to it, and `Corrupt` if its format cannot
+    /// be read.
     pub fn open(path: &Path) -> Result<Self> {
         Self::open_as(path, FORMAT)
     }
 
-    /// As [`open`](Self::open), of a folder that [is a member's](Self::is_of_member).
+    /// Like [`open`](Self::open), but for a folder that [belongs to a cluster
+    /// member](Self::is_of_member).
     ///
     /// # Errors
     ///
-    /// The same.
+    /// Returns the same errors as [`open`](Self::open).
     pub fn open_of_member(path: &Path) -> Result<Self> {
         Self::open_as(path, MEMBER_FORMAT)
     }
 
-    /// Whether the folder is that of a cluster's member.
+    /// Returns whether the folder belongs to a cluster member.
     #[must_use]
     pub fn is_of_member(path: &Path) -> bool {
         matches!(read_format(path), Ok(Some(MEMBER_FORMAT)))
     }
 
-    /// Marks it as that of a cluster's member, for good.
+    /// Permanently marks the folder as belonging to a cluster member.
     ///
     /// # Errors
     ///
-    /// `Unavailable` if it cannot be written to.
+    /// Returns `Unavailable` if the folder cannot be written to.
     pub fn become_member(&self) -> Result<()> {
         write_format(&self.path, MEMBER_FORMAT)
     }
@@ -93,36 +94,41 @@ impl DataFolder {
         })
     }
 
-    /// Where it is.
+    /// Returns the folder's path.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 }
 
-/// Keeps a data folder with the kind of stores that it began with. With the other kind, its node would start empty.
+/// Prevents a data folder from switching between local stores and PostgreSQL, after which its node
+/// would start empty.
 pub fn check_kind(folder: &Path, is_database: bool) -> Result<()> {
     let mark = folder.join("zones-are-in-a-database");
     let refusal = match is_database {
         true if folder.join("metastore.redb").exists() => {
-            "this data folder has zones of its own; name a new one with --data, and move them by archives"
+            "this data folder already contains local zones and cannot be used with \
+             PostgreSQL; specify a new folder with --data, and move the zones by \
+             exporting and importing them"
         }
         true => return fs::write(mark, "").map_err(|error| unwritable(folder, error)),
         false if mark.exists() => {
-            "this data folder's node has its zones in PostgreSQL; set `metastore` as before, or name a new folder with --data"
+            "this data folder belongs to a node whose zones are in PostgreSQL; restore \
+             the previous `metastore` setting, or specify a new folder with --data"
         }
         false => return Ok(()),
     };
     Err(Error::invalid(refusal).with("folder", folder.display()))
 }
 
-/// Only its owner reads a folder with everybody's files and the hashes of their keys.
+/// Creates the folder so that only its owner can read it, because it holds every user's files and
+/// the hashes of their API keys.
 fn make(path: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(path)
 }
 
-/// Refuses a folder in which others can put and replace files. Whom its owner lets look is the
-/// owner's business: files in it are private by themselves.
+/// Rejects a folder in which other users can create or replace files. Read access to the folder is
+/// allowed, because the files in it are private themselves.
 fn check_private(path: &Path) -> Result<()> {
     let metadata = fs::metadata(path).map_err(|error| unusable(path, error))?;
     let mode = metadata.permissions().mode();
@@ -130,13 +136,14 @@ fn check_private(path: &Path) -> Result<()> {
         return Ok(());
     }
     Err(Error::invalid(
-        "others can write to this folder, and so take the node over; take that away with `chmod go-w`, or name another folder",
+        "other users can write to this folder and could take over the node; fix that with \
+         `chmod go-w`, or choose another folder",
     )
     .with("folder", path.display())
     .with("mode", format_args!("{:o}", mode & 0o7777)))
 }
 
-/// Refuses a folder that holds anything but what a node put there.
+/// Rejects a folder that has no FORMAT file but contains unrelated files.
 fn check_stranger(path: &Path) -> Result<()> {
     if path.join(FORMAT_FILE).exists() {
         return Ok(());
@@ -146,7 +153,8 @@ fn check_stranger(path: &Path) -> Result<()> {
         // A new ext4 volume has `lost+found`.
         if name != LOCK_FILE && name != FORMAT_DRAFT && name != "lost+found" {
             return Err(Error::invalid(
-                "this folder holds other files and is no data folder; name an empty or a new one",
+                "this folder contains other files and is not a data folder; choose an \
+                 empty or a new folder",
             )
             .with("folder", path.display())
             .with("found", name.display()));
@@ -157,7 +165,8 @@ fn check_stranger(path: &Path) -> Result<()> {
 
 fn lock(path: &Path) -> Result<File> {
     let mut options = OpenOptions::new();
-    // Never truncated on opening: the text is that of the holder until the lock is ours.
+    // Do not truncate: until the lock is acquired, the file contains the current holder's process
+    // id.
     options
         .read(true)
         .write(true)
@@ -183,14 +192,15 @@ fn note_holder(file: &mut File) -> io::Result<()> {
 
 fn in_use(path: &Path, file: &mut File) -> Error {
     let mut holder = String::new();
-    // Only to be helpful: without a readable text the error is the same.
+    // The holder's process id only improves the message, so a failure to read it is ignored.
     let _ = file.take(TEXT_BYTES_MAX).read_to_string(&mut holder);
     let holder = match holder.trim() {
         "" => "unknown",
         pid => pid,
     };
     Error::unavailable(
-        "this data folder is in use by another node; stop that one, or start this one with another --data",
+        "this data folder is in use by another node; stop that node, or choose another \
+         folder with --data",
     )
     .with("folder", path.display())
     .with("process id", holder.escape_debug())
@@ -209,7 +219,7 @@ fn read_format(path: &Path) -> Result<Option<u32>> {
     let text = std::str::from_utf8(&bytes).ok();
     let number = text.and_then(|text| text.trim_end().strip_prefix(FORMAT_LEAD)?.parse().ok());
     number.map(Some).ok_or_else(|| {
-        Error::corrupt("the file FORMAT of the data folder cannot be read; restore it from a copy")
+        Error::corrupt("cannot parse the data folder's FORMAT file; restore it from a copy")
             .with("folder", path.display())
     })
 }
@@ -220,12 +230,15 @@ fn check_format(path: &Path, format: u32, wanted: u32) -> Result<()> {
     }
     if format == MEMBER_FORMAT {
         return Err(Error::unsupported(
-            "this data folder is that of a cluster's member, which changes only with the others; start the node and use `nexus`, or name another --data",
+            "this data folder belongs to a cluster member and can be changed only through \
+             the cluster; start the node and use `nexus`, or choose another folder with \
+             --data",
         )
         .with("folder", path.display()));
     }
     Err(Error::unsupported(
-        "this build does not read the format of the data folder; run the version that wrote it, or start with another --data",
+        "this build does not support the data folder's format; run the version that wrote \
+         it, or choose another folder with --data",
     )
     .with("folder", path.display())
     .with("format", format)
@@ -238,14 +251,14 @@ fn write_format(path: &Path, format: u32) -> Result<()> {
 }
 
 fn unusable(path: &Path, error: io::Error) -> Error {
-    Error::unavailable("the data folder cannot be used; check that this user may write to it")
+    Error::unavailable("cannot use the data folder; check that this user may write to it")
         .with("folder", path.display())
         .with("cause", &error)
         .because(error)
 }
 
 fn unwritable(path: &Path, error: io::Error) -> Error {
-    Error::unavailable("the data folder cannot be written to; check its disk")
+    Error::unavailable("cannot write to the data folder; check its disk")
         .with("folder", path.display())
         .with("cause", error)
 }

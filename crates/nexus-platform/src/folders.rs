@@ -1,5 +1,5 @@
-//! Creates and removes the files and folders inside a data folder. Each zone beside the root zone has a folder
-//! `zones/ID` there, and a prefix of the same name in a bucket.
+//! Creates and removes the files and folders inside a data folder. Each zone other than the root
+//! zone has a folder `zones/ID` there, and a prefix of the same name in a bucket.
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write};
@@ -8,17 +8,21 @@ use std::path::{Path, PathBuf};
 
 use nexus_kernel::{Error, Result};
 
-/// The folder with the zones beside the root zone, in a data folder or a bucket.
+/// The folder or bucket prefix that contains the zones other than the root zone.
 pub const ZONES: &str = "zones";
 
-/// The folder of the zone with this id.
+/// Returns the folder of the zone with this id.
 pub fn zone_folder(data: &Path, id: &str) -> PathBuf {
     data.join(ZONES).join(id)
 }
 
-/// The error for a listed zone whose folder does not exist.
+/// Returns the error for a listed zone whose folder does not exist.
 pub fn missing(id: &str) -> Error {
-    Error::unavailable("the folder of this zone is missing from `zones` in the data folder; put it back, or destroy the zone").with("folder", id)
+    Error::unavailable(
+        "the zone's folder is missing from `zones` in the data folder; restore the folder or \
+         destroy the zone",
+    )
+    .with("folder", id)
 }
 
 /// Durably creates a folder and its parent.
@@ -51,13 +55,14 @@ async fn on_disk(folder: &Path, work: fn(&Path) -> io::Result<()>) -> Result<()>
     done.unwrap_or_else(|stopped| Err(stopped.into()))
         .map_err(|why| {
             Error::unavailable(
-                "the folder of a zone cannot be made or removed; check the disk of the data folder",
+                "cannot create or remove a zone's folder; check the disk that holds the \
+                 data folder",
             )
             .with("cause", why)
         })
 }
 
-/// Writes a private file whole or not at all, also across a crash. Its draft is `NAME.new`.
+/// Writes a private file atomically and durably, through a temporary file called `NAME.new`.
 pub(crate) fn write_durably(folder: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
     let draft = folder.join(format!("{name}.new"));
     let mut options = File::options();

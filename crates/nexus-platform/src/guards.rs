@@ -1,4 +1,5 @@
-//! Wrappers that refuse changes to a store: always, or once another node has taken the bucket prefix over.
+//! Store wrappers that reject changes, either always (read-only nodes) or after another node has
+//! taken over the bucket prefix (fencing).
 
 use std::fs::File;
 use std::ops::Range;
@@ -27,19 +28,20 @@ enum Guard {
 
 struct ReadOnly(Arc<dyn ObjectStore>);
 
-/// Refuses every change to a metastore.
+/// Wraps a metastore so that it rejects every change.
 pub fn read_only_metastore(store: Arc<dyn Metastore>) -> Arc<dyn Metastore> {
     let guard = Guard::ReadOnly;
     Arc::new(Guarded { store, guard })
 }
 
-/// Refuses every change to an object store.
+/// Wraps an object store so that it rejects every change.
 pub fn read_only_objects(store: Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore> {
     Arc::new(ReadOnly(store))
 }
 
-/// Refuses commits once another node has taken over a bucket among `drivers`. Small files and names never reach the
-/// bucket, so nothing else would stop them on a superseded node.
+/// Wraps a metastore so that it rejects commits after another node has taken over a bucket in
+/// `drivers`. Small files and names never reach the bucket, so a superseded node could otherwise
+/// still change them.
 pub fn fenced(store: Arc<dyn Metastore>, drivers: &[Arc<dyn Managed>]) -> Arc<dyn Metastore> {
     let buckets = drivers.iter().filter(|driver| driver.is_bucket());
     if buckets.clone().next().is_none() {

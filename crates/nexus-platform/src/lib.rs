@@ -1,5 +1,6 @@
-//! The parts of a node that need neither the filesystem nor a driver: its data folder, certificate, log and process,
-//! and what it does with any store. This crate is internal to Nexus.
+//! The parts of a node that depend on neither the filesystem nor a driver: its data folder, TLS
+//! certificate, logging and process set-up, and helpers that work with any store. This crate is
+//! internal to Nexus.
 #![deny(missing_docs)]
 
 pub mod address;

@@ -1,4 +1,4 @@
-//! Log lines, on standard error.
+//! Sets up the node's log, which is written to standard error as text or JSON.
 
 use std::io::{IsTerminal, stderr};
 
@@ -9,30 +9,31 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry};
 
-/// What is logged, and how.
+/// The log level and format.
 #[derive(Clone, Debug)]
 pub struct LogConfig {
-    /// Which events.
+    /// The filter that selects the events to log.
     pub levels: Targets,
-    /// In which form.
+    /// The output format.
     pub format: LogFormat,
 }
 
-/// The form of log lines.
+/// The format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogFormat {
     /// Text on a terminal, JSON otherwise.
     Auto,
-    /// For people.
+    /// Human-readable text.
     Text,
     /// One JSON object per line.
     Json,
 }
 
-/// What the subscriber of the process needs for its spans to be sent.
+/// A `tracing` layer that exports spans, to be added to the process's subscriber.
 pub type SpanLayer = Box<dyn Layer<Registry> + Send + Sync>;
 
-/// Begins to log, and to send `spans` to a collector. Standard output stays free for what the node prints.
+/// Starts logging, and installs the `spans` layer if there is one. Standard output is left for the
+/// node's own output.
 pub fn start(config: &LogConfig, spans: Option<SpanLayer>) {
     subscriber(config, spans, stderr).init();
 }
@@ -56,8 +57,9 @@ fn subscriber(
     } else {
         lines.json().flatten_event(true).boxed()
     };
-    // Has the filters asked at every event. Otherwise their last "no" on a thread, to a question that no event
-    // followed, swallows the next line: <https://github.com/tokio-rs/tracing/issues/2519>.
+    // Force the filters to be evaluated for every event. Otherwise, a filter's rejection that no
+    // event followed stays cached on the thread and suppresses the next line:
+    // <https://github.com/tokio-rs/tracing/issues/2519>.
     let afresh = dynamic_filter_fn(|_, _| true).with_max_level_hint(LevelFilter::TRACE);
     tracing_subscriber::registry()
         .with(spans)

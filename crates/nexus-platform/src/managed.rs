@@ -17,23 +17,24 @@ pub async fn close(drivers: Vec<Arc<dyn Managed>>) -> Result<()> {
     outcome
 }
 
-/// Asks drivers for their metrics, and whether this node still owns their bucket prefix. It does not keep them open.
-/// Without a bucket, all checks succeed at once.
+/// Queries drivers for their metrics, and for whether this node still owns their bucket prefix. It
+/// does not keep the drivers open. Without a bucket, all checks succeed immediately.
 pub struct Monitor(Vec<Weak<dyn Managed>>);
 
 impl Monitor {
-    /// Monitors these drivers.
+    /// Creates a monitor for these drivers.
     pub fn of<'a>(drivers: impl IntoIterator<Item = &'a Arc<dyn Managed>>) -> Self {
         Self(drivers.into_iter().map(Arc::downgrade).collect())
     }
 
-    /// The metrics of the drivers that are still open.
+    /// Returns the metrics of the drivers that are still open.
     pub fn metrics(&self) -> Vec<Metric> {
         let open = self.0.iter().filter_map(Weak::upgrade);
         open.flat_map(|driver| driver.metrics()).collect()
     }
 
-    /// As [`check_owner`](Self::check_owner), but it sends no request until an upload or a backup has noticed a takeover.
+    /// Like [`check_owner`](Self::check_owner), but sends no request until an upload or a backup
+    /// has detected a takeover.
     pub async fn check_not_superseded(&self) -> Result<()> {
         for driver in &self.0 {
             if let Some(driver) = driver.upgrade() {
@@ -43,16 +44,17 @@ impl Monitor {
         Ok(())
     }
 
-    /// `Conflict` if another node has taken the bucket prefix over.
+    /// Returns `Conflict` if another node has taken over the bucket prefix.
     pub async fn check_owner(&self) -> Result<()> {
         for driver in &self.0 {
-            let closed = || Error::unavailable("the node is stopping; ask again when it is back");
+            let closed =
+                || Error::unavailable("the node is stopping; retry after it has restarted");
             driver.upgrade().ok_or_else(closed)?.check_owner().await?;
         }
         Ok(())
     }
 
-    /// Waits until the bucket has every content that was stored before.
+    /// Waits until all previously stored contents have been uploaded to the bucket.
     pub async fn upload_all(&self) -> Result<()> {
         for driver in &self.0 {
             if let Some(driver) = driver.upgrade() {

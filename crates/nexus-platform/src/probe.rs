@@ -1,4 +1,5 @@
-//! Tries stores without making a zone in them. The functions that time a round trip close the store afterwards.
+//! Tests stores without creating a zone in them. The functions that time a round trip close the
+//! store afterwards.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -11,16 +12,16 @@ use nexus_store_api::{CacheStore, RecordStore};
 use crate::data_folder::DataFolder;
 use crate::managed::{Opened, close};
 
-/// A store with which nothing was found wrong.
+/// The outcome of a store test that found no problem.
 #[derive(Clone, Copy, Debug)]
 pub enum Probed {
-    /// It was opened, and a round trip took so long.
+    /// The store was opened, and a round trip took this long.
     Answered(Duration),
-    /// Why it was not opened.
+    /// The store was not opened, for this reason.
     LeftAlone(&'static str),
 }
 
-/// Locks the data folder, or returns why the stores in it must be left alone.
+/// Locks the data folder, or returns the reason that the stores in it must not be opened.
 pub fn lock_folder(data: &Path, is_needed: bool) -> Result<Result<DataFolder, &'static str>> {
     let is_new = match std::fs::read_dir(data) {
         Ok(mut names) => names.next().is_none(),
@@ -29,7 +30,7 @@ pub fn lock_folder(data: &Path, is_needed: bool) -> Result<Result<DataFolder, &'
     if is_new || !is_needed {
         return Ok(Err("made at the first start"));
     }
-    // Opening makes files, which the node's user could then not use.
+    // Opening the stores creates files, which the node's own user would be unable to use.
     let owner = std::fs::metadata(data).map(|folder| folder.uid());
     if owner.is_ok_and(|owner| owner != rustix::process::geteuid().as_raw()) {
         return Ok(Err("the data folder is another user's"));
@@ -43,30 +44,31 @@ pub fn lock_folder(data: &Path, is_needed: bool) -> Result<Result<DataFolder, &'
     }
 }
 
-/// Times a read.
+/// Times a read from a metastore.
 pub async fn metastore((store, driver): Opened<dyn Metastore>) -> Result<Probed> {
     let probed = timed(|| store.get(b"probe", Freshness::Linearizable)).await;
     drop(store);
     close(Vec::from_iter(driver)).await.and(probed)
 }
 
-/// Times a listing.
+/// Times a listing of an object store.
 pub async fn objects((store, driver): Opened<dyn ObjectStore>) -> Result<Probed> {
     let probed = timed(|| store.list("", None, 1)).await;
     drop(store);
     close(Vec::from_iter(driver)).await.and(probed)
 }
 
-/// Times the store's own check.
+/// Times a record store's own health check.
 pub async fn records(store: Arc<dyn RecordStore>) -> Result<Probed> {
     let probed = timed(|| store.check()).await;
     store.close().await;
     probed
 }
 
-/// Times an update of a counter.
+/// Times a counter update in a cache store.
 pub async fn cache((store, driver): Opened<dyn CacheStore>) -> Result<Probed> {
-    let message = "the cache store takes no entry; check that it runs and is writable, and its address and password";
+    let message = "cannot write to the cache store; check its URL and password, and that it is running \
+         and writable";
     let count = || async {
         let count = store.add("probe", 1, Duration::from_secs(1)).await;
         count.ok_or_else(|| Error::unavailable(message))
@@ -75,7 +77,7 @@ pub async fn cache((store, driver): Opened<dyn CacheStore>) -> Result<Probed> {
     close(Vec::from_iter(driver)).await.and(probed)
 }
 
-/// Whether a metastore has any row. None while an import into it is unfinished.
+/// Returns whether a metastore has any rows, or `None` while an import into it is unfinished.
 pub async fn has_rows(metastore: &dyn Metastore) -> Result<Option<bool>> {
     if metastore.restoring().await?.is_some() {
         return Ok(None);

@@ -1,4 +1,5 @@
-//! The process of a node: its signals, limits and surroundings.
+//! Process-level helpers for a node: signals, resource limits, the host name and environment
+//! variables.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -7,24 +8,24 @@ use nexus_kernel::{Error, Result};
 use rustix::process::{Resource, Rlimit, Signal as Number, getrlimit, setrlimit};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// SIGINT (Ctrl-C) and SIGTERM.
+/// Receives SIGINT (Ctrl-C) and SIGTERM.
 pub struct Signals {
     interrupt: Signal,
     terminate: Signal,
 }
 
 impl Signals {
-    /// From now on they no longer end the process by themselves.
+    /// Installs the signal handlers. After this call, the signals no longer terminate the process.
     pub fn new() -> Result<Self> {
         let listen = |kind| {
             signal(kind).map_err(|error| {
-                Error::unavailable("signals cannot be received; see the cause")
+                Error::unavailable("cannot install signal handlers")
                     .with("cause", &error)
                     .because(error)
             })
         };
-        // A file at the size limit of this user then is a failed write, and not the end of the
-        // process; nobody needs to hear of the signal itself.
+        // With SIGXFSZ handled, reaching the file size limit fails the write instead of terminating
+        // the process. The signal itself is ignored.
         drop(listen(SignalKind::from_raw(Number::XFSZ.as_raw()))?);
         Ok(Self {
             interrupt: listen(SignalKind::interrupt())?,
@@ -32,7 +33,7 @@ impl Signals {
         })
     }
 
-    /// Waits for either.
+    /// Waits for the next SIGINT or SIGTERM.
     pub async fn next(&mut self) {
         tokio::select! {
             _ = self.interrupt.recv() => {}
@@ -41,8 +42,8 @@ impl Signals {
     }
 }
 
-/// Raises the limit of open files as far as this user may. Shells start programs with 1,024, for the sake
-/// of old ones that use `select`.
+/// Raises the soft limit on open files to the hard limit. Shells start programs with a soft limit
+/// of 1,024, for compatibility with programs that use `select`.
 pub fn raise_file_limit() {
     let limit = getrlimit(Resource::Nofile);
     let raised = setrlimit(
@@ -53,11 +54,11 @@ pub fn raise_file_limit() {
         },
     );
     if let Err(error) = raised {
-        tracing::warn!(%error, "the limit of open files stays as it is");
+        tracing::warn!(%error, "cannot raise the limit on open files");
     }
 }
 
-/// Finds a program beside this one, or on the PATH.
+/// Finds a program in the same folder as the running program, or on the PATH.
 pub fn find_program(name: &str) -> Option<PathBuf> {
     let beside = std::env::current_exe()
         .ok()
@@ -67,16 +68,17 @@ pub fn find_program(name: &str) -> Option<PathBuf> {
     std::path::absolute(beside.into_iter().chain(on_path).find(|it| it.is_file())?).ok()
 }
 
-/// What this machine calls itself.
+/// Returns this machine's host name.
 pub fn host_name() -> String {
     let system = rustix::system::uname();
     system.nodename().to_string_lossy().into_owned()
 }
 
-/// The value of a variable of this process.
+/// Returns the value of an environment variable.
 pub fn variable(name: &str) -> Option<OsString> {
     match name {
-        // A service often starts without `HOME`; the user database still has its home.
+        // A service often starts without `HOME`, so fall back to the home folder in the user
+        // database.
         "HOME" => std::env::home_dir().map(Into::into),
         _ => std::env::var_os(name),
     }

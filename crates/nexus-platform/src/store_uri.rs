@@ -1,4 +1,4 @@
-//! Names of stores.
+//! The URIs that identify stores, and the masking of secrets in them.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -9,8 +9,8 @@ use nexus_kernel::{Error, Result};
 
 use crate::folders::ZONES;
 
-/// A store by URI: a scheme that names the driver, and the rest, which the driver reads.
-/// The scheme of `redb:/srv/nexus/meta` is `redb`.
+/// The URI of a store. Its scheme selects the driver, and the driver interprets the rest. For
+/// example, the scheme of `redb:/srv/nexus/meta` is `redb`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct StoreUri {
     scheme: String,
@@ -18,26 +18,26 @@ pub struct StoreUri {
 }
 
 impl StoreUri {
-    /// The driver's name.
+    /// Returns the scheme, which selects the driver.
     #[must_use]
     pub fn scheme(&self) -> &str {
         &self.scheme
     }
 
-    /// What follows the scheme and its colon.
+    /// Returns the part after the scheme and its colon.
     #[doc(hidden)]
     pub fn rest(&self) -> &str {
         &self.rest
     }
 
-    /// All of it, with its password.
+    /// Returns the whole URI, including any password.
     #[doc(hidden)]
     pub fn unmasked(&self) -> String {
         format!("{}:{}", self.scheme, self.rest)
     }
 
-    /// The rest as a path in the local file system, `default` when there is none.
-    /// `redb:PATH` and `redb://PATH` mean the same.
+    /// Returns the part after the scheme as a local path, or `default` if that part is empty.
+    /// `redb:PATH` and `redb://PATH` are equivalent.
     #[must_use]
     pub fn path_or(&self, default: &Path) -> PathBuf {
         match self.rest().strip_prefix("//").unwrap_or(self.rest()) {
@@ -58,14 +58,15 @@ impl FromStr for StoreUri {
                 rest: rest.to_owned(),
             }),
             _ => Err(
-                "a store is named by its kind, a colon and its place, like redb:./data or memory:",
+                "invalid store URI; expected SCHEME:LOCATION, such as redb:./data or \
+                 memory:",
             ),
         }
     }
 }
 
 impl fmt::Display for StoreUri {
-    /// Passwords are masked.
+    /// Formats the URI with its passwords masked.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&mask(&self.unmasked()))
     }
@@ -77,14 +78,14 @@ impl fmt::Debug for StoreUri {
     }
 }
 
-/// Where in a node's bucket the contents of another zone are.
+/// Returns the prefix in a node's bucket under which the zone `id` stores its contents.
 pub fn prefix_of(bucket: &str, id: &str) -> Result<StoreUri> {
     let (place, options) = bucket.split_at(bucket.find('?').unwrap_or(bucket.len()));
     let prefix = format!("{}/{ZONES}/{id}{options}", place.trim_end_matches('/'));
     prefix.parse().map_err(Error::corrupt)
 }
 
-/// Whether two URLs name the same prefix on the same server, whatever their other options are.
+/// Returns whether two URLs name the same prefix on the same server, ignoring their other options.
 pub fn is_same_place(one: &StoreUri, other: &StoreUri) -> bool {
     fn place(uri: &StoreUri) -> (&str, &str, Option<&str>) {
         let (path, options) = uri.rest().split_once('?').unwrap_or((uri.rest(), ""));
@@ -96,8 +97,8 @@ pub fn is_same_place(one: &StoreUri, other: &StoreUri) -> bool {
     place(one) == place(other)
 }
 
-/// Hides the passwords of a URI: `s3://id:secret@host` becomes `s3://id:***@host`, and
-/// `?sentinelPassword=secret` likewise.
+/// Masks the passwords in a URI. `s3://id:secret@host` becomes `s3://id:***@host`, and options such
+/// as `?sentinelPassword=secret` are masked in the same way.
 pub fn mask(text: &str) -> String {
     let masked = text.split_once("://").and_then(|(scheme, rest)| {
         let (login, place) = rest.rsplit_once('@')?;
@@ -115,7 +116,7 @@ pub fn mask(text: &str) -> String {
 }
 
 fn mask_option(option: &str) -> Cow<'_, str> {
-    // Anywhere in it: its value may be an address with options of its own.
+    // Search the whole option, because its value may be a URL with options of its own.
     const SECRETS: [&str; 7] = [
         "password",
         "secret",

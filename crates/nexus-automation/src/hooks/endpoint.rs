@@ -1,4 +1,5 @@
-//! Hooks outside the node: both kinds are told and answer the same JSON.
+//! Calls hooks that run outside the node, either at a URL or as a local program. Both kinds use the
+//! same JSON request and response.
 
 use std::io;
 use std::path::PathBuf;
@@ -22,10 +23,10 @@ use crate::sealing::Stored;
 use crate::signing::{Letter, Secret};
 
 const ANSWER_BYTES_MAX: usize = 8 << 20;
-/// The exit status by which a program refuses.
+/// The exit status with which a program rejects the operation.
 const REFUSES: i32 = 2;
 
-/// Of all zones.
+/// Limits how many hook programs run at once, across all zones.
 static PROGRAMS: Semaphore = Semaphore::const_new(32);
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -35,11 +36,12 @@ pub(super) enum Endpoint {
         url: String,
         secret: Stored,
     },
-    /// By its name in the node's folder for them.
+    /// A program, identified by its file name in the `hooks.programs` folder.
     Program(String),
 }
 
-/// A key that is misspelt must not let pass what was to be refused.
+/// A hook's response. Unknown fields are errors, so that a misspelt `refuse` does not allow the
+/// operation.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Answer {
@@ -90,7 +92,7 @@ impl Endpoint {
                     .await?;
                 if !answer.is_success() {
                     return Err(Error::unavailable(format!(
-                        "it answered with status {}",
+                        "the hook responded with HTTP status {}",
                         answer.status
                     )));
                 }
@@ -99,17 +101,17 @@ impl Endpoint {
             Self::Program(name) => {
                 let ran = run(program(ground, name)?, &body).await;
                 let (status, output, errors) = ran.map_err(|why| {
-                    Error::unavailable("its program cannot be run").with("cause", why)
+                    Error::unavailable("cannot run the hook's program").with("cause", why)
                 })?;
                 let errors = String::from_utf8_lossy(&errors);
                 match status.code() {
                     Some(0) => output.into(),
                     Some(REFUSES) => return Ok(Verdict::Refuse(errors.into_owned())),
                     _ => {
-                        return Err(
-                            Error::unavailable(format!("its program ended with {status}"))
-                                .with("cause", errors.trim()),
-                        );
+                        return Err(Error::unavailable(format!(
+                            "the hook's program failed with {status}"
+                        ))
+                        .with("cause", errors.trim()));
                     }
                 }
             }
@@ -149,7 +151,8 @@ fn verdict(answer: &[u8]) -> Result<Verdict> {
     }
     let unreadable = || {
         Error::invalid(
-            "its answer is neither empty nor JSON with `refuse`, `content` or `content_base64`, within 8 MiB",
+            "invalid hook response; expected an empty response, or at most 8 MiB of JSON \
+             with `refuse`, `content` or `content_base64`",
         )
     };
     Ok(
@@ -173,19 +176,24 @@ fn verdict(answer: &[u8]) -> Result<Verdict> {
 
 fn program(ground: &Ground, name: &str) -> Result<PathBuf> {
     let folder = ground.means.programs.as_ref().ok_or_else(|| {
-        Error::unsupported("this node runs no programs for hooks; give it a folder of them by its setting `hooks.programs`")
+        Error::unsupported(
+            "hook programs are disabled on this node; set `hooks.programs` to the folder that \
+             contains them",
+        )
     })?;
     let program =
         Some(folder.join(name)).filter(|program| !name.contains('/') && program.is_file());
     program.ok_or_else(|| {
         Error::not_found(
-            "the node's folder `hooks.programs` has no such program; give its bare name",
+            "program not found in the node's `hooks.programs` folder; give its file name \
+             without a path",
         )
         .with("name", name.escape_debug())
     })
 }
 
-/// Its status, output and errors. Dropped, it kills the program.
+/// Runs a program and returns its exit status, standard output and standard error. Dropping the
+/// future kills the program.
 async fn run(
     program: PathBuf,
     input: &[u8],
@@ -205,18 +213,18 @@ async fn run(
     let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
     let feed = async {
         if let Some(mut stdin) = stdin {
-            // It may end before it has read all.
+            // The program may exit before it has read all of its input.
             drop(stdin.write_all(input).await);
         }
     };
     let ((), output, errors) = tokio::join!(feed, bounded(stdout), bounded(stderr));
     let status = child.wait().await?;
-    // From here on its number may be another's.
+    // The process has been reaped, so its id may be reused and must not be signalled.
     std::mem::forget(group);
     Ok((status, output?, errors?))
 }
 
-/// Dropped, it kills a program with all that it has started.
+/// Kills a program's whole process group when dropped.
 struct Group(Option<Pid>);
 
 impl Drop for Group {

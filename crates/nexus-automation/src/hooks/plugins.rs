@@ -1,4 +1,6 @@
-//! Plugins: a directory of the zone with a manifest and a WebAssembly component, enabled as it was then.
+//! Enables, loads and calls plugins. A plugin is a directory in the zone that contains a manifest
+//! and a WebAssembly component. Changes to those files take effect only when the plugin is enabled
+//! again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,7 +26,7 @@ const PLUGINS_MAX: usize = 32;
 const COMMAND_WITHIN: Duration = Duration::from_secs(30);
 const READ_BYTES_MAX: u64 = 16 << 20;
 
-/// `plugin.yaml`.
+/// The contents of `plugin.yaml`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Manifest {
@@ -32,11 +34,11 @@ struct Manifest {
     version: String,
     #[serde(default)]
     description: String,
-    /// Its file, beside the manifest.
+    /// The component's file name, relative to the directory of the manifest.
     component: String,
     #[serde(default)]
     hooks: Vec<Declared>,
-    /// With their help.
+    /// The help text of each command, by command name.
     #[serde(default)]
     commands: BTreeMap<String, String>,
 }
@@ -65,7 +67,7 @@ pub(super) struct Installed {
     description: String,
     commands: BTreeMap<String, String>,
     component: String,
-    /// Of the component.
+    /// The BLAKE3 hash of the component.
     hash: String,
     owner: Owner,
 }
@@ -78,13 +80,14 @@ impl Registered for Installed {
     const NOUN: &'static str = "plugin";
 }
 
-/// By name.
+/// The loaded plugins, by name.
 pub(super) type Loaded = BTreeMap<String, Arc<Plugged>>;
 
 pub(super) struct Plugged {
     ground: Arc<Ground>,
     pub installed: Installed,
-    /// Or why there is none. Its hooks are there all the same, and fail.
+    /// The compiled plugin, or the reason that it could not be loaded. In that case its hooks are
+    /// still registered, and every call to them fails.
     code: Result<Arc<dyn Plugin>, String>,
 }
 
@@ -95,7 +98,7 @@ impl Plugged {
             .map_err(|why| Error::unavailable("the plugin could not be loaded").with("cause", why))
     }
 
-    /// Of what its key may not read it hears nothing.
+    /// Calls the plugin's hook. Paths that the plugin's API key may not read are withheld from it.
     pub(super) async fn hook(&self, call: &HookCall) -> Result<Verdict> {
         let files = self.ground.files_of(&self.installed.owner)?;
         let mut call = call.clone();
@@ -151,7 +154,8 @@ impl Plugged {
     }
 }
 
-/// Of a path whose directories the same commit makes, or has removed, the nearest one that is there decides.
+/// Returns whether `files` may read `path`. If the same commit creates or removes the path's parent
+/// directories, the nearest existing ancestor decides.
 async fn may_read(files: &Session, path: &str) -> Result<bool> {
     match files.check_may(Action::Read, path).await {
         Ok(()) => Ok(true),
@@ -160,7 +164,8 @@ async fn may_read(files: &Session, path: &str) -> Result<bool> {
     }
 }
 
-/// What a plugin's key may read, and whoever runs its command too.
+/// A plugin's read access to files. It is limited to what the plugin's API key may read and, during
+/// a command, to what the caller may read as well.
 struct Reach {
     files: Session,
     caller: Option<Session>,
@@ -177,7 +182,9 @@ impl PluginFiles for Reach {
             .read_range(path, At::Latest, 0..READ_BYTES_MAX)
             .await?;
         match read.stat.size > READ_BYTES_MAX {
-            true => Err(Error::limit("a plugin reads files of up to 16 MiB").with("path", path)),
+            true => Err(
+                Error::limit("a plugin cannot read a file larger than 16 MiB").with("path", path),
+            ),
             false => Ok(read.bytes),
         }
     }
@@ -196,7 +203,8 @@ impl Hooks {
                     .bytes;
                 if blake3::hash(&component).to_string() != installed.hash {
                     return Err(Error::conflict(
-                        "its component has changed since it was enabled; enable it again",
+                        "the plugin's component has changed since the plugin was enabled; \
+                         enable it again",
                     ));
                 }
                 self.compile(component).await
@@ -216,12 +224,15 @@ impl Hooks {
 
     async fn compile(&self, component: Bytes) -> Result<Arc<dyn Plugin>> {
         let engine = self.ground.means.plugins.as_ref().ok_or_else(|| {
-            Error::unsupported("this node runs no plugins; build it with the feature `driver-wasm`")
+            Error::unsupported(
+                "this node was built without plugin support; build it with the feature \
+                 `driver-wasm`",
+            )
         })?;
         engine.load(component).await
     }
 
-    /// Enables a plugin, or another version of one.
+    /// Enables a plugin, or replaces the enabled version of a plugin with the same name.
     pub async fn enable_plugin(&self, files: &Session, ask: EnablePlugin) -> Result<PluginInfo> {
         files.check_administers().await?;
         let directory = nexus_fs::normalize(&ask.directory)?.to_owned();
@@ -259,9 +270,9 @@ impl Hooks {
         });
         let hooks = plugged.hooks(&name)?;
         let new = || match self.installed.all() {
-            all if all.len() >= PLUGINS_MAX && !all.contains_key(&name) => {
-                Err(Error::limit("a zone has at most 32 plugins; disable one"))
-            }
+            all if all.len() >= PLUGINS_MAX && !all.contains_key(&name) => Err(Error::limit(
+                "a zone can have at most 32 plugins; disable one first",
+            )),
             _ => Ok(installed),
         };
         let _alone = self.changing.lock().await;
@@ -277,7 +288,7 @@ impl Hooks {
         let voucher = Voucher::Key(key_id);
         let bearer = self.ground.people.bearer(&voucher);
         let bearer = bearer.ok_or_else(|| {
-            Error::not_found("no key with this id is in force; `nexus keys list` tells the ids")
+            Error::not_found("no valid API key has this id; `nexus keys list` shows the ids")
         })?;
         Ok(Owner {
             voucher,
@@ -285,7 +296,7 @@ impl Hooks {
         })
     }
 
-    /// The plugins whose directory the caller may read.
+    /// Lists the plugins whose directories the caller may read.
     pub async fn list_plugins(&self, files: &Session) -> Result<Vec<PluginInfo>> {
         let (all, mut told) = (self.plugins.lock().clone(), Vec::new());
         for (name, plugin) in all {
@@ -299,12 +310,12 @@ impl Hooks {
     fn plugin(&self, name: &str) -> Result<Arc<Plugged>> {
         let found = self.plugins.lock().get(name).cloned();
         found.ok_or_else(|| {
-            Error::not_found("there is no such plugin; `nexus plugins list` tells which there are")
+            Error::not_found("plugin not found; `nexus plugins list` shows the enabled plugins")
                 .with("name", name.escape_debug())
         })
     }
 
-    /// Disables one.
+    /// Disables a plugin.
     pub async fn disable_plugin(&self, files: &Session, name: &str) -> Result<PluginInfo> {
         files.check_administers().await?;
         let _alone = self.changing.lock().await;
@@ -315,7 +326,7 @@ impl Hooks {
         Ok(plugin.told(name))
     }
 
-    /// Runs a command of a plugin whose directory the caller may read.
+    /// Runs a plugin's command. The caller must be allowed to read the plugin's directory.
     pub async fn call_plugin(&self, caller: &Session, ask: CallPlugin) -> Result<PluginOutput> {
         let plugin = self.plugin(&ask.name)?;
         let of = &plugin.installed;
@@ -335,8 +346,8 @@ impl Hooks {
             plugin.code()?.command(&ask.command, &ask.arguments, reach),
         )
         .await;
-        let text =
-            text.map_err(|_| Error::limit("the plugin's command did not end within 30 seconds"))??;
+        let text = text
+            .map_err(|_| Error::limit("the plugin's command did not finish within 30 seconds"))??;
         Ok(PluginOutput { text })
     }
 }

@@ -1,4 +1,5 @@
-//! Calling hooks, in order.
+//! The table of a zone's active hooks. It intercepts file operations and calls the matching hooks
+//! in order.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -24,12 +25,14 @@ use crate::yaml::unknown;
 pub(super) const READ: &str = "read";
 const ACTIONS: [&str; 6] = ["write", READ, "delete", "mkdir", "copy", "rename"];
 const TIMEOUT_MAX: Duration = Duration::from_secs(30);
-/// Calls after operations that wait for their turn; further ones are dropped, and counted as failures.
+/// The maximum number of queued calls to `after` hooks. Further calls are dropped and counted as
+/// failures.
 const UNTOLD_MAX: usize = 10_000;
 const REASON_BYTES_MAX: usize = 500;
 
 tokio::task_local! {
-    /// Set while a hook runs: what a plugin reads then calls no hook, or it would call itself.
+    /// Set while a hook runs. A plugin's own reads do not trigger hooks, because the plugin would
+    /// call itself recursively.
     static IN_A_HOOK: ();
 }
 
@@ -62,7 +65,7 @@ impl Hook {
         }
         if rule.actions.is_empty() {
             return Err(Error::invalid(format!(
-                "name what the hook is called for, of: {}",
+                "a hook needs at least one action; choose from: {}",
                 ACTIONS.join(", ")
             )));
         }
@@ -71,7 +74,8 @@ impl Hook {
             || rule.paths.len() > FEED_PATTERNS_MAX
         {
             return Err(Error::invalid(
-                "a hook may take from 1 ms to 30 s, and has at most 64 patterns",
+                "a hook's timeout must be between 1 ms and 30 s, and a hook can have at \
+                 most 64 path patterns",
             ));
         }
         let patterns = rule
@@ -112,9 +116,9 @@ impl Hook {
             }
         };
         let answer = tokio::time::timeout(self.rule.timeout, IN_A_HOOK.scope((), answer)).await;
-        match answer.map_err(|_| Error::unavailable("it did not answer in time"))?? {
+        match answer.map_err(|_| Error::unavailable("the hook timed out"))?? {
             Verdict::Rewrite(_) if call.before && call.content.is_none() => Err(Error::invalid(
-                "it answered with a content, and was shown none to rewrite",
+                "the hook returned new content, but the call included no content to rewrite",
             )),
             verdict => Ok(verdict),
         }
@@ -157,7 +161,8 @@ pub(super) struct Table {
     hooks: ArcSwap<Vec<Arc<Hook>>>,
     hears_reads: AtomicBool,
     hears_changes: AtomicBool,
-    /// Then its hooks are gone, and what they would have been asked is refused.
+    /// Set when the table is closed. The hooks have then been removed, so operations that they
+    /// would have checked are rejected.
     is_closed: AtomicBool,
     untold: mpsc::Sender<(Arc<Hook>, HookCall)>,
     counts: Arc<Counts>,
@@ -165,7 +170,7 @@ pub(super) struct Table {
 }
 
 impl Table {
-    /// With the task that makes the calls after operations.
+    /// Returns the table and the task that calls the `after` hooks.
     pub(super) fn new(means: &Means) -> (Arc<Self>, impl Future<Output = ()> + use<>) {
         let counts = Arc::clone(&means.counts);
         let (untold, mut calls) = mpsc::channel(UNTOLD_MAX);
@@ -192,7 +197,8 @@ impl Table {
         self.hooks.load_full()
     }
 
-    /// Puts these in place of the hook of this name or, if it ends in `/`, of the hooks of that plugin. One caller at a time.
+    /// Replaces the hook called `name` with `hooks`. If `name` ends in `/`, replaces all hooks of
+    /// that plugin. Calls must not overlap.
     pub(super) fn replace(&self, name: &str, mut hooks: Vec<Arc<Hook>>) {
         let goes =
             |hook: &Hook| hook.name == name || (name.ends_with('/') && hook.name.starts_with(name));
@@ -232,7 +238,7 @@ impl Interceptor for Table {
     async fn before(&self, mut intent: Intent) -> Result<Option<Bytes>> {
         let (hooks, mut rewritten) = (self.all(), None);
         if self.is_closed.load(Relaxed) {
-            return Err(Error::unavailable("the zone is closing; ask again"));
+            return Err(Error::unavailable("the zone is closing; retry the request"));
         }
         for hook in hooks.iter() {
             if !hook.wants(HookTime::Before, &intent) {
@@ -249,14 +255,18 @@ impl Interceptor for Table {
                 Ok(Verdict::Refuse(reason)) => {
                     let reason =
                         beginning(reason.trim(), REASON_BYTES_MAX).replace(char::is_control, " ");
-                    Error::denied(format!("a hook refuses this: {reason}"))
+                    Error::denied(format!("a hook rejected the operation: {reason}"))
                 }
                 Err(error) => {
                     hook.failed(&self.counts, &error);
                     if hook.rule.on_failure == HookFailure::Allow {
                         continue;
                     }
-                    Error::unavailable("a hook that has to agree has failed; `nexus hooks list` tells an administrator why").because(error)
+                    Error::unavailable(
+                        "a required hook failed; an administrator can see the cause with \
+                         `nexus hooks list`",
+                    )
+                    .because(error)
                 }
             };
             let refusal = refusal
@@ -271,7 +281,7 @@ impl Interceptor for Table {
         if rewritten.is_some() {
             let why = || {
                 format!(
-                    "a hook would rewrite {}, which it cannot in a mount",
+                    "a hook tried to rewrite {}, which is not possible in a mount",
                     intent.call.path
                 )
             };
@@ -296,7 +306,8 @@ impl Interceptor for Table {
                 hook.failed(
                     &self.counts,
                     &Error::limit(
-                        "calls were dropped, since it is too slow for them; a webhook loses none",
+                        "calls were dropped because the hook is too slow; use a webhook \
+                         if no event may be lost",
                     ),
                 );
             }

@@ -1,5 +1,5 @@
-//! Sending events to one webhook: one at a time, and first attempts in the order of the log. What fails is sent again later,
-//! and does not hold up what follows.
+//! Sends events to one webhook. Events are sent one at a time, and first attempts follow the order
+//! of the operation log. A failed delivery is retried later and does not block later events.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -17,7 +17,7 @@ use crate::ground::{Ground, Share, encode, later};
 use crate::signing::Letter;
 use crate::subscription::{Events, Shift, Status};
 
-/// The pauses between attempts, as Standard Webhooks gives them under "Retries".
+/// The delays between attempts, as the Standard Webhooks specification gives them under "Retries".
 const PAUSES: [Duration; 9] = [
     Duration::from_secs(5),
     Duration::from_mins(5),
@@ -31,13 +31,13 @@ const PAUSES: [Duration; 9] = [
 ];
 const TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_AFTER_MAX: Duration = Duration::from_hours(24);
-/// With so many that wait to be sent again, newer events stay in the log.
+/// While this many deliveries are waiting for a retry, newer events stay in the operation log.
 const RETRYING_MAX: usize = 1_000;
 const ANSWER_BYTES_MAX: usize = 256;
 const IDLE: Duration = Duration::from_secs(5);
 const GONE: u16 = 410;
 
-/// Until the webhook is switched off, or is to stop.
+/// Delivers events until the webhook is disabled or its task is cancelled.
 pub(super) async fn deliver(
     ground: Arc<Ground>,
     webhook: Arc<Webhook>,
@@ -56,7 +56,8 @@ async fn send_all(
     ledger: &mut Ledger,
     status: &Mutex<Status>,
 ) -> Result<()> {
-    // Without their master key, events wait in the log and use up no attempt.
+    // If the secrets' master key is missing, fail here, so that events stay in the log and use up
+    // no attempts.
     webhook.secrets(ground, ground.now())?;
     let mut events = Events::open(ground, &webhook.of, ledger.progress.position, status).await?;
     let mut pending = Share::of(ground, |counts| &counts.deliveries_pending);
@@ -91,12 +92,13 @@ async fn send_all(
             }
             continue;
         };
-        // What was read with a key is not sent after its end.
+        // Events that were read with an API key are not sent once that key is no longer valid.
         let files = ground.files_of(&webhook.of.owner)?;
         let is_again = matches!(which, Which::Again(_));
         let answer = if is_again && !is_readable(&files, &delivery.event).await? {
             Err(Error::denied(
-                "it was not sent, because the webhook's owner may no longer read this path",
+                "the event was not sent because the webhook's owner may no longer read \
+                 this path",
             ))
         } else {
             send(ground, webhook, &delivery).await
@@ -148,8 +150,11 @@ fn judge(
         .map(|pause| ground.jittered(*pause));
     delivery.failures += 1;
     if answer.as_ref().is_some_and(|answer| answer.status == GONE) {
-        ledger.progress.off =
-            Some("it is switched off, since its address answered 410; replay it to go on".into());
+        ledger.progress.off = Some(
+            "the webhook is disabled because its URL responded with HTTP status 410; \
+                 replay it to resume"
+                .into(),
+        );
         pause = None;
     }
     if let Some(wanted) = answer.and_then(|answer| retry_after(&answer, now)) {
@@ -167,7 +172,7 @@ fn judge(
     }
 }
 
-/// Seconds or a date: RFC 9110, 10.2.3.
+/// Parses `Retry-After`, which is a number of seconds or a date (RFC 9110, section 10.2.3).
 fn retry_after(answer: &HttpAnswer, now: i64) -> Option<Duration> {
     let said = answer.header("retry-after")?.trim();
     let now = UNIX_EPOCH + Duration::from_nanos(u64::try_from(now).ok()?);

@@ -1,9 +1,10 @@
-//! What the journal has of a webhook, below `webhooks/ID/`:
+//! The stored delivery state of a webhook. Its entries are in the zone's `Journal`, under
+//! `webhooks/ID/`:
 //!
 //! ```text
-//! progress      how far it has come
+//! progress      the feed position and counters
 //! sent/N        a delivery: the last thousand, and all that are not delivered
-//! retrying/N    when that one is due
+//! retrying/N    the time of the next attempt for delivery N
 //! ```
 
 use std::collections::BTreeSet;
@@ -20,9 +21,10 @@ use crate::ground::{Ground, ListReader, decode, encode, from_ordinal, ordinal, r
 use crate::subscription::{Position, Status, Subscribed};
 
 const DELIVERED_KEPT: u64 = 1_000;
-/// With so many it is switched off.
+/// A webhook is disabled when it has this many dead letters.
 const DEAD_MAX: u64 = 10_000;
-/// A commit for each delivery would halve what writers get done. What a crash loses of them is sent again.
+/// How often successful deliveries are saved. A commit for each delivery would halve the throughput
+/// of writers. Deliveries that a crash leaves unsaved are sent again.
 const SAVED_EVERY: Duration = Duration::from_secs(1);
 const PAGE: usize = 500;
 
@@ -32,9 +34,9 @@ pub(super) struct Progress {
     /// The number of the next delivery.
     pub next: u64,
     dead: u64,
-    /// Why it is switched off.
+    /// The reason that the webhook is disabled, if it is.
     pub off: Option<String>,
-    /// Until when the receiver wants to be left alone.
+    /// The time before which nothing is sent, as the receiver requested with `Retry-After`.
     pub quiet_until: i64,
 }
 
@@ -43,7 +45,7 @@ pub(super) struct Delivery {
     pub event: Value,
     pub state: DeliveryState,
     pub due: Option<i64>,
-    /// Since it was first sent, or somebody asked for it again.
+    /// The number of failed attempts since the event was first sent or last replayed.
     pub failures: usize,
     pub attempts: Vec<Attempt>,
 }
@@ -59,19 +61,19 @@ pub(super) struct Ledger {
     journal: Journal,
     prefix: String,
     pub progress: Progress,
-    /// The time and the number of each that is to be sent again.
+    /// The due time and number of each delivery that is waiting for a retry.
     pub due: BTreeSet<(i64, u64)>,
-    /// What is still to be saved, and of how many deliveries.
+    /// The unsaved edits. `unsaved` counts the deliveries that they cover.
     edits: JournalEdits,
     unsaved: usize,
-    /// When it was last saved, and with which position.
+    /// The time of the last save, and the position that was saved.
     saved: (Instant, Position),
 }
 
-/// What an attempt was for.
+/// Identifies the delivery that an attempt belongs to.
 #[derive(Clone, Copy)]
 pub(super) enum Which {
-    /// The next event, with the position after it.
+    /// The first attempt for the next event, with the feed position that follows the event.
     New(Position),
     Again(u64),
 }
@@ -131,10 +133,14 @@ impl Ledger {
 
     pub(super) async fn delivery(&self, number: u64) -> Result<Delivery> {
         let sent = self.sent(number).await?;
-        sent.ok_or_else(|| Error::corrupt("a delivery that is due is gone; make the webhook anew"))
+        sent.ok_or_else(|| {
+            Error::corrupt(
+                "the record of a delivery that is due for retry is missing; recreate the webhook",
+            )
+        })
     }
 
-    /// Notes what came of an attempt. A failure is saved at once.
+    /// Records the result of an attempt. A failure is saved immediately.
     pub(super) async fn note(&mut self, which: Which, delivery: &Delivery) -> Result<()> {
         let number = match which {
             Which::Again(number) => number,
@@ -148,8 +154,11 @@ impl Ledger {
         self.stage(number, delivery);
         self.progress.dead += u64::from(delivery.state == DeliveryState::Dead);
         if self.progress.dead >= DEAD_MAX {
-            self.progress.off =
-                Some("it is switched off with 10000 dead letters; replay them".into());
+            self.progress.off = Some(
+                "the webhook is disabled because it has 10000 dead letters; replay them \
+                     to resume"
+                    .into(),
+            );
         }
         match delivery.state == DeliveryState::Delivered && self.unsaved < PAGE {
             true => Ok(()),
@@ -183,7 +192,7 @@ impl Ledger {
         self.unsaved += 1;
     }
 
-    /// Nothing up to there is to be sent.
+    /// Advances to `position`, up to which there is nothing to send.
     pub(super) async fn pass_to(&mut self, position: Position) -> Result<()> {
         self.progress.position = position;
         match position.is_far_from(self.saved.1) {
@@ -192,7 +201,7 @@ impl Ledger {
         }
     }
 
-    /// Answers how soon it is to be asked again.
+    /// Saves the state if a save is due, and returns how soon to call this again.
     pub(super) async fn save_in_time(&mut self) -> Result<Duration> {
         let left = SAVED_EVERY.saturating_sub(self.saved.0.elapsed());
         if left.is_zero() {
@@ -219,7 +228,8 @@ impl Ledger {
         self.journal.commit(edits, durability).await
     }
 
-    /// Switches it on. `failed_at` is when all that is not delivered is to be sent again.
+    /// Re-enables the webhook, and rewinds it to `after` if that is set. If `failed_at` is set,
+    /// schedules every undelivered event for a retry at that time.
     pub(super) async fn rewind(
         &mut self,
         after: Option<Revision>,
@@ -256,12 +266,12 @@ impl Ledger {
     }
 }
 
-/// The `webhook-id` of an event.
+/// Returns the `webhook-id` header for an event.
 pub(super) fn message_id(of: &Subscribed, event: &Value) -> String {
     format!("msg_{}_{}", of.id, event["id"].as_str().unwrap_or_default())
 }
 
-/// Whether the caller may still know of the change that an event tells.
+/// Returns whether the caller may still read the paths that an event refers to.
 pub(super) async fn is_readable(files: &Session, event: &Value) -> Result<bool> {
     let data = &event["data"];
     let at = At::Revision(Revision(data["revision"].as_u64().unwrap_or_default()));
@@ -274,7 +284,7 @@ pub(super) async fn is_readable(files: &Session, event: &Value) -> Result<bool> 
     Ok(true)
 }
 
-/// Leaves out the deliveries of changes that are now hidden from the caller.
+/// Returns one page of deliveries, omitting those whose changes are now hidden from the caller.
 pub(super) async fn page(
     files: &Session,
     journal: &Journal,

@@ -1,4 +1,5 @@
-//! What each kind of step does. One that changes files knows its output beforehand, and commits that with the change.
+//! Implements each kind of workflow step. A step that changes files computes its output first, and
+//! commits that output atomically with the change.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,19 +18,21 @@ use super::step::{self, Action, Step};
 use super::template::{Scope, Template};
 use crate::ground::{Ground, beginning, check_depth, encode};
 
-/// Of a text in the output of a step.
+/// The maximum size of a string in a step's output.
 pub(super) const TEXT_BYTES_MAX: usize = 128 << 10;
-/// Of an output that an error quotes.
+/// The maximum size of the output that an error message quotes.
 const QUOTED_BYTES_MAX: usize = 1_000;
 
 /// One attempt at a step.
 pub(super) struct Attempt<'a> {
     pub ground: &'a Ground,
     pub workflow: &'a Definition,
-    /// They distrust symbolic links, since others may control the paths of a step.
+    /// The owner's `Session`. It distrusts symbolic links, because other users may control the
+    /// paths that a step uses.
     pub files: Session,
     pub scope: &'a Scope,
-    /// None in a test.
+    /// The runner and the step's entry in the execution record. This is `None` when a workflow is
+    /// only being tested.
     pub recorded: Option<(&'a Workshop, &'a Entry<'a>)>,
 }
 
@@ -37,7 +40,8 @@ pub(super) fn model(ground: &Ground) -> Result<&dyn LanguageModel> {
     let model = ground.means.model.as_deref();
     model.ok_or_else(|| {
         Error::unsupported(
-            "a `model` step takes a language model; give the node one by its setting `model.url`",
+            "a `model` step needs a language model; configure one with the node's setting \
+             `model.url`",
         )
     })
 }
@@ -73,25 +77,29 @@ impl<'a> Attempt<'a> {
                 Action::Run(run) => self.run(run, step.timeout).await,
             }
         });
-        // A sandbox keeps the time itself, and tells what was printed until then.
+        // The sandbox enforces the timeout itself, and reports the output up to that point.
         if matches!(step.action, Action::Run(_)) {
             return work.await;
         }
         let done = tokio::time::timeout(step.timeout, work).await;
         done.map_err(|_| {
             Error::limit(format!(
-                "it did not end within {:?}; give it a longer `timeout`",
+                "the step timed out after {:?}; increase its `timeout`",
                 step.timeout
             ))
         })?
     }
 
     pub(super) fn recorded(&self) -> Result<(&Workshop, &Entry<'_>)> {
-        self.recorded
-            .ok_or_else(|| Error::unsupported("a test changes nothing"))
+        self.recorded.ok_or_else(|| {
+            Error::unsupported(
+                "this step cannot be performed in a workflow test, which changes nothing",
+            )
+        })
     }
 
-    /// The files, for the one change that finishes the step.
+    /// Returns a `Session` whose commit also records the step as finished with `output`. Use it for
+    /// exactly one change.
     pub(super) fn finishing(&self, output: &Value) -> Result<Session> {
         let (_, entry) = self.recorded()?;
         Ok(self.files.noting(
@@ -100,7 +108,8 @@ impl<'a> Attempt<'a> {
         ))
     }
 
-    /// No secret is cut in two, which would leave its beginning unmasked.
+    /// Truncates `text` and returns whether it was too long. Secrets are masked first, because
+    /// truncation could otherwise leave the start of a secret unmasked.
     pub(super) fn cut(&self, text: &str, bytes: usize) -> (String, bool) {
         let text = self
             .recorded
@@ -114,10 +123,12 @@ impl<'a> Attempt<'a> {
                 .as_str()
                 .map(str::to_owned);
             return path.ok_or_else(|| {
-                Error::invalid("no file has started this run; give the step a path")
+                Error::invalid(
+                    "the step needs a path because this execution was not triggered by a file",
+                )
             });
         };
-        // What a command prints ends in a line break.
+        // The path may come from a command's output, which ends in a line break.
         Ok(
             match given.text(self.scope)?.trim_end_matches(['\r', '\n']) {
                 path if path.starts_with('/') => path.to_owned(),
@@ -151,7 +162,12 @@ impl<'a> Attempt<'a> {
 
     fn knowledge(&self) -> Result<&Knowledge> {
         let knowledge = self.ground.knowledge.as_deref();
-        knowledge.ok_or_else(|| Error::unsupported("this node has no search and no memories; give it room by its setting `search.memory`"))
+        knowledge.ok_or_else(|| {
+            Error::unsupported(
+                "search and memories are disabled on this node; enable them by setting \
+             `search.memory` above 0",
+            )
+        })
     }
 
     async fn write(&self, write: &step::Write) -> Result<Value> {
@@ -213,7 +229,7 @@ impl<'a> Attempt<'a> {
             .knowledge()?
             .text(&self.files, ask!(ReadText { path: path.clone() }))
             .await?;
-        // An erasure finds the run by this.
+        // Erasure uses this path to find the executions that read a file.
         let (source, _) = self.files.locate(&path, At::Latest).await?;
         let (text, truncated) = self.cut(&read.text, TEXT_BYTES_MAX);
         let mut output = json!({ "text": text, "truncated": truncated, "format": read.format, "source": source });
@@ -248,7 +264,7 @@ impl<'a> Attempt<'a> {
         Ok(json!(self.knowledge()?.search(&self.files, ask).await?))
     }
 
-    /// It always has a name, so that its path is known beforehand.
+    /// Stores a memory. The memory always gets a name, so that its path is known before the commit.
     async fn remember(&self, remember: &step::Remember) -> Result<Value> {
         use nexus_api::Remember;
         let name = self
@@ -316,7 +332,7 @@ impl<'a> Attempt<'a> {
         )
     }
 
-    /// Any status but 2xx is a failure.
+    /// Sends an HTTP request. Any status other than 2xx is an error.
     pub(super) async fn send(&self, request: HttpRequest) -> Result<HttpAnswer> {
         let answer = self.ground.means.http.send(request).await?;
         if answer.is_success() {
@@ -324,7 +340,7 @@ impl<'a> Attempt<'a> {
         }
         let (said, _) = self.cut(&String::from_utf8_lossy(&answer.body), QUOTED_BYTES_MAX);
         Err(Error::unavailable(format!(
-            "the address answered with status {}: {}",
+            "the server responded with HTTP status {}: {}",
             answer.status,
             said.trim()
         )))

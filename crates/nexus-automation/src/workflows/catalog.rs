@@ -1,4 +1,4 @@
-//! The workflows that are enabled, and where commands are allowed.
+//! The catalog of enabled workflows, and of the directories in which `run` steps are allowed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,20 +17,22 @@ use crate::ground::{Ground, Owner, read_entry};
 
 const WATCHING_MAX: usize = 1_000;
 const FOLLOWERS_MAX: usize = 16;
-/// A last tick that is further ahead than this is of a clock that was wrong.
+/// A last tick that is more than this many nanoseconds in the future is assumed to come from an
+/// incorrect clock.
 pub(super) const AHEAD_MAX: i64 = 3_600_000_000_000;
 
-/// It has the text, since whoever may change the file need not have the owner's rights.
+/// The stored record of an enabled workflow. It includes a copy of the file's text, because a user
+/// who may edit the file does not necessarily have the owner's permissions.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Enabling {
-    /// The same until it is disabled, or enabled with another key.
+    /// Stays the same until the workflow is disabled, or is enabled with a different API key.
     pub id: String,
     pub text: String,
     pub etag: String,
     pub owner: Owner,
-    /// Changes after this revision start it, and times after this one.
+    /// The revision and the time after which changes and scheduled times trigger the workflow.
     pub since: (u64, i64),
-    /// The hash of the secret in its address.
+    /// The hash of the secret in the workflow's trigger URL.
     pub address: Option<String>,
 }
 
@@ -40,7 +42,7 @@ impl Registered for Enabling {
         secret: true,
     };
     const NOUN: &'static str = "workflow";
-    /// The file has up to 24 KiB, and JSON doubles each quote, backslash and line end.
+    /// The file is at most 24 KiB, and JSON escaping doubles each quote, backslash and line break.
     const BYTES_MAX: usize = 64 << 10;
 }
 
@@ -61,7 +63,8 @@ pub(super) struct Enabled {
 }
 
 impl Enabled {
-    /// The files as its owner sees them, unless it is halted.
+    /// Returns a `Session` with the owner's permissions. Fails if the workflow is halted, because
+    /// its owner or its file is no longer available.
     pub(super) async fn files(&self, ground: &Ground) -> Result<Session> {
         let files = ground.files_of(&self.how.owner)?;
         match files.stat(&self.definition.path, At::Latest).await {
@@ -72,15 +75,17 @@ impl Enabled {
                 ) =>
             {
                 Err(Error::not_found(
-                    "its file is gone, or out of its owner's reach; bring it back, or disable the workflow",
+                    "the workflow's file was removed or its owner can no longer access \
+                     it; restore the file or disable the workflow",
                 ))
             }
-            // A mounted store that is away has not removed it.
+            // Other errors, such as an unreachable attached store, do not mean that the file was
+            // removed.
             _ => Ok(files),
         }
     }
 
-    /// A run of it that is not in the journal yet.
+    /// Creates an execution of this workflow without storing it.
     pub(super) fn run(&self, event: Value, inputs: Option<Value>, now: i64) -> Result<Run> {
         let of = &self.definition;
         Ok(Run {
@@ -90,7 +95,7 @@ impl Enabled {
         })
     }
 
-    /// The last time of its schedule that was seen to.
+    /// Returns the last scheduled time that has been processed.
     pub(super) async fn last_tick(&self, ground: &Ground) -> Result<i64> {
         let stored = read_entry(&ground.zone.journal(), &tick_entry(&self.definition.path)).await?;
         let (last, now) = (stored.unwrap_or(0).max(self.how.since.1), ground.now());
@@ -105,7 +110,7 @@ impl Enabled {
 pub(super) struct Catalog {
     pub rows: Register<Enabling>,
     pub commands: Register<CommandsAllowed>,
-    /// By path; without those whose text this version cannot read.
+    /// The enabled workflows by path, except those whose text this version cannot parse.
     enabled: RwLock<BTreeMap<String, Arc<Enabled>>>,
 }
 
@@ -126,7 +131,7 @@ impl Catalog {
                     }),
                 )),
                 Err(error) => {
-                    tracing::error!(%error, "a workflow that is enabled cannot be read; enable it again");
+                    tracing::error!(%error, "cannot parse an enabled workflow; enable it again");
                 }
             }
         }
@@ -171,13 +176,23 @@ impl Catalog {
     }
 
     pub(super) fn check_commands(&self, directory: &str) -> Result<()> {
-        match self.commands.all().keys().any(|allowed| is_within(directory, allowed)) {
+        match self
+            .commands
+            .all()
+            .keys()
+            .any(|allowed| is_within(directory, allowed))
+        {
             true => Ok(()),
-            false => Err(Error::denied("`run` steps are off here; an administrator allows them by `nexus workflow commands DIRECTORY`").with("path", directory)),
+            false => Err(Error::denied(
+                "`run` steps are not allowed in this directory; an administrator can allow \
+                 them with `nexus workflows commands DIRECTORY`",
+            )
+            .with("path", directory)),
         }
     }
 
-    /// The runs of one change, or of one end, are made in one commit.
+    /// Limits how many workflows one event can trigger. All executions that one change or one
+    /// finished execution triggers are created in a single commit.
     pub(super) fn check_room(&self, new: &Definition) -> Result<()> {
         let all = self.enabled.read();
         let others = || {
@@ -192,7 +207,7 @@ impl Catalog {
         };
         if new.watches() && others().filter(|other| other.watches()).count() >= WATCHING_MAX {
             return Err(Error::limit(
-                "at most 1000 workflows of a zone watch files; disable some",
+                "at most 1000 workflows in a zone can watch files; disable one first",
             ));
         }
         match new
@@ -200,13 +215,13 @@ impl Catalog {
             .any(|leader| followers(leader) >= FOLLOWERS_MAX)
         {
             true => Err(Error::limit(
-                "at most 16 workflows come after one; join some of them",
+                "at most 16 workflows can run after the same workflow; combine some of them",
             )),
             false => Ok(()),
         }
     }
 
-    /// Refuses a workflow that would come after itself.
+    /// Rejects a workflow whose `after` or `after_failure` triggers would form a cycle.
     pub(super) fn check_no_circle(&self, new: &Definition) -> Result<()> {
         let (all, own) = (self.enabled.read(), stem(&new.path));
         let mut ways: Vec<Vec<&str>> = new.leaders().map(|leader| vec![own, leader]).collect();
@@ -215,7 +230,7 @@ impl Catalog {
             let last = way[way.len() - 1];
             if last == own {
                 return Err(Error::invalid(format!(
-                    "these workflows would go in a circle: {}",
+                    "these workflows would trigger each other in a cycle: {}",
                     way.join(" after ")
                 )));
             }

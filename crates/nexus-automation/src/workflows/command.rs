@@ -1,4 +1,5 @@
-//! The step `run`: a script in a fork, which is merged if that ends well.
+//! The `run` step, which runs a script in a fork of the workflow's directory and merges the fork if
+//! the script succeeds.
 
 use std::time::Duration;
 
@@ -11,18 +12,19 @@ use tokio::sync::Semaphore;
 use super::actions::{Attempt, TEXT_BYTES_MAX};
 use super::step;
 
-/// Of each output of a script that has failed.
+/// How much of the end of each output stream is included in the error of a failed script.
 const END_BYTES_MAX: usize = 3_000;
-/// As `timeout` has it.
+/// The exit status for a timeout, as in the `timeout` command.
 const TIMED_OUT: i32 = 124;
 
-/// Commands at a time, of all zones.
+/// Limits how many commands run at once, across all zones.
 static COMMANDS: Semaphore = Semaphore::const_new(4);
 
 /// Runs the commands of `run` steps.
 #[async_trait]
 pub trait Sandbox: Send + Sync + 'static {
-    /// Runs a script of bash in a new fork of a directory, with no more than the rights of `files` there. Dropped, it ends it.
+    /// Runs a Bash script in a new fork of `directory`, with at most the permissions that `files`
+    /// has there. Dropping the future stops the script.
     async fn run(
         &self,
         files: &Session,
@@ -32,17 +34,17 @@ pub trait Sandbox: Send + Sync + 'static {
     ) -> Result<Ran>;
 }
 
-/// What came of a script.
+/// The result of a script that ran in a [`Sandbox`].
 pub struct Ran {
-    /// As a shell has it.
+    /// The exit status, as a shell reports it.
     pub status: i32,
-    /// The beginning of its output.
+    /// The script's standard output, which may be truncated at the end.
     pub stdout: String,
-    /// The beginning of its errors.
+    /// The script's standard error, which may be truncated at the end.
     pub stderr: String,
-    /// Where its changes are.
+    /// The path of the fork that contains the script's changes.
     pub fork: String,
-    /// The fork goes when this is dropped.
+    /// A guard that removes the fork when it is dropped.
     pub hold: Box<dyn Send + Sync>,
 }
 
@@ -51,7 +53,9 @@ impl Attempt<'_> {
         let ((workshop, _), directory) = (self.recorded()?, &self.workflow.directory);
         workshop.catalog.check_commands(directory)?;
         let sandbox = workshop.sandbox.as_ref();
-        let sandbox = sandbox.ok_or_else(|| Error::unsupported("this node runs no commands"))?;
+        let sandbox = sandbox.ok_or_else(|| {
+            Error::unsupported("this node has no sandbox, so it cannot perform `run` steps")
+        })?;
         let script = script(&run.script, self.pairs(&run.env)?);
         let _turn = COMMANDS.acquire().await;
         let ran = sandbox.run(&self.files, directory, script, timeout).await?;
@@ -62,23 +66,25 @@ impl Attempt<'_> {
             json!({ "stdout": stdout, "stderr": stderr, "truncated": more || more_errors });
         let files = self.finishing(&output)?;
         let merged = files.merge(&ran.fork, MergeOptions::default()).await?;
-        let message = "others changed the same file while the command ran, and nothing of it is kept; give the step `retry`, or the workflow `concurrency: {}`";
+        let message = "a file was changed concurrently while the command ran, so the command's changes \
+             were discarded; add `retry` to the step or `concurrency: {}` to the workflow";
         match merged.conflicts.iter().find(|conflict| !conflict.resolved) {
             Some(conflict) => Err(Error::conflict(message).with("path", &conflict.path)),
             None => Ok(output),
         }
     }
 
-    /// The first line of the error says what happened, and the others what the script printed last.
+    /// Returns an error if the script failed or a hook rejected one of its changes. The first line
+    /// of the message gives the reason, and the rest is the end of the script's output.
     fn check(&self, ran: &Ran, timeout: Duration) -> Result<()> {
         let mut message = match (self.ground.means.refusals.of(&ran.fork), ran.status) {
             (None, 0) => return Ok(()),
-            (Some(refusal), _) => format!("nothing of the command is kept, since {refusal}"),
+            (Some(refusal), _) => format!("the command's changes were discarded because {refusal}"),
             (None, TIMED_OUT) => {
-                format!("the command did not end within {timeout:?}, and nothing of it is kept")
+                format!("the command timed out after {timeout:?}; its changes were discarded")
             }
             (None, status) => {
-                format!("the command ended with status {status}, and nothing of it is kept")
+                format!("the command exited with status {status}; its changes were discarded")
             }
         };
         for (name, printed) in [("stdout", &ran.stdout), ("stderr", &ran.stderr)] {
@@ -92,7 +98,8 @@ impl Attempt<'_> {
     }
 }
 
-/// It comes by standard input, which its commands must not read.
+/// Builds the complete script. The shell reads it from standard input, so its commands get
+/// `/dev/null` as their input.
 fn script(written: &str, variables: Vec<(String, String)>) -> String {
     let quoted = |text: &str| format!("'{}'", text.replace('\0', "").replace('\'', r"'\''"));
     let export = |(name, value): (String, String)| format!("export {name}={}\n", quoted(&value));

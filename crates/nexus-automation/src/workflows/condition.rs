@@ -1,4 +1,6 @@
-//! Conditions in CEL. Whoever may write a file can bring one, so they are bounded.
+//! Parses and evaluates the `if` conditions of workflows, which are written in the Common
+//! Expression Language (CEL). Any user who can write a file can supply a condition, so size and
+//! cost are limited.
 
 use std::sync::{Arc, LazyLock};
 
@@ -11,11 +13,14 @@ use super::references::References;
 use super::template::Scope;
 
 const CONDITION_BYTES_MAX: usize = 500;
-/// Evaluating recurses as deep. The parser counts brackets, and chains like `1 + 1 + 1`.
+/// The maximum nesting depth, which also limits recursion during evaluation. The parser counts
+/// brackets and chains such as `1 + 1 + 1`.
 const CONDITION_DEPTH_MAX: u16 = 16;
-/// Unoptimised, the parser takes hundreds of kilobytes of stack for a level, more than a task has.
+/// In an unoptimised build, the parser uses hundreds of kilobytes of stack per level, which would
+/// overflow a task's stack.
 const PARSER_STACK_BYTES: usize = 64 << 20;
-/// The crate has no limit of cost, and each of these would multiply it.
+/// The macros that loop, which are forbidden. The `cel` crate has no cost limit, and each of them
+/// would multiply the cost.
 const LOOPS: [&str; 6] = [
     ".all(",
     ".exists(",
@@ -44,13 +49,21 @@ impl TryFrom<String> for Condition {
             || has_comment
             || LOOPS.iter().any(|call| packed.contains(call))
         {
-            return Err("a condition has at most 500 bytes, no comments, and none of all, exists, exists_one, filter and map".into());
+            return Err(
+                "a condition must be at most 500 bytes, and cannot contain comments or use \
+                 all, exists, exists_one, filter or map"
+                    .into(),
+            );
         }
         if ["always()", "success()", "failure()"]
             .iter()
             .any(|call| packed.contains(call))
         {
-            return Err("a run ends at a step that fails; give that one `continue_on_error: true`, and ask `has(steps.NAME.error)`".into());
+            return Err(
+                "always(), success() and failure() are not supported; set `continue_on_error: \
+                 true` on the step that may fail, and test `has(steps.NAME.error)`"
+                    .into(),
+            );
         }
         let parsed = parse(&text)?;
         Ok(Self { text, parsed })
@@ -74,15 +87,17 @@ fn parse(text: &str) -> Result<IdedExpr, String> {
         let thread = std::thread::Builder::new()
             .stack_size(PARSER_STACK_BYTES)
             .spawn_scoped(scope, parse);
-        let thread = thread
-            .map_err(|why| format!("no thread could be started to read a condition: {why}"))?;
+        let thread =
+            thread.map_err(|why| format!("cannot start a thread to parse the condition: {why}"))?;
         Ok::<_, String>(
             thread
                 .join()
-                .unwrap_or_else(|_| Err("its parser has failed".into())),
+                .unwrap_or_else(|_| Err("the parser panicked".into())),
         )
     });
-    parsed?.map_err(|why| format!("this is no condition of CEL, which is written without braces, like event.size > 0: {why}"))
+    parsed?.map_err(|why| {
+        format!("invalid CEL condition; write it without braces, for example event.size > 0: {why}")
+    })
 }
 
 impl Condition {
@@ -92,7 +107,10 @@ impl Condition {
 
     pub(super) fn holds(&self, scope: &Scope) -> Result<bool> {
         let failed = |why: &dyn std::fmt::Display| {
-            Error::invalid(format!("the condition `{}` fails: {why}", self.text))
+            Error::invalid(format!(
+                "cannot evaluate the condition `{}`: {why}",
+                self.text
+            ))
         };
         let (mut context, used) = (
             cel::Context::with_env(Arc::clone(&CEL)),
@@ -109,12 +127,13 @@ impl Condition {
         }
         match context.resolve(&self.parsed).map_err(|why| failed(&why))? {
             cel::Value::Bool(holds) => Ok(holds),
-            _ => Err(failed(&"it is neither true nor false")),
+            _ => Err(failed(&"the result is not a boolean")),
         }
     }
 }
 
-/// Whole numbers are `int`, as those in a condition are; through serde they would be `uint`, and not add to these.
+/// Converts JSON to a CEL value. Integers become `int`, the type of integer literals. Conversion
+/// through serde would produce `uint`, which cannot be added to an `int`.
 fn for_cel(value: &Value) -> cel::Value {
     match value {
         Value::Null => cel::Value::Null,

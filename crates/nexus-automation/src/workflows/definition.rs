@@ -1,4 +1,4 @@
-//! A workflow as its file says it.
+//! Parses and validates a workflow definition from its YAML file.
 
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
@@ -19,11 +19,11 @@ pub(super) const FOLDER: &str = "/.nexus/workflows/";
 const ENDINGS: [&str; 2] = [".yaml", ".yml"];
 const STEPS_MAX: usize = 100;
 const DEFAULTS_BYTES_MAX: usize = 4 << 10;
-/// Changes that never stop have a run after this time.
+/// The longest that a burst of changes can delay an execution, even if the changes never stop.
 pub(super) const BURST_MAX: Duration = Duration::from_hours(1);
 const INPUTS_BYTES_MAX: usize = 32 << 10;
 pub(super) const PRIORITIES: std::ops::RangeInclusive<i32> = -100..=100;
-/// By these a file comes to be at a path.
+/// The kinds of change that put a file at a path.
 pub(super) const ARRIVALS: [ChangeKind; 3] = [
     ChangeKind::FileWrite,
     ChangeKind::FileCopy,
@@ -64,7 +64,8 @@ pub(super) struct On {
     pub manual: bool,
     #[serde(default, deserialize_with = "yaml::named")]
     pub tool: bool,
-    /// Workflows: names in the file, and paths once it is read.
+    /// The workflows whose success triggers this one. The file gives names, which are resolved to
+    /// paths during parsing.
     #[serde(default, deserialize_with = "yaml::texts")]
     pub after: Vec<String>,
     #[serde(default, deserialize_with = "yaml::texts")]
@@ -81,9 +82,9 @@ pub(super) struct Files {
     #[serde(default, deserialize_with = "yaml::kinds")]
     kinds: Vec<ChangeKind>,
     actor: Option<String>,
-    /// One run for all changes, once none has come for so long.
+    /// Starts one execution for all changes, after no change has occurred for this long.
     pub debounce: Option<Length>,
-    /// The same for each file by itself.
+    /// Like `debounce`, but applied to each file separately.
     pub settle: Option<Length>,
     #[serde(default)]
     pub own_changes: bool,
@@ -104,7 +105,7 @@ pub(super) struct Input {
     pub description: Option<String>,
     #[serde(default, rename = "type")]
     pub kind: InputKind,
-    /// Without one it has to be given.
+    /// The default value. An input without a default is required.
     pub default: Option<Value>,
 }
 
@@ -122,13 +123,14 @@ pub(super) enum InputKind {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Concurrency {
-    /// Shared by the workflows of one directory and owner. Without it, the workflow is the group.
+    /// The name of the concurrency group, which is shared by workflows with the same directory and
+    /// owner. By default, the workflow has a group of its own.
     pub group: Option<Template>,
     #[serde(default)]
     pub policy: Policy,
 }
 
-/// What a run does that finds others in its group.
+/// What happens when an execution starts while others in its concurrency group are unfinished.
 #[derive(Clone, Copy, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Policy {
@@ -140,7 +142,7 @@ pub(super) enum Policy {
 
 pub(super) struct Definition {
     pub path: String,
-    /// The one that has the folder `.nexus`; paths in the file begin there.
+    /// The directory that contains `.nexus`. Relative paths in the file are resolved against it.
     pub directory: String,
     pub source: Source,
     pub schedule: Option<Schedule>,
@@ -148,7 +150,7 @@ pub(super) struct Definition {
     ignored: Vec<PathPattern>,
 }
 
-/// The directory and the name of the workflow at a path.
+/// Splits the path of a workflow's file into the workflow's directory and name.
 pub(super) fn parts_of(path: &str) -> Option<(&str, &str)> {
     let (directory, file) = path.rsplit_once(FOLDER)?;
     let name = ENDINGS
@@ -158,12 +160,12 @@ pub(super) fn parts_of(path: &str) -> Option<(&str, &str)> {
         .then_some((if directory.is_empty() { "/" } else { directory }, name))
 }
 
-/// Whether the workflow at a path has a name, which may be given with an ending.
+/// Returns whether the workflow at `path` has the name `given`, which may include a file extension.
 pub(super) fn is_named(path: &str, given: &str) -> bool {
     parts_of(path).is_some_and(|(_, name)| name == stem(given))
 }
 
-/// The path of a workflow without its ending.
+/// Returns the path of a workflow without its file extension.
 pub(super) fn stem(path: &str) -> &str {
     ENDINGS
         .iter()
@@ -175,7 +177,8 @@ impl Definition {
     pub(super) fn read(path: &str, text: &str) -> Result<Self> {
         let (directory, _) = parts_of(path).ok_or_else(|| {
             Error::invalid(
-                "a workflow is a file like /project/.nexus/workflows/NAME.yaml; move it there",
+                "a workflow's file must have a path like \
+                 /project/.nexus/workflows/NAME.yaml; move it there",
             )
             .with("path", path)
         })?;
@@ -227,31 +230,34 @@ impl Definition {
             .iter()
             .map(|(name, input)| (name, &input.default));
         let problem = if self.triggers().is_empty() {
-            "nothing starts this workflow; give `on` one of files, cron, every, webhook, manual, tool, after and after_failure"
+            "the workflow has no trigger; under `on`, add one of files, cron, every, \
+             webhook, manual, tool, after or after_failure"
         } else if !(1..=STEPS_MAX).contains(&source.steps.len()) {
-            "a workflow has 1 to 100 steps"
+            "a workflow must have between 1 and 100 steps"
         } else if !PRIORITIES.contains(&source.priority) {
-            "`priority` is from -100 to 100"
+            "`priority` must be between -100 and 100"
         } else if self.watched.len() + self.ignored.len() > FEED_PATTERNS_MAX {
-            "a workflow has at most 64 patterns; join them with {a,b}"
+            "a workflow can have at most 64 patterns; combine them with {a,b}"
         } else if files.debounce.is_some() && files.settle.is_some() {
-            "give `debounce`, for one run after all changes, or `settle`, for one after those of each file"
+            "use either `debounce` (one execution for all changes) or `settle` (one \
+             execution per file), not both"
         } else if files
             .debounce
             .or(files.settle)
             .is_some_and(|pause| pause.0 > BURST_MAX)
         {
-            "`debounce` and `settle` are an hour at most"
+            "`debounce` and `settle` cannot exceed one hour"
         } else if files.paths.iter().any(|glob| glob.starts_with('!')) {
-            "a pattern with `!` leaves nothing out; put it under `ignore`, without the sign"
+            "patterns cannot be negated with `!`; list the pattern under `ignore` without \
+             the `!`"
         } else if serde_json::json!(defaults.collect::<Vec<_>>())
             .to_string()
             .len()
             > DEFAULTS_BYTES_MAX
         {
-            "the defaults of the inputs have at most 4 KiB together"
+            "the default values of all inputs together cannot exceed 4 KiB"
         } else if starts_unasked && source.inputs.values().any(|input| input.default.is_none()) {
-            "a workflow that starts by itself needs a `default` for each input"
+            "a workflow with an automatic trigger needs a `default` for every input"
         } else {
             return Ok(());
         };
@@ -278,7 +284,7 @@ impl Definition {
             .collect()
     }
 
-    /// The [stems](stem) of the workflows whose end starts it.
+    /// Returns the [stems](stem) of the workflows that trigger this one when they finish.
     pub(super) fn leaders(&self) -> impl Iterator<Item = &String> {
         self.source
             .on
@@ -291,7 +297,8 @@ impl Definition {
         !self.watched.is_empty()
     }
 
-    /// Whether a change may start it, whatever its owner sees of that.
+    /// Returns whether a change affects a watched path, without checking whether the owner may see
+    /// the change.
     pub(super) fn is_near(&self, change: &Change) -> bool {
         let mut paths = std::iter::once(&change.path).chain(&change.old_path);
         paths.any(|path| self.watched.iter().any(|glob| glob.matches(path)))
@@ -314,8 +321,9 @@ impl Definition {
             && !matches(&self.ignored)
     }
 
-    /// What its expressions see of a change. `restricted` tells whether fewer people may use the file's directory
-    /// than the workflow's, and is true where that cannot be told any more.
+    /// Builds the `event` object that expressions see for a change. Its `restricted` field is true
+    /// if fewer users can access the file's directory than the workflow's directory, or if that can
+    /// no longer be determined.
     pub(super) async fn event_of(
         &self,
         files: &Session,
@@ -332,17 +340,18 @@ impl Definition {
         Ok(event)
     }
 
-    /// All inputs, of those that are given.
+    /// Validates the given inputs and fills in the defaults of the others.
     pub(super) fn inputs(&self, given: Option<Value>) -> Result<Value> {
         let mut given = match given.unwrap_or_default() {
             Value::Null => Map::new(),
             given if given.to_string().len() > INPUTS_BYTES_MAX => {
                 return Err(Error::limit(
-                    "inputs have at most 32 KiB; write the rest to a file, and give its path",
+                    "inputs cannot exceed 32 KiB; write large data to a file and pass its \
+                     path",
                 ));
             }
             Value::Object(given) => given,
-            _ => return Err(Error::invalid("inputs are an object of JSON")),
+            _ => return Err(Error::invalid("inputs must be a JSON object")),
         };
         let declared = &self.source.inputs;
         if let Some(name) = given.keys().find(|name| !declared.contains_key(*name)) {
@@ -360,7 +369,9 @@ impl Definition {
             Ok((
                 name.clone(),
                 value.ok_or_else(|| {
-                    Error::invalid(format!("the input `{name}` has no default; give it"))
+                    Error::invalid(format!(
+                        "the input `{name}` is required because it has no default"
+                    ))
                 })?,
             ))
         });
@@ -369,7 +380,8 @@ impl Definition {
 }
 
 impl InputKind {
-    /// A command line gives all as text.
+    /// Checks an input's type. A string given for another type is first parsed as JSON, because the
+    /// command line passes every value as a string.
     fn take(self, name: &str, value: Value) -> Result<Value> {
         let value = match value {
             Value::String(text) if self != Self::String => text.parse().unwrap_or_default(),
@@ -383,7 +395,7 @@ impl InputKind {
             | (Self::Array, Value::Array(_))
             | (Self::Object, Value::Object(_)) => Ok(value),
             _ => Err(Error::invalid(format!(
-                "the input `{name}` is of type {}",
+                "the input `{name}` must be of type {}",
                 serde_json::json!(self)
             ))),
         }
@@ -403,7 +415,8 @@ impl On {
             (None, None, None) if self.missed.is_none() => return Ok(None),
             _ => {
                 return Err(Error::invalid(
-                    "a schedule is `cron`, which may have a `timezone`, or `every` with at least 1s; `missed` goes with either",
+                    "invalid schedule; use either `cron` with an optional `timezone`, or \
+                     `every` with at least 1s; `missed` requires one of them",
                 ));
             }
         };
@@ -414,7 +427,7 @@ impl On {
     }
 }
 
-/// A step without a name is called what it does: `write`, then `write_2`.
+/// Names each unnamed step after its action: `write`, then `write_2`, and so on.
 fn name_steps(steps: &mut [Step]) -> Result<()> {
     let mut taken = HashSet::new();
     for name in steps
@@ -424,7 +437,7 @@ fn name_steps(steps: &mut [Step]) -> Result<()> {
     {
         if !taken.insert(name.clone()) {
             return Err(Error::invalid(format!(
-                "two steps are called `{name}`; rename one"
+                "two steps are named `{name}`; rename one of them"
             )));
         }
     }
@@ -434,7 +447,7 @@ fn name_steps(steps: &mut [Step]) -> Result<()> {
             std::iter::once(kind.to_owned()).chain((2..).map(|number| format!("{kind}_{number}")));
         step.name = names
             .find(|name| taken.insert(name.clone()))
-            .expect("there is no last number");
+            .expect("the sequence of candidate names is unbounded");
     }
     Ok(())
 }

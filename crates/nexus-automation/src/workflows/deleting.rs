@@ -1,4 +1,6 @@
-//! Deleting the records of runs, which hold what their steps read: on request, with an erased file, and with history.
+//! Deletes execution records, which contain data that their steps read. A record is deleted on
+//! request, when a file that it used is erased, or when retention removes the corresponding
+//! history.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
@@ -16,21 +18,22 @@ use super::engine::{EngineHandle, Order};
 use super::run::{Finished, RUNS, Run, finished_steps};
 use crate::ground::{Ground, check_may_change, decode, from_ordinal};
 
-/// Runs that are read, or deleted, at a time.
+/// The number of executions that are read or deleted in one batch.
 const PAGE: usize = 256;
 const EXPIRE_EVERY: Duration = Duration::from_hours(1);
-/// The fact of an error that says that retention has collected what was asked for.
+/// The name of the error fact that shows that retention has removed the requested history.
 const COLLECTED: &str = "oldest_readable";
 
 #[compile_once]
 impl Workflows {
-    /// Deletes a run that has ended, and returns it without its steps.
+    /// Deletes a finished execution, and returns it without its steps.
     pub async fn delete(&self, files: &Session, id: u64) -> Result<WorkflowRun> {
         check_may_change(files)?;
         let (run, sees_all) = self.seen(files, id).await?;
         if !sees_all {
             return Err(Error::denied(
-                "a run is deleted by whoever enabled its workflow, or by an administrator",
+                "only the user who enabled the workflow, or an administrator, can delete \
+                 its executions",
             ));
         }
         let shown = self.shown(files, id, (run, sees_all), Vec::new()).await?;
@@ -38,12 +41,13 @@ impl Workflows {
         Ok(shown)
     }
 
-    /// Cancels and deletes the runs that may hold something of erased files, unless it is a dry run. Adds them to the report,
-    /// and the files that they wrote to its copies.
+    /// Cancels and deletes the executions that may contain data from erased files; a dry run only
+    /// finds them. Adds the executions to the report, and adds the files that they wrote to the
+    /// report's list of copies.
     pub async fn erase(&self, files: &Session, erasure: &mut TreeErasure) -> Result<()> {
         files.check_administers().await?;
         let (mut runs, mut written) = (BTreeSet::new(), BTreeSet::new());
-        // Each run that came after another, with that one.
+        // Each execution that was triggered by another, paired with that other execution.
         let mut followers = Vec::new();
         let mut pages = Pages::of(&self.ground);
         while let Some(page) = pages.next().await? {
@@ -60,7 +64,7 @@ impl Workflows {
                 }
             }
         }
-        // The oldest first, since a follower may have followers.
+        // Process the oldest first, because a follower may have followers of its own.
         for (id, leader) in followers.into_iter().rev() {
             if runs.contains(&leader) {
                 runs.insert(id);
@@ -82,7 +86,7 @@ impl Workflows {
         for id in runs {
             let cancel = Order::Cancel(*id, files.context().principal.actor());
             match self.engine.order(cancel).await {
-                // A conflict says that it has ended already.
+                // A conflict means that the execution has already finished.
                 Err(error) if error.kind() != Kind::Conflict => return Err(error),
                 _ => {}
             }
@@ -90,7 +94,8 @@ impl Workflows {
         Ok(())
     }
 
-    /// Deletes the ended runs whose history retention has collected. This also happens by itself, every hour.
+    /// Deletes the finished executions whose history was removed by retention. This also runs
+    /// automatically every hour.
     pub async fn expire(&self, files: &Session) -> Result<()> {
         files.check_administers().await?;
         expire(&self.ground, &self.engine).await
@@ -104,12 +109,13 @@ pub(super) async fn expire_hourly(ground: Arc<Ground>, engine: Weak<EngineHandle
             return;
         };
         if let Err(error) = expire(&ground, &engine).await {
-            tracing::warn!(%error, "runs whose history was collected stay for now");
+            tracing::warn!(%error, "cannot delete expired workflow executions; retrying in an hour");
         }
     }
 }
 
-/// A run goes with the version of the file that started it, or else with the history of the time when it ended.
+/// Deletes expired executions. An execution expires with the revision of the file that triggered it
+/// or, if no file did, with the history of the time at which it finished.
 async fn expire(ground: &Ground, engine: &EngineHandle) -> Result<()> {
     let (files, mut pages) = (ground.system(), Pages::of(ground));
     while let Some(page) = pages.next().await? {
@@ -142,7 +148,8 @@ async fn delete_all(engine: &EngineHandle, runs: &[u64]) -> Result<()> {
     Ok(())
 }
 
-/// Whether a run names one of the erased files, or has output whose source is not known and could be one of them.
+/// Returns whether an execution refers to an erased file, or has output of unknown origin that
+/// could come from one.
 fn holds_some(run: &Run, steps: &[(String, Finished)], erasure: &TreeErasure) -> bool {
     let paths = &erasure.former_paths;
     if run.ended.is_some_and(|(time, _)| time < erasure.since) {
@@ -160,7 +167,7 @@ fn holds_some(run: &Run, steps: &[(String, Finished)], erasure: &TreeErasure) ->
     if run.event["path"].is_null() && outputs().any(has_no_source) {
         return true;
     }
-    // A command can print any file in the directory of its workflow.
+    // A command can print any file in its workflow's directory.
     let (directory, _) = parts_of(&run.workflow).unwrap_or(("/", ""));
     let texts = outputs().flat_map(|output| [&output["stdout"], &output["stderr"]]);
     let mut printed = texts.filter_map(Value::as_str);
@@ -180,7 +187,7 @@ fn names_one(value: &Value, paths: &BTreeSet<String>) -> bool {
     }
 }
 
-/// All runs, from the newest on.
+/// Reads all executions in pages, newest first.
 struct Pages {
     journal: Journal,
     before: Option<String>,

@@ -1,23 +1,27 @@
-//! The part of Jinja that templates have.
+//! Defines and enforces the subset of Jinja that workflow templates may use.
 //!
-//! minijinja's fuel charges a list for its items, not for what they hold. So a list that holds another many times, and is held
-//! many times itself, is cheap to make and endless to print or compare, and a deep one overflows the stack. Here nothing makes
-//! such a list: a name stands for a part of the scope or for a constant.
+//! The fuel accounting of minijinja charges a list for its number of items, not for their contents.
+//! Lists that contain each other many times are therefore cheap to build but take practically
+//! forever to print or compare, and a deeply nested list overflows the stack. This subset cannot
+//! build such lists: a name refers only to a part of the scope or to a constant.
 
 use minijinja::machinery::{Token, tokenize};
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::{Kwargs, ValueKind};
 use minijinja::{Environment, UndefinedBehavior, Value};
 
-/// minijinja charges one for an instruction, and one for 64 bytes that a template makes or reads.
+/// The fuel limit. minijinja charges one unit per instruction, and one per 64 bytes that a template
+/// creates or reads.
 pub(super) const FUEL: u64 = 200_000;
 const TOKENS_OF_A_TAG_MAX: usize = 64;
-/// The parser recurses for each `elif`, past its own guard.
+/// Limits the parser's recursion on `elif`, which its own depth guard does not cover.
 const STATEMENTS_MAX: usize = 50;
 const STATEMENTS: [&str; 6] = ["if", "elif", "else", "endif", "for", "endfor"];
-/// After these a bracket begins a value; after any other name it takes a part of one, or calls it.
+/// A bracket after one of these words starts a value. After any other name, it is a subscript or a
+/// call.
 pub(super) const OPERATORS: [&str; 7] = ["and", "elif", "else", "if", "in", "not", "or"];
-/// They put values into new lists, or print them without being charged.
+/// The built-ins that are removed because they wrap values in new lists, or print them without
+/// consuming fuel.
 const WRAPPING: [&str; 9] = [
     "batch",
     "chain",
@@ -39,7 +43,7 @@ pub(super) fn environment() -> Environment<'static> {
         SyntaxConfig::builder()
             .keep_trailing_newline(true)
             .build()
-            .expect("it is the usual syntax"),
+            .expect("the default syntax is valid"),
     );
     for name in WRAPPING {
         jinja.remove_filter(name);
@@ -56,14 +60,15 @@ pub(super) fn environment() -> Environment<'static> {
         }
         .map_err(Into::into)
     });
-    // Its indentation is not charged either.
+    // The built-in `tojson` consumes no fuel for indentation, so replace it with one that does not
+    // indent.
     jinja.add_filter("tojson", |value: &Value| {
         minijinja::filters::tojson(value, None, Kwargs::from_iter([("", Value::UNDEFINED); 0]))
     });
     jinja
 }
 
-/// What is in an open bracket.
+/// The kind of construct that an open bracket started.
 #[derive(PartialEq)]
 enum Inside {
     List,
@@ -71,15 +76,16 @@ enum Inside {
     Arguments,
 }
 
-/// What is no Jinja at all is left to the parser.
+/// Checks that a template uses only the allowed subset. Syntax errors are left for the parser to
+/// report.
 pub(super) fn check(template: &str) -> Result<(), &'static str> {
     if template.contains("${{") {
         return Err(
-            "an expression is written {{ so }}, without `$`; for a dollar before one, write {{ '$' }}",
+            "write expressions as {{ name }}, without `$`; for a literal `$` before one, write {{ '$' }}",
         );
     }
     if template.matches("{%").count() > STATEMENTS_MAX {
-        return Err("a template has at most 50 statements");
+        return Err("a template can have at most 50 statements");
     }
     let (mut before, mut count, mut open) = (Token::VariableEnd, 0, Vec::new());
     for (token, _) in tokenize(template, false, SyntaxConfig::default()).map_while(Result::ok) {
@@ -94,15 +100,17 @@ pub(super) fn check(template: &str) -> Result<(), &'static str> {
         match token {
             Token::VariableStart | Token::BlockStart | Token::TemplateData(_) => count = 0,
             _ if count > TOKENS_OF_A_TAG_MAX => {
-                return Err("an expression has at most 64 names, values and signs");
+                return Err("an expression can have at most 64 names, values and operators");
             }
             Token::Ident(word)
                 if word == "recursive"
                     || matches!(before, Token::BlockStart) && !STATEMENTS.contains(&word) =>
             {
-                return Err("of the statements of Jinja, a template has `if`, `for` and `raw`");
+                return Err("templates support only the Jinja statements `if`, `for` and `raw`");
             }
-            Token::Mul | Token::Pow => return Err("a template does not multiply"),
+            Token::Mul | Token::Pow => {
+                return Err("templates do not support multiplication or powers");
+            }
             Token::BracketClose | Token::ParenClose => drop(open.pop()),
             Token::Comma if open.last() == Some(&Inside::Parentheses) => return Err(CONSTANTS),
             Token::Comma if open.is_empty() && !matches!(before, Token::Ident(_) if count == 3) => {
@@ -123,4 +131,5 @@ pub(super) fn check(template: &str) -> Result<(), &'static str> {
     Ok(())
 }
 
-const CONSTANTS: &str = "a list in a template has only texts and numbers, in square brackets; write other lists and objects in YAML";
+const CONSTANTS: &str = "a list in a template must be in square brackets and contain only string and number \
+     literals; write other lists and objects in YAML";

@@ -1,8 +1,10 @@
-//! The one task that decides which runs there are, and which of them go on.
+//! The workflow engine: a single task that creates executions and decides when each one runs.
 //!
-//! In each turn it takes what has happened (changes of files, times, orders, runs that came back), and commits all that follows
-//! from it at once, with how far the feed is read. Only then does it begin anything or answer anybody. After an error it forgets
-//! what it has in memory and starts from the journal, as after a crash.
+//! The engine works in turns. Each turn collects the pending events (file changes, scheduled times,
+//! commands and results of executions) and commits all of their consequences atomically, together
+//! with the feed position. Only after that commit does the engine start executions and send
+//! replies. After an error it discards its in-memory state and reloads the stored state, as it
+//! would after a crash.
 
 use std::collections::{BTreeSet, HashMap};
 use std::panic::AssertUnwindSafe;
@@ -31,9 +33,10 @@ use crate::subscription::Position;
 
 mod lifecycle;
 
-/// With so many runs that have not ended, changes wait in the log, and times are missed.
+/// While this many executions are unfinished, changes wait in the operation log and scheduled times
+/// are missed.
 const OPEN_MAX: usize = 50_000;
-/// A turn takes on no more once it has changed so many.
+/// A turn stops accepting work after it has changed this many executions.
 const TURN_RUNS_MAX: usize = 256;
 const ENDED_KEPT: u64 = 10_000;
 const FORGOTTEN_TOGETHER: u64 = 128;
@@ -43,27 +46,27 @@ pub(super) enum Order {
     /// The workflow at this path was enabled or disabled.
     Changed(String),
     Start(Box<Run>),
-    /// By whom.
+    /// Cancels an execution. The string is the actor who requested it.
     Cancel(u64, String),
     Retry(u64),
-    /// Runs that have ended.
+    /// Deletes finished executions.
     Delete(Vec<u64>),
 }
 
-/// With the number of the run that it is about.
+/// The reply to a command, which carries the id of the affected execution.
 type Reply = oneshot::Sender<Result<u64>>;
 type Orders = mpsc::Receiver<(Order, Reply)>;
 
 pub(super) struct EngineHandle {
     orders: mpsc::Sender<(Order, Reply)>,
-    /// Until it is started.
+    /// Holds the receiver until the engine is started.
     inbox: Mutex<Option<Orders>>,
     task: Mutex<Option<AbortOnDropHandle<()>>>,
     signs: Arc<Signs>,
     closing: CancellationToken,
 }
 
-/// What others see of the engine.
+/// The engine state that other tasks can observe.
 #[derive(Default)]
 struct Signs {
     commits: watch::Sender<()>,
@@ -99,7 +102,7 @@ impl EngineHandle {
                 engine.tasks.shutdown().await;
                 engine.triggers.stop_reading().await;
                 let Some(Err(error)) = ended else { return };
-                tracing::error!(%error, "workflows go on in a moment, from what is stored");
+                tracing::error!(%error, "the workflow engine failed; restarting it from the stored state");
                 let waiting = std::iter::from_fn(|| inbox.try_recv().ok()).map(|(_, reply)| reply);
                 for reply in engine
                     .replies
@@ -127,13 +130,14 @@ impl EngineHandle {
         }
     }
 
-    /// Answers when what follows from it is durable.
+    /// Sends a command to the engine and returns after its effects are durable.
     pub(super) async fn order(&self, order: Order) -> Result<u64> {
         let (reply, answer) = oneshot::channel();
         drop(self.orders.send((order, reply)).await);
         answer.await.unwrap_or_else(|_| {
             Err(Error::unavailable(
-                "workflows have stopped here; look whether it was done, and ask again",
+                "the workflow engine has stopped; check whether the request took effect \
+                 before retrying it",
             )
             .outcome_unknown())
         })
@@ -151,7 +155,7 @@ impl EngineHandle {
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
 struct Progress {
     position: Position,
-    /// How many runs were made, and how many have ended.
+    /// The number of executions created so far. `ended` is the number that have finished.
     made: u64,
     ended: u64,
 }
@@ -161,20 +165,20 @@ struct Engine {
     ground: Arc<Ground>,
     signs: Arc<Signs>,
     journal: Journal,
-    /// As the journal has it, and as it is.
+    /// The progress as it was last stored. `progress` is the current value.
     stored: Progress,
     progress: Progress,
     triggers: Triggers,
     queue: Queue,
     open: HashMap<u64, Run>,
     gauge: Share,
-    /// The runs that gather changes.
+    /// The executions that are collecting a burst of changes, by burst key.
     bursts: HashMap<String, u64>,
     tasks: JoinSet<(u64, Outcome)>,
     at_work: HashMap<u64, AbortHandle>,
-    /// Runs whose workflow is gone, and that are still to be ended.
+    /// The executions whose workflow is no longer enabled, and which have yet to be cancelled.
     orphans: Vec<u64>,
-    // Of this turn:
+    // The state of the current turn:
     changed: BTreeSet<u64>,
     ended: HashMap<u64, Run>,
     keys: HashMap<String, u64>,
@@ -214,7 +218,7 @@ impl Engine {
         let ended = AssertUnwindSafe(self.work(orders)).catch_unwind().await;
         ended.unwrap_or_else(|_| {
             Err(Error::unavailable(
-                "the node failed at this, which is a bug; please report it",
+                "the workflow engine panicked; this is a bug, please report it",
             ))
         })
     }
@@ -255,7 +259,7 @@ impl Engine {
             let id = from_ordinal(&id)?;
             runs.extend(Run::get(&self.journal, id).await?.map(|run| (id, run)));
         }
-        // Who has begun is the first of its group.
+        // An execution that has already started must be first in its group.
         runs.sort_by_key(|(id, run)| (run.state != RunState::Running, run.queued, *id));
         for (id, mut run) in runs {
             let is_first = run.state != RunState::Waiting && self.queue.join(id, &run);
@@ -292,7 +296,7 @@ impl Engine {
                 break;
             }
         }
-        // Each gets something in every turn, however busy the others are.
+        // Each source of work makes progress in every turn, however busy the others are.
         while let Ok((order, reply)) = orders.try_recv() {
             self.obey(order, reply).await?;
             if self.is_turn_full() {
@@ -340,7 +344,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Those whose workflow is gone end here instead.
+    /// Marks ready executions as running and returns them. An execution whose workflow is no longer
+    /// enabled is cancelled instead.
     fn begin_those_ready(&mut self) -> Vec<(u64, Arc<Enabled>)> {
         let mut begun = Vec::new();
         while self.ended.len() < 4 * TURN_RUNS_MAX
@@ -405,12 +410,13 @@ impl Engine {
         let behind_since = self.triggers.behind_since()?;
         for (number, old) in self.journal.last(ENDED, Some(&before), 1_000).await? {
             let (id, key, time): (u64, Option<String>, i64) = decode(&old)?;
-            // Its changes are still to be read, and only it knows their causes.
+            // The execution's changes have not been read from the feed yet, and only its record has
+            // their causes.
             if behind_since.is_some_and(|since| since <= time) {
                 continue;
             }
             self.edits.remove(&format!("{ENDED}{number}"));
-            // It may have been retried in this turn.
+            // The execution may have been retried in this turn.
             if !self.open.contains_key(&id) && !self.ended.contains_key(&id) {
                 self.edits.remove(&entry(RUNS, id));
                 self.edits.remove_all(&steps_of(id));

@@ -1,5 +1,5 @@
-//! The step `mcp`: one call of a tool, over the transport "Streamable HTTP" of MCP 2025-11-25. It goes by the node's own client,
-//! which checks each address.
+//! The `mcp` step, which calls one tool over the Streamable HTTP transport of MCP 2025-11-25. It
+//! uses the node's HTTP client, which checks every destination address.
 
 use std::time::Duration;
 
@@ -41,7 +41,7 @@ impl Attempt<'_> {
         let answer = self.send(with(&post, call)).await;
         if has_session {
             (post.method, post.timeout) = ("DELETE".into(), GOODBYE_WITHIN);
-            // A server need not let sessions be ended.
+            // Servers are not required to support closing an MCP connection, so errors are ignored.
             drop(self.send(post).await);
         }
         let mut result = result(&answer?, 2)?;
@@ -60,7 +60,8 @@ impl Attempt<'_> {
         }
     }
 
-    /// Adds what later requests have to carry; answers whether a session is among that.
+    /// Performs the MCP handshake and adds the headers that later requests need to `post`. Returns
+    /// whether they include the `Mcp-Session-Id` header.
     async fn greet(&self, post: &mut HttpRequest) -> Result<bool> {
         let client = json!({ "name": "nexus", "version": env!("CARGO_PKG_VERSION") });
         let hello = json!({ "protocolVersion": VERSION, "capabilities": {}, "clientInfo": client });
@@ -88,7 +89,8 @@ fn with(post: &HttpRequest, mut message: Value) -> HttpRequest {
     }
 }
 
-/// The answer to a request is the body, or the data of one of the events in it.
+/// Extracts the result of request `id`. The response is either the whole body or the data of one
+/// server-sent event in it.
 fn result(answer: &HttpAnswer, id: u64) -> Result<Value> {
     let body = String::from_utf8_lossy(&answer.body).replace("\r\n", "\n");
     let data = |event: &str| {
@@ -104,13 +106,14 @@ fn result(answer: &HttpAnswer, id: u64) -> Result<Value> {
         .find(|message| message["id"] == id && message["method"].is_null());
     let mut message = found.ok_or_else(|| {
         Error::invalid(
-            "the address gave no answer of MCP within 512 KiB; check that it is such a server",
+            "no MCP response in the first 512 KiB of the reply; check that the URL is an \
+             MCP server",
         )
     })?;
     match message["result"].take() {
         result @ Value::Object(_) => Ok(result),
         _ => Err(Error::invalid(format!(
-            "the server of MCP refuses: {}",
+            "the MCP server returned an error: {}",
             message["error"]["message"]
         ))),
     }

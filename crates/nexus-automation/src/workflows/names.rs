@@ -1,6 +1,6 @@
 //! Finds unknown names in a workflow's templates and conditions before it runs.
 //!
-//! A workflow that was enabled earlier is not checked again, so that it keeps running.
+//! A workflow that is already enabled is not checked again, so that it keeps running.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -35,8 +35,8 @@ const OF_A_CHANGE: [&str; 16] = [
 ];
 const OF_A_BURST: [&str; 3] = ["count", "first_revision", "paths"];
 
-/// Refuses a name that can never be there, and returns warnings about those that may be missing. The fields of
-/// `event` depend on what starts a run, so they only cause warnings.
+/// Rejects names that can never be defined, and returns warnings for names that may be undefined.
+/// The fields of `event` depend on the trigger, so they only cause warnings.
 pub(super) fn check(workflow: &Definition) -> Result<Vec<String>> {
     let (source, warnings) = (&workflow.source, RefCell::default());
     let mut place = Place {
@@ -64,13 +64,14 @@ pub(super) fn check(workflow: &Definition) -> Result<Vec<String>> {
     Ok(warnings.take().into_iter().collect())
 }
 
-/// A part of a workflow that has expressions.
+/// A part of a workflow that contains expressions.
 struct Place<'w> {
     workflow: &'w Definition,
     label: String,
-    /// The steps that have ended by then; none before the run has begun.
+    /// The steps that have finished when this part is evaluated, or `None` if it is evaluated
+    /// before the execution starts.
     earlier: Option<&'w [Step]>,
-    /// Whether a condition may keep some triggers from getting there.
+    /// Whether a condition may prevent some triggers from reaching this part.
     is_conditional: bool,
     warnings: &'w RefCell<BTreeSet<String>>,
 }
@@ -92,7 +93,7 @@ impl Place<'_> {
         let label = &self.label;
         if let Some((kind, name)) = template::first_unknown(used) {
             return Err(Error::invalid(format!(
-                "{label} uses the {kind} `{name}`, which templates do not have; check its spelling"
+                "{label} uses the unknown {kind} `{name}`; check its spelling"
             )));
         }
         for Reference { path, .. } in &used.names {
@@ -125,13 +126,15 @@ impl Place<'_> {
         let mut triggers = self.workflow.triggers().into_iter();
         if let Some(trigger) = triggers.find(|it| !self.fields_of_event(it).contains(&field)) {
             self.warnings.borrow_mut().insert(format!(
-                "{} fails in a run started by `{trigger}`, which has no `event.{field}`; give it a `default`",
+                "{} fails in an execution triggered by `{trigger}`, which has no \
+                 `event.{field}`; add a `default` filter",
                 self.label
             ));
         }
     }
 
-    /// Which part of a path is unknown, and the names that could stand there.
+    /// Returns the index of the first unknown component of `path`, and the names that are valid
+    /// there.
     fn first_unknown(&self, path: &[String]) -> Option<(usize, Vec<&str>)> {
         let path: Vec<_> = path.iter().map(String::as_str).collect();
         (0..path.len()).find_map(|at| {
@@ -140,7 +143,7 @@ impl Place<'_> {
         })
     }
 
-    /// None where only a run can tell.
+    /// Returns the field names under `path`, or `None` if they are known only at execution time.
     fn names_in(&self, path: &[&str]) -> Option<Vec<&str>> {
         let (source, steps) = (&self.workflow.source, self.earlier.unwrap_or_default());
         Some(match path {
@@ -181,7 +184,8 @@ impl Place<'_> {
     }
 }
 
-/// None for a search, whose output is the whole answer of that operation.
+/// Returns the fields of a step's output, or `None` for a search, whose output is the whole search
+/// response.
 fn fields_of_output(action: &Action) -> Option<&'static [&'static str]> {
     Some(match action {
         Action::Write(_) | Action::Move(_) | Action::Tag(_) | Action::Remember(_) => &["path"],

@@ -1,22 +1,24 @@
-//! Whose turn it is, among runs that are known by their numbers.
+//! The in-memory scheduler for workflow executions. It orders them by timers, concurrency groups
+//! and priority, and limits how many run at once.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 
 use super::run::Run;
 
 const RUNNING_MAX: usize = 256;
-/// So that one whose steps hang leaves room for others.
+/// The limit for one workflow, so that a workflow whose steps hang leaves capacity for others.
 const RUNNING_OF_ONE_MAX: usize = 64;
-/// A point of priority counts as so much waiting, so that every run comes to be first.
+/// One point of priority is equivalent to this much waiting time, in nanoseconds, so that no
+/// execution starves.
 const POINT: i64 = 60_000_000_000;
 
 #[derive(Default)]
 pub(super) struct Queue {
-    /// The time and the number of each that waits for a time.
+    /// The due time and id of each execution that is waiting for a timer.
     timers: BTreeSet<(i64, u64)>,
-    /// The first of each may run.
+    /// The members of each concurrency group. Only the first member may run.
     groups: HashMap<String, VecDeque<u64>>,
-    /// By workflow.
+    /// The ready and running executions of each workflow, by path.
     lanes: HashMap<String, Lane>,
     running: usize,
 }
@@ -48,7 +50,7 @@ impl Queue {
         self.timers.pop_first().map(|(_, id)| id)
     }
 
-    /// Those in the group of a run.
+    /// Returns the members of an execution's concurrency group.
     pub(super) fn others(&self, run: &Run) -> impl Iterator<Item = u64> {
         run.group
             .iter()
@@ -57,7 +59,7 @@ impl Queue {
             .copied()
     }
 
-    /// Answers whether nobody is before it.
+    /// Adds an execution to its concurrency group, and returns whether it is first.
     pub(super) fn join(&mut self, id: u64, run: &Run) -> bool {
         let Some(group) = &run.group else { return true };
         let members = self.groups.entry(group.clone()).or_default();
@@ -73,7 +75,8 @@ impl Queue {
             .insert((rank(run), id));
     }
 
-    /// The next that is to run, which counts as running until it is [stopped](Self::stopped).
+    /// Takes the next execution to run. It counts as running until [`stopped`](Self::stopped) is
+    /// called.
     pub(super) fn take_ready(&mut self) -> Option<u64> {
         if self.running >= RUNNING_MAX {
             return None;
@@ -92,7 +95,8 @@ impl Queue {
         self.change_lane(run, |lane| lane.running -= 1);
     }
 
-    /// Takes a run out, wherever it waits; answers who is the first of its group by that.
+    /// Removes an execution from every queue. Returns the execution that becomes first in the group
+    /// as a result, if any.
     pub(super) fn leave(&mut self, id: u64, run: &Run) -> Option<u64> {
         if let Some(due) = run.due {
             self.timers.remove(&(due, id));

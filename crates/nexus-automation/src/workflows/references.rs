@@ -1,4 +1,4 @@
-//! The names that a template or a condition refers to.
+//! Extracts the variables, filters and tests that a workflow's template or condition refers to.
 
 use cel::common::ast::{EntryExpr, Expr};
 use minijinja::machinery::{Token, tokenize};
@@ -7,12 +7,12 @@ use minijinja::syntax::SyntaxConfig;
 use super::dialect::OPERATORS;
 use super::strict::DEFAULTS;
 
-/// Words of Jinja that are neither operators nor names of the scope.
+/// Jinja keywords and built-ins that are neither operators nor variables of the scope.
 const WORDS: [&str; 13] = [
     "endif", "for", "endfor", "is", "loop", "range", "debug", "true", "True", "false", "False",
     "none", "None",
 ];
-/// A tag with one of these may only be asking whether a name is there.
+/// A tag that contains one of these words may only be testing whether a name is defined.
 const ASKING: [&str; 6] = ["if", "elif", "and", "or", "not", "is"];
 /// Types and namespaces of CEL.
 const OF_CEL: [&str; 12] = [

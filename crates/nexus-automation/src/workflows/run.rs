@@ -1,13 +1,14 @@
-//! A run, and what else the journal has of workflows:
+//! The record of a workflow execution, and the layout of all workflow state in the zone's
+//! `Journal`:
 //!
 //! ```text
-//! workflows/progress       how far the feed is read, and the next numbers
-//! workflows/runs/ID        a run
-//! workflows/steps/ID/NAME  a finished step of it
-//! workflows/open/ID        it has not ended
-//! workflows/ended/N        the runs in the order of their ends, in which they are forgotten
-//! workflows/keys/HASH      the run that an idempotency key has started
-//! workflows/ticks/HASH     the last time of a schedule that was seen to
+//! workflows/progress       the feed position and the next ids
+//! workflows/runs/ID        an execution
+//! workflows/steps/ID/NAME  a finished step of that execution
+//! workflows/open/ID        marks that execution as unfinished
+//! workflows/ended/N        finished executions, in the order in which they finished and are purged
+//! workflows/keys/HASH      the execution that an idempotency key started
+//! workflows/ticks/HASH     the last processed time of a schedule
 //! ```
 
 use nexus_api::{RunFailure, RunState, RunStep, StepState, WorkflowRun};
@@ -24,7 +25,7 @@ pub(super) const PROGRESS: &str = "workflows/progress";
 pub(super) const RUNS: &str = "workflows/runs/";
 pub(super) const OPEN: &str = "workflows/open/";
 pub(super) const ENDED: &str = "workflows/ended/";
-/// What the session of a run's changes begins with.
+/// The prefix of the session name under which an execution's changes are logged.
 pub(super) const SESSION: &str = "workflow:";
 
 pub(super) fn entry(kind: &str, number: u64) -> String {
@@ -51,30 +52,30 @@ pub(super) fn tick_entry(workflow: &str) -> String {
 pub(super) struct Run {
     pub workflow: String,
     pub owner: Owner,
-    /// The id of the enabling that it belongs to.
+    /// The id of the `Enabling` under which the execution runs.
     pub enabling: String,
-    /// The key of whoever has asked for it.
+    /// The id of the API key that requested the execution.
     pub starter: Option<String>,
-    /// The entry of its idempotency key.
+    /// The name of the entry for the execution's idempotency key.
     pub key: Option<String>,
     pub event: Value,
     pub inputs: Value,
     pub causes: Vec<String>,
     pub priority: i32,
     pub created: i64,
-    /// While it gathers changes, what they have in common.
+    /// The key of the burst of changes that the execution is collecting, if any.
     pub burst: Option<String>,
     pub group: Option<String>,
     pub state: RunState,
     pub due: Option<i64>,
-    /// Since when it is queued.
+    /// The time at which the execution was queued.
     pub queued: i64,
-    /// The step that failed last, and how often in a row.
+    /// The step that failed most recently, and its number of consecutive failures.
     pub tries: Option<(String, u32)>,
     pub failures: Vec<Failure>,
     pub reason: Option<String>,
     pub outputs: Value,
-    /// When, and its number among the ended.
+    /// The time at which the execution finished, and its sequence number among finished executions.
     pub ended: Option<(i64, u64)>,
 }
 
@@ -87,7 +88,7 @@ pub(super) struct Failure {
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Finished {
-    /// Among the steps of the workflow.
+    /// The index of the step in the workflow.
     pub place: usize,
     pub state: StepState,
     pub ended: i64,
@@ -132,11 +133,12 @@ impl Run {
 
     pub(super) fn missing(id: u64) -> Error {
         Error::not_found(format!(
-            "there is no run {id} that you may see; `nexus workflow runs` tells those that are kept"
+            "execution {id} does not exist or is not visible to you; `nexus workflows \
+             executions` lists the stored executions"
         ))
     }
 
-    /// The workflows that lead to what it does.
+    /// Returns the causes of this execution's changes: its own causes followed by its workflow.
     pub(super) fn chain(&self) -> Vec<String> {
         self.causes
             .iter()
@@ -193,7 +195,7 @@ impl Run {
     }
 }
 
-/// In the order of the workflow.
+/// Returns an execution's finished steps, in the order in which the workflow defines them.
 pub(super) async fn finished_steps(journal: &Journal, id: u64) -> Result<Vec<(String, Finished)>> {
     let entries = journal.all(&steps_of(id)).await?.into_iter();
     let mut steps = entries
@@ -203,7 +205,8 @@ pub(super) async fn finished_steps(journal: &Journal, id: u64) -> Result<Vec<(St
     Ok(steps)
 }
 
-/// The workflows that led to a commit, from the first on. Anybody can name a session, so the actor has to be the run's too.
+/// Returns the chain of workflows that caused a commit, earliest first. Any caller can choose a
+/// session name, so the commit's actor must also be the execution's owner.
 pub(crate) async fn causes_of(journal: &Journal, record: &Record) -> Result<Vec<String>> {
     let Some(id) = record
         .session

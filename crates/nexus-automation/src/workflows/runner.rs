@@ -1,4 +1,5 @@
-//! The steps of a run, from the first that the journal does not have.
+//! Performs the steps of a workflow execution, starting at the first step that the execution record
+//! does not list as finished.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,17 +19,18 @@ use super::step::Step;
 use super::template::{Scope, percent_encoded};
 use crate::ground::{Ground, administers, beginning, check_depth, decode, encode};
 
-/// Of a step as it is stored, below the metastore's limit for a value.
+/// The maximum size of a stored step, which is below the metastore's limit for a value.
 const STORED_BYTES_MAX: usize = 900 << 10;
 const RUN_BYTES_MAX: usize = 2 << 20;
-/// An error has room, whatever the steps before have taken.
+/// The space that a step always has, so that its error can be stored however much earlier steps
+/// used.
 const STORED_BYTES_MIN: usize = 8 * ERROR_BYTES_MAX;
 const OUTPUTS_BYTES_MAX: usize = 32 << 10;
 const ERROR_BYTES_MAX: usize = 7_000;
-/// A line of a secret that is shorter is too common to be masked by itself.
+/// A shorter line of a multi-line secret is too common to be masked on its own.
 const MASKED_LINE_BYTES_MIN: usize = 8;
 
-/// What runs are done with.
+/// Performs the steps of executions, and holds the services that steps need.
 #[derive(nexus_macros::SendSync)]
 pub(super) struct Workshop {
     pub ground: Arc<Ground>,
@@ -44,7 +46,8 @@ pub(super) enum Outcome {
         error: String,
         again_after: Option<Duration>,
     },
-    /// The journal fails, which is no fault of the run.
+    /// Reading or writing the execution record failed. This does not count as a failure of the
+    /// execution.
     Broken(Error),
 }
 
@@ -52,12 +55,12 @@ impl Outcome {
     pub(super) fn of_a_panic() -> Self {
         Self::failed_at(
             "?",
-            "the node failed at this, which is a bug; please report it".into(),
+            "the execution panicked; this is a bug, please report it".into(),
         )
     }
 
     fn with_outputs(outputs: Result<Value>, mask: &Mask) -> Self {
-        let too_long = "they have more than 32 KiB; write them to a file, and answer its path";
+        let too_long = "the outputs exceed 32 KiB; write the data to a file and output its path";
         match outputs.and_then(|outputs| mask.stored(outputs)) {
             Ok(outputs) if outputs.to_string().len() <= OUTPUTS_BYTES_MAX => {
                 Self::Succeeded(outputs)
@@ -77,7 +80,7 @@ impl Outcome {
     }
 }
 
-/// The spellings of secrets that nothing stored may have, the longest first.
+/// The encodings of secrets that are masked before anything is stored, longest first.
 #[derive(Default)]
 pub(super) struct Mask(Vec<String>);
 
@@ -94,7 +97,8 @@ impl Mask {
                 let quoted = json!(text).to_string();
                 quoted[1..quoted.len() - 1].to_owned()
             };
-            // A server may quote in its JSON the JSON that it was sent.
+            // A server may echo the JSON that it received inside its own JSON, which escapes the
+            // secret twice.
             spellings.extend([
                 secret.to_owned(),
                 percent_encoded(secret),
@@ -118,7 +122,8 @@ impl Mask {
             .fold(text.to_owned(), |text, secret| text.replace(secret, "***"))
     }
 
-    /// Refuses what could not be read back.
+    /// Masks the secrets in a value that will be stored. Rejects a value that is nested too deeply
+    /// to be read back.
     fn stored(&self, value: Value) -> Result<Value> {
         check_depth(&value)?;
         Ok(if self.0.is_empty() {
@@ -145,14 +150,15 @@ impl Mask {
     }
 }
 
-/// Where a step is noted as finished.
+/// The entry in the execution record that marks a step as finished.
 pub(super) struct Entry<'a> {
     pub name: String,
-    /// The same at each attempt, and at no other step anywhere.
+    /// The step's idempotency key. It is the same for every attempt, and unique to this step of
+    /// this execution.
     pub key: String,
     pub mask: &'a Mask,
     place: usize,
-    /// What the steps before have left of the run's bytes.
+    /// The number of bytes that earlier steps have left of the execution's output limit.
     room: usize,
 }
 
@@ -166,7 +172,8 @@ impl Entry<'_> {
         });
         match value.len() > self.room.clamp(STORED_BYTES_MIN, STORED_BYTES_MAX) {
             true => Err(Error::limit(
-                "the output of a step has at most 900 KiB as JSON, and those of a run 2 MiB; ask for less",
+                "the step's output is too large; the limit is 900 KiB of JSON per step \
+                 and 2 MiB per execution",
             )),
             false => Ok(value),
         }
@@ -254,7 +261,8 @@ impl Workshop {
         let names = &enabled.definition.source.secrets;
         if !names.is_empty() && !administers(&self.ground.files_of(&enabled.how.owner)?).await {
             return Err(Error::denied(
-                "whoever enabled the workflow is an administrator no more",
+                "the user who enabled the workflow is no longer an administrator, so it \
+                 cannot use secrets",
             ));
         }
         names
@@ -280,7 +288,8 @@ impl Workshop {
         }
         let workflow = &enabled.definition;
         let files = self.ground.files_of(&enabled.how.owner)?;
-        // The log shows the program to all who see a change, and some of them may not see the workflow's file.
+        // The operation log shows the program name to everyone who can see the change, and some of
+        // them may not be allowed to see the workflow's file.
         let program = match files.is_restricted(&workflow.path).await {
             Ok(false) => workflow.name(),
             _ => "workflow",
@@ -293,8 +302,8 @@ impl Workshop {
         Ok((StepState::Done, attempt.perform(step).await?))
     }
 
-    /// The output of a step as the journal has it, where it is put unless the step's own commit did that. Such a commit counts
-    /// even if the attempt has failed after it.
+    /// Returns a step's output from the execution record, storing it first unless the step's own
+    /// commit already did. Such a commit counts as success even if the attempt failed afterwards.
     async fn note(
         &self,
         entry: &Entry<'_>,

@@ -1,7 +1,9 @@
-//! What callers ask of runs.
+//! The API operations that start, inspect, cancel and retry workflow executions.
 //!
-//! A run has its owner's rights, and its steps may hold whatever those reach. So the owner's key and administrators see all of
-//! it, and whoever has only started it sees how it ended. [`sources`] hides what they may no longer read.
+//! An execution has its owner's permissions, so its steps may contain anything that the owner can
+//! read. Only the owner's API key and administrators therefore see the full record. A caller who
+//! only started the execution sees its outcome. [`sources`] hides data from files that the caller
+//! may no longer read.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -24,7 +26,7 @@ use crate::causes;
 use crate::ground::{ListReader, administers, check_depth, check_may_change, page_size};
 
 const WAIT_MAX: Duration = Duration::from_mins(5);
-/// The longest name of a tool that programs of agents take.
+/// The longest tool name that agent clients accept.
 const TOOL_NAME_BYTES_MAX: usize = 64;
 
 pub(super) fn hash_of_secret(secret: &str) -> String {
@@ -33,25 +35,26 @@ pub(super) fn hash_of_secret(secret: &str) -> String {
 
 #[compile_once]
 impl Workflows {
-    /// Starts a workflow that the caller may read, and that is meant to be started so.
+    /// Starts an execution. The caller must be allowed to read the workflow, which must have a
+    /// `manual` or `tool` trigger.
     pub async fn run(&self, files: &Session, ask: RunWorkflow) -> Result<WorkflowRun> {
         check_may_change(files)?;
         let path = self.find(files, &ask.workflow).await?;
         files.check_may(Action::Read, &path).await?;
         let enabled = self.catalog.get(&path).ok_or_else(|| {
-            Error::invalid("this workflow is not enabled; `nexus workflow enable` does that")
+            Error::invalid("the workflow is not enabled; enable it with `nexus workflows enable`")
                 .with("path", &path)
         })?;
         let (source, who) = (&enabled.definition.source, &files.context().principal);
         if !source.on.manual && !source.on.tool {
             return Err(Error::invalid(
-                "this workflow is not started by hand; add `manual: true` to its `on`",
+                "the workflow cannot be started manually; add `manual: true` under `on`",
             )
             .with("path", path));
         }
         let priority = ask.priority.unwrap_or(source.priority);
         if !PRIORITIES.contains(&priority) {
-            return Err(Error::invalid("`priority` is from -100 to 100"));
+            return Err(Error::invalid("`priority` must be between -100 and 100"));
         }
         let event = json!({ "kind": "manual", "actor": who.actor() });
         let run = Run {
@@ -67,12 +70,16 @@ impl Workflows {
         self.get(files, id, ask.wait_ms).await
     }
 
-    /// Starts the workflow whose address has this secret, with what was posted there, and answers the run's id.
+    /// Starts the workflow whose trigger URL contains `secret`, passing it the posted `body`.
+    /// Returns the id of the execution.
     pub async fn trigger(&self, secret: &str, body: &[u8], key: Option<&str>) -> Result<u64> {
         let hash = Some(hash_of_secret(secret));
         let enabled = self.catalog.those(|one| one.how.address == hash).pop();
         let enabled = enabled.ok_or_else(|| {
-            Error::not_found("no workflow has this address; enabling one tells its own")
+            Error::not_found(
+                "no workflow has this trigger URL; a workflow's URL is shown when it is first \
+                 enabled",
+            )
         })?;
         let json = serde_json::from_slice(body)
             .ok()
@@ -97,7 +104,7 @@ impl Workflows {
         enabled.run(event, inputs, self.ground.now())
     }
 
-    /// A run, once it has ended or `wait_ms` have passed.
+    /// Returns an execution, after waiting up to `wait_ms` milliseconds for it to finish.
     pub async fn get(&self, files: &Session, id: u64, wait_ms: u64) -> Result<WorkflowRun> {
         let (journal, mut commits) = (self.ground.zone.journal(), self.engine.commits());
         let until = tokio::time::Instant::now() + Duration::from_millis(wait_ms).min(WAIT_MAX);
@@ -120,7 +127,8 @@ impl Workflows {
         }
     }
 
-    /// A run that was [`seen`](Self::seen), as the caller gets it.
+    /// Converts the result of [`seen`](Self::seen) to the response, omitting what the caller may
+    /// not see.
     pub(super) async fn shown(
         &self,
         files: &Session,
@@ -136,7 +144,8 @@ impl Workflows {
         Ok(told)
     }
 
-    /// Whoever only started a run gets its outputs by the right to read the workflow.
+    /// Returns whether the caller may see an execution's data. A caller who only started it needs
+    /// just the permission to read the workflow.
     async fn is_readable(
         &self,
         files: &Session,
@@ -153,7 +162,8 @@ impl Workflows {
         }
     }
 
-    /// A run that the caller may know of, and whether of all of it.
+    /// Returns an execution that is visible to the caller, and whether the caller may see the full
+    /// record.
     pub(super) async fn seen(&self, files: &Session, id: u64) -> Result<(Run, bool)> {
         let mut run = Run::get(&self.ground.zone.journal(), id)
             .await?
@@ -171,7 +181,7 @@ impl Workflows {
             .then_some(sees_all)
     }
 
-    /// Those that the caller may know of, from the newest on.
+    /// Lists the executions that are visible to the caller, newest first.
     pub async fn runs(&self, files: &Session, ask: ListRuns) -> Result<RunPage> {
         let (journal, size, administers) = (
             self.ground.zone.journal(),
@@ -196,7 +206,7 @@ impl Workflows {
         Ok(RunPage { runs, next })
     }
 
-    /// Ends a run.
+    /// Cancels an execution.
     pub async fn cancel(&self, files: &Session, id: u64) -> Result<WorkflowRun> {
         check_may_change(files)?;
         self.seen(files, id).await?;
@@ -206,19 +216,22 @@ impl Workflows {
         self.get(files, id, 0).await
     }
 
-    /// Goes on with a run, by its workflow as that is enabled now.
+    /// Resumes a failed or cancelled execution, using the currently enabled definition of its
+    /// workflow.
     pub async fn retry(&self, files: &Session, id: u64) -> Result<WorkflowRun> {
         check_may_change(files)?;
         let (run, sees_all) = self.seen(files, id).await?;
         if !sees_all {
             return Err(Error::denied(
-                "a run goes on for whoever enabled its workflow; start a new one",
+                "only the user who enabled the workflow, or an administrator, can retry \
+                 an execution; start a new one instead",
             ));
         }
-        // The remaining steps could pass on what the finished ones read.
+        // The remaining steps could disclose data that the finished steps read.
         if !self.is_readable(files, id, &run, sees_all).await? {
             return Err(Error::denied(
-                "you may no longer read a file that this run used, so it cannot go on; start a new one",
+                "cannot retry the execution because you may no longer read a file that it \
+                 used; start a new one",
             ));
         }
         if let Some(enabled) = self.catalog.get(&run.workflow) {
@@ -228,7 +241,7 @@ impl Workflows {
         self.get(files, id, 0).await
     }
 
-    /// The workflows that are tools, and that the caller may start.
+    /// Lists the workflows that have a `tool` trigger and that the caller may start.
     pub async fn tools(&self, files: &Session) -> Vec<WorkflowTool> {
         let (mut tools, mut names) = (Vec::new(), HashSet::new());
         for enabled in self.catalog.those(|one| one.definition.source.on.tool) {
@@ -248,7 +261,9 @@ impl Workflows {
 fn outside_of(run: Run) -> Run {
     let reason = run.reason.map(|reason| match (run.state, &run.tries) {
         (RunState::Failed, Some((step, _))) => {
-            format!("the step `{step}` failed; whoever enabled the workflow sees why")
+            format!(
+                "the step `{step}` failed; the user who enabled the workflow can see the reason"
+            )
         }
         _ => reason,
     });
@@ -259,7 +274,8 @@ fn outside_of(run: Run) -> Run {
     }
 }
 
-/// Of two with one name, the later has a mark of its path.
+/// Describes a workflow as a tool. If the name is already in `names`, a hash of the workflow's path
+/// is appended.
 fn tool(enabled: &Arc<Enabled>, names: &mut HashSet<String>) -> WorkflowTool {
     let workflow = &enabled.definition;
     let mut name = format!(

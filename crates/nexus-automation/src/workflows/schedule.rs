@@ -1,4 +1,5 @@
-//! At which times a workflow starts.
+//! Computes the times at which a scheduled workflow starts, from a cron expression or a fixed
+//! interval.
 
 use std::time::Duration;
 
@@ -9,20 +10,20 @@ use serde::Deserialize;
 
 use crate::ground::later;
 
-/// A time that is longer ago than this was missed.
+/// A scheduled time counts as missed when it is further in the past than this.
 const LATE_MAX: Duration = Duration::from_mins(1);
 const CAUGHT_UP_MAX: usize = 100;
 const SECOND: i64 = 1_000_000_000;
 
-/// What becomes of times that passed while the node was away, or its clock jumped.
+/// The policy for scheduled times that were missed because the node was down or its clock jumped.
 #[derive(Clone, Copy, Default, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Missed {
     Skip,
-    /// One run for the last of them.
+    /// Starts one execution, for the latest missed time.
     #[default]
     Once,
-    /// A run for each, up to a hundred.
+    /// Starts one execution for each missed time, up to 100.
     All,
 }
 
@@ -35,7 +36,7 @@ impl TryFrom<String> for Pattern {
 
     fn try_from(text: String) -> Result<Self, String> {
         let cron = text.parse().map_err(|why| {
-            format!("this is no pattern of cron, like \"30 9 * * MON-FRI\": {why}")
+            format!("invalid cron expression; expected, for example, \"30 9 * * MON-FRI\": {why}")
         })?;
         Ok(Self(Box::new(cron)))
     }
@@ -51,7 +52,7 @@ impl TryFrom<String> for Place {
     fn try_from(name: String) -> Result<Self, Self::Error> {
         TimeZone::get(name.trim())
             .map(Self)
-            .map_err(|_| "this is no time zone; name one like Europe/Berlin or UTC")
+            .map_err(|_| "unknown time zone; expected, for example, Europe/Berlin or UTC")
     }
 }
 
@@ -75,7 +76,8 @@ impl Schedule {
         }
     }
 
-    /// The times after `last` for which runs start now, and the new `last`.
+    /// Returns the scheduled times after `last` for which executions start now, and the new value
+    /// of `last`.
     pub(super) fn due(&self, last: i64, now: i64) -> (Vec<i64>, i64) {
         let passed = std::iter::successors(self.next_after(last), |time| self.next_after(*time));
         let mut passed: Vec<_> = passed

@@ -1,4 +1,5 @@
-//! The record of a run holds what its steps read, so it is shown only while its sources may be read.
+//! Access checks for execution records. A record contains data that its steps read, so its details
+//! are shown only to a caller who may still read the source files.
 
 use nexus_api::WorkflowRun;
 use nexus_fs::{At, Journal, Session};
@@ -8,15 +9,17 @@ use serde_json::{Value, json};
 use super::definition::parts_of;
 use super::run::{Finished, Run, finished_steps};
 
-const HIDDEN: &str = "the details of this run are hidden, because you may no longer read a file that it used; an administrator sees them";
+const HIDDEN: &str = "the details of this execution are hidden because you may no longer read a file that it \
+     used; an administrator can see them";
 
-/// Whether the caller may still read the workflow of a run.
+/// Returns whether the caller may still read an execution's workflow.
 pub(super) async fn may_read_workflow(files: &Session, run: &Run) -> Result<bool> {
     let created = At::Time(Timestamp(run.created));
     files.may_read_past(&run.workflow, created).await
 }
 
-/// Whether the caller may still read all that a run is known to have read, also through the runs that it came after.
+/// Returns whether the caller may still read every file that an execution is known to have read,
+/// including through the executions that triggered it.
 pub(super) async fn may_read_all(
     files: &Session,
     journal: &Journal,
@@ -37,7 +40,7 @@ pub(super) async fn may_read_all(
         let Some(leader) = run.event["run"].as_u64().filter(|_| has_inherited) else {
             return Ok(true);
         };
-        // Without the record of that run, nothing says where its outputs came from.
+        // Without the record of the earlier execution, the origin of its outputs is unknown.
         let Some(before) = Run::get(journal, leader).await? else {
             return Ok(false);
         };
@@ -45,7 +48,7 @@ pub(super) async fn may_read_all(
     }
 }
 
-/// The paths that a run read, each with when it did.
+/// Returns the paths that an execution read, each with the revision or time of the read.
 fn sources(run: &Run, steps: &[(String, Finished)]) -> Vec<(String, At)> {
     let mut sources = Vec::new();
     let mut add = |path: Option<&str>, at: &At| {
@@ -57,7 +60,7 @@ fn sources(run: &Run, steps: &[(String, Finished)]) -> Vec<(String, At)> {
             add(path.as_str(), &At::Revision(Revision(revision)));
         }
     }
-    // A command can print any file in the directory of its workflow.
+    // A command can print any file in its workflow's directory.
     let directory = parts_of(&run.workflow).map(|(directory, _)| directory);
     let has_printed = |error: &str| error.contains("\nstdout:\n") || error.contains("\nstderr:\n");
     for (_, Finished { output, ended, .. }) in steps {
@@ -78,7 +81,8 @@ fn sources(run: &Run, steps: &[(String, Finished)]) -> Vec<(String, At)> {
     sources
 }
 
-/// Leaves how the run and its steps ended, and its inputs.
+/// Redacts an execution's event, outputs and errors. Its inputs, its state and the states of its
+/// steps remain.
 pub(super) fn hide(run: &mut WorkflowRun) {
     run.event = json!({ "kind": run.event["kind"] });
     run.reason = Some(HIDDEN.to_owned());

@@ -1,4 +1,4 @@
-//! A step as a workflow's file says it.
+//! Parses and validates the steps of a workflow definition.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,7 +21,7 @@ const NAME_BYTES_MAX: usize = 64;
 pub(super) struct Step {
     pub name: String,
     pub condition: Option<Condition>,
-    /// Of each attempt.
+    /// The timeout for each attempt.
     pub timeout: Duration,
     pub retry: Option<Retry>,
     pub continue_on_error: bool,
@@ -31,15 +31,15 @@ pub(super) struct Step {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Retry {
-    /// With the first.
+    /// The total number of attempts, including the first.
     attempts: u32,
-    /// The first pause; each further one is twice as long, up to `delay_max`.
+    /// The delay before the first retry. Each later delay doubles, up to `delay_max`.
     delay: Option<Length>,
     delay_max: Option<Length>,
 }
 
 impl Retry {
-    /// After so many attempts that failed; none after the last.
+    /// Returns the delay after `failed` failed attempts, or `None` if no attempts remain.
     pub(super) fn pause(&self, failed: u32) -> Option<Duration> {
         let first = self.delay.map_or(Duration::from_secs(1), |delay| delay.0);
         let longest = self
@@ -53,7 +53,7 @@ impl Retry {
     }
 }
 
-/// Each kind of step once: its key in the file, and what it takes.
+/// Declares every kind of step in one place, with its YAML key and the type of its parameters.
 macro_rules! actions {
     ($($key:literal $field:ident: $kind:ident,)*) => {
         #[derive(Serialize)]
@@ -89,7 +89,7 @@ macro_rules! actions {
                 let mut given = [$(self.$field.take().map(Action::$kind)),*].into_iter().flatten();
                 match (given.next(), given.next()) {
                     (Some(action), None) => Ok(action),
-                    _ => Err(format!("a step does exactly one of: {}", [$($key),*].join(", "))),
+                    _ => Err(format!("a step must have exactly one of: {}", [$($key),*].join(", "))),
                 }
             }
         }
@@ -116,7 +116,7 @@ impl TryFrom<Written> for Step {
         let mut action = written.action()?;
         match (&mut action, written.env) {
             (Action::Run(run), env) => run.complete(env.unwrap_or_default())?,
-            (_, Some(_)) => return Err("`env` goes with `run`".into()),
+            (_, Some(_)) => return Err("`env` is allowed only in a `run` step".into()),
             (
                 Action::Http(Http {
                     body: Some(_),
@@ -124,7 +124,7 @@ impl TryFrom<Written> for Step {
                     ..
                 }),
                 _,
-            ) => return Err("give `body` or `json`, not both".into()),
+            ) => return Err("specify either `body` or `json`, not both".into()),
             _ => {}
         }
         let is_slow = matches!(action, Action::Run(_) | Action::Model(_) | Action::Parse(_));
@@ -139,10 +139,17 @@ impl TryFrom<Written> for Step {
                 .as_ref()
                 .is_some_and(|retry| !(1..=ATTEMPTS_MAX).contains(&retry.attempts))
         {
-            return Err("a step has 1 to 100 attempts, each of 6 hours at most".into());
+            return Err(
+                "a step must have between 1 and 100 attempts, and a timeout of at most 6 hours"
+                    .into(),
+            );
         }
         if !written.name.is_empty() && !is_identifier(&written.name) {
-            return Err("the name of a step has up to 64 letters, digits and `_`, since expressions use it: steps.NAME".into());
+            return Err(
+                "invalid step name; use at most 64 letters, digits and `_`, not starting with \
+                 a digit, so that it works in steps.NAME"
+                    .into(),
+            );
         }
         let Written {
             name,
@@ -183,9 +190,9 @@ pub(super) struct Write {
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Move {
-    /// Here and below, a path that is left out is the event's.
+    /// In this and the following steps, an omitted source path defaults to the path of the event.
     pub from: Option<Template>,
-    /// With a slash at its end, the directory.
+    /// The new path. If it ends in a slash, the file is moved into that directory.
     pub to: Template,
     #[serde(default)]
     pub replace: bool,
@@ -207,7 +214,7 @@ pub(super) struct Tag {
 #[serde(deny_unknown_fields)]
 pub(super) struct Parse {
     pub path: Option<Template>,
-    /// Where the whole text is written.
+    /// The file to which the full extracted text is written.
     pub to: Option<Template>,
 }
 
@@ -238,7 +245,7 @@ pub(super) struct Remember {
 #[serde(deny_unknown_fields)]
 pub(super) struct Http {
     pub url: Template,
-    /// GET, or with a body POST.
+    /// Defaults to GET, or to POST if there is a body.
     pub method: Option<String>,
     #[serde(default)]
     pub headers: BTreeMap<String, Template>,
@@ -264,7 +271,8 @@ pub(super) struct Model {
     pub input: Template,
 }
 
-/// The script is no template: a file's name in it would be a command. Values come as variables.
+/// A `run` step. The script is not a template, because an interpolated file name could inject a
+/// command. Values are passed as environment variables instead.
 #[derive(Serialize, Deserialize)]
 #[serde(from = "String")]
 pub(super) struct Run {
@@ -289,10 +297,18 @@ impl Run {
                 .iter()
                 .any(|name| inner.starts_with(name))
         }) {
-            return Err("a script is no template, as a value could be a command; give it by `env`, and use \"$NAME\"".into());
+            return Err(
+                "template expressions are not allowed in a script because a value could \
+                 inject a command; pass the value in `env` and use \"$NAME\""
+                    .into(),
+            );
         }
         if !env.keys().all(|name| is_identifier(name)) {
-            return Err("the name of a variable has letters, digits and `_`".into());
+            return Err(
+                "invalid variable name in `env`; use at most 64 letters, digits and `_`, not \
+                 starting with a digit"
+                    .into(),
+            );
         }
         self.env = env;
         Ok(())

@@ -1,8 +1,9 @@
-//! Makes a missing name an error in slices and filters, too.
+//! Makes an undefined name in a template an error in slices and filters, as it is elsewhere.
 //!
-//! minijinja's semi-strict mode lets `if` ask for a missing name, but turns its slice into `[]`, and filters like
-//! `tojson`, `urlencode` and `bool` turn it into `null`, nothing or `false`. It has no hook for either, so a template
-//! is rendered with a check inserted before each slice and each filter.
+//! The semi-strict mode of minijinja lets `if` test an undefined name. However, it also turns a
+//! slice of that name into `[]`, and filters such as `tojson`, `urlencode` and `bool` turn it into
+//! `null`, an empty string or `false`. minijinja has no extension point for either case, so a check
+//! is inserted before each slice and each filter when a template is rendered.
 
 use minijinja::machinery::{Token, tokenize};
 use minijinja::syntax::SyntaxConfig;
@@ -10,10 +11,10 @@ use minijinja::{Environment, Error, ErrorKind, State, Value};
 
 use super::dialect::OPERATORS;
 
-/// The filters that exist to ask for a missing name.
+/// The filters whose purpose is to handle an undefined name.
 pub(super) const DEFAULTS: [&str; 2] = ["default", "d"];
 
-/// Adds what [`checked`] inserts.
+/// Registers the function and the filter that [`checked`] inserts.
 pub(super) fn with_checks(mut jinja: Environment<'static>) -> Environment<'static> {
     jinja.add_function("_sliced", |value: Value| match value {
         _ if value.is_undefined() => Err(Error::from(ErrorKind::UndefinedError)),
@@ -23,7 +24,7 @@ pub(super) fn with_checks(mut jinja: Environment<'static>) -> Environment<'stati
         )),
         value => Ok(value),
     });
-    // `string` refuses a missing name, but accepts the empty result of an `if` without `else`.
+    // `string` rejects an undefined name, but accepts the empty result of an `if` without `else`.
     jinja.add_filter(
         "_filtered",
         |state: &State<'_, '_>, value: Value| match value.is_undefined() {
@@ -34,13 +35,13 @@ pub(super) fn with_checks(mut jinja: Environment<'static>) -> Environment<'stati
     jinja
 }
 
-/// The template with its checks.
+/// Returns the template with the checks inserted.
 pub(super) fn checked(template: &str) -> String {
     let tokens: Vec<_> = tokenize(template, false, SyntaxConfig::default())
         .map_while(Result::ok)
         .collect();
-    // Where the current operand begins. For each open bracket: where its operand begins, and its own offset if it
-    // may still turn out to be a slice.
+    // `start` is the offset of the current operand. For each open bracket, `open` holds the offset
+    // of its operand and, if the bracket may still turn out to be a slice, its own offset.
     let (mut start, mut open) = (0, Vec::<(usize, Option<usize>)>::new());
     let (mut inserted, mut follows_a_value, mut follows_a_dot) = (Vec::new(), false, false);
     for (at, (token, span)) in tokens.iter().enumerate() {

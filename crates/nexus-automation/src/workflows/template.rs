@@ -1,4 +1,5 @@
-//! Templates in Jinja. Whoever may write a file can bring one, so they are bounded.
+//! Renders the Jinja templates in workflows. Any user who can write a file can supply a template,
+//! so rendering cost and output size are limited.
 
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -15,7 +16,8 @@ use super::references::References;
 use super::{dialect, strict};
 
 const RENDERED_BYTES_MAX: usize = 4 << 20;
-/// What has no meaning in an address: RFC 3986, 2.3.
+/// The characters that are percent-encoded in a URL: all except the unreserved ones (RFC 3986,
+/// section 2.3).
 const MEANINGFUL: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')
@@ -40,7 +42,7 @@ pub(super) fn percent_encoded(text: &str) -> String {
     utf8_percent_encode(text, MEANINGFUL).to_string()
 }
 
-/// The first filter or test among these that templates do not have.
+/// Returns the first filter or test in `used` that templates do not support.
 pub(super) fn first_unknown(used: &References) -> Option<(&'static str, &String)> {
     use minijinja::tests::{is_filter, is_test};
     let state = TEXTS.empty_state();
@@ -49,11 +51,11 @@ pub(super) fn first_unknown(used: &References) -> Option<(&'static str, &String)
     (filter.map(|name| ("filter", name))).or(test.map(|name| ("test", name)))
 }
 
-/// What expressions see: an object with `event`, `inputs`, `steps` and so on.
+/// The variables that expressions can use: an object with `event`, `inputs`, `steps` and so on.
 pub(super) struct Scope {
     values: Value,
     for_jinja: OnceLock<minijinja::Value>,
-    /// By the templates of one step together.
+    /// The total fuel that the templates of the current step have consumed.
     fuel_spent: AtomicU64,
 }
 
@@ -86,7 +88,7 @@ impl Scope {
             .clone()
     }
 
-    /// JSON whose texts are templates.
+    /// Renders every string in a JSON value as a template.
     pub(super) fn fill(&self, value: &Value) -> Result<Value> {
         map_texts(value, &|text| Template(text.to_owned()).value(self))
     }
@@ -114,7 +116,7 @@ impl TryFrom<String> for Template {
     fn try_from(text: String) -> Result<Self, String> {
         dialect::check(&text)?;
         let checked = TEXTS.template_from_str(&text).map(drop);
-        checked.map_err(|why| format!("this is no template: {}", problem(&why)))?;
+        checked.map_err(|why| format!("invalid template: {}", problem(&why)))?;
         Ok(Self(text))
     }
 }
@@ -136,7 +138,8 @@ impl Template {
             let rendered = template.render_captured_to(scope.for_jinja(), &mut text)?;
             Ok(rendered.state().fuel_levels().map_or(0, |(spent, _)| spent))
         });
-        // A list that is printed is charged for its items only.
+        // minijinja charges a printed list only for its number of items, so also charge for the
+        // output size.
         let spent = rendered
             .as_ref()
             .map_or(0, |spent| *spent)
@@ -156,7 +159,8 @@ impl Template {
         Ok(String::from_utf8_lossy(&text.0).into_owned())
     }
 
-    /// What is put into an address stays one part of it, unless it is the whole address or marked `safe`.
+    /// Renders a URL. Interpolated values are percent-encoded, unless the value is the whole URL or
+    /// is marked `safe`.
     pub(super) fn address(&self, scope: &Scope) -> Result<String> {
         match self.expression() {
             Some(_) => self.text(scope),
@@ -164,7 +168,8 @@ impl Template {
         }
     }
 
-    /// One that is nothing but an expression has that one's type.
+    /// Renders the template as a JSON value. A template that consists of a single expression keeps
+    /// that expression's type.
     pub(super) fn value(&self, scope: &Scope) -> Result<Value> {
         let Some(expression) = self
             .expression()
@@ -172,13 +177,15 @@ impl Template {
         else {
             return self.text(scope).map(Value::from);
         };
-        // Written out first, which is what bounds it.
+        // Render it as text first, because rendering enforces the limits.
         self.text(scope)?;
         let value = expression
             .eval(scope.for_jinja())
             .map_err(|why| self.failed(&why))?;
-        serde_json::to_value(value)
-            .map_err(|why| Error::invalid("this is nothing that JSON can hold").with("cause", why))
+        serde_json::to_value(value).map_err(|why| {
+            Error::invalid("the expression's value cannot be represented as JSON")
+                .with("cause", why)
+        })
     }
 
     fn expression(&self) -> Option<&str> {
@@ -189,7 +196,7 @@ impl Template {
     fn failed(&self, why: &minijinja::Error) -> Error {
         let shown = crate::ground::beginning(&self.0, 200);
         Error::invalid(format!(
-            "the template `{}` fails: {}",
+            "cannot render the template `{}`: {}",
             shown.trim(),
             problem(why)
         ))
@@ -214,14 +221,14 @@ impl io::Write for Bounded {
 fn problem(why: &minijinja::Error) -> String {
     match (why.kind(), why.detail()) {
         (ErrorKind::OutOfFuel | ErrorKind::WriteFailure, _) => {
-            "it does too much, or makes more than a few megabytes".into()
+            "the template exceeds the limit on computation or on output size (4 MiB)".into()
         }
         (kind, Some(detail)) => format!("{kind}: {detail}"),
         (kind, None) => kind.to_string(),
     }
 }
 
-/// JSON whose texts are templates.
+/// A JSON value whose strings are templates.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(try_from = "Value")]
 pub(super) struct Data(pub Value);

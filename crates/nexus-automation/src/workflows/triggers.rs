@@ -1,4 +1,5 @@
-//! Which runs a change, a time or the end of another run calls for.
+//! Determines which workflow executions are triggered by a file change, a scheduled time or the end
+//! of another execution.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -22,20 +23,20 @@ pub(super) struct Triggers {
     ground: Arc<Ground>,
     watching: Vec<Arc<Enabled>>,
     following: Vec<Arc<Enabled>>,
-    /// By path, each with its last tick.
+    /// The scheduled workflows by path, each with its last processed time.
     scheduled: HashMap<String, (Arc<Enabled>, i64)>,
     ticks: BTreeSet<(i64, String)>,
-    /// When the clock was last looked at.
+    /// The time at which the clock was last read.
     looked: i64,
-    /// None while no workflow watches.
+    /// The feed reader, or `None` while no workflow watches files.
     reader: Option<Reader>,
 }
 
 struct Reader {
-    /// A task of its own, so that the engine's other work never interrupts a read.
+    /// Reads the feed in a separate task, so that the engine's other work never interrupts a read.
     task: AbortOnDropHandle<()>,
     batches: mpsc::Receiver<Result<FeedBatch>>,
-    /// With the places of its next record, and of the next change of that.
+    /// The current batch, with the index of its next record and of that record's next change.
     current: Option<(FeedBatch, usize, usize)>,
 }
 
@@ -101,7 +102,7 @@ impl Triggers {
         self.ticks.first().map(|(time, _)| *time)
     }
 
-    /// The runs of the first schedule whose time has come, if one's has.
+    /// Returns the executions for the earliest schedule that is due, if any is.
     pub(super) async fn of_next_tick(
         &mut self,
         edits: &mut JournalEdits,
@@ -116,13 +117,13 @@ impl Triggers {
         if self.next_tick().is_none_or(|time| time > now) {
             return Ok(None);
         }
-        let (_, path) = self.ticks.pop_first().expect("there is a first");
+        let (_, path) = self.ticks.pop_first().expect("the next tick exists");
         let (enabled, last) = self.scheduled[&path].clone();
         let (mut times, last) = enabled
             .definition
             .schedule
             .as_ref()
-            .expect("it has a tick")
+            .expect("a workflow with a tick has a schedule")
             .due(last, now);
         edits.put(&tick_entry(&path), encode(&last));
         if enabled.files(&self.ground).await.is_err() {
@@ -140,7 +141,8 @@ impl Triggers {
         runs.map(Some)
     }
 
-    /// A run tells what it has answered only to workflows with the same rights, as it does to callers.
+    /// Returns the executions that are triggered by the end of another. Its outputs and failure
+    /// reason are passed only to workflows with the same owner, or whose owner is an administrator.
     pub(super) async fn after(&self, id: u64, ended: &Run) -> Result<Vec<Run>> {
         let mut runs = Vec::new();
         for enabled in &self.following {
@@ -175,7 +177,7 @@ impl Triggers {
         Ok(runs)
     }
 
-    /// Reads the feed from where it was left if some workflow watches, and else not at all.
+    /// Reads the feed from `left_at` if any workflow watches files, and otherwise stops reading it.
     pub(super) async fn read_on(&mut self, left_at: Position) -> Result<()> {
         let Some(first) = self.watching.iter().map(|one| one.how.since.0).min() else {
             self.stop_reading().await;
@@ -212,7 +214,7 @@ impl Triggers {
         }
     }
 
-    /// The time of the oldest change that waits, if one does.
+    /// Returns the time of the oldest unprocessed change, if there is one.
     pub(super) fn behind_since(&mut self) -> Result<Option<i64>> {
         let Some(reader) = &mut self.reader else {
             return Ok(None);
@@ -225,7 +227,7 @@ impl Triggers {
         Ok(first.map(|record| record.time.0))
     }
 
-    /// May be dropped at will.
+    /// Waits until a batch of changes is available. This method is cancel-safe.
     pub(super) async fn wait_for_changes(&mut self) -> Result<()> {
         let Some(reader) = &mut self.reader else {
             return std::future::pending().await;
@@ -235,13 +237,14 @@ impl Triggers {
                 .batches
                 .recv()
                 .await
-                .ok_or_else(|| Error::unavailable("the feed has ended"))?;
+                .ok_or_else(|| Error::unavailable("the change feed has ended"))?;
             reader.current = Some((batch?, 0, 0));
         }
         Ok(())
     }
 
-    /// The runs of the next change that is read already, and the position after that.
+    /// Returns the position after the next buffered change, and the executions that the change
+    /// triggers.
     pub(super) async fn of_next_change(&mut self) -> Result<Option<(Position, Vec<Run>)>> {
         let Some(reader) = &mut self.reader else {
             return Ok(None);

@@ -1,4 +1,5 @@
-//! What a workflow would do, with the caller's rights. Steps that only read are done.
+//! Tests a workflow without side effects, using the caller's permissions. Steps that only read are
+//! performed, and other steps report what they would do.
 
 use nexus_api::{RunState, StepState, TestWorkflow, WorkflowRun};
 use nexus_fs::{At, LogQuery, Session};
@@ -14,13 +15,14 @@ use super::step::{Action, Parse};
 use super::template::{Scope, Template, map_texts};
 use crate::yaml;
 
-/// So many of the newest commits are looked at for one that would start it.
+/// The number of recent commits that are searched for a change that would trigger the workflow.
 const LOOKED_AT: usize = 1_000;
 const TOLD_BYTES_MAX: usize = 4 << 20;
 
 #[compile_once]
 impl Workflows {
-    /// Changes and sends nothing.
+    /// Reports what a workflow would do, without changing any file or sending any request from its
+    /// steps.
     pub async fn test(&self, files: &Session, ask: TestWorkflow) -> Result<WorkflowRun> {
         let path = self.find(files, &ask.workflow).await?;
         let workflow = Definition::read(&path, &yaml::text_of(files, &path).await?.0)?;
@@ -40,7 +42,10 @@ impl Workflows {
             .as_ref()
             .map_or(Ok(true), |condition| condition.holds(&scope))?
         {
-            (run.state, run.reason) = (RunState::Refused, Some("its `if` does not hold".into()));
+            (run.state, run.reason) = (
+                RunState::Refused,
+                Some("the workflow's `if` condition is false".into()),
+            );
             return Ok(run.told(0, steps));
         }
         let secrets = workflow.source.secrets.iter();
@@ -48,7 +53,8 @@ impl Workflows {
         run.state = RunState::Succeeded;
         let mut bytes = 0;
         for (place, step) in workflow.source.steps.iter().enumerate() {
-            // A condition may ask for what a step would only have answered.
+            // A condition may refer to the output of a step that was only planned, so an error does
+            // not skip the step.
             let (state, output) = if step
                 .condition
                 .as_ref()
@@ -75,7 +81,7 @@ impl Workflows {
             bytes += output.to_string().len();
             if bytes > TOLD_BYTES_MAX {
                 return Err(Error::limit(
-                    "what its steps would do takes more than 4 MiB to tell",
+                    "the results of the workflow test exceed 4 MiB",
                 ));
             }
             steps.push((
@@ -92,7 +98,8 @@ impl Workflows {
     }
 }
 
-/// A template that cannot be filled yet stays as it is.
+/// Renders the parameters of a step that is not performed. A template that cannot be rendered yet
+/// is left unchanged.
 fn planned(action: &Action, scope: &Scope) -> Result<Value> {
     map_texts(&json!(action), &|text| {
         let filled = Template::try_from(text.to_owned())
@@ -125,8 +132,14 @@ async fn event(
         .find(|(record, change)| workflow.is_started_by(record, change));
     let (record, change) = found.ok_or_else(|| {
         Error::not_found(match revision {
-            Some(_) => "no change of this commit would start the workflow; `nexus log` tells what it did",
-            None => "none of the last 1000 commits would start the workflow; make such a change, or name a revision",
+            Some(_) => {
+                "no change in this commit would trigger the workflow; `nexus log` shows what \
+                 the commit changed"
+            }
+            None => {
+                "none of the last 1000 commits would trigger the workflow; make a matching \
+                 change or specify a revision"
+            }
         })
     })?;
     workflow.event_of(files, record, change).await

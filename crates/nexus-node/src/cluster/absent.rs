@@ -1,4 +1,5 @@
-//! What a build without clusters answers.
+//! Replaces the cluster commands in a build without the feature `driver-raft`. Every function
+//! returns an error.
 
 use nexus_kernel::{Error, Result};
 use tokio::net::TcpListener;
@@ -9,9 +10,7 @@ use super::ClusterCommand;
 use crate::config::Config;
 
 fn absent() -> Error {
-    Error::unsupported(
-        "this build was made without clusters; rebuild it with --features driver-raft",
-    )
+    Error::unsupported("this build has no cluster support; rebuild it with --features driver-raft")
 }
 
 pub(crate) async fn run(_: &Config, _: ClusterCommand) -> Result<String> {

@@ -1,4 +1,5 @@
-//! Starts a member, and runs `nexus-node cluster`. Whoever can read a member's data folder may do all of it.
+//! Starts a cluster member and implements the `nexus-node cluster` subcommands. Anyone who can read
+//! a member's data folder can use all of them.
 
 use std::io;
 use std::sync::Arc;
@@ -20,7 +21,8 @@ use crate::drivers::raft::Raft;
 use crate::drivers::{self, clock};
 use crate::environment::environment;
 
-/// A task that serves until `stop`, or until it has logged why it cannot; and the fingerprint of the port.
+/// Starts a member. Returns the serving task and the fingerprint of the TLS certificate, if any.
+/// The task runs until `stop` is cancelled or until it has logged a fatal error.
 pub(crate) async fn start(
     config: Config,
     listener: TcpListener,
@@ -50,7 +52,7 @@ pub(crate) async fn start(
         let served = member.serve(listener).await;
         cluster.stop().await;
         if let Err(error) = served.and(disk.close_all().await) {
-            tracing::error!(?error, "this node leaves its cluster to the others");
+            tracing::error!(?error, "this member stopped serving because of an error");
         }
         drop(folder);
     };
@@ -85,7 +87,8 @@ pub(crate) async fn run(config: &Config, command: ClusterCommand) -> Result<Stri
         ClusterCommand::Remove { node } => {
             operator()?.remove(&node).await?;
             Ok(format!(
-                "{node} is removed. Its data folder has all files and the cluster's key: erase it.\n"
+                "{node} is removed. Erase its data folder, which still contains all files \
+                 and the cluster's key.\n"
             ))
         }
         ClusterCommand::Transfer { node } => operator()?
@@ -101,7 +104,7 @@ pub(crate) async fn run(config: &Config, command: ClusterCommand) -> Result<Stri
     }
 }
 
-/// Refuses the settings that a member cannot have.
+/// Rejects settings that a cluster member does not support.
 fn check(config: &Config) -> Result<()> {
     drivers::check(config)?;
     let refused = [
@@ -111,7 +114,8 @@ fn check(config: &Config) -> Result<()> {
         ("mount.directory", config.mount.is_some()),
         ("sandboxes.for", config.sandboxes.is_some()),
     ];
-    let message = "a member of a cluster keeps its data on its own disk, and has no mount or sandboxes of its own; leave this setting out";
+    let message = "a cluster member stores its data on its own disk and supports neither a mount nor \
+         sandboxes; remove this setting";
     match refused.into_iter().find(|(_, is_set)| *is_set) {
         Some((setting, _)) => Err(Error::unsupported(message).with("setting", setting)),
         None => Ok(()),
@@ -122,11 +126,13 @@ fn credentials(config: &Config) -> Result<Credentials> {
     Credentials::from_bytes(&member::read_credentials(&config.data)?)
 }
 
-/// Takes a folder that is no member's, without what an earlier try has left.
+/// Locks a data folder that does not yet belong to a member, and removes anything left by an
+/// earlier attempt.
 fn prepare(config: &Config, address: &str) -> Result<DataFolder> {
     check(config)?;
     if address.ends_with(&format!(":{}", config.listen.port())) {
-        let message = "this port is the one for clients; nodes reach each other at one of their own, like 2027";
+        let message = "this port is used for clients; give a separate port for traffic between members, \
+             such as 2027";
         return Err(Error::invalid(message).with("address", address.escape_debug()));
     }
     member::prepare(&config.data)
@@ -139,17 +145,21 @@ async fn init(
     restored: bool,
 ) -> Result<String> {
     let folder = prepare(config, address)?;
-    // Before a first key is made, which would never be shown.
+    // Check the address before creating the first key, which would never be shown if a later step
+    // failed.
     Credentials::check_address(address).await?;
     if restored && !MemberDisk::is_used(config) {
-        let message = "nothing was restored to this data folder; run `nexus-node restore` or `nexus-node import-zone` first, or leave out --restored";
+        let message = "this data folder contains no restored data; run `nexus-node restore` or \
+             `nexus-node import-zone` first, or omit --restored";
         return Err(Error::invalid(message).with("folder", config.data.display()));
     }
     let node = OpenNode::open(environment, None).await?;
     let mut forgotten = String::new();
     if restored {
         for zone in node.forget_absent_zones().await? {
-            forgotten += &format!("the zone {zone} is not in this backup, and no longer listed\n");
+            forgotten += &format!(
+                "the zone {zone} is not in this backup and was removed from the list of zones\n"
+            );
         }
     }
     let key = node.keys().bootstrap().await?;
@@ -170,7 +180,8 @@ async fn init(
         )
     });
     Ok(format!(
-        "node {} is the first member of a cluster\n{forgotten}{}start it; then `nexus-node cluster invite` lets another one in\n",
+        "node {} is the first member of a cluster\n{forgotten}{}start it, then run \
+         `nexus-node cluster invite` to add another member\n",
         credentials.id(),
         key.unwrap_or_default()
     ))
@@ -184,12 +195,13 @@ async fn enter(
 ) -> Result<String> {
     if token == "-" {
         token = io::read_to_string(io::Read::take(io::stdin(), 1 << 16)).map_err(|error| {
-            Error::invalid("no token could be read from standard input").with("cause", error)
+            Error::invalid("cannot read the token from standard input").with("cause", error)
         })?;
     }
     let folder = prepare(config, address)?;
     if MemberDisk::is_used(config) {
-        let message = "a node has used this data folder, and joining would replace its files; name a new one with --data";
+        let message = "this data folder already contains data, which joining would replace; specify a \
+             new folder with --data";
         return Err(Error::conflict(message).with("folder", config.data.display()));
     }
     let disk = MemberDisk::open(config)?;
@@ -197,7 +209,7 @@ async fn enter(
     disk.close_all().await?;
     member::finish(&folder, &credentials.to_bytes())?;
     Ok(format!(
-        "node {} has joined; start it, and it votes once it has caught up\n",
+        "node {} has joined; start it, and it becomes a voter once it has caught up\n",
         credentials.id()
     ))
 }
@@ -214,9 +226,11 @@ async fn recover(config: &Config, apply: bool) -> Result<String> {
     disk.close_all().await?;
     Ok(text
         + match apply {
-            true => "done; start the node, and have others join with new data folders\n",
+            true => "done; start the node, then join other nodes with new data folders\n",
             false => {
-                "nothing was changed. Take the survivor whose log goes furthest in the zone that matters most, see that no other runs again, and say --apply\n"
+                "nothing was changed. Choose the surviving member whose log is furthest \
+                 ahead in the most important zone, make sure that no other member starts \
+                 again, and repeat this command there with --apply\n"
             }
         })
 }

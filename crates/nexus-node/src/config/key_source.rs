@@ -1,4 +1,5 @@
-//! Where a secret is, so that no setting has to hold it.
+//! Reads a secret from a file, an environment variable or a command, so that settings never contain
+//! the secret itself.
 
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -8,15 +9,15 @@ use nexus_kernel::{Error, Result};
 use super::RawConfig;
 use super::settings::Setting;
 
-/// Where a secret is.
+/// The source from which a secret is read.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum KeySource {
-    /// In a file.
+    /// A file that contains the secret.
     File(PathBuf),
-    /// In a variable of the environment.
+    /// An environment variable that contains the secret.
     Variable(String),
-    /// A line for `sh` prints it.
+    /// A command line for `sh` that prints the secret.
     Command(String),
 }
 
@@ -30,18 +31,22 @@ impl KeySource {
         }
     }
 
-    /// The error leaves the value out, which may be the secret itself.
+    /// Parses a setting as the source of a secret. The error omits the value, which may be the
+    /// secret itself.
     pub(super) fn of(raw: &RawConfig, setting: &Setting) -> Result<Option<Self>> {
         let (text, by) = raw.text(setting);
         match Self::parse(text) {
-            None if !text.is_empty() => Err(Error::invalid("say where the secret is, and not the secret: file:PATH, env:VARIABLE or command:LINE")
-                .with("setting", setting.name)
-                .with("from", by)),
+            None if !text.is_empty() => Err(Error::invalid(
+                "expected the source of the secret, not the secret itself: file:PATH, \
+                 env:VARIABLE or command:LINE",
+            )
+            .with("setting", setting.name)
+            .with("from", by)),
             source => Ok(source),
         }
     }
 
-    /// The secret. Blocks while a command runs.
+    /// Reads the secret. Blocks while a command runs.
     pub(crate) fn read(&self) -> Result<String> {
         let read = match self {
             Self::File(path) => {
@@ -54,7 +59,8 @@ impl KeySource {
         };
         let text = read.map_err(|why| {
             Error::invalid(
-                "a secret cannot be read from where the settings say; it is text in UTF-8",
+                "cannot read a secret from its configured source, which must provide \
+                 UTF-8 text",
             )
             .with("cause", why)
         })?;
@@ -69,8 +75,8 @@ fn output_of(line: &str) -> Result<String, String> {
         .output();
     match output.map_err(|why| why.to_string())? {
         output if output.status.success() => {
-            String::from_utf8(output.stdout).map_err(|_| "the command printed no text".into())
+            String::from_utf8(output.stdout).map_err(|_| "the command's output is not UTF-8".into())
         }
-        output => Err(format!("the command ended with {}", output.status)),
+        output => Err(format!("the command failed with {}", output.status)),
     }
 }

@@ -1,4 +1,4 @@
-//! The settings of a cluster's member.
+//! Parses the `cluster.*` settings of a cluster member.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,17 +9,19 @@ use nexus_kernel::Result;
 use super::values::{self, Parsed};
 use super::{RawConfig, set};
 
-/// How a member of a cluster serves.
+/// The settings of a cluster member.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct MemberConfig {
-    /// Whether it answers reads while it does not lead.
+    /// Whether the member serves reads while it is a follower.
     pub follower_reads: bool,
-    /// Whether it trusts its clock to know that it still leads.
+    /// Whether a leader relies on a clock-based lease to serve reads without confirming its
+    /// leadership.
     pub lease_reads: bool,
-    /// After how long it closes a zone that nobody uses.
+    /// How long a zone may be idle before the member closes it.
     pub zone_idle: Duration,
-    /// By the names of zones; under an empty one, of all others.
+    /// Whether writes wait for all members, by zone name. The empty name holds the default for
+    /// other zones.
     on_all: BTreeMap<String, bool>,
 }
 
@@ -38,7 +40,8 @@ impl MemberConfig {
         self.on_all.keys().filter(is_other).cloned().collect()
     }
 
-    /// Whether a content of this zone has to be on all members before it is acknowledged.
+    /// Returns whether file contents in `zone` must be stored on all members before a write is
+    /// acknowledged.
     #[must_use]
     pub fn waits_for_all(&self, zone: &str) -> bool {
         self.on_all.get(zone).or(self.on_all.get("")) == Some(&true)
@@ -54,10 +57,11 @@ fn copies(text: &str) -> Parsed<BTreeMap<String, bool>> {
             "quorum" => false,
             "local" => {
                 return Err(
-                    "a cluster acknowledges nothing that one node alone has; say quorum or all",
+                    "a cluster never acknowledges data that only one member has; use \
+                     quorum or all",
                 );
             }
-            _ => return Err("say quorum or all, also for a zone, as in quorum,legal=all"),
+            _ => return Err("expected quorum or all, optionally per zone, as in quorum,legal=all"),
         };
         Ok((zone.trim().to_owned(), on_all))
     };
@@ -65,5 +69,5 @@ fn copies(text: &str) -> Parsed<BTreeMap<String, bool>> {
     let (count, by_zone) = (rules.len(), BTreeMap::from_iter(rules));
     (by_zone.len() == count)
         .then_some(by_zone)
-        .ok_or("say it once for each zone, and once for all others")
+        .ok_or("give at most one value for each zone, and one default")
 }

@@ -1,4 +1,4 @@
-//! The settings of what the node tells about itself.
+//! Parses the settings for slow-request logging and trace export.
 
 use std::fmt;
 use std::time::Duration;
@@ -9,22 +9,22 @@ use nexus_platform::store_uri::mask;
 use super::values::{self, Parsed};
 use super::{RawConfig, set};
 
-/// What the node tells about itself, beside its log and its metrics.
+/// The observability settings other than the log level and format.
 #[derive(Clone, Debug)]
 pub(crate) struct ObservingConfig {
-    /// From when on a request is slow.
+    /// The duration from which a request is logged as slow, or `None` to log none.
     pub slow: Option<Duration>,
     pub traces: Option<TracesConfig>,
-    /// Every setting by its name, as `config show` tells it.
+    /// The name and value of every setting, as `config show` prints them.
     pub settings: Vec<(&'static str, String)>,
 }
 
-/// Where traces go, and how many.
+/// The trace collector's URL and the sampling ratio.
 #[derive(Clone)]
 pub(crate) struct TracesConfig {
-    /// With its path, and perhaps a password.
+    /// The full URL, including its path. It may contain a password.
     pub url: String,
-    /// From 0 to 1.
+    /// The fraction of traces that is sent, from 0 to 1.
     pub share: f64,
 }
 
@@ -58,12 +58,13 @@ fn share(text: &str) -> Parsed<f64> {
         .parse()
         .ok()
         .filter(|share| (0.0..=1.0).contains(share));
-    share.ok_or("write a number from 0 to 1, like 0.05")
+    share.ok_or("expected a number from 0 to 1, such as 0.05")
 }
 
-/// An address without a path gets the usual one.
+/// Parses the collector's URL. A URL without a path gets the standard path, `/v1/traces`.
 fn collector(text: &str) -> Parsed<Option<String>> {
-    let url = values::maybe_url(text).map_err(|_| "write a URL like http://localhost:4318")?;
+    let url =
+        values::maybe_url(text).map_err(|_| "expected a URL such as http://localhost:4318")?;
     Ok(url.map(|url| match url.matches('/').count() {
         2 => format!("{url}/v1/traces"),
         _ => url,

@@ -1,4 +1,5 @@
-//! Where the settings hold paths of this machine, and the expansion of `~` and variables in them.
+//! Finds the local paths in the values of settings, and expands `~` and environment variables in
+//! them.
 
 use std::ffi::OsString;
 
@@ -6,7 +7,7 @@ use nexus_text::{escape_path, expand_path, is_unexpanded};
 
 use super::settings::{self as set, Setting};
 
-/// The settings whose value may be a plain path. Any setting may hold one in a URI.
+/// The settings whose value may be a plain path. Any setting may contain a path inside a URI.
 const PLAIN: [&Setting; 7] = [
     &set::DATA,
     &set::TLS_CERTIFICATE,
@@ -16,9 +17,9 @@ const PLAIN: [&Setting; 7] = [
     &set::HOOKS_PROGRAMS,
     &set::SANDBOXES_HIDDEN,
 ];
-/// The settings whose value is a list, separated by commas.
+/// The settings whose value is a comma-separated list.
 const LISTS: [&Setting; 2] = [&set::SANDBOXES_HIDDEN, &set::MOUNTABLE];
-/// The schemes that a path follows.
+/// The URI schemes that are followed by a local path.
 const PATH_SCHEMES: [&str; 4] = ["redb", "local", "sqlite", "file"];
 /// The options of a PostgreSQL URL that name a file, or the folder of a socket.
 const PATH_OPTIONS: [&str; 8] = [
@@ -36,14 +37,14 @@ const PATH_OPTIONS: [&str; 8] = [
 #[derive(Clone, Copy)]
 struct Found<'a> {
     text: &'a str,
-    /// Whether it is an option of a URL, and so percent-encoded.
+    /// Whether the path is a URL query parameter, and is therefore percent-encoded.
     is_encoded: bool,
 }
 
 type Rewrite<'a> = &'a dyn Fn(Found<'_>) -> Result<String, String>;
 
-/// Expands the paths in a value. Passwords and commands stay as they are, and so does a path from
-/// outside a file that a shell has expanded already.
+/// Expands the paths in a setting's value. Passwords and commands are left unchanged. So is a path
+/// from the environment or the command line that a shell has already expanded.
 pub fn expand(
     setting: &str,
     value: &str,
@@ -64,25 +65,29 @@ pub fn expand(
             check_not_in_use(path.text)?;
         }
         let expanded = expanded.map_err(|why| why.to_string())?;
-        let not_text = |_| "a variable in the path is not UTF-8; write the path out".to_owned();
+        let not_text = |_| {
+            "a variable in the path is not valid UTF-8; write the path without variables".to_owned()
+        };
         expanded.into_string().map_err(not_text)
     })
 }
 
-/// Earlier versions took `~` and `$` literally. A node that has its data in such a folder must not start empty elsewhere.
+/// Fails if the unexpanded path exists. Earlier versions took `~` and `$` literally, and a node
+/// that has its data in such a folder must not start with an empty folder elsewhere.
 fn check_not_in_use(literal: &str) -> Result<(), String> {
     let Ok(found) = std::fs::canonicalize(literal) else {
         return Ok(());
     };
     let found = found.to_string_lossy();
     Err(format!(
-        "{literal} is now expanded, but {found} exists, where earlier versions kept it; move that to the expanded path, \
-         or write \"{}\" in the configuration file",
+        "{literal} is now expanded, but an earlier version took it literally and {found} \
+         exists; move that to the expanded path, or write \"{}\" in the configuration file",
         escape_path(&found)
     ))
 }
 
-/// Writes an expanded value so that a configuration file means the same by it.
+/// Escapes an expanded value, so that it is not expanded again when it is read from a configuration
+/// file.
 pub fn escape(setting: &str, value: &str) -> String {
     rewrite(setting, value, &|path| Ok(escape_path(path.text))).expect("escaping cannot fail")
 }
@@ -134,7 +139,7 @@ fn plain(text: &str) -> Found<'_> {
     }
 }
 
-/// Encodes the characters that have a meaning among the options of a URL.
+/// Percent-encodes the characters that are special in a URL's query string.
 fn encode(text: &str) -> String {
     let encoded = text.chars().map(|next| match next {
         '%' | '&' | '+' | '#' => format!("%{:02X}", u32::from(next)),

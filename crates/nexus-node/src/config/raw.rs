@@ -1,4 +1,5 @@
-//! What was given, and where.
+//! Collects the unparsed values of settings from the configuration file, the environment and the
+//! command line, and records the source of each.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,22 +13,23 @@ use nexus_text::ExpandError;
 use super::paths;
 use super::settings::{ALL, Setting};
 
-/// Where settings are taken from, weakest first.
+/// The sources of settings, in order of increasing precedence.
 #[derive(Clone, Debug, Default)]
 pub struct Sources {
-    /// A TOML file.
+    /// The path of a TOML configuration file.
     pub file: Option<PathBuf>,
-    /// The environment; only `NEXUS_*` counts.
+    /// The environment variables. Only those that begin with `NEXUS_` are used.
     pub environment: Vec<(String, String)>,
-    /// Settings from the command line: name, value, and the flag that gave them.
+    /// The settings from the command line, each as its name, its value and the flag that set it.
     pub flags: Vec<(String, String, String)>,
 }
 
-/// The text of every setting that was given, and by whom. Names are checked, values are not.
+/// The text and source of every setting that was specified. Names have been validated, but values
+/// have not.
 #[derive(Clone, Debug, Default)]
 pub struct RawConfig {
     given: BTreeMap<&'static str, Given>,
-    /// The file that was read.
+    /// The configuration file that was read, if any.
     pub(super) file: Option<PathBuf>,
 }
 
@@ -38,7 +40,8 @@ struct Given {
     is_from_file: bool,
 }
 
-/// Variables that clients of a node read. A node started in the same shell meets them.
+/// The variables that clients read. A node ignores them, because it may be started in the same
+/// shell as a client.
 const CLIENT_VARIABLES: [&str; 9] = [
     "NEXUS_ZONE",
     "NEXUS_URL",
@@ -50,16 +53,16 @@ const CLIENT_VARIABLES: [&str; 9] = [
     "NEXUS_RUN",
     "NEXUS_REVISION",
 ];
-/// Names the configuration file; read by the command line.
+/// The variable that names the configuration file. The command-line parser reads it.
 const FILE_VARIABLE: &str = "NEXUS_CONFIG";
 
 impl RawConfig {
-    /// Reads every source, each over the one before it, and expands `~` and variables in paths.
+    /// Reads all sources in order of precedence, and expands `~` and variables in paths.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for a file that is not TOML, for names that are no settings and for a path
-    /// with an unset variable; `NotFound` or `Unavailable` for a file that cannot be read.
+    /// Returns `InvalidArgument` for invalid TOML, an unknown setting or a path with an unset
+    /// variable. Returns `NotFound` or `Unavailable` if the file cannot be read.
     pub fn load(sources: Sources) -> Result<Self> {
         let mut raw = Self::default();
         if let Some(file) = sources.file {
@@ -87,11 +90,12 @@ impl RawConfig {
         Ok(raw)
     }
 
-    /// Gives one setting a value.
+    /// Sets the value of one setting. `by` describes the value's source, for errors and
+    /// `config show`.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` when there is no setting of that name.
+    /// Returns `InvalidArgument` if no setting has that name.
     pub fn set(&mut self, name: &str, value: &str, by: &str) -> Result<()> {
         let setting = ALL.iter().find(|setting| setting.name == name);
         let setting = setting.ok_or_else(|| unknown(name, by))?;
@@ -110,15 +114,18 @@ impl RawConfig {
         let shown = path.display().to_string();
         let bytes = std::fs::read(path).map_err(|error| unreadable(path, error))?;
         let text = nexus_text::decode(&bytes).ok_or_else(|| {
-            Error::invalid("the configuration file is in a code page like Windows-1252, or no text; save it as UTF-8")
-                .with("file", &shown)
+            Error::invalid(
+                "the configuration file is not Unicode text (it may use a code page such as \
+                 Windows-1252); save it as UTF-8",
+            )
+            .with("file", &shown)
         })?;
         let table: toml::Table = text.parse().map_err(|error: toml::de::Error| {
             let line = error
                 .span()
                 .map_or(0, |span| text[..span.start].lines().count().max(1));
             Error::invalid(format!(
-                "the configuration file is not TOML: {}",
+                "the configuration file is not valid TOML: {}",
                 error.message()
             ))
             .with("file", &shown)
@@ -141,11 +148,11 @@ impl RawConfig {
                     self.set(&name, &value.to_string(), file)?;
                 }
                 toml::Value::Array(_) | toml::Value::Datetime(_) => {
-                    return Err(
-                        Error::invalid("a setting is one text, number, true or false")
-                            .with("setting", name)
-                            .with("file", file),
-                    );
+                    return Err(Error::invalid(
+                        "a setting's value must be a single string, number or boolean",
+                    )
+                    .with("setting", name)
+                    .with("file", file));
                 }
             }
         }
@@ -162,7 +169,7 @@ impl RawConfig {
         Err(unknown(variable, "the environment"))
     }
 
-    /// The text of a setting and where it comes from.
+    /// Returns the text of a setting and its source.
     pub(super) fn text(&self, setting: &Setting) -> (&str, &str) {
         match self.given.get(setting.name) {
             Some(given) => (&given.value, &given.by),
@@ -170,7 +177,7 @@ impl RawConfig {
         }
     }
 
-    /// The meaning of a setting.
+    /// Parses a setting. An error includes the setting's name, masked value and source.
     pub(super) fn read<T, E: fmt::Display>(
         &self,
         setting: &Setting,
@@ -186,7 +193,7 @@ impl RawConfig {
     }
 }
 
-/// Expands the name of the configuration file, if no shell has done so.
+/// Expands the path of the configuration file, unless a shell has already expanded it.
 fn expand_file(file: PathBuf) -> Result<PathBuf> {
     match file.to_str() {
         Some(text) if nexus_text::is_unexpanded(text) => {
@@ -198,8 +205,9 @@ fn expand_file(file: PathBuf) -> Result<PathBuf> {
     }
 }
 
-/// Variables that are not meant for a node: those of clients, and those that Kubernetes
-/// gives every container beside a service called `nexus` (`NEXUS_PORT_2026_TCP_ADDR`, …).
+/// Returns whether a variable is not meant for a node. These are the clients' variables, and those
+/// that Kubernetes sets in every container if a service is called `nexus`, such as
+/// `NEXUS_PORT_2026_TCP_ADDR`.
 fn foreign(variable: &str) -> bool {
     CLIENT_VARIABLES.contains(&variable)
         || variable == "NEXUS_PORT"
@@ -208,7 +216,7 @@ fn foreign(variable: &str) -> bool {
 }
 
 fn unknown(name: &str, by: &str) -> Error {
-    Error::invalid("there is no such setting; `nexus-node config show` lists them all")
+    Error::invalid("unknown setting; `nexus-node config show` lists all settings")
         .with("setting", name.escape_debug())
         .with("from", by)
 }
@@ -216,9 +224,9 @@ fn unknown(name: &str, by: &str) -> Error {
 fn unreadable(path: &Path, error: std::io::Error) -> Error {
     let answer = match error.kind() {
         std::io::ErrorKind::NotFound => {
-            Error::not_found("there is no such configuration file; check --config and NEXUS_CONFIG")
+            Error::not_found("configuration file not found; check --config and NEXUS_CONFIG")
         }
-        _ => Error::unavailable("the configuration file cannot be read; check its permissions"),
+        _ => Error::unavailable("cannot read the configuration file; check its permissions"),
     };
     answer
         .with("file", path.display())

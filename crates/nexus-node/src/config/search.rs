@@ -1,4 +1,4 @@
-//! The settings of search, and of the models that it and reflection ask.
+//! Parses the settings for search, the embedding model and the language model.
 
 use std::path::PathBuf;
 
@@ -7,10 +7,10 @@ use nexus_kernel::{Error, Result};
 use super::settings::{self as set, Setting};
 use super::{KeySource, RawConfig, values};
 
-/// How search works.
+/// The settings for search and its models.
 #[derive(Clone, Debug)]
 pub(crate) struct SearchConfig {
-    /// None at all with 0.
+    /// The memory limit for search indexes. A value of 0 disables search.
     pub memory_bytes: u64,
     pub skipped: Vec<String>,
     pub at_start: bool,
@@ -52,7 +52,7 @@ impl SearchConfig {
         })
     }
 
-    /// Where the keys of the models are.
+    /// Returns the sources of the models' API keys.
     pub(crate) fn keys(&self) -> impl Iterator<Item = &KeySource> {
         let of_embedder = self.embedder.iter().filter_map(|embedder| match embedder {
             EmbedderConfig::Endpoint(endpoint) => Some(endpoint),
@@ -68,7 +68,7 @@ fn endpoint(raw: &RawConfig, [url, model, key]: [&Setting; 3]) -> Result<Option<
     match (raw.text(url).0, raw.text(model).0) {
         ("", "") => Ok(None),
         ("", _) | (_, "") => Err(Error::invalid(format!(
-            "a model at an address takes two settings; give {} and {}",
+            "a model endpoint needs both of the settings {} and {}",
             url.name, model.name
         ))),
         (url, model) => Ok(Some(EndpointConfig {

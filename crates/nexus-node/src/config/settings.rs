@@ -1,17 +1,18 @@
-//! Every setting: its name, its default and what it is for.
+//! Declares every setting of a node, with its name, default value and help text.
 
-/// One setting. Its environment variable follows from its name.
+/// The declaration of a setting. Its environment variable is derived from its name.
 pub(crate) struct Setting {
-    /// As files and `config show` spell it; dots separate tables.
+    /// The name, as used in configuration files and by `config show`. Dots separate TOML tables.
     pub name: &'static str,
-    /// The value when none is given.
+    /// The default value.
     pub default: &'static str,
-    /// What it is for.
+    /// The help text. It is printed on its own, so it must not rely on neighbouring settings.
     pub doc: &'static str,
 }
 
 impl Setting {
-    /// The environment variable: `log.level` is `NEXUS_LOG_LEVEL`.
+    /// Returns the name of the environment variable. For example, `log.level` becomes
+    /// `NEXUS_LOG_LEVEL`.
     pub(crate) fn variable(&self) -> String {
         format!("NEXUS_{}", self.name.replace('.', "_").to_uppercase())
     }
@@ -28,190 +29,223 @@ macro_rules! settings {
             };
         )+
 
-        /// All of them, in the order in which they are shown.
+        /// All settings, in the order in which they are shown.
         pub(crate) const ALL: &[&Setting] = &[$(&$id),+];
     };
 }
 
 settings! {
-    /// The folder this node keeps everything in. Made at the first start.
+    /// The folder in which the node stores its data. It is created on the first start.
     DATA: "data" = "./nexus-data";
-    /// Address and port to listen on, for HTTP and gRPC alike. Port 0 takes a free one.
+    /// The address and port on which the node serves both HTTP and gRPC. Port 0 selects a free
+    /// port.
     LISTEN: "listen" = "127.0.0.1:2026";
-    /// Whether `listen` may be an address that other machines can reach, although there is no TLS.
+    /// Whether `listen` may be an address that other machines can reach even though TLS is
+    /// disabled.
     ALLOW_REMOTE: "allow_remote" = "false";
-    /// Whether to serve TLS with a certificate that the node makes at its first start and keeps in
-    /// the data folder. Clients know it by its fingerprint.
+    /// Whether to serve TLS with a self-signed certificate, which the node generates on its first
+    /// start and stores in the data folder. Clients verify the certificate by its fingerprint.
     TLS_SELF_MADE: "tls.self_made" = "false";
-    /// A PEM file with a certificate to serve TLS with instead, and the chain after it. None if empty.
+    /// A PEM file with the TLS certificate, followed by its chain. It requires `tls.key` and takes
+    /// precedence over `tls.self_made`. Empty means no certificate file.
     TLS_CERTIFICATE: "tls.certificate" = "";
-    /// A PEM file with its private key.
+    /// A PEM file with the private key for `tls.certificate`.
     TLS_KEY: "tls.key" = "";
-    /// Whether the data folder has to be that of a cluster's member. Else a node whose folder was lost
-    /// starts empty, by itself, at the address where clients look for the cluster.
+    /// Whether the node refuses to start unless its data folder belongs to a cluster member. If
+    /// false, a member whose data folder was lost starts as an empty standalone node, at the
+    /// address where clients expect the cluster.
     CLUSTER_REQUIRED: "cluster.required" = "false";
-    /// Whether a member that does not lead answers reads of files from its own replica.
+    /// Whether a cluster member that is not the leader serves file reads from its own replica.
     CLUSTER_FOLLOWER_READS: "cluster.follower_reads" = "true";
-    /// Whether a leader answers without asking the others for 300 ms after it has. Only for machines
-    /// that are never suspended.
+    /// Whether a cluster's leader serves reads without contacting other members for 300 ms after it
+    /// last confirmed its leadership. Enable this only on machines that are never suspended.
     CLUSTER_LEASE_READS: "cluster.lease_reads" = "false";
-    /// Which members have a content before its write is acknowledged: quorum or all. Zones may differ,
-    /// as in quorum,legal=all.
+    /// Which cluster members must store a file's content before the write is acknowledged: quorum
+    /// or all. The value can be set per zone, as in quorum,legal=all.
     CLUSTER_COPIES: "cluster.copies" = "quorum";
-    /// After how long a member closes a zone that nobody uses, from 1s to 24h.
+    /// How long a zone may be idle before a cluster member closes it, from 1s to 24h.
     CLUSTER_ZONE_IDLE: "cluster.zone_idle" = "30s";
-    /// Where names, attributes, history and small contents are kept: redb:FILE (without a
-    /// file, in the data folder), postgresql://ROLE:PASSWORD@HOST:PORT/DATABASE (in builds that have it;
-    /// nodes with the same take turns) or memory: (gone when the node stops).
+    /// The store for names, attributes, history and small file contents: redb:FILE (in the data
+    /// folder if FILE is omitted), postgresql://ROLE:PASSWORD@HOST:PORT/DATABASE (needs the build
+    /// feature driver-postgres; of the nodes that share a database, one serves and the others stand
+    /// by) or memory: (lost when the node stops).
     METASTORE: "metastore" = "redb:";
-    /// Where larger contents are kept: local:FOLDER (without a folder, in the data folder),
-    /// s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://ACCOUNT/CONTAINER/PREFIX (in builds that have
-    /// these), postgresql: (with the metastore) or memory: (gone when the node stops).
+    /// The store for larger file contents: local:FOLDER (in the data folder if FOLDER is omitted),
+    /// s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://ACCOUNT/CONTAINER/PREFIX (each needs its driver
+    /// in the build), postgresql: (in the metastore's database) or memory: (lost when the node
+    /// stops).
     OBJECT_STORE: "object_store" = "local:";
-    /// Where contents are that are to move to `object_store`, while the node runs. None if empty. When the
-    /// log says that all have moved, take this setting out.
+    /// A previous object store, whose contents the node moves to `object_store` while it runs.
+    /// Remove this setting when the log reports that all contents have moved. Empty means no
+    /// migration.
     OBJECT_STORE_FROM: "object_store_from" = "";
-    /// Where contents of a bucket that are in use are kept on this machine, too, and how much of them:
-    /// local:FOLDER,SIZE (without a folder, in the data folder).
+    /// The location and maximum size of the local cache that is used when `object_store` is a
+    /// bucket: local:FOLDER,SIZE (in the data folder if FOLDER is omitted).
     OBJECT_CACHE: "object_cache" = "local:,10GiB";
-    /// When a write to a bucket is acknowledged: once the bucket has it (remote), or once the disk of
-    /// this machine has it (journal). With journal, a machine that is lost takes along what it has not
-    /// uploaded yet.
+    /// When a write to a bucket is acknowledged: after the upload (remote), or as soon as the write
+    /// is on the local disk (journal). With journal, losing the machine loses any data that has not
+    /// been uploaded yet.
     OBJECT_DURABILITY: "object_durability" = "remote";
-    /// Whether to take the bucket prefix over from another node, which can then no longer write to it. Set it
-    /// for one start, when that node is gone for good.
+    /// Whether to take over the bucket prefix from another node, which can then no longer write to
+    /// it. Set this for one start only, after the other node is permanently gone.
     OBJECT_ADOPT: "object_adopt" = "false";
-    /// Whether the contents that a prefix had when it was taken over are protected from deletion. One start
-    /// with false lets gc delete those that this node's metadata does not refer to.
+    /// Whether the contents that a bucket prefix held when it was taken over with `object_adopt`
+    /// are protected from deletion. Starting once with false lets garbage collection delete those
+    /// that this node's metadata does not refer to.
     OBJECT_KEEP_ADOPTED: "object_keep_adopted" = "true";
-    /// Whether the node refuses all changes. It then reads its bucket without owning it, so a copy of a data
-    /// folder can be opened while the original runs.
+    /// Whether the node rejects all changes. A read-only node reads its bucket without owning it,
+    /// so it can open a copy of a data folder while the original node is running.
     READ_ONLY: "read_only" = "false";
-    /// With contents in a bucket: the time between two backups of the metadata into that bucket, from 1s to
-    /// 24h, or off.
+    /// The interval between automatic backups of the metadata to the bucket, from 1s to 24h, or
+    /// off. It applies only when `object_store` is a bucket.
     BACKUP_EVERY: "backup.every" = "5m";
-    /// How many of those backups are kept. The contents that they refer to stay in the bucket as long.
+    /// The number of automatic metadata backups to keep in the bucket. File contents stay in the
+    /// bucket for as long as a backup refers to them.
     BACKUP_KEEP: "backup.keep" = "12";
-    /// Where the tables for `nexus sql` are kept: sqlite:FILE, postgresql://ROLE:PASSWORD@HOST:PORT/DATABASE
-    /// (in builds that have it), none, or auto: SQLite in the data folder, and none for a metastore in
-    /// memory or a build without SQLite.
+    /// The database that holds the tables for `nexus sql`: sqlite:FILE,
+    /// postgresql://ROLE:PASSWORD@HOST:PORT/DATABASE (needs the build feature driver-postgres),
+    /// none or auto. With auto, the node uses SQLite in the data folder, or none if the metastore
+    /// is in memory or the build has no SQLite.
     RECORD_STORE: "record_store" = "auto";
-    /// With PostgreSQL: the address of the same database for a role without rights, which asks the
-    /// questions. The node lets it read the tables.
+    /// When `record_store` is PostgreSQL, the URL of the same database for an unprivileged role
+    /// that runs users' SQL queries. The node grants that role read access to the tables.
     RECORD_READER: "record_reader" = "";
-    /// Whether new personal directories of memories and trajectories are private, and only administrators
-    /// change /skills/system (private), or all of them are ordinary directories (open).
+    /// The access rules for new personal directories of memories and trajectories. With private,
+    /// they are private to their owner and only administrators can change /skills/system. With
+    /// open, all of these are ordinary directories.
     PERSONAL_DIRECTORIES: "personal_directories" = "private";
-    /// Most memory for the indexes of search, of all zones together. With 0 there are no search,
-    /// memories and skills.
+    /// The maximum memory for the search indexes of all zones together. A value of 0 disables
+    /// search, memories and skills.
     SEARCH_MEMORY: "search.memory" = "1GiB";
-    /// Names of directories that search leaves out, separated by commas.
+    /// A comma-separated list of directory names that search does not index.
     SEARCH_SKIP: "search.skip" = ".git,node_modules,.venv,__pycache__";
-    /// Whether the root zone is indexed when the node starts, and not from the first search on.
+    /// Whether the root zone is indexed for search when the node starts. If false, indexing begins
+    /// with the first search.
     SEARCH_AT_START: "search.at_start" = "false";
-    /// What lets search go by meaning too: the folder of a model, or an address with the interface of
-    /// OpenAI like http://localhost:11434/v1 (in builds that have it), which is sent every text. None if empty.
+    /// The embedding model for semantic search: either a folder that contains a model, or the URL
+    /// of an OpenAI-compatible API such as http://localhost:11434/v1 (needs the build feature
+    /// driver-endpoint). All indexed text is sent to that URL. Empty disables semantic search.
     SEARCH_EMBEDDER: "search.embedder" = "";
-    /// With an address: which of its models.
+    /// The name of the embedding model to request when `search.embedder` is a URL.
     SEARCH_MODEL: "search.model" = "";
-    /// Where its key is: file:PATH, env:VARIABLE or command:LINE. None if empty.
+    /// The source of the API key for the URL in `search.embedder`: file:PATH, env:VARIABLE or
+    /// command:LINE. Empty means no key.
     SEARCH_KEY: "search.key" = "";
-    /// The address of a language model for reflection and workflows, with the interface of OpenAI (in
-    /// builds that have it). None if empty.
+    /// The URL of an OpenAI-compatible API that provides the language model for reflection and
+    /// workflows (needs the build feature driver-endpoint). Empty means no language model.
     MODEL_URL: "model.url" = "";
-    /// Which of the models at that address.
+    /// The name of the language model to request from `model.url`.
     MODEL_NAME: "model.name" = "";
-    /// Where its key is: file:PATH, env:VARIABLE or command:LINE. None if empty.
+    /// The source of the API key for `model.url`: file:PATH, env:VARIABLE or command:LINE. Empty
+    /// means no key.
     MODEL_KEY: "model.key" = "";
-    /// Where nodes keep what they count together and may forget: memory (of this node), none, or a
-    /// server of Redis, Valkey or Dragonfly, redis://USER:PASSWORD@HOST:PORT/DATABASE (in builds that
-    /// have it).
+    /// The store for temporary data that nodes can share, such as rate-limit counters: memory
+    /// (local to this node), none, or a Redis, Valkey or Dragonfly server as
+    /// redis://USER:PASSWORD@HOST:PORT/DATABASE (needs the build feature driver-redis).
     CACHE_STORE: "cache_store" = "memory";
-    /// What the addresses of buckets begin with that administrators may mount in the tree, separated by
-    /// commas. Beside the root zone, an `endpoint` must be among them too.
+    /// A comma-separated list of URI prefixes. Administrators may attach an external store only if
+    /// its URI begins with one of them. In zones other than the root zone, a store's `endpoint`
+    /// option must also be in the list.
     MOUNTABLE: "mountable" = "s3://,gs://,az://";
-    /// Where the key is that encrypts the credentials of buckets: file:PATH, env:VARIABLE or command:LINE.
-    /// To change it, give the new one on a line before the old one. None are kept if empty.
+    /// The source of the master key, which encrypts stored credentials and secrets: file:PATH,
+    /// env:VARIABLE or command:LINE. To rotate the key, put the new key on a line before the old
+    /// one. If empty, the node cannot store credentials for buckets.
     MASTER_KEY: "master_key" = "";
-    /// The URL by which browsers reach this node, like https://nexus.example.org.
+    /// The URL at which browsers reach this node, such as https://nexus.example.org.
     PUBLIC_URL: "public_url" = "";
-    /// The origins of pages in browsers that may call the node, like https://app.example, separated
-    /// by commas.
+    /// A comma-separated list of the origins of web pages that may call the node from a browser,
+    /// such as https://app.example.
     CORS_ORIGINS: "cors.origins" = "";
-    /// The provider of OpenID Connect at which users sign in (in builds that have it). None if empty.
+    /// The issuer URL of the OpenID Connect provider with which users sign in (needs the build
+    /// feature driver-oidc). Empty disables OpenID Connect.
     OIDC_ISSUER: "oidc.issuer" = "";
-    /// What this node is called there. It is registered with the redirect `public_url`/auth/callback.
+    /// This node's client id at the OpenID Connect provider. Register the client with the redirect
+    /// URI `public_url`/auth/callback.
     OIDC_CLIENT_ID: "oidc.client_id" = "";
-    /// Where its secret is: file:PATH, env:VARIABLE or command:LINE. Empty for a public client.
+    /// The source of the OpenID Connect client secret: file:PATH, env:VARIABLE or command:LINE.
+    /// Leave it empty for a public client.
     OIDC_CLIENT_SECRET: "oidc.client_secret" = "";
-    /// For whom the provider's tokens must be that the API takes; `oidc.client_id` if empty.
+    /// The audience that a token from the OpenID Connect provider must have for the API to accept
+    /// it. Empty means the value of `oidc.client_id`.
     OIDC_AUDIENCE: "oidc.audience" = "";
-    /// Room on the disk that no write takes, kept for what makes room or takes rights away on a full
-    /// one: removing files, retention, gc, snapshots, locks and keys.
+    /// The disk space that ordinary writes cannot use. On a full disk it lets the node still free
+    /// space and revoke access: removing files, retention, garbage collection, and operations on
+    /// snapshots, locks and keys.
     DISK_RESERVE: "disk.reserve" = "64MiB";
-    /// Most memory for the metastore's pages.
+    /// The maximum memory for the metastore's page cache.
     MEMORY_METASTORE: "memory.metastore" = "32MiB";
-    /// Most memory for inodes and directory entries.
+    /// The maximum memory for cached inodes and directory entries.
     MEMORY_METADATA: "memory.metadata" = "48MiB";
-    /// Most memory for file content.
+    /// The maximum memory for cached file contents.
     MEMORY_CONTENT: "memory.content" = "64MiB";
-    /// The hash that names content, blake3 or sha256. Settled when the data is created.
+    /// The hash algorithm that identifies file contents: blake3 or sha256. It is fixed when a zone
+    /// is created.
     CONTENT_HASH: "content.hash" = "blake3";
-    /// Contents up to this size lie beside their metadata, at most 64KiB.
+    /// File contents up to this size are stored inline with their metadata. The maximum is 64KiB.
     CONTENT_INLINE_MAX: "content.inline_max" = "8KiB";
-    /// Most memory for what is written to open files; beyond it, they become versions early.
+    /// The maximum memory for buffered writes to open files. Above this limit, buffered writes are
+    /// committed early as new versions.
     HANDLES_DRAFT_MAX: "handles.draft_max" = "64MiB";
-    /// After so long, what is written to a file that stays open becomes a version by itself.
+    /// How long writes to a file that stays open are buffered before they are committed as a new
+    /// version.
     HANDLES_DRAFT_AGE_MAX: "handles.draft_age_max" = "30s";
-    /// Most change feeds at a time, over all protocols together. One key may have a quarter.
+    /// The maximum number of concurrent change feeds, across all protocols. One API key may use a
+    /// quarter of them.
     FEEDS_MAX: "feeds.max" = "10000";
-    /// Requests a second that each key may make on average, over all protocols, and over all nodes
-    /// with the same `cache_store`. 0 sets no limit.
+    /// The average number of requests per second that each API key may make, across all protocols
+    /// and all nodes that share a `cache_store`. A value of 0 means no limit.
     REQUESTS_PER_SECOND: "requests.per_second" = "0";
-    /// Most requests that a key may make at once, after a pause, where there is such a limit.
+    /// The maximum number of requests that an API key may make in a burst after being idle. It
+    /// applies only if `requests.per_second` is set.
     REQUESTS_BURST: "requests.burst" = "100";
-    /// How long the collector of history rests between two collections, from 1s to 24h. Each
-    /// removes what the policies of retention let go, and snapshots that have expired.
+    /// The interval between retention passes, from 1s to 24h. Each pass removes expired snapshots
+    /// and the history that retention policies no longer keep.
     RETENTION_EVERY: "retention.every" = "10m";
-    /// An empty directory to mount the zone on, for the programs of this machine. None if empty.
+    /// An empty local directory on which the node mounts the zone through FUSE. Empty means no
+    /// mount.
     MOUNT_DIRECTORY: "mount.directory" = "";
-    /// Whether the mount refuses changes.
+    /// Whether the FUSE mount rejects changes.
     MOUNT_READ_ONLY: "mount.read_only" = "false";
-    /// Whether the kernel gathers writes to the mount: faster for many small ones, and only for
-    /// a zone that nobody changes past the mount meanwhile.
+    /// Whether the kernel caches and combines writes to the FUSE mount. This speeds up many small
+    /// writes, but is safe only if the zone is changed solely through this mount.
     MOUNT_WRITE_CACHE: "mount.write_cache" = "false";
-    /// Among whom locks hold that programs take on the mount with flock and fcntl: all who use the
-    /// zone through mounts (zone), or those who use this one (mount), which is faster.
+    /// The scope of the flock and fcntl locks that programs take on the FUSE mount: all mounts of
+    /// the zone (zone), or only this mount (mount), which is faster.
     MOUNT_LOCKS: "mount.locks" = "zone";
-    /// For whom the mount's changes are made, user:ID or agent:ID, in the operation log. Nobody
-    /// else if empty.
+    /// The actor, user:ID or agent:ID, on whose behalf the operation log records changes made
+    /// through the FUSE mount. Empty records no such actor.
     MOUNT_AS: "mount.as" = "";
-    /// Whom webhooks, hooks and workflows may ask over HTTP, separated by commas: public (all whose addresses
-    /// are public), names like api.example.com, *.example.com or localhost:9000, nets like 10.0.0.0/8, or none.
+    /// A comma-separated list of the hosts to which webhooks, hooks and workflows may send HTTP
+    /// requests, or none. An entry is public (every host whose addresses are all public), a name
+    /// such as api.example.com, *.example.com or localhost:9000, or a network such as 10.0.0.0/8.
     OUTBOUND_HOSTS: "outbound.hosts" = "public";
-    /// The message brokers that administrators may export changes to (in builds that have them), like
-    /// nats://localhost:4222, separated by commas.
+    /// A comma-separated list of the message brokers to which administrators may export changes,
+    /// such as nats://localhost:4222 (needs the build feature driver-nats).
     OUTBOUND_BROKERS: "outbound.brokers" = "";
-    /// A folder of programs that administrators may name as hooks. They run as this user. None if empty.
+    /// A folder of programs that administrators may register as hooks. The programs run as the
+    /// node's operating-system user. Empty disables hook programs.
     HOOKS_PROGRAMS: "hooks.programs" = "";
-    /// Who may run code in sandboxes, which is on this machine, as this user and with its network:
-    /// nobody, admins (of the root zone) or writers (every key that may change files).
+    /// Which callers may run code in sandboxes: nobody, admins (of the root zone) or writers (every
+    /// API key that may change files). The code runs on the node's machine, as the node's
+    /// operating-system user and with its network access.
     SANDBOXES_FOR: "sandboxes.for" = "nobody";
-    /// What sandboxes do not see of this machine, beside the node's own data, configuration, secrets and
-    /// home: paths, separated by commas.
+    /// A comma-separated list of local paths to hide from sandboxes. The node's own data,
+    /// configuration, secrets and home folder are always hidden.
     SANDBOXES_HIDDEN: "sandboxes.hidden" = "";
-    /// Least severity that is logged: off, error, warn, info, debug or trace; also by part,
-    /// as in info,nexus_fs=debug.
+    /// The minimum severity that is logged: off, error, warn, info, debug or trace. It can also be
+    /// set per module, as in info,nexus_fs=debug.
     LOG_LEVEL: "log.level" = "info";
-    /// Form of log lines: text, json, or auto (text on a terminal, json otherwise).
+    /// The format of log lines: text, json, or auto (text on a terminal and json otherwise).
     LOG_FORMAT: "log.format" = "auto";
-    /// A request that takes so long is logged as a warning, unless it waits on purpose. None with 0.
+    /// A request that takes at least this long is logged as a warning, unless it waits by design. A
+    /// value of 0 disables these warnings.
     LOG_SLOW: "log.slow" = "1s";
-    /// A collector of OpenTelemetry that takes traces by OTLP over HTTP, like http://localhost:4318 (in
-    /// builds that have it). None if empty.
+    /// The URL of an OpenTelemetry collector that accepts traces by OTLP over HTTP, such as
+    /// http://localhost:4318 (needs the build feature driver-otlp). Empty disables trace export.
     TRACES_ENDPOINT: "traces.endpoint" = "";
-    /// Which share of traces is sent, from 0 to 1. A request with a `traceparent` goes by what that says.
+    /// The fraction of traces that is sent to `traces.endpoint`, from 0 to 1. A request with a
+    /// `traceparent` header follows the sampling decision in that header.
     TRACES_SHARE: "traces.share" = "1";
-    /// How long a shutdown waits for requests under way.
+    /// How long a shutdown waits for requests in progress to finish.
     SHUTDOWN_DEADLINE: "shutdown.deadline" = "10s";
 }

@@ -1,4 +1,4 @@
-//! The configuration in effect, for people and for programs.
+//! Formats the effective configuration as TOML or JSON, for `nexus-node config show`.
 
 use nexus_platform::store_uri::mask;
 use serde_json::{Value, json};
@@ -7,8 +7,8 @@ use super::settings::{ALL, MASTER_KEY, MODEL_KEY, OIDC_CLIENT_SECRET, SEARCH_KEY
 use super::{KeySource, RawConfig, paths};
 
 impl RawConfig {
-    /// Every setting with what it is for, its value in effect and its source, as a TOML file
-    /// that can be edited and used. Passwords are masked.
+    /// Returns a TOML configuration file that lists every setting with its help text, effective
+    /// value and source. Passwords are masked.
     #[must_use]
     pub fn to_toml(&self) -> String {
         let mut out = String::new();
@@ -21,7 +21,8 @@ impl RawConfig {
         out
     }
 
-    /// The same as a JSON array.
+    /// Returns every setting with its help text, effective value, default and source, as a JSON
+    /// array. Passwords are masked.
     #[must_use]
     pub fn to_json(&self) -> Value {
         let row = |setting: &&Setting| {
@@ -38,14 +39,15 @@ impl RawConfig {
         ALL.iter().map(row).collect()
     }
 
-    /// Only their names and values.
+    /// Returns the name and masked value of every setting.
     pub(super) fn shown(&self) -> Vec<(&'static str, String)> {
         let row = |setting: &&Setting| (setting.name, shown(setting, self.text(setting).0));
         ALL.iter().map(row).collect()
     }
 }
 
-/// Somebody may have put a secret where its source belongs.
+/// Masks the secrets in a value. This includes a secret that was entered by mistake in a setting
+/// that expects the source of a secret.
 fn shown(setting: &Setting, value: &str) -> String {
     let sources = [MASTER_KEY, MODEL_KEY, OIDC_CLIENT_SECRET, SEARCH_KEY];
     let names_a_source = sources.iter().any(|source| source.name == setting.name);

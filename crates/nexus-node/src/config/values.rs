@@ -1,4 +1,4 @@
-//! What the text of a setting means. Each error says what would be right.
+//! Parsers for the values of settings. Each error describes the expected format.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -15,58 +15,60 @@ use super::StoreUri;
 
 pub(super) type Parsed<T> = Result<T, &'static str>;
 
-/// A value with its metadata has to fit into one metastore value with room to spare.
+/// An inline content and its metadata must fit comfortably in one metastore value.
 const INLINE_BYTES_MAX: usize = 64 << 10;
 
 pub(super) fn path(text: &str) -> Parsed<PathBuf> {
-    maybe_path(text)?.ok_or("name a folder")
+    maybe_path(text)?.ok_or("expected the path of a folder")
 }
 
-/// None for an empty text.
+/// Parses a path. Returns `None` for an empty string.
 pub(super) fn maybe_path(text: &str) -> Parsed<Option<PathBuf>> {
     Ok((!text.is_empty()).then(|| text.into()))
 }
 
-/// None for an empty text.
+/// Parses a store's URI. Returns `None` for an empty string.
 pub(super) fn maybe_store(text: &str) -> Parsed<Option<StoreUri>> {
     let store = Some(text).filter(|text| !text.is_empty());
     store.map(str::parse).transpose()
 }
 
-/// The two that need no place go without a colon, too.
+/// Parses the cache store's URI. `memory` and `none` may be written without a colon.
 pub(super) fn cache_store(text: &str) -> Parsed<StoreUri> {
     match text {
         "memory" | "none" => format!("{text}:").parse(),
         _ => text
             .parse()
-            .map_err(|_| "write memory, none or an address like redis://127.0.0.1:6379"),
+            .map_err(|_| "expected memory, none or a URL such as redis://127.0.0.1:6379"),
     }
 }
 
-/// None where the node is to choose.
+/// Parses the record store's URI. Returns `None` for `auto`.
 pub(super) fn record_store(text: &str) -> Parsed<Option<StoreUri>> {
     let uri = match text {
         "auto" => return Ok(None),
         "sqlite" | "none" => format!("{text}:").parse(),
         _ => text.parse(),
     };
-    uri.map(Some).map_err(
-        |_| "write auto, none, sqlite:FILE or an address like postgresql://nexus@127.0.0.1/nexus",
-    )
+    uri.map(Some).map_err(|_| {
+        "expected auto, none, sqlite:FILE or a URL such as \
+             postgresql://nexus@127.0.0.1/nexus"
+    })
 }
 
-/// None for an empty text.
+/// Parses an actor. Returns `None` for an empty string.
 pub(super) fn maybe_actor(text: &str) -> Parsed<Option<Arc<str>>> {
     if text.is_empty() {
         return Ok(None);
     }
-    parse_actor(text).map(Some).map_err(
-        |_| "write user:ID or agent:ID, of up to 128 bytes, without spaces and control characters",
-    )
+    parse_actor(text).map(Some).map_err(|_| {
+        "expected user:ID or agent:ID, of at most 128 bytes, without spaces or control \
+             characters"
+    })
 }
 
 pub(super) fn address(text: &str) -> Parsed<SocketAddr> {
-    let wanted = "write an address and a port, like 127.0.0.1:2026 or [::1]:2026";
+    let wanted = "expected an address and a port, such as 127.0.0.1:2026 or [::1]:2026";
     if let Some(port) = text.strip_prefix("localhost:") {
         let port = port.parse().map_err(|_| wanted)?;
         return Ok(SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
@@ -80,17 +82,17 @@ pub(super) fn maybe_url(text: &str) -> Parsed<Option<String>> {
         Some(("http" | "https", host)) if !host.is_empty() => {
             Ok(Some(text.trim_end_matches('/').to_owned()))
         }
-        _ => Err("write a URL like https://nexus.example.org"),
+        _ => Err("expected a URL such as https://nexus.example.org"),
     }
 }
 
-/// As browsers write them: in lower case, and without a path.
+/// Parses origins into the form that browsers send: lower case and without a path.
 pub(super) fn origins(text: &str) -> Parsed<Vec<String>> {
     let origin = |word: String| match word.trim_end_matches('/').split_once("://") {
         Some((scheme, host)) if !host.is_empty() && !host.contains(['/', '*']) => {
             Ok(format!("{scheme}://{host}").to_ascii_lowercase())
         }
-        _ => Err("write each origin like https://app.example or http://localhost:5173"),
+        _ => Err("expected origins such as https://app.example or http://localhost:5173"),
     };
     words(text)?.into_iter().map(origin).collect()
 }
@@ -99,25 +101,25 @@ pub(super) fn boolean(text: &str) -> Parsed<bool> {
     match text {
         "true" | "1" | "yes" => Ok(true),
         "false" | "0" | "no" => Ok(false),
-        _ => Err("write true or false"),
+        _ => Err("expected true or false"),
     }
 }
 
-/// The least that somebody must have; none if nobody may.
+/// Parses the minimum rights that a caller needs. Returns `None` for `nobody`.
 pub(super) fn least_rights(text: &str) -> Parsed<Option<Rights>> {
     match text {
         "nobody" => Ok(None),
         "admins" => Ok(Some(Rights::Admin)),
         "writers" => Ok(Some(Rights::ReadWrite)),
-        _ => Err("write nobody, admins or writers"),
+        _ => Err("expected nobody, admins or writers"),
     }
 }
 
-/// A setting with two values: true for `yes`, false for `no`.
+/// Returns a parser for a setting with two values, which maps `yes` to true and `no` to false.
 pub(super) fn either(yes: &'static str, no: &'static str) -> impl Fn(&str) -> Result<bool, String> {
     move |text| match text == yes || text == no {
         true => Ok(text == yes),
-        false => Err(format!("write {yes} or {no}")),
+        false => Err(format!("expected {yes} or {no}")),
     }
 }
 
@@ -128,12 +130,13 @@ pub(super) fn bytes(text: &str) -> Parsed<u64> {
         ("GiB", 1 << 30),
         ("B", 1),
     ];
-    scaled(text, &UNITS, 1).ok_or("write a size like 64MiB: a whole number of B, KiB, MiB or GiB")
+    scaled(text, &UNITS, 1)
+        .ok_or("expected a size such as 64MiB: a whole number of B, KiB, MiB or GiB")
 }
 
-/// A folder, if one is named, and a size.
+/// Parses an optional cache folder and a size.
 pub(super) fn cache(text: &str) -> Parsed<(Option<PathBuf>, u64)> {
-    let wanted = "write a folder and a size like local:/srv/cache,10GiB, or local:,10GiB";
+    let wanted = "expected a folder and a size, such as local:/srv/cache,10GiB or local:,10GiB";
     let (folder, size) = text
         .strip_prefix("local:")
         .and_then(|rest| rest.rsplit_once(','))
@@ -141,7 +144,7 @@ pub(super) fn cache(text: &str) -> Parsed<(Option<PathBuf>, u64)> {
     Ok((maybe_path(folder)?, bytes(size).map_err(|_| wanted)?))
 }
 
-/// Separated by commas.
+/// Parses a comma-separated list.
 pub(super) fn words(text: &str) -> Parsed<Vec<String>> {
     let words = text.split(',').map(str::trim);
     Ok(words
@@ -150,34 +153,34 @@ pub(super) fn words(text: &str) -> Parsed<Vec<String>> {
         .collect())
 }
 
-/// Memory to work with.
+/// Parses a memory size of at least 1 MiB.
 pub(super) fn memory(text: &str) -> Parsed<usize> {
     match usize::try_from(bytes(text)?) {
         Ok(bytes) if bytes >= 1 << 20 => Ok(bytes),
-        _ => Err("less than 1MiB is too little to work with"),
+        _ => Err("the size must be at least 1MiB"),
     }
 }
 
 pub(super) fn some<T: FromStr + PartialOrd + From<u8>>(text: &str) -> Parsed<T> {
     let count = text.parse().ok().filter(|count| *count >= T::from(1));
-    count.ok_or("write a whole number from 1 on")
+    count.ok_or("expected a whole number of at least 1")
 }
 
 pub(super) fn count(text: &str) -> Parsed<u32> {
-    text.parse().map_err(|_| "write a whole number")
+    text.parse().map_err(|_| "expected a whole number")
 }
 
 pub(super) fn inline_bytes(text: &str) -> Parsed<usize> {
     match usize::try_from(bytes(text)?) {
         Ok(bytes) if bytes <= INLINE_BYTES_MAX => Ok(bytes),
-        _ => Err("at most 64KiB can lie beside the metadata"),
+        _ => Err("the size of inline contents cannot exceed 64KiB"),
     }
 }
 
 pub(super) fn duration(text: &str) -> Parsed<Duration> {
     const UNITS: [(&str, u64); 3] = [("ms", 1), ("s", 1_000), ("m", 60_000)];
-    let wanted = "write a time like 10s: a whole number of ms, s or m";
-    // A bare number would leave the unit to guess.
+    let wanted = "expected a duration such as 10s: a whole number of ms, s or m";
+    // A number without a unit is ambiguous.
     if text.ends_with(|c: char| c.is_ascii_digit()) {
         return Err(wanted);
     }
@@ -186,30 +189,30 @@ pub(super) fn duration(text: &str) -> Parsed<Duration> {
         .ok_or(wanted)
 }
 
-/// A time that is not nothing.
+/// Parses a duration of at least one second.
 pub(crate) fn some_time(text: &str) -> Parsed<Duration> {
     match duration(text)? {
         time if time >= Duration::from_secs(1) => Ok(time),
-        _ => Err("less than 1s is too short"),
+        _ => Err("the duration must be at least 1s"),
     }
 }
 
-/// Between two runs of something that goes on for ever.
+/// Parses the interval of a periodic task.
 pub(super) fn interval(text: &str) -> Parsed<Duration> {
     const UNITS: [(&str, u64); 3] = [("s", 1), ("m", 60), ("h", 60 * 60)];
     let bounds = Duration::from_secs(1)..=Duration::from_secs(24 * 60 * 60);
     let time = scaled(text, &UNITS, 0).map(Duration::from_secs);
     time.filter(|time| bounds.contains(time))
-        .ok_or("write a time from 1s to 24h: a whole number of s, m or h")
+        .ok_or("expected a duration from 1s to 24h: a whole number of s, m or h")
 }
 
-/// None for `off`.
+/// Parses an interval. Returns `None` for `off`.
 pub(super) fn maybe_interval(text: &str) -> Parsed<Option<Duration>> {
     match text {
         "off" => Ok(None),
         _ => interval(text)
             .map(Some)
-            .or(Err("write off, or a time from 1s to 24h like 5m")),
+            .or(Err("expected off, or a duration from 1s to 24h such as 5m")),
     }
 }
 
@@ -217,15 +220,15 @@ pub(super) fn hash(text: &str) -> Parsed<HashAlgorithm> {
     match text {
         "blake3" => Ok(HashAlgorithm::Blake3),
         "sha256" => Ok(HashAlgorithm::Sha256),
-        _ => Err("the hash is blake3 or sha256"),
+        _ => Err("expected blake3 or sha256"),
     }
 }
 
-/// Levels, for everything or as `part=level`, separated by commas. A lone word that is no
-/// level is a slip, though the filter would take it for a part.
+/// Parses a comma-separated list of `level` and `module=level` items. A single word that is not a
+/// level is rejected as a typo, although the log filter would accept it as a module name.
 pub(super) fn log_levels(text: &str) -> Parsed<Targets> {
-    let wanted =
-        "write off, error, warn, info, debug or trace, or also by part: info,nexus_fs=debug";
+    let wanted = "expected off, error, warn, info, debug or trace, optionally per module, as in \
+         info,nexus_fs=debug";
     let level = |item: &str| {
         let level = item.rsplit_once('=').map_or(item, |(_, level)| level);
         !level.is_empty() && level.parse::<LevelFilter>().is_ok()
@@ -241,11 +244,12 @@ pub(super) fn log_format(text: &str) -> Parsed<LogFormat> {
         "auto" => Ok(LogFormat::Auto),
         "text" => Ok(LogFormat::Text),
         "json" => Ok(LogFormat::Json),
-        _ => Err("the format is auto, text or json"),
+        _ => Err("expected auto, text or json"),
     }
 }
 
-/// A whole number and one of `units`; without a unit, of `plain`.
+/// Parses a whole number followed by one of `units`. A number without a unit is multiplied by
+/// `plain`.
 fn scaled(text: &str, units: &[(&str, u64)], plain: u64) -> Option<u64> {
     let digits = text.trim_end_matches(|c: char| !c.is_ascii_digit());
     let unit = text[digits.len()..].trim();

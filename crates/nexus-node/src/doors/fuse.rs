@@ -1,4 +1,4 @@
-//! The zone mounted as a directory.
+//! Mounts the zone as a local directory through FUSE.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,7 +12,8 @@ use crate::config::MountConfig;
 
 pub(crate) use nexus_fuse::Mount;
 
-/// `data` is where the contents are, so that `df` can report the free space; none in memory.
+/// Mounts the zone. `data` is the folder whose free space `df` reports, or `None` if the zone is in
+/// memory.
 pub(crate) async fn mount(
     zones: &OpenNode,
     context: Context,

@@ -1,4 +1,5 @@
-//! In place of the mount, in a build without it.
+//! Replaces the FUSE front end in a build without the feature `door-fuse`. Mounting returns an
+//! error.
 
 use std::convert::Infallible;
 use std::path::Path;
@@ -18,10 +19,10 @@ pub(crate) async fn mount(
     _: bool,
     _: Option<&Path>,
 ) -> Result<Mount> {
-    Err(Error::unsupported(
-        "this build was made without the mount; rebuild it with --features door-fuse",
+    Err(
+        Error::unsupported("this build has no FUSE support; rebuild it with --features door-fuse")
+            .with("directory", config.directory.display()),
     )
-    .with("directory", config.directory.display()))
 }
 
 impl Mount {

@@ -1,4 +1,5 @@
-//! What automation reaches others with.
+//! Builds the dependencies of automation: the HTTP client, the message brokers and the plugin
+//! engine.
 
 use std::sync::Arc;
 
@@ -21,7 +22,8 @@ pub(crate) fn means(config: &Config, entropy: &Arc<dyn Entropy>) -> Result<Means
     Ok(means)
 }
 
-/// The brokers that the node's settings name. An administrator of a zone is not to reach others from its machine.
+/// The brokers that the setting `outbound.brokers` allows. A zone's administrator must not be able
+/// to connect to any other from the node's machine.
 struct Listed(Vec<String>);
 
 #[async_trait]
@@ -30,10 +32,12 @@ impl Brokers for Listed {
         let (scheme, rest) = url.split_once("://").unwrap_or_default();
         if !["nats", "tls"].contains(&scheme) {
             return Err(Error::unsupported(
-                "changes are exported to NATS, at an address like nats://host:4222/subject",
+                "changes can be exported only to NATS; expected a URL such as \
+                 nats://host:4222/subject",
             ));
         }
-        // This must find the host that the driver's parser finds. For these schemes a backslash does not end the authority.
+        // This must extract the same host as the driver's parser. For these schemes, a backslash
+        // does not end the authority.
         let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
         let broker = format!(
             "{scheme}://{}",

@@ -1,4 +1,4 @@
-//! Containers of Azure Blob Storage.
+//! Opens Azure Blob Storage containers, as object stores or as attached stores.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ pub(super) async fn open(uri: &StoreUri, writable: bool) -> Result<AzureStore> {
     store.map_err(|error| error.with("store", uri))
 }
 
-/// One in its own layout.
+/// Opens a container as an attached store, whose files keep their native layout.
 pub(super) async fn open_container(
     uri: StoreUri,
     writable: bool,
@@ -40,21 +40,21 @@ pub(super) async fn open_container(
     ))
 }
 
-/// A variable that other programs for Azure read, too.
+/// Reads an environment variable that other Azure tools also use. An empty value counts as unset.
 fn variable(name: &str) -> Option<String> {
     let value = nexus_platform::process::variable(name)?.into_string().ok();
     value.filter(|value| !value.is_empty())
 }
 
-/// What an address says: `az://ACCOUNT/CONTAINER/PREFIX`. Credentials come from the variables that
-/// Azure's own command line reads, else from an identity.
+/// Parses a URI of the form `az://ACCOUNT/CONTAINER/PREFIX`. Credentials come from the variables
+/// that the Azure CLI reads, or otherwise from an Azure identity.
 pub(super) fn config(uri: &StoreUri) -> Result<AzureConfig> {
     let mut address = Address::new(uri)?;
     let place = address.prefix.clone();
     let (container, prefix) = place.split_once('/').unwrap_or((&place, ""));
     if container.is_empty() {
         return Err(Error::invalid(
-            "write the address of a container like az://account/container/folder",
+            "the URI has no container; expected, for example, az://account/container/folder",
         )
         .with("store", uri));
     }

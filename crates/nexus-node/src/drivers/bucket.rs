@@ -1,4 +1,4 @@
-//! Objects in a bucket, with those in use on this machine, too.
+//! Opens an object store that keeps contents in a bucket, with a cache on the local disk.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -20,10 +20,11 @@ mod index;
 
 /// The name of the cache folder for a bucket.
 const CACHE: &str = "bucket-cache";
-/// The name of the cache folder for a second bucket, while contents move.
+/// The name of the cache folder for the second bucket during a migration.
 const OTHER_CACHE: &str = "bucket-cache-before";
 
-/// Opens the contents of the zone in `metastore`, and the store that they move out of.
+/// Opens the object store of the zone in `metastore`, and the store from which contents are being
+/// migrated, if any.
 pub(super) async fn contents(from: &Opening<'_>, metastore: &dyn Metastore) -> Result<Contents> {
     let config = &mut from.config.clone();
     config.lacks_metadata = has_rows(metastore).await? == Some(false);
@@ -35,13 +36,13 @@ pub(super) async fn contents(from: &Opening<'_>, metastore: &dyn Metastore) -> R
     };
     let (old, old_driver) = from.objects(uri, old_cache).await?;
     let moving = Arc::new(MovingStore::start(old, objects));
-    // The move stops before the stores close.
+    // The migration must stop before the stores close.
     let drivers = [Some(moving.clone() as Arc<dyn Managed>), driver, old_driver];
     Ok((moving, drivers.into_iter().flatten().collect()))
 }
 
-/// The names of the caches for `object_store` and `object_store_from`. A bucket keeps the cache whose index owns
-/// it, whichever of the two settings names it.
+/// Returns the names of the caches for `object_store` and `object_store_from`. A bucket always uses
+/// the cache whose index owns it, whichever of the two settings names the bucket.
 async fn caches(from: &Opening<'_>) -> Result<[&'static str; 2]> {
     let (store, old) = (&from.config.stores.objects, &from.config.objects_from);
     for (uri, cache) in [(Some(store), OTHER_CACHE), (old.as_ref(), CACHE)] {
@@ -66,7 +67,8 @@ async fn owns(from: &Opening<'_>, uri: &StoreUri, cache: &str) -> Result<bool> {
     Managed::close(rows).await.and(owns)
 }
 
-/// Deletes everything in the bucket prefix of a closed zone, if it has one. Fails unless its folder owns the prefix.
+/// Deletes everything under the bucket prefix of a closed zone, if it has one. Fails unless the
+/// zone's folder owns the prefix.
 pub(super) async fn erase(from: &Opening<'_>) -> Result<()> {
     let uri = &from.config.stores.objects;
     let Some(far) = bare_bucket(uri, true).await? else {
@@ -78,7 +80,8 @@ pub(super) async fn erase(from: &Opening<'_>) -> Result<()> {
     Managed::close(rows).await.and(erased)
 }
 
-/// A read-only node has a cache of its own: the configured one may be the owner's.
+/// Returns the cache folder. A read-only node uses a separate one, because the configured cache may
+/// belong to the bucket's owner.
 fn cache_folder(from: &Opening<'_>, cache: &str) -> PathBuf {
     match &from.config.object_cache.folder {
         _ if from.config.read_only => from.folder.join(format!("{cache}-read-only")),
@@ -103,7 +106,7 @@ fn config(from: &Opening<'_>, identity: String) -> TieredConfig {
     config
 }
 
-/// Opens what lies between the filesystem and the bucket at `uri`, with the cache of this name.
+/// Opens the tiered store that combines the bucket at `uri` with the local cache named `cache`.
 pub(super) async fn open(
     from: &Opening<'_>,
     uri: &StoreUri,
@@ -126,7 +129,9 @@ pub(super) async fn open(
     if let bytes @ 1.. = store.stats().protected_bytes {
         if from.config.objects_from.as_ref() == Some(uri) {
             return Err(Error::conflict(
-                "adopted contents of this bucket are protected, and would not move; if this node has all their metadata, start once with --set object_keep_adopted=false",
+                "the adopted contents of this bucket are protected and cannot be moved; \
+                 if this node has all their metadata, start once with --set \
+                 object_keep_adopted=false",
             )
             .with("store", uri));
         }
@@ -156,14 +161,14 @@ impl Managed for Bucket {
     fn metrics(&self) -> Vec<Metric> {
         let s = self.store.stats();
         metrics! {
-            "bucket_waiting_blobs" = Now(s.waiting_blobs), "Contents that wait for their upload";
-            "bucket_waiting_bytes" = Now(s.waiting_bytes), "Their bytes";
-            "bucket_cache_bytes" = Now(s.kept_bytes), "Bytes of the bucket that are on this machine, too";
-            "bucket_protected_bytes" = Now(s.protected_bytes), "Bytes of adopted contents that are never deleted";
-            "bucket_packs" = Total(s.packs), "Objects uploaded";
-            "bucket_packs_bytes" = Total(s.packs_bytes), "Their bytes";
-            "bucket_cache_hits" = Total(s.near_reads), "Reads answered from this machine";
-            "bucket_cache_misses" = Total(s.far_reads), "Reads that went to the bucket";
+            "bucket_waiting_blobs" = Now(s.waiting_blobs), "Blobs waiting to be uploaded to the bucket";
+            "bucket_waiting_bytes" = Now(s.waiting_bytes), "Bytes waiting to be uploaded to the bucket";
+            "bucket_cache_bytes" = Now(s.kept_bytes), "Bytes of the bucket's contents in the local cache";
+            "bucket_protected_bytes" = Now(s.protected_bytes), "Bytes of adopted contents that are protected from deletion";
+            "bucket_packs" = Total(s.packs), "Objects uploaded to the bucket";
+            "bucket_packs_bytes" = Total(s.packs_bytes), "Bytes uploaded to the bucket";
+            "bucket_cache_hits" = Total(s.near_reads), "Reads served from the local cache";
+            "bucket_cache_misses" = Total(s.far_reads), "Reads served from the bucket";
         }
     }
 
@@ -187,7 +192,7 @@ impl Managed for Bucket {
         let closed = self.store.close().await;
         let (near, rows) = (Arc::clone(&self.near), Arc::clone(&self.rows));
         drop(self);
-        // The index goes first, because its flush barrier holds the cache.
+        // Close the index first, because its flush barrier holds a reference to the cache.
         let closed = closed.and(Managed::close(rows).await);
         closed.and(Managed::close(near).await)
     }

@@ -1,4 +1,5 @@
-//! All zones in a database of PostgreSQL. The data folder has only what can be made anew, and the trail of refusals.
+//! Stores all zones in one PostgreSQL database. The data folder then contains only data that can be
+//! rebuilt, and the audit log of denied requests.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -21,7 +22,7 @@ struct Taken {
     data: PathBuf,
 }
 
-/// None while another node has it.
+/// Acquires exclusive use of the database. Returns `None` if another node has it.
 pub(crate) async fn take(config: &Config) -> Result<Option<Database>> {
     let uri = &config.stores.metastore;
     let taken = ZoneDatabase::take(&uri.unmasked()).await;
@@ -47,7 +48,8 @@ impl SharedZones for Taken {
 
     async fn open(&self, id: &str, _: &str) -> Result<SharedZone> {
         if !id.is_empty() && !self.database.has_zone(id).await? {
-            let message = "this zone is listed, and is not in the database; import its archive with --zone, or destroy it";
+            let message = "the zone is listed but its data is not in the database; import its archive \
+                 with --zone, or destroy the zone";
             return Err(Error::unavailable(message).with("id", id));
         }
         let folder = zone_folder(&self.data, id);

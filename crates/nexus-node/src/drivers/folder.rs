@@ -1,4 +1,4 @@
-//! Folders of this machine.
+//! Opens a local folder as an attached store.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Buckets of Google Cloud Storage.
+//! Opens Google Cloud Storage buckets, as object stores or as attached stores.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ pub(super) async fn open(uri: &StoreUri, writable: bool) -> Result<GcsStore> {
     store.map_err(|error| error.with("store", uri))
 }
 
-/// One in its own layout.
+/// Opens a bucket as an attached store, whose files keep their native layout.
 pub(super) async fn open_bucket(
     uri: StoreUri,
     writable: bool,
@@ -34,7 +34,7 @@ pub(super) async fn open_bucket(
     Ok(Arc::new(bucket.map_err(|error| error.with("store", uri))?))
 }
 
-/// What an address says. Credentials come from the file that the environment names.
+/// Parses a `gs://` URI. Credentials come from the file that the environment names.
 pub(super) fn config(uri: &StoreUri) -> Result<GcsConfig> {
     let mut address = Address::new(uri)?;
     let mut config = GcsConfig::new(&*address.bucket).prefix(&*address.prefix);

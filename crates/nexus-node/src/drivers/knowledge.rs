@@ -1,4 +1,4 @@
-//! What search stands on: its models and its parser.
+//! Builds the dependencies of search: its models and the program that parses documents.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,10 +12,10 @@ use crate::config::Config;
 
 const PARSER: &str = "nexus-node";
 
-/// Reads the keys of the models, and asks none of them yet.
+/// Builds the dependencies. This reads the models' API keys but does not contact the models.
 pub(crate) fn means(config: &Config, entropy: Arc<dyn Entropy>) -> Result<Means> {
     let search = &config.search;
-    // This very program, even after an upgrade has replaced its file.
+    // `/proc/self/exe` refers to the running program even after an upgrade has replaced its file.
     let is_parser = std::env::current_exe().is_ok_and(|own| own.ends_with(PARSER));
     let own = Some(Path::new("/proc/self/exe")).filter(|own| is_parser && own.exists());
     let parser = own.map(Path::to_owned).or_else(|| find_program(PARSER));

@@ -1,11 +1,11 @@
-//! The stores of a cluster's member.
+//! The on-disk stores of a cluster member, which have this layout:
 //!
 //! ```text
 //! nexus-data/
 //!   metastore.redb   the root zone's rows, until the first snapshot
 //!   objects/         its blobs
 //!   cluster/         credentials, log.redb for all zones, and the rows of later snapshots: state-1.redb and so on
-//!   zones/ID/        the same of each other zone, without credentials and log
+//!   zones/ID/        the same layout for each other zone, without credentials or Raft log
 //! ```
 
 use std::collections::BTreeMap;
@@ -27,7 +27,8 @@ use tokio::sync::{Mutex, OnceCell};
 use super::{Opening, local, redb, zones};
 use crate::config::Config;
 
-/// Beside the reserve, for the entries that are on their way when the disk fills, and for the log to turn over in.
+/// The free space required in addition to the disk reserve. It covers entries in flight when the
+/// disk fills, and the Raft log's turnover.
 const LOG_ROOM_BYTES: u64 = 256 << 20;
 
 pub(crate) struct MemberDisk {
@@ -35,18 +36,19 @@ pub(crate) struct MemberDisk {
     zones: Mutex<BTreeMap<String, Arc<OnceCell<Arc<ZoneFiles>>>>>,
     config: Config,
     reserve_bytes: u64,
-    /// The rows are still those of a node by itself, which leaves revisions out after a crash.
+    /// Whether the rows still belong to a standalone node, which skips revision numbers after a
+    /// crash.
     pub(crate) is_founding: bool,
 }
 
 struct ZoneFiles {
     objects: Arc<LocalObjectStore>,
     states: Mutex<BTreeMap<u64, Arc<RedbMetastore>>>,
-    /// Of generation 0.
+    /// The configuration of the metastore for generation 0.
     first: RedbConfig,
-    /// For later ones.
+    /// The folder for the metastores of later generations.
     folder: PathBuf,
-    /// The log's, which may be on another disk.
+    /// The data folder, which holds the Raft log and may be on another disk.
     data: PathBuf,
     reserve_bytes: u64,
     is_founding: bool,
@@ -54,10 +56,11 @@ struct ZoneFiles {
 
 impl MemberDisk {
     pub(crate) fn open(config: &Config) -> Result<Self> {
-        // Only the leader refuses changes for want of room: what is committed, every node has to take.
+        // Only the leader rejects changes when space is low, because every member must apply what
+        // has been committed.
         let mut config = config.clone();
         let reserve_bytes = std::mem::take(&mut config.disk_reserve_bytes);
-        // It is read when a zone opens, and not otherwise.
+        // The Raft log is read only when a zone opens, so a small cache is enough.
         let log = RedbConfig {
             path: config.data.join(CLUSTER).join("log.redb"),
             cache_bytes: 8 << 20,
@@ -72,7 +75,7 @@ impl MemberDisk {
         })
     }
 
-    /// Whether a node has kept rows there.
+    /// Returns whether the configured metastore file already exists.
     pub(crate) fn is_used(config: &Config) -> bool {
         redb::config(&Opening::root(config)).path.exists()
     }
@@ -109,7 +112,7 @@ impl MemberDisk {
         blocking(opening).await
     }
 
-    /// Closes all, whatever fails; answers the first error.
+    /// Closes all stores even if some fail, and returns the first error.
     pub(crate) async fn close_all(&self) -> Result<()> {
         let open = std::mem::take(&mut *self.zones.lock().await);
         let mut closed = Ok(());
@@ -126,7 +129,7 @@ async fn blocking<T: Send + 'static>(
     open: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
     let opened = tokio::task::spawn_blocking(open).await;
-    opened.map_err(|why| Error::unavailable("a store did not open").because(why))?
+    opened.map_err(|why| Error::unavailable("cannot open a store").because(why))?
 }
 
 #[async_trait]
@@ -155,7 +158,11 @@ impl Disk for MemberDisk {
 
     async fn erase(&self, zone: &str) -> Result<()> {
         if let Err(error) = self.close(zone).await {
-            tracing::warn!(?error, zone, "a zone that is destroyed did not close well");
+            tracing::warn!(
+                ?error,
+                zone,
+                "cannot cleanly close a zone that is being destroyed"
+            );
         }
         remove_folder(&zone_folder(&self.config.data, zone)).await
     }
@@ -165,7 +172,8 @@ impl Disk for MemberDisk {
         for row in nexus_fs::stored_service_rows(root, SERVICE).await? {
             let zone = ListedZone::read(&row)?;
             if zone.bucket.is_some() && self.is_founding {
-                let message = "a zone has its contents in a bucket, and a cluster keeps them on its own disks; export the zone and destroy it first";
+                let message = "a zone stores its contents in a bucket, which a cluster does not \
+                     support; export the zone and destroy it first";
                 return Err(Error::unsupported(message).with("zone", zone.name));
             }
             ids.extend((!zone.destroyed).then_some(zone.id));
@@ -199,7 +207,8 @@ impl ZoneDisk for ZoneFiles {
         self.objects.clone()
     }
 
-    /// A disk that cannot be asked fails at the write, and says why.
+    /// Returns whether both disks have enough free space. A disk that cannot be queried is ignored,
+    /// because the write itself then fails with a specific error.
     fn has_room(&self) -> bool {
         let disks = [&self.folder, &self.data]
             .into_iter()
@@ -231,8 +240,8 @@ impl ZoneDisk for ZoneFiles {
         let path = self.config_of(generation).path;
         match tokio::fs::remove_file(&path).await {
             Err(error) if error.kind() != ErrorKind::NotFound => {
-                let message =
-                    "an old metastore cannot be removed; check the disk of the data folder";
+                let message = "cannot remove an old metastore file; check the disk that holds the \
+                     data folder";
                 Err(Error::unavailable(message)
                     .with("file", path.display())
                     .with("cause", error))

@@ -1,4 +1,4 @@
-//! Models in a folder, and at an address.
+//! Sets up the embedding model and the language model, from a local folder or an API endpoint.
 
 use nexus_driver_models::{at_endpoint, in_folder, language_model};
 use nexus_kernel::{Error, Result};
@@ -18,7 +18,7 @@ pub(super) fn add_to(means: &mut Means, config: &SearchConfig) -> Result<()> {
             let opened = tokio::task::spawn_blocking(move || in_folder(&folder));
             Box::pin(async {
                 opened.await.map_err(|why| {
-                    Error::invalid("the model cannot be loaded; fetch it again").because(why)
+                    Error::invalid("cannot load the model; download it again").because(why)
                 })?
             })
         }),

@@ -1,4 +1,4 @@
-//! In place of `bucket`, in a build without buckets.
+//! Replaces the `bucket` module in a build without bucket support.
 
 use nexus_kernel::{Metastore, Result};
 

@@ -1,4 +1,4 @@
-//! In place of `models`, in a build without them.
+//! Replaces the `models` module in a build without model support. Configuring a model is an error.
 
 use nexus_kernel::{Error, Result};
 use nexus_knowledge::Means;
@@ -18,7 +18,7 @@ pub(super) fn add_to(_: &mut Means, config: &SearchConfig) -> Result<()> {
     });
     match embedder.or_else(|| config.language_model.as_ref().map(at_endpoint)) {
         Some((feature, model)) => Err(Error::unsupported(format!(
-            "this build has no models; rebuild it with --features {feature}"
+            "this build has no support for models; rebuild it with --features {feature}"
         ))
         .with("model", model)),
         None => Ok(()),

@@ -1,4 +1,5 @@
-//! In place of `traces`, in a build without them.
+//! Replaces the `traces` module in a build without trace export. Configuring a collector is an
+//! error.
 
 use std::sync::Arc;
 
@@ -20,7 +21,7 @@ pub(crate) fn export(config: &Config) -> Result<Option<(SpanLayer, Traces)>> {
 fn refuse<T>(config: &Config) -> Result<Option<T>> {
     match &config.observing.traces {
         Some(traces) => Err(Error::unsupported(
-            "this build sends no traces; rebuild it with --features driver-otlp",
+            "this build cannot export traces; rebuild it with --features driver-otlp",
         )
         .with("traces", format_args!("{traces:?}"))),
         None => Ok(None),

@@ -1,4 +1,4 @@
-//! The Raft driver, behind the traits that a member runs on.
+//! Adapts the Raft driver to the traits through which `nexus-host` runs a cluster member.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,7 +62,7 @@ impl nexus_host::Cluster for Raft {
     }
 }
 
-/// All zones, for one term of the root zone.
+/// The leader's access to all zones, valid for one Raft term of the root zone.
 struct Leading {
     raft: Raft,
     root: Leadership,
@@ -90,7 +90,8 @@ impl SharedZones for Leading {
             ROOT => self.root.clone(),
             _ => self.raft.cluster.zone(&self.root, id).await?,
         };
-        // Each request passes the barrier, which confirms the term.
+        // Every request passes the read barrier, which confirms the term, so the metastore need not
+        // confirm it again.
         let (metastore, by_lease) = (term.metastore_unconfirmed(), self.raft.config.lease_reads);
         let objects = match self.raft.config.waits_for_all(name) {
             true => term.objects_on_all(),
@@ -116,7 +117,8 @@ impl SharedZones for Leading {
     }
 }
 
-/// A leader that stood still, or is cut off, may not know of its successor yet, and must not answer from memory.
+/// The leader's read barrier. A leader that was paused or partitioned may not know that it has been
+/// replaced, and must not serve reads from memory without confirming its term.
 struct StillLeading {
     term: Leadership,
     by_lease: bool,

@@ -1,4 +1,4 @@
-//! The metastore in a local file.
+//! Opens a metastore in a local redb file.
 
 use std::sync::Arc;
 

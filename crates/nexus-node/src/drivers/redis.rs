@@ -1,4 +1,4 @@
-//! What may be forgotten, on a server of Redis.
+//! Opens a cache store on a Redis server.
 
 use std::sync::Arc;
 

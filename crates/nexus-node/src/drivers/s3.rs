@@ -1,4 +1,4 @@
-//! Buckets of S3 and of servers that speak it.
+//! Opens buckets on S3 and S3-compatible servers, as object stores or as attached stores.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use nexus_store_api::ExternalStore;
 
 use crate::config::StoreUri;
 
-/// One in its own layout.
+/// Opens a bucket as an attached store, whose files keep their native layout.
 pub(super) async fn open_bucket(
     uri: StoreUri,
     writable: bool,
@@ -42,7 +42,7 @@ pub(super) async fn open(uri: &StoreUri, writable: bool) -> Result<S3Store> {
     store.map_err(|error| error.with("store", uri))
 }
 
-/// What an address says. Credentials come from the environment, a profile or a web identity.
+/// Parses an `s3://` URI. Credentials come from the environment, a profile or a web identity.
 pub(super) fn config(uri: &StoreUri) -> Result<S3Config> {
     let mut address = Address::new(uri)?;
     let mut config = S3Config::new(&*address.bucket).prefix(&*address.prefix);

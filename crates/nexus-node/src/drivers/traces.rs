@@ -1,4 +1,4 @@
-//! Traces by OpenTelemetry.
+//! Connects the node's request tracing to the OpenTelemetry exporter.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The drivers of each zone, from the settings of the root zone.
+//! Opens the stores of each zone, deriving their settings from those of the root zone.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,10 +14,11 @@ use nexus_store_api::{CacheStore, DerivedStore, RecordStore};
 use super::{Opening, bucket};
 use crate::config::Config;
 
-/// A restore reads each content once, so a larger cache of the bucket would not help.
+/// The bucket cache size during a restore, which reads each blob once and gains nothing from a
+/// larger cache.
 const SCRATCH_CACHE_BYTES_MAX: u64 = 64 << 20;
 
-/// The stores that `config` names, as those of a single node.
+/// Returns the storage that `config` describes, for a standalone node.
 pub(crate) fn storage(config: &Config) -> Storage {
     let stores = [&config.stores.metastore, &config.stores.objects];
     Storage {
@@ -29,7 +30,7 @@ pub(crate) fn storage(config: &Config) -> Storage {
     }
 }
 
-/// The settings of the stores of a zone beside the root zone.
+/// Derives the store settings of a zone other than the root zone.
 pub(super) fn config_of(root: &Config, id: &str, bucket: Option<&str>) -> Result<Config> {
     let mut config = root.clone();
     config.is_one_of_many = true;
@@ -40,12 +41,12 @@ pub(super) fn config_of(root: &Config, id: &str, bucket: Option<&str>) -> Result
         None if stores.objects.scheme() == "memory" => uri("memory:")?,
         None => uri("local:")?,
     };
-    // A database holds the tables of one zone.
+    // A configured record store holds the tables of only one zone, the root zone.
     config
         .record_store
         .take_if(|store| store.scheme() != "none");
     (config.objects_from, config.object_cache.folder) = (None, None);
-    // Rates are counted in that of the root zone.
+    // Request rates are counted in the root zone's cache store.
     config.cache_store = uri("none:")?;
     config.object_cache.bytes_max /= CACHE_SHARE;
     config.memory.metastore_bytes /= CACHE_SHARE;

@@ -1,4 +1,4 @@
-//! The command line.
+//! Defines the arguments and help text of the `nexus-node` program.
 
 use std::path::PathBuf;
 
@@ -8,15 +8,15 @@ use nexus_kernel::{Error, Result};
 
 use crate::{ClusterCommand, Sources};
 
-/// Runs a node: a durable, versioned filesystem behind HTTP and gRPC.
+/// Runs a Nexus node, which serves a durable, versioned filesystem over HTTP and gRPC.
 ///
-/// Without any setting it keeps its data in ./nexus-data and listens on 127.0.0.1:2026.
-/// Settings come from --config, then from NEXUS_* variables, then from the command line,
-/// each over the one before; `nexus-node config show` lists them all.
+/// By default, the node stores its data in ./nexus-data and listens on 127.0.0.1:2026. Settings are
+/// read from the --config file, from NEXUS_* environment variables and from the command line; each
+/// source overrides those before it. `nexus-node config show` lists all settings.
 #[derive(Debug, Parser)]
 #[command(version)]
 pub(crate) struct Cli {
-    /// What to do instead of running a node.
+    /// A command to run instead of starting a node.
     #[command(subcommand)]
     pub(crate) command: Option<Command>,
 
@@ -24,15 +24,15 @@ pub(crate) struct Cli {
     #[arg(long, value_name = "FILE", env = "NEXUS_CONFIG", global = true)]
     config: Option<PathBuf>,
 
-    /// The folder to keep data in.
+    /// The folder in which the node stores its data.
     #[arg(long, value_name = "FOLDER", global = true)]
     data: Option<String>,
 
-    /// Address and port to listen on; port 0 takes a free one.
+    /// The address and port to listen on. Port 0 selects a free port.
     #[arg(long, value_name = "ADDRESS", global = true)]
     listen: Option<String>,
 
-    /// Serve TLS with a certificate of the node's own, and print its fingerprint.
+    /// Serve TLS with a self-signed certificate, and print its fingerprint.
     #[arg(long, global = true)]
     tls: bool,
 
@@ -40,65 +40,67 @@ pub(crate) struct Cli {
     #[arg(long, value_name = "FILE", global = true)]
     tls_certificate: Option<String>,
 
-    /// The PEM file with its private key.
+    /// The PEM file with the private key for --tls-certificate.
     #[arg(long, value_name = "FILE", global = true)]
     tls_key: Option<String>,
 
-    /// Allow an address that other machines can reach, without TLS.
+    /// Allow listening without TLS on an address that other machines can reach.
     #[arg(long, global = true)]
     allow_remote: bool,
 
-    /// Mount the zone on this empty directory too.
+    /// Also mount the zone on this empty directory.
     #[arg(long, value_name = "FOLDER")]
     mount: Option<String>,
 
-    /// Least severity that is logged: off, error, warn, info, debug or trace.
+    /// The minimum severity that is logged: off, error, warn, info, debug or trace.
     #[arg(long, value_name = "LEVEL", global = true)]
     log: Option<String>,
 
-    /// Any setting by name; may be given more than once.
+    /// Set any setting by name. This option can be repeated.
     #[arg(long, value_name = "NAME=VALUE", global = true)]
     set: Vec<String>,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Look at the configuration.
+    /// Show or check the configuration.
     Config {
         #[command(subcommand)]
         command: ConfigCommand,
     },
-    /// Keep the zone on several nodes, which go on when one is lost.
+    /// Manage a cluster, which replicates the data on several nodes to survive the loss of one.
     Cluster {
         #[command(subcommand)]
         command: ClusterCommand,
     },
-    /// Make one more admin key, when all are lost. The node must not run.
+    /// Create a new admin key, for use when all admin keys are lost. The node must be stopped.
     AdminKey,
-    /// Bring an archive that `nexus zone export` wrote into a data folder that no node has used yet,
-    /// as a zone with the same files, history and revisions. The node must not run. Interrupted, it
-    /// goes on when it is run again. For a running node, use `nexus zone restore`.
+    /// Import an archive from `nexus zones export` into an unused data folder, keeping its files,
+    /// history and revisions. The node must be stopped. If the import is interrupted, run it again
+    /// to resume. To import into a running node, use `nexus zones restore`.
     ImportZone(ImportZone),
-    /// Restore all zones of a backup into a data folder that no node has used yet. Without a source it uses the
-    /// scheduled backups in the bucket that `object_store` names, and takes that prefix over: a node that still
-    /// runs on it can no longer write there. Interrupted, it resumes when it is run again.
+    /// Restore all zones of a backup into an unused data folder. Without a source, this uses the
+    /// scheduled backups in the bucket that `object_store` names and takes over that bucket prefix,
+    /// so a node that still uses the prefix can no longer write to it. If the restore is
+    /// interrupted, run it again to resume.
     Restore(Restore),
-    /// Move all contents from `object_store_from` to `object_store`, and end. The node must not run; it
-    /// does the same while it runs, as long as it has both settings.
+    /// Move all contents from `object_store_from` to `object_store`, then exit. The node must be
+    /// stopped. A running node that has both settings moves the contents in the background.
     CopyBlobs,
-    /// Mount the zone on an empty directory, and open no door on the network. Ends with the
-    /// mount: at a signal, or when somebody unmounts it.
+    /// Mount the zone on an empty directory without listening on the network. The command exits
+    /// when it receives a signal or the directory is unmounted.
     Mount(Mount),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct ImportZone {
-    /// The archive.
+    /// The archive to import.
     pub(crate) archive: PathBuf,
-    /// Not as the root zone, but as this one, which the root zone that was imported before lists.
+    /// Import into this zone instead of the root zone. The previously imported root zone must list
+    /// it.
     #[arg(long, value_name = "NAME")]
     pub(crate) zone: Option<String>,
-    /// Throw away what an interrupted import of another archive has left behind.
+    /// Discard the partial data of an interrupted import of another archive.
     #[arg(long)]
     pub(crate) anew: bool,
     /// Print the result as JSON.
@@ -108,12 +110,13 @@ pub(crate) struct ImportZone {
 
 #[derive(Debug, Args)]
 pub(crate) struct Restore {
-    /// The folder or the URL of the bucket that holds the backups.
+    /// The folder or bucket URL that holds the backups.
     pub(crate) source: Option<String>,
-    /// Which backup; by default, the newest.
+    /// The number of the backup to use. The default is the newest.
     #[arg(long, value_name = "NUMBER")]
     pub(crate) backup: Option<u64>,
-    /// Only restore into a temporary folder, and verify it there. This disturbs no node.
+    /// Only verify the backup, by restoring it into a temporary folder. Running nodes are not
+    /// affected.
     #[arg(long)]
     pub(crate) check: bool,
     /// Only list the backups.
@@ -126,20 +129,21 @@ pub(crate) struct Restore {
 
 #[derive(Debug, Args)]
 pub(crate) struct Mount {
-    /// The directory.
+    /// The empty directory to mount the zone on.
     pub(crate) directory: PathBuf,
-    /// Refuse every change.
+    /// Reject all changes.
     #[arg(long)]
     read_only: bool,
-    /// Let the kernel gather writes: faster for many small ones, and only for a zone that
-    /// nobody changes past the mount meanwhile.
+    /// Let the kernel cache and combine writes. This speeds up many small writes, but is safe only
+    /// if the zone is changed solely through this mount.
     #[arg(long)]
     write_cache: bool,
-    /// Among whom locks hold that programs take with flock and fcntl: all who use the zone through
-    /// mounts, or those who use this one, which is faster.
+    /// The scope of flock and fcntl locks: all mounts of the zone (zone), or only this mount
+    /// (mount), which is faster.
     #[arg(long, value_name = "AMONG", value_parser = ["zone", "mount"])]
     locks: Option<String>,
-    /// Act for a principal, user:ID or agent:ID, in the operation log.
+    /// Record changes in the operation log as made on behalf of this principal, user:ID or
+    /// agent:ID.
     #[arg(
         long = "as",
         value_name = "PRINCIPAL",
@@ -150,22 +154,22 @@ pub(crate) struct Mount {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigCommand {
-    /// Print every setting in effect, where it comes from and what it is for.
+    /// Print every setting with its effective value, its source and a description.
     Show {
-        /// As JSON.
+        /// Print JSON.
         #[arg(long)]
         json: bool,
     },
-    /// Say whether a node could work with it: opens each store, and times a round trip.
+    /// Check that a node can use the configuration, by opening each store and timing a round trip.
     Check,
 }
 
 impl Cli {
-    /// Where settings come from.
+    /// Collects the sources of settings.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for a `--set` without an equals sign.
+    /// Returns `InvalidArgument` if a `--set` has no equals sign.
     pub(crate) fn sources(&self) -> Result<Sources> {
         Ok(Sources {
             file: self.config.clone(),
@@ -206,8 +210,7 @@ impl Cli {
             .filter_map(|(name, flag, value)| Some(Ok((name.to_owned(), value?, flag.to_owned()))));
         let set = self.set.iter().map(|pair| {
             let (name, value) = pair.split_once('=').ok_or_else(|| {
-                Error::invalid("--set takes a name, an equals sign and a value")
-                    .with("given", pair.escape_debug())
+                Error::invalid("--set expects NAME=VALUE").with("given", pair.escape_debug())
             })?;
             Ok((
                 name.trim().to_owned(),
@@ -219,13 +222,13 @@ impl Cli {
     }
 }
 
-/// What a flag without a value sets, if it is there.
+/// Returns the setting's value for a boolean flag, or `None` if the flag is absent.
 fn switch(given: bool) -> Option<String> {
     given.then(|| "true".to_owned())
 }
 
-/// The `NEXUS_*` variables. A value that is not UTF-8 is no value of any setting; it is
-/// refused by whoever reads it.
+/// Returns the `NEXUS_*` variables. A value that is not UTF-8 is converted lossily, and left for
+/// the setting's parser to reject.
 fn environment() -> Vec<(String, String)> {
     let ours = std::env::vars_os().filter_map(|(name, value)| {
         let name = name

@@ -1,4 +1,4 @@
-//! What is said of an import: while it goes on, and at its end.
+//! Prints the progress and the final summary of `nexus-node import-zone`.
 
 use std::io::{IsTerminal, Write};
 use std::path::Path;
@@ -6,9 +6,9 @@ use std::path::Path;
 use nexus_fs::Imported;
 use serde_json::json;
 
-/// A line on the terminal that tells how far an import is.
+/// A progress line for an import, shown on the terminal.
 pub(crate) struct Line {
-    /// None when nobody watches.
+    /// The size of the archive, or `None` if standard error is not a terminal.
     total: Option<u64>,
     percent: u64,
 }
@@ -28,12 +28,12 @@ impl Line {
         let percent = bytes.saturating_mul(100) / total;
         if percent > self.percent {
             self.percent = percent;
-            // Whether it is seen does not matter to the import.
+            // A failure to show progress must not stop the import.
             let _ = write!(std::io::stderr(), "\rimporting {percent:>3} %");
         }
     }
 
-    /// Takes the line away.
+    /// Clears the progress line.
     pub(crate) fn end(&self) {
         if self.percent > 0 {
             let _ = write!(std::io::stderr(), "\r{:18}\r", "");
@@ -41,7 +41,7 @@ impl Line {
     }
 }
 
-/// What was imported.
+/// Formats the summary of a finished import.
 pub(crate) fn text(imported: &Imported, as_json: bool) -> String {
     let Imported {
         header,
@@ -67,7 +67,7 @@ pub(crate) fn text(imported: &Imported, as_json: bool) -> String {
     }
     let missing = match missing_blobs {
         0 => String::new(),
-        _ => format!("warning: damaged blobs that the archive lacks: {missing_blobs}\n"),
+        _ => format!("warning: damaged blobs that are missing from the archive: {missing_blobs}\n"),
     };
     format!(
         "imported zone {} at revision {}: {} rows, {blobs} blobs, {} bytes\n{missing}start a node on it, then check it with `nexus verify`\n",

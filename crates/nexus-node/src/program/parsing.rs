@@ -1,11 +1,13 @@
-//! The node as the parser of one document, for the node that started it.
+//! The hidden mode in which `nexus-node` runs as a resource-limited child process and parses one
+//! document for its parent node.
 
 use std::process::ExitCode;
 
 use nexus_knowledge::{PARSE_COMMAND, PARSER_BYTES_MAX, PARSER_TIME_MAX, parse_standard_input};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// It can open no file or socket, write none, and leave no core. The limit on time ends it if the node is killed.
+/// The parser's resource limits. It cannot open files or sockets, write to files or dump core. The
+/// CPU limit ends it if the parent node is killed.
 const LIMITS: [(Resource, u64); 5] = [
     (Resource::Data, PARSER_BYTES_MAX),
     (Resource::Cpu, PARSER_TIME_MAX.as_secs() + 1),
@@ -31,7 +33,7 @@ pub(crate) fn if_asked() -> Option<ExitCode> {
             },
         )
     };
-    // Writers come first.
+    // Lower the priority, so that parsing does not slow down writes.
     let _ = rustix::process::nice(10);
     Some(match LIMITS.into_iter().try_for_each(limit) {
         Ok(()) => parse_standard_input(&arguments.next().unwrap_or_default().to_string_lossy()),

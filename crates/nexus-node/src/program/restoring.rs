@@ -1,4 +1,4 @@
-//! `nexus-node restore`.
+//! Implements `nexus-node restore`, which lists, checks and restores backups.
 
 use nexus_api::BackupInfo;
 use nexus_api::time::format_rfc3339;
@@ -29,12 +29,14 @@ pub(crate) async fn run(config: &Config, command: Restore) -> Result<()> {
     })?;
     let is_sound = done.zones.iter().all(|zone| zone.problems.is_empty());
     match (is_sound && done.backup.problems.is_empty(), command.check) {
-        (false, true) => Err(Error::corrupt("the backup has the problems above")),
+        (false, true) => Err(Error::corrupt("the backup has the problems listed above")),
         (false, false) => Err(Error::corrupt(
-            "the restore is finished and a node can be started, but the backup had the problems above",
+            "the restore finished and a node can be started, but the backup had the \
+             problems listed above",
         )),
         (true, false) if !command.json => print(
-            "start a node on this data folder, or begin a cluster with `nexus-node cluster init`\n",
+            "start a node on this data folder, or create a cluster with `nexus-node \
+             cluster init`\n",
         ),
         (true, _) => Ok(()),
     }

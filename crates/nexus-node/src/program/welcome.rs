@@ -1,13 +1,13 @@
-//! What a node says to whoever starts it.
+//! The text that a node prints when it starts. Programs parse these lines, so they must not change.
 
 use nexus_service_api::CreatedKey;
 
 use crate::RunningNode;
 
-/// Where the `nexus` command looks when it is not told.
+/// The URL that the `nexus` command uses by default.
 const USUAL_URL: &str = "http://127.0.0.1:2026";
 
-/// Where it listens and, at the first start, the admin key and what to try.
+/// Returns the node's URL and, on the first start, the admin key and some commands to try.
 pub(crate) fn text(node: &RunningNode) -> String {
     let url = node.url();
     let mut listening = format!("listening on {url}\n");
@@ -35,7 +35,8 @@ pub(crate) fn text(node: &RunningNode) -> String {
     )
 }
 
-/// What it takes to have `nexus` where the node was built and not installed: `cargo run -p nexus-node` builds the node alone.
+/// Returns the shell commands that make `nexus` available if the node runs from Cargo's target
+/// folder. `cargo run -p nexus-node` builds only the node.
 fn way_to_the_command() -> Option<String> {
     let node = std::env::current_exe().ok()?;
     let folder = node.parent()?;
@@ -53,7 +54,7 @@ fn way_to_the_command() -> Option<String> {
     ))
 }
 
-/// The one time a secret is shown.
+/// Formats a new admin key. This is the only time that its secret is shown.
 pub(crate) fn admin_key(key: &CreatedKey) -> String {
     format!(
         "admin key: {}\n  keep it: only a hash of it is stored, and it is not shown again.\n  \

@@ -1,4 +1,5 @@
-//! How a data folder becomes that of a cluster's member, and where it keeps the member's credentials.
+//! Converts a data folder into a cluster member's folder, and stores the member's credentials in
+//! it.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -9,25 +10,35 @@ use nexus_kernel::{Error, Result};
 use super::{DataFolder, restoring, unwritable};
 use crate::folders::write_durably;
 
-/// The folder, inside the data folder, for the cluster's own files.
+/// The subfolder of the data folder that holds the cluster's files.
 pub const CLUSTER: &str = "cluster";
 const CREDENTIALS: &str = "credentials";
 
-/// Reads what [`finish`] has stored.
+/// Reads the credentials that [`finish`] stored.
 pub fn read_credentials(data: &Path) -> Result<Vec<u8>> {
     fs::read(data.join(CLUSTER).join(CREDENTIALS)).map_err(|error| {
         let message = match error.kind() {
-            ErrorKind::NotFound => "this data folder is no member's; name one with --data, or begin with `nexus-node cluster init`",
-            _ => "the credentials of this member cannot be read; be the user that the node runs as",
+            ErrorKind::NotFound => {
+                "this data folder does not belong to a cluster member; specify a member's \
+                 folder with --data, or create a cluster with `nexus-node cluster init`"
+            }
+            _ => {
+                "cannot read this member's credentials; run the command as the same user as \
+                 the node"
+            }
         };
-        Error::invalid(message).with("folder", data.display()).with("cause", error)
+        Error::invalid(message)
+            .with("folder", data.display())
+            .with("cause", error)
     })
 }
 
-/// Locks a folder that is no member's yet, and removes what an earlier attempt has left.
+/// Locks a folder that does not yet belong to a member, and removes anything left by an earlier
+/// attempt.
 pub fn prepare(data: &Path) -> Result<DataFolder> {
     if DataFolder::is_of_member(data) {
-        let message = "this data folder is a member's already; start the node, or name a new folder with --data";
+        let message = "this data folder already belongs to a cluster member; start the node, or specify \
+             a new folder with --data";
         return Err(Error::conflict(message).with("folder", data.display()));
     }
     let (folder, own) = (DataFolder::open(data)?, data.join(CLUSTER));
@@ -39,7 +50,8 @@ pub fn prepare(data: &Path) -> Result<DataFolder> {
     Ok(folder)
 }
 
-/// The last step: before it, the folder is still that of a single node.
+/// Stores the credentials and marks the folder as a member's. Until this final step, the folder
+/// still belongs to a standalone node.
 pub fn finish(folder: &DataFolder, credentials: &[u8]) -> Result<()> {
     let own = folder.path().join(CLUSTER);
     write_durably(&own, CREDENTIALS, credentials)

@@ -9,10 +9,10 @@ use nexus_kernel::{Error, Result};
 use super::unusable;
 use crate::folders::write_durably;
 
-/// In the data folder while a restore is unfinished. It names the backup.
+/// The marker file, which exists while a restore is unfinished and identifies the backup.
 const UNFINISHED: &str = "RESTORING";
 
-/// Refuses a data folder that has only a part of a backup.
+/// Rejects a data folder that contains a partially restored backup.
 pub fn check_finished(folder: &Path) -> Result<()> {
     match unfinished(folder)? {
         None => Ok(()),
@@ -23,7 +23,7 @@ pub fn check_finished(folder: &Path) -> Result<()> {
     }
 }
 
-/// The mark of the backup that is being restored, if there is one.
+/// Returns the marker of the backup that is being restored, if there is one.
 pub fn unfinished(folder: &Path) -> Result<Option<String>> {
     match fs::read_to_string(folder.join(UNFINISHED)) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
@@ -31,7 +31,7 @@ pub fn unfinished(folder: &Path) -> Result<Option<String>> {
     }
 }
 
-/// Durably writes the mark, or removes it.
+/// Durably writes the marker, or removes it if `mark` is `None`.
 pub fn set_unfinished(folder: &Path, mark: Option<&str>) -> Result<()> {
     let set = match mark {
         Some(mark) => write_durably(folder, UNFINISHED, mark.as_bytes()),

@@ -1,4 +1,5 @@
-//! What becomes of a run: it waits for its time, is queued behind its group, runs, and ends.
+//! The state transitions of a workflow execution: it waits for its start time, queues behind its
+//! concurrency group, runs and finishes.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -17,7 +18,7 @@ use crate::workflows::definition::{ARRIVALS, BURST_MAX, Definition, Policy};
 use crate::workflows::run::{ENDED, Failure, OPEN, RUNS, Run, entry, steps_of};
 use crate::workflows::runner::Outcome;
 
-/// A run with so many workflows among its causes is refused.
+/// An execution is refused if its chain of causes contains this many workflows.
 const DEPTH_MAX: usize = 8;
 const BURST_PATHS_MAX: usize = 100;
 const BURST_PATH_BYTES_MAX: usize = 500;
@@ -39,7 +40,8 @@ impl Engine {
         }
     }
 
-    /// Takes a run on if its condition holds. One that was asked for has a number either way.
+    /// Admits an execution if the workflow's condition is true. An explicitly requested execution
+    /// gets an id even if it is refused.
     fn offer(&mut self, mut run: Run, was_asked_for: bool) -> Option<u64> {
         let enabled = self.enabled(&run)?;
         let (workflow, id) = (&enabled.definition, self.progress.made + 1);
@@ -52,14 +54,15 @@ impl Engine {
             });
         let refusal = match holds {
             Ok(false) if !was_asked_for => return None,
-            Ok(false) => Some("its `if` does not hold".to_owned()),
+            Ok(false) => Some("the workflow's `if` condition is false".to_owned()),
             Ok(true) if run.causes.len() >= DEPTH_MAX => Some(format!(
-                "workflows have started each other {DEPTH_MAX} times in a row, which looks like a circle: {}",
+                "workflows triggered each other {DEPTH_MAX} times in a row, which \
+                 suggests a cycle: {}",
                 run.chain().join(" > ")
             )),
-            // Only the ends of other runs come to this.
+            // Only executions that are triggered by other executions can reach this limit.
             Ok(true) if self.open.len() >= 2 * OPEN_MAX => {
-                Some("too many runs of this zone had not ended".to_owned())
+                Some("the zone had too many unfinished workflow executions".to_owned())
             }
             Ok(true) => None,
             Err(why) => Some(beginning(&why.to_string(), REASON_BYTES_MAX).to_owned()),
@@ -87,7 +90,8 @@ impl Engine {
         Some(id)
     }
 
-    /// Adds a change to the run that waits for the end of its burst; if there is none, makes this one such a run.
+    /// Adds a change to the execution that is waiting for the same burst to end, and returns its
+    /// id. If there is none, `new` becomes the waiting execution.
     fn gather(&mut self, new: &mut Run, workflow: &Definition) -> Option<u64> {
         let (files, path) = (&workflow.source.on.files, new.event.get("path")?.clone());
         let pause = files.debounce.or(files.settle)?.0;
@@ -131,14 +135,14 @@ impl Engine {
         Some(id)
     }
 
-    /// Its time has come.
+    /// Handles an execution whose timer has expired.
     pub(super) async fn wake(&mut self, id: u64) {
         let Some(run) = self.open.get(&id) else {
             return;
         };
         let (unsettled, latest) = (self.unsettled(run).await, later(run.created, BURST_MAX));
         let (run, now) = (
-            self.open.get_mut(&id).expect("it is open"),
+            self.open.get_mut(&id).expect("the execution is open"),
             self.ground.now(),
         );
         match unsettled {
@@ -147,7 +151,7 @@ impl Engine {
                 return self.end(
                     id,
                     RunState::Cancelled,
-                    Some("its file went before it had settled".into()),
+                    Some("the file was removed before the `settle` period ended".into()),
                 );
             }
             _ => {}
@@ -160,7 +164,7 @@ impl Engine {
         }
     }
 
-    /// How much longer a file that has arrived has to settle, since somebody has it open to write it.
+    /// Returns how much longer the execution must wait because a writer still has its file open.
     async fn unsettled(&self, run: &Run) -> Result<Option<Duration>> {
         let has_arrived = ARRIVALS
             .iter()
@@ -187,7 +191,7 @@ impl Engine {
         };
         let (workflow, run) = (
             &enabled.definition,
-            self.open.get_mut(&id).expect("it is open"),
+            self.open.get_mut(&id).expect("the execution is open"),
         );
         (run.state, run.due, run.queued) = (RunState::Queued, None, self.ground.now());
         run.burst
@@ -212,13 +216,17 @@ impl Engine {
                 return self.end(
                     id,
                     RunState::Refused,
-                    Some(format!("run {other} of its group had not ended")),
+                    Some(format!(
+                        "execution {other} in the same concurrency group had not finished"
+                    )),
                 );
             }
             self.end(
                 other,
                 RunState::Cancelled,
-                Some(format!("run {id} of its group took its place")),
+                Some(format!(
+                    "superseded by execution {id} in the same concurrency group"
+                )),
             );
         }
         if self.queue.join(id, &self.open[&id]) {
@@ -226,7 +234,7 @@ impl Engine {
         }
     }
 
-    /// It is its turn.
+    /// Marks an execution that was taken from the ready queue as running.
     pub(super) fn begin(&mut self, id: u64) -> Option<Arc<Enabled>> {
         let enabled = self.enabled(&self.open[&id]);
         if enabled.is_none() {
@@ -242,7 +250,7 @@ impl Engine {
         &mut self,
         back: Result<(Id, (u64, Outcome)), JoinError>,
     ) -> Result<()> {
-        // Of a run that was cancelled, and may be at work anew.
+        // Ignore the result of a cancelled task; its execution may be running again in a new task.
         let Some((_, (id, outcome))) = back
             .ok()
             .filter(|(task, (id, _))| self.at_work.get(id).is_some_and(|own| own.id() == *task))
@@ -251,7 +259,7 @@ impl Engine {
         };
         self.at_work.remove(&id);
         let (run, now) = (
-            self.open.get_mut(&id).expect("who is at work is open"),
+            self.open.get_mut(&id).expect("a running execution is open"),
             self.ground.now(),
         );
         self.queue.stopped(run);
@@ -317,7 +325,8 @@ impl Engine {
             tracing::warn!(
                 run = id,
                 workflow = run.workflow,
-                "a run did not succeed; `nexus workflow show` tells why"
+                "a workflow execution did not succeed; `nexus workflows show` shows the \
+                 reason"
             );
         }
         self.edits.remove(&entry(OPEN, id));
@@ -339,10 +348,10 @@ impl Engine {
                 return Ok(id);
             }
         }
-        // The other half is for what cannot be asked for again.
+        // The other half of the capacity is reserved for triggers that cannot be repeated.
         if self.open.len() >= OPEN_MAX / 2 {
             return Err(Error::limit(
-                "too many runs of this zone have not ended; wait, or cancel some",
+                "the zone has too many unfinished workflow executions; wait, or cancel some",
             ));
         }
         let id = self
@@ -357,12 +366,12 @@ impl Engine {
 
     pub(super) fn cancel(&mut self, id: u64, actor: &str) -> Result<u64> {
         if !self.open.contains_key(&id) {
-            return Err(Error::conflict("this run has ended already"));
+            return Err(Error::conflict("the execution has already finished"));
         }
         self.end(
             id,
             RunState::Cancelled,
-            Some(format!("{actor} cancelled it")),
+            Some(format!("cancelled by {actor}")),
         );
         Ok(id)
     }
@@ -382,7 +391,7 @@ impl Engine {
             (run.state, run.ended.take())
         else {
             return Err(Error::conflict(
-                "only a run that has failed or was cancelled goes on",
+                "only a failed or cancelled execution can be retried",
             ));
         };
         let enabled = self
@@ -402,11 +411,11 @@ impl Engine {
         Ok(id)
     }
 
-    /// Removes all that the journal has of these runs. Those that are gone already are skipped.
+    /// Deletes the records of these executions, skipping any that no longer exist.
     pub(super) async fn delete(&mut self, ids: Vec<u64>) -> Result<u64> {
         if let Some(id) = ids.iter().find(|id| self.open.contains_key(id)) {
             return Err(Error::conflict(format!(
-                "run {id} has not ended; cancel it first"
+                "execution {id} has not finished; cancel it first"
             )));
         }
         for id in ids {
@@ -431,7 +440,7 @@ impl Engine {
             .iter()
             .filter(|(_, run)| self.enabled(run).is_none());
         self.orphans = orphans.map(|(id, _)| *id).collect();
-        // Those at work are taken first.
+        // Running executions sort last, so they are popped first.
         self.orphans.sort_by_key(|id| self.at_work.contains_key(id));
     }
 
@@ -456,9 +465,10 @@ impl Engine {
     }
 }
 
-const DISABLED: &str = "its workflow was disabled, or enabled with another key";
+const DISABLED: &str = "the workflow was disabled, or was enabled again with a different API key";
 
-/// Unless the workflow says otherwise, runs about one file are in order, and so are those of bursts and of a schedule.
+/// Returns an execution's concurrency group. Unless the workflow sets `concurrency`, executions for
+/// the same file run in order, as do debounced executions and scheduled executions.
 fn group_of(id: u64, run: &Run, workflow: &Definition) -> Result<Option<String>> {
     let whole = || Some(workflow.path.clone());
     Ok(

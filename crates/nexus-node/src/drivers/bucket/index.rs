@@ -1,7 +1,8 @@
-//! The file that says which blob is in which pack, and which owner record is this data folder's.
+//! Opens a bucket's index file, which maps blobs to packs and identifies this data folder's owner
+//! record in the bucket.
 //!
-//! It lies in the data folder and not in the cache, so that a copy of the folder has the index that goes
-//! with its metadata, and so that the cache can be lost.
+//! The index is in the data folder rather than the cache. A copy of the folder therefore has the
+//! index that matches its metadata, and the cache can safely be lost.
 
 use std::fs::{self, File};
 use std::io;
@@ -16,15 +17,16 @@ use nexus_kernel::{Error, Result};
 use super::cache_folder;
 use crate::drivers::Opening;
 
-/// Memory for the pages of the index.
+/// The size of the index's page cache.
 const CACHE_BYTES: usize = 16 << 20;
 
-/// Whether there is an index for the cache of this name.
+/// Returns whether an index exists for the cache named `cache`.
 pub(super) fn exists(from: &Opening<'_>, cache: &str) -> bool {
     in_data_folder(from, cache).exists() || in_cache(from, cache).exists()
 }
 
-/// Opens the index for the cache of this name. Also returns what tells its file from a copy.
+/// Opens the index for the cache named `cache`. Also returns an identity that distinguishes the
+/// file from copies of it.
 pub(super) async fn open(from: &Opening<'_>, cache: &str) -> Result<(Arc<RedbMetastore>, String)> {
     let open = |path: &Path| {
         let mut config = RedbConfig::new(path);
@@ -37,7 +39,7 @@ pub(super) async fn open(from: &Opening<'_>, cache: &str) -> Result<(Arc<RedbMet
         return Ok((open(&cached)?, String::new()));
     }
     if !path.exists() && cached.exists() {
-        // Opening recovers the file from a crash, and fails while another node uses it.
+        // Opening the file recovers it after a crash, and fails if another node is using it.
         open(&cached)?.close().await?;
         move_file(&cached, &path).map_err(|error| unusable(&path, error))?;
     }
@@ -51,12 +53,13 @@ fn in_data_folder(from: &Opening<'_>, cache: &str) -> PathBuf {
     from.folder.join(format!("{name}.redb"))
 }
 
-/// Where earlier versions kept the index, and where a read-only node builds its own.
+/// Returns the path where earlier versions kept the index, and where a read-only node builds its
+/// own.
 fn in_cache(from: &Opening<'_>, cache: &str) -> PathBuf {
     cache_folder(from, cache).join("packs.redb")
 }
 
-/// Durably, and also to another disk.
+/// Moves a file durably, even to another filesystem.
 fn move_file(from: &Path, to: &Path) -> io::Result<()> {
     let draft = to.with_extension("new");
     fs::copy(from, &draft)?;
@@ -68,7 +71,8 @@ fn move_file(from: &Path, to: &Path) -> io::Result<()> {
     fs::remove_file(from)
 }
 
-/// The inode number and, since those are reused, the time of creation. Device numbers change with a reboot.
+/// Identifies a file by its inode number and, because inode numbers are reused, its creation time.
+/// The device number is omitted because it can change on reboot.
 fn identity(path: &Path) -> io::Result<String> {
     let file = fs::metadata(path)?;
     let created = file.created().unwrap_or(UNIX_EPOCH);
@@ -77,7 +81,9 @@ fn identity(path: &Path) -> io::Result<String> {
 }
 
 fn unusable(path: &Path, error: io::Error) -> Error {
-    Error::unavailable("the index of the bucket cannot be used; check the disk of the data folder")
-        .with("file", path.display())
-        .with("cause", error)
+    Error::unavailable(
+        "cannot access the bucket's index file; check the disk that holds the data folder",
+    )
+    .with("file", path.display())
+    .with("cause", error)
 }
