@@ -52,7 +52,7 @@ impl GuardedClient {
 
     fn target(&self, url: &str) -> Result<Target> {
         let malformed =
-            || Error::invalid("this is no address of HTTP; one is like https://example.com/hook");
+            || Error::invalid("invalid URL; expected, for example, https://example.com/hook");
         let url = Url::parse(url).map_err(|why| malformed().with("cause", why))?;
         let ("http" | "https", Some(host), Some(port)) =
             (url.scheme(), url.host(), url.port_or_known_default())

@@ -7,7 +7,7 @@ use nexus_kernel::Error;
 
 /// The error with which the resolver reports a forbidden host through reqwest.
 #[derive(Debug, thiserror::Error)]
-#[error("no address of this name is allowed")]
+#[error("none of the addresses of this host is allowed")]
 pub(crate) struct Refusal;
 
 pub(crate) fn refused(place: &str) -> Error {

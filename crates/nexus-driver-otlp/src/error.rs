@@ -6,8 +6,10 @@ use nexus_kernel::Error;
 use opentelemetry_otlp::ExporterBuildError;
 
 pub(crate) fn invalid_url(cause: impl Display) -> Error {
-    Error::invalid("`traces.endpoint` is no address; write one like http://localhost:4318")
-        .with("cause", cause)
+    Error::invalid(
+        "`traces.endpoint` is not a valid URL; expected, for example, http://localhost:4318",
+    )
+    .with("cause", cause)
 }
 
 pub(crate) fn no_client(cause: reqwest::Error) -> Error {

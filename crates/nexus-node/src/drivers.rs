@@ -1,5 +1,4 @@
-//! Lists the drivers in this build, and opens the stores that a configuration names. No other
-//! module of the node refers to driver crates.
+//! Lists the drivers in this build, and opens the stores that a configuration names.
 //!
 //! To add a driver, add a feature in `Cargo.toml`, an entry in [`KNOWN`], a match arm in
 //! [`Opening`], and a module beside `redb` that opens the store.
