@@ -4,7 +4,7 @@
 use nexus_fs::{At, Session};
 use nexus_service_api::Action;
 
-use crate::ground::administers;
+use crate::context::administers;
 
 /// The placeholder for a workflow that the caller may not read. Replacing the entry instead of
 /// removing it preserves the length of the chain, which is used to stop cycles.

@@ -5,7 +5,7 @@ use nexus_fs::{Change, ChangeKind, Record};
 use nexus_kernel::{Error, Result};
 use serde_json::{Value, json};
 
-use crate::ground::rfc3339;
+use crate::context::rfc3339;
 use crate::yaml::unknown;
 
 pub(crate) fn kinds(names: &[String]) -> Result<Vec<ChangeKind>> {

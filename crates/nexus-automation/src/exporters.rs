@@ -13,9 +13,9 @@ use nexus_services::register::{Register, Registered, check_label};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use crate::ground::{Ground, encode, read_entry};
-use crate::sealing::{Stored, open_register};
-use crate::subscription::{Events, Position, Status, Subscribed, Tasks, taken};
+use crate::context::{ZoneContext, encode, read_entry};
+use crate::sealing::{StoredSecret, open_register};
+use crate::subscription::{Events, Position, Status, SubscriptionSpec, Tasks, taken};
 
 const EXPORTERS_MAX: usize = 16;
 /// The maximum number of messages in one published batch.
@@ -24,11 +24,11 @@ const MESSAGES_MAX: usize = 256;
 #[derive(Clone, Serialize, Deserialize)]
 struct Exporter {
     #[serde(flatten)]
-    of: Subscribed,
+    of: SubscriptionSpec,
     /// The full URL, including its password or token, encrypted. If this is set, the URL in `of`
     /// has no credentials.
     #[serde(skip_serializing_if = "Option::is_none")]
-    login: Option<Stored>,
+    login: Option<StoredSecret>,
 }
 
 impl Registered for Exporter {
@@ -42,17 +42,17 @@ impl Registered for Exporter {
 /// The exporters of a zone. Only administrators can manage them.
 #[derive(nexus_macros::SendSync)]
 pub struct Exporters {
-    ground: Arc<Ground>,
+    context: Arc<ZoneContext>,
     all: Register<Exporter>,
     tasks: Tasks,
 }
 
 #[compile_once]
 impl Exporters {
-    pub(crate) async fn open(ground: &Arc<Ground>) -> Result<Self> {
+    pub(crate) async fn open(context: &Arc<ZoneContext>) -> Result<Self> {
         Ok(Self {
-            ground: Arc::clone(ground),
-            all: open_register(ground, Exporter::reseal).await?,
+            context: Arc::clone(context),
+            all: open_register(context, Exporter::reseal).await?,
             tasks: Tasks::default(),
         })
     }
@@ -68,12 +68,12 @@ impl Exporters {
     }
 
     fn follow(&self, name: &str, exporter: Arc<Exporter>) {
-        let ground = Arc::clone(&self.ground);
-        self.tasks.start(name, move |shift| {
-            let (ground, exporter) = (Arc::clone(&ground), Arc::clone(&exporter));
+        let context = Arc::clone(&self.context);
+        self.tasks.start(name, move |control| {
+            let (context, exporter) = (Arc::clone(&context), Arc::clone(&exporter));
             async move {
-                let exporting = export(&ground, &exporter, &shift.status);
-                shift
+                let exporting = export(&context, &exporter, &control.status);
+                control
                     .stop
                     .run_until_cancelled(exporting)
                     .await
@@ -86,22 +86,22 @@ impl Exporters {
     pub async fn create(&self, files: &Session, ask: CreateExporter) -> Result<Subscription> {
         files.check_administers().await?;
         check_label(Exporter::NOUN, &ask.name)?;
-        let subscribed = Subscribed {
-            id: self.ground.random_id(),
+        let subscribed = SubscriptionSpec {
+            id: self.context.random_id(),
             url: ask.url.trim().to_owned(),
             paths: ask.paths,
             kinds: ask.kinds,
             actor: ask.actor,
-            owner: self.ground.owner(files)?,
+            owner: self.context.owner(files)?,
             since: ask.after.unwrap_or(files.revision().await?).0,
         };
         subscribed.check(files).await?;
-        connect(&self.ground, &subscribed.url).await?;
+        connect(&self.context, &subscribed.url).await?;
         let mut exporter = Exporter {
             of: subscribed,
             login: None,
         };
-        exporter.reseal(&self.ground);
+        exporter.reseal(&self.context);
         let new = || match self.all.all() {
             all if all.contains_key(&ask.name) => Err(taken(Exporter::NOUN, &ask.name)),
             all if all.len() >= EXPORTERS_MAX => Err(Error::limit(
@@ -111,18 +111,18 @@ impl Exporters {
         };
         let exporter = self.all.put(files.context(), &ask.name, new).await?;
         self.follow(&ask.name, Arc::clone(&exporter));
-        Ok(exporter.of.told(&ask.name, Status::default()))
+        Ok(exporter.of.to_api(&ask.name, Status::default()))
     }
 
     /// Lists the exporters of the zone.
     pub async fn list(&self, files: &Session) -> Result<ExporterList> {
         files.check_administers().await?;
         let all = self.all.all();
-        let told = all
+        let result = all
             .iter()
-            .map(|(name, one)| one.of.told(name, self.tasks.status(name)));
+            .map(|(name, one)| one.of.to_api(name, self.tasks.status(name)));
         Ok(ExporterList {
-            exporters: told.collect(),
+            exporters: result.collect(),
         })
     }
 
@@ -134,24 +134,24 @@ impl Exporters {
         self.tasks.stop(name).await;
         let mut edits = JournalEdits::default();
         edits.remove(&exporter.entry());
-        self.ground
+        self.context
             .zone
             .journal()
             .commit(edits, Durability::Relaxed)
             .await?;
-        Ok(exporter.of.told(name, status))
+        Ok(exporter.of.to_api(name, status))
     }
 }
 
 impl Exporter {
-    fn reseal(&mut self, ground: &Ground) -> bool {
+    fn reseal(&mut self, context: &ZoneContext) -> bool {
         if let Some(login) = &mut self.login {
-            return login.reseal(ground, &self.of.id);
+            return login.reseal(context, &self.of.id);
         }
         let public = self.of.public_url();
-        if ground.vault.can_seal() && public != self.of.url {
+        if context.vault.can_seal() && public != self.of.url {
             let url = std::mem::replace(&mut self.of.url, public);
-            self.login = Some(Stored::new(ground, &self.of.id, &url));
+            self.login = Some(StoredSecret::new(context, &self.of.id, &url));
         }
         self.login.is_some()
     }
@@ -162,8 +162,8 @@ impl Exporter {
     }
 }
 
-async fn connect(ground: &Ground, url: &str) -> Result<Arc<dyn Topic>> {
-    let brokers = ground.means.brokers.as_ref().ok_or_else(|| {
+async fn connect(context: &ZoneContext, url: &str) -> Result<Arc<dyn Topic>> {
+    let brokers = context.means.brokers.as_ref().ok_or_else(|| {
         Error::unsupported(
             "no message broker is allowed on this node; add one to the setting \
              `outbound.brokers`",
@@ -172,15 +172,19 @@ async fn connect(ground: &Ground, url: &str) -> Result<Arc<dyn Topic>> {
     brokers.connect(url).await
 }
 
-async fn export(ground: &Arc<Ground>, exporter: &Exporter, status: &Mutex<Status>) -> Result<()> {
-    let (journal, of) = (ground.zone.journal(), &exporter.of);
+async fn export(
+    context: &Arc<ZoneContext>,
+    exporter: &Exporter,
+    status: &Mutex<Status>,
+) -> Result<()> {
+    let (journal, of) = (context.zone.journal(), &exporter.of);
     let stored = read_entry(&journal, &exporter.entry()).await?;
     let mut stored = stored.unwrap_or(Position::after(of.since));
     status.lock().revision = Some(stored.revision());
     let login = exporter.login.as_ref();
-    let url = login.map(|login| login.open(ground, &of.id)).transpose()?;
-    let topic = connect(ground, url.as_ref().unwrap_or(&of.url)).await?;
-    let mut events = Events::open(ground, of, stored, status).await?;
+    let url = login.map(|login| login.open(context, &of.id)).transpose()?;
+    let topic = connect(context, url.as_ref().unwrap_or(&of.url)).await?;
+    let mut events = Events::open(context, of, stored, status).await?;
     loop {
         let (position, has_sent) = match events.fill(Duration::from_secs(5)).await? {
             Some(idle) => (idle, false),

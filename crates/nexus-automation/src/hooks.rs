@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::ground::Ground;
+use crate::context::ZoneContext;
 use crate::sealing::open_register;
 use crate::signing::Secret;
 use crate::subscription::taken;
@@ -42,12 +42,12 @@ struct Rule {
 }
 
 #[derive(Clone, Serialize, Deserialize)]
-struct Added {
+struct HookRegistration {
     rule: Rule,
     endpoint: Endpoint,
 }
 
-impl Registered for Added {
+impl Registered for HookRegistration {
     const SERVICE: Service = Service {
         name: "hooks",
         secret: true,
@@ -58,37 +58,37 @@ impl Registered for Added {
 /// The hooks and plugins of a zone. Only administrators can add or remove them.
 #[derive(nexus_macros::SendSync)]
 pub struct Hooks {
-    ground: Arc<Ground>,
-    added: Register<Added>,
+    context: Arc<ZoneContext>,
+    added: Register<HookRegistration>,
     installed: Register<Installed>,
     plugins: Mutex<plugins::Loaded>,
     table: Arc<Table>,
-    telling: Mutex<Option<AbortOnDropHandle<()>>>,
+    after_task: Mutex<Option<AbortOnDropHandle<()>>>,
     /// Held from the change of a stored registration until the hook table reflects that change.
     changing: tokio::sync::Mutex<()>,
 }
 
 #[compile_once]
 impl Hooks {
-    pub(crate) async fn open(ground: &Arc<Ground>) -> Result<Self> {
-        let (settings, (table, telling)) = (ground.zone.settings(), Table::new(&ground.means));
+    pub(crate) async fn open(context: &Arc<ZoneContext>) -> Result<Self> {
+        let (settings, (table, after_task)) = (context.zone.settings(), Table::new(&context.means));
         let hooks = Self {
-            ground: Arc::clone(ground),
-            added: open_register(ground, |added: &mut Added, ground| {
-                added.endpoint.reseal(ground)
+            context: Arc::clone(context),
+            added: open_register(context, |added: &mut HookRegistration, context| {
+                added.endpoint.reseal(context)
             })
             .await?,
             installed: Register::open(&*settings).await?,
             plugins: Mutex::default(),
             table,
-            telling: Mutex::new(Some(AbortOnDropHandle::new(tokio::spawn(telling)))),
+            after_task: Mutex::new(Some(AbortOnDropHandle::new(tokio::spawn(after_task)))),
             changing: tokio::sync::Mutex::default(),
         };
         for (name, added) in hooks.added.all().iter() {
             hooks.table.replace(name, vec![hooks.hook(name, added)?]);
         }
         hooks.load_plugins().await?;
-        ground.zone.intercept(hooks.table.clone())?;
+        context.zone.intercept(hooks.table.clone())?;
         Ok(hooks)
     }
 
@@ -99,7 +99,9 @@ impl Hooks {
     ///
     /// Returns `Unsupported` if the zone has a read hook, and any error from the underlying stores.
     pub async fn check_none_reads(zone: &Zone) -> Result<()> {
-        let added = Register::<Added>::open(&*zone.settings()).await?.all();
+        let added = Register::<HookRegistration>::open(&*zone.settings())
+            .await?
+            .all();
         let installed = Register::<Installed>::open(&*zone.settings()).await?.all();
         let mut rules = added
             .values()
@@ -114,28 +116,28 @@ impl Hooks {
     }
 
     pub(crate) async fn close(&self) {
-        let telling = self.telling.lock().take();
-        if let Some(telling) = telling {
-            telling.abort();
-            drop(telling.await);
+        let after_task = self.after_task.lock().take();
+        if let Some(after_task) = after_task {
+            after_task.abort();
+            drop(after_task.await);
         }
         self.table.close();
     }
 
-    fn hook(&self, name: &str, added: &Added) -> Result<Arc<Hook>> {
-        let target = Target::Endpoint(Arc::clone(&self.ground), added.endpoint.clone());
+    fn hook(&self, name: &str, added: &HookRegistration) -> Result<Arc<Hook>> {
+        let target = Target::Endpoint(Arc::clone(&self.context), added.endpoint.clone());
         Hook::new(name.to_owned(), added.rule.clone(), target)
     }
 
     /// Adds a hook. For a hook with a URL, the result includes the signing secret.
     pub async fn add(&self, files: &Session, ask: AddHook) -> Result<nexus_api::Hook> {
         files.check_administers().await?;
-        check_label(Added::NOUN, &ask.name)?;
-        let secret = ask.url.as_ref().map(|_| Secret::new(&self.ground));
+        check_label(HookRegistration::NOUN, &ask.name)?;
+        let secret = ask.url.as_ref().map(|_| Secret::new(&self.context));
         let endpoint = match (ask.url.zip(secret.as_ref()), ask.program) {
             (Some((url, secret)), None) => Endpoint::Address {
                 url: url.trim().to_owned(),
-                secret: secret.stored(&self.ground, url.trim()),
+                secret: secret.stored(&self.context, url.trim()),
             },
             (None, Some(name)) => Endpoint::Program(name),
             _ => {
@@ -144,7 +146,7 @@ impl Hooks {
                 ));
             }
         };
-        endpoint.check(&self.ground)?;
+        endpoint.check(&self.context)?;
         let rule = Rule {
             when: ask.when,
             actions: ask.actions,
@@ -153,10 +155,10 @@ impl Hooks {
             timeout: ask.timeout_ms.map_or(TIMEOUT, Duration::from_millis),
             on_failure: ask.on_failure,
         };
-        let added = Added { rule, endpoint };
+        let added = HookRegistration { rule, endpoint };
         let hook = self.hook(&ask.name, &added)?;
         let new = || match self.added.all() {
-            all if all.contains_key(&ask.name) => Err(taken(Added::NOUN, &ask.name)),
+            all if all.contains_key(&ask.name) => Err(taken(HookRegistration::NOUN, &ask.name)),
             all if all.len() >= HOOKS_MAX => Err(Error::limit(
                 "a zone can have at most 100 hooks; remove one first",
             )),
@@ -167,14 +169,14 @@ impl Hooks {
         self.table.replace(&ask.name, vec![Arc::clone(&hook)]);
         Ok(nexus_api::Hook {
             secret: secret.as_ref().map(Secret::reveal),
-            ..hook.told()
+            ..hook.to_api()
         })
     }
 
     /// Lists all hooks, including those of plugins, in the order in which they are called.
     pub async fn list(&self, files: &Session) -> Result<Vec<nexus_api::Hook>> {
         files.check_administers().await?;
-        Ok(self.table.all().iter().map(|hook| hook.told()).collect())
+        Ok(self.table.all().iter().map(|hook| hook.to_api()).collect())
     }
 
     /// Removes a hook.
@@ -184,7 +186,7 @@ impl Hooks {
         let hook = self.hook(name, &*self.added.find(name)?)?;
         self.added.remove(files.context(), name).await?;
         self.table.replace(name, Vec::new());
-        Ok(hook.told())
+        Ok(hook.to_api())
     }
 }
 

@@ -17,11 +17,11 @@ use nexus_kernel::Result;
 use nexus_macros::compile_once;
 
 mod causes;
-mod drafts;
+mod context;
 mod event;
 mod exporters;
-mod ground;
 mod hooks;
+mod sandbox_forks;
 mod sealing;
 mod signing;
 mod subscription;
@@ -29,8 +29,10 @@ mod webhooks;
 mod workflows;
 mod yaml;
 
+pub use context::{Counts, Dependencies, ZoneContext};
+#[doc(hidden)]
+pub use context::{Dependencies as Means, ZoneContext as Ground};
 pub use exporters::Exporters;
-pub use ground::{Counts, Ground, Means};
 pub use hooks::Hooks;
 pub use nexus_api::WorkflowTool;
 pub use webhooks::Webhooks;
@@ -57,13 +59,13 @@ impl Automation {
     /// # Errors
     ///
     /// Returns any error from the underlying stores.
-    pub async fn open(ground: Ground) -> Result<Self> {
-        let ground = Arc::new(ground);
+    pub async fn open(context: ZoneContext) -> Result<Self> {
+        let context = Arc::new(context);
         Ok(Self {
-            workflows: Workflows::open(&ground).await?,
-            webhooks: Webhooks::open(&ground).await?,
-            exporters: Exporters::open(&ground).await?,
-            hooks: Hooks::open(&ground).await?,
+            workflows: Workflows::open(&context).await?,
+            webhooks: Webhooks::open(&context).await?,
+            exporters: Exporters::open(&context).await?,
+            hooks: Hooks::open(&context).await?,
         })
     }
 

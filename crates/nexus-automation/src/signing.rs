@@ -11,24 +11,24 @@ use nexus_kernel::Result;
 use nexus_service_api::HttpRequest;
 use sha2::Sha256;
 
-use crate::ground::Ground;
-use crate::sealing::Stored;
+use crate::context::ZoneContext;
+use crate::sealing::StoredSecret;
 
-/// A signing key, encoded in Base64. It is stored as a [`Stored`].
+/// A signing key, encoded in Base64. It is stored as a [`StoredSecret`].
 pub(crate) struct Secret(String);
 
 impl Secret {
-    pub(crate) fn new(ground: &Ground) -> Self {
-        Self(STANDARD.encode(ground.random::<32>()))
+    pub(crate) fn new(context: &ZoneContext) -> Self {
+        Self(STANDARD.encode(context.random::<32>()))
     }
 
     /// Returns the stored form of the key, bound to the `url` whose requests it signs.
-    pub(crate) fn stored(&self, ground: &Ground, url: &str) -> Stored {
-        Stored::new(ground, url, &self.0)
+    pub(crate) fn stored(&self, context: &ZoneContext, url: &str) -> StoredSecret {
+        StoredSecret::new(context, url, &self.0)
     }
 
-    pub(crate) fn open(ground: &Ground, url: &str, stored: &Stored) -> Result<Self> {
-        stored.open(ground, url).map(Self)
+    pub(crate) fn open(context: &ZoneContext, url: &str, stored: &StoredSecret) -> Result<Self> {
+        stored.open(context, url).map(Self)
     }
 
     /// Returns the key in the `whsec_` format that verification libraries accept.
@@ -49,7 +49,7 @@ impl Secret {
 }
 
 /// A JSON message to be signed and posted to a URL.
-pub(crate) struct Letter<'a> {
+pub(crate) struct OutgoingMessage<'a> {
     pub url: &'a str,
     /// The message id, which stays the same on every retry.
     pub id: &'a str,
@@ -59,7 +59,7 @@ pub(crate) struct Letter<'a> {
     pub answer_bytes_max: usize,
 }
 
-impl Letter<'_> {
+impl OutgoingMessage<'_> {
     pub(crate) fn signed<'s>(
         self,
         now: i64,

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::ground::{Ground, Owner};
+use crate::context::{Owner, ZoneContext};
 use crate::workflows::causes_of;
 use crate::{causes, event};
 
@@ -29,7 +29,7 @@ const RECOVERED_AFTER: Duration = Duration::from_secs(1);
 
 /// The definition of a subscription: its owner, its destination and the changes that it selects.
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct Subscribed {
+pub(crate) struct SubscriptionSpec {
     /// Distinguishes this subscription from an earlier one with the same name.
     pub id: String,
     pub url: String,
@@ -41,7 +41,7 @@ pub(crate) struct Subscribed {
     pub since: u64,
 }
 
-impl Subscribed {
+impl SubscriptionSpec {
     /// Validates the subscription by opening a feed with its filters.
     pub(crate) async fn check(&self, files: &Session) -> Result<()> {
         files
@@ -68,7 +68,7 @@ impl Subscribed {
         format!("{scheme}://{}", &rest[user_end.map_or(0, |at| at + 1)..])
     }
 
-    pub(crate) fn told(&self, name: &str, status: Status) -> nexus_api::Subscription {
+    pub(crate) fn to_api(&self, name: &str, status: Status) -> nexus_api::Subscription {
         nexus_api::Subscription {
             name: name.to_owned(),
             url: self.public_url(),
@@ -145,7 +145,7 @@ pub(crate) async fn open_feed(
 /// Reads the changes that a subscription selects and converts them to CloudEvents.
 #[derive(nexus_macros::SendSync)]
 pub(crate) struct Events {
-    ground: Arc<Ground>,
+    context: Arc<ZoneContext>,
     /// A `Session` with the permissions of the subscription's owner.
     files: Session,
     feed: Feed,
@@ -155,18 +155,18 @@ pub(crate) struct Events {
 
 impl Events {
     pub(crate) async fn open(
-        ground: &Arc<Ground>,
-        of: &Subscribed,
+        context: &Arc<ZoneContext>,
+        of: &SubscriptionSpec,
         after: Position,
         status: &Mutex<Status>,
     ) -> Result<Self> {
-        let files = ground.files_of(&of.owner)?;
+        let files = context.files_of(&of.owner)?;
         let (feed, gap) = open_feed(&files, of.query(after.into())?).await?;
         if gap.is_some() {
             status.lock().gap = gap;
         }
         Ok(Self {
-            ground: Arc::clone(ground),
+            context: Arc::clone(context),
             files,
             feed,
             unsent: VecDeque::new(),
@@ -183,13 +183,13 @@ impl Events {
             return Ok(Some(self.feed.position().into()));
         };
         for record in batch.records() {
-            let causes = causes_of(&self.ground.zone.journal(), record).await?;
+            let causes = causes_of(&self.context.zone.journal(), record).await?;
             let causes = causes::seen_by(&self.files, causes).await;
             for change in &record.changes {
                 let after = FeedPosition::within(record.revision, change.sequence);
                 self.unsent.push_back((
                     after.into(),
-                    event::cloud_event(&self.ground.name, record, change, &causes),
+                    event::cloud_event(&self.context.name, record, change, &causes),
                 ));
             }
         }
@@ -213,12 +213,12 @@ pub(crate) struct Tasks(Mutex<HashMap<String, Task>>);
 
 struct Task {
     handle: AbortOnDropHandle<()>,
-    shift: Arc<Shift>,
+    control: Arc<TaskControl>,
 }
 
 /// The state that a task shares with the code that started it.
 #[derive(Default)]
-pub(crate) struct Shift {
+pub(crate) struct TaskControl {
     pub status: Mutex<Status>,
     pub stop: CancellationToken,
 }
@@ -226,12 +226,12 @@ pub(crate) struct Shift {
 impl Tasks {
     /// Runs `work` in a task until it succeeds. After an error, `work` is called again with
     /// backoff, and resumes from the stored progress.
-    pub(crate) fn start<F>(&self, name: &str, work: impl Fn(Arc<Shift>) -> F + Send + 'static)
+    pub(crate) fn start<F>(&self, name: &str, work: impl Fn(Arc<TaskControl>) -> F + Send + 'static)
     where
         F: Future<Output = Result<()>> + Send,
     {
-        let shift = Arc::<Shift>::default();
-        let (own, subscription) = (Arc::clone(&shift), name.to_owned());
+        let control = Arc::<TaskControl>::default();
+        let (own, subscription) = (Arc::clone(&control), name.to_owned());
         let handle = AbortOnDropHandle::new(tokio::spawn(async move {
             let mut next_pause = None;
             while !own.stop.is_cancelled() {
@@ -255,14 +255,14 @@ impl Tasks {
         }));
         self.0
             .lock()
-            .insert(name.to_owned(), Task { handle, shift });
+            .insert(name.to_owned(), Task { handle, control });
     }
 
     pub(crate) fn status(&self, name: &str) -> Status {
         self.0
             .lock()
             .get(name)
-            .map(|task| task.shift.status.lock().clone())
+            .map(|task| task.control.status.lock().clone())
             .unwrap_or_default()
     }
 
@@ -281,7 +281,7 @@ impl Tasks {
 
 impl Task {
     async fn stop(mut self) {
-        self.shift.stop.cancel();
+        self.control.stop.cancel();
         if tokio::time::timeout(STOPS_WITHIN, &mut self.handle)
             .await
             .is_err()

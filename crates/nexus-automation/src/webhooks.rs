@@ -1,4 +1,4 @@
-//! Registration and management of webhooks, which post a zone's changes to a URL. [`courier`] sends
+//! Registration and management of webhooks, which post a zone's changes to a URL. [`sender`] sends
 //! the events.
 
 use std::sync::Arc;
@@ -14,15 +14,15 @@ use nexus_service_api::Service;
 use nexus_services::register::{Register, Registered, check_label};
 use serde::{Deserialize, Serialize};
 
-use crate::ground::{Ground, administers, check_may_change, later, page_size};
-use crate::sealing::{Stored, open_register};
+use crate::context::{ZoneContext, administers, check_may_change, later, page_size};
+use crate::sealing::{StoredSecret, open_register};
 use crate::signing::Secret;
-use crate::subscription::{Status, Subscribed, Tasks, taken};
+use crate::subscription::{Status, SubscriptionSpec, Tasks, taken};
 
-mod courier;
-mod ledger;
+mod delivery_log;
+mod sender;
 
-use ledger::Ledger;
+use delivery_log::DeliveryLog;
 
 const OF_ZONE_MAX: usize = 1_000;
 /// The maximum number of webhooks for an owner who is not an administrator.
@@ -32,25 +32,25 @@ const DAY_SECONDS: u64 = 24 * 60 * 60;
 #[derive(Clone, Serialize, Deserialize)]
 struct Webhook {
     #[serde(flatten)]
-    of: Subscribed,
-    secret: Stored,
+    of: SubscriptionSpec,
+    secret: StoredSecret,
     /// The previous secret, and the time until which it is also used for signing.
-    old_secret: Option<(Stored, i64)>,
+    old_secret: Option<(StoredSecret, i64)>,
 }
 
 impl Webhook {
-    fn reseal(&mut self, ground: &Ground) -> bool {
+    fn reseal(&mut self, context: &ZoneContext) -> bool {
         let old = self.old_secret.as_mut();
-        let old = old.is_some_and(|(old, _)| old.reseal(ground, &self.of.url));
-        self.secret.reseal(ground, &self.of.url) || old
+        let old = old.is_some_and(|(old, _)| old.reseal(context, &self.of.url));
+        self.secret.reseal(context, &self.of.url) || old
     }
 
     /// Returns the secrets that sign requests at the time `now`.
-    fn secrets(&self, ground: &Ground, now: i64) -> Result<Vec<Secret>> {
+    fn secrets(&self, context: &ZoneContext, now: i64) -> Result<Vec<Secret>> {
         let old = self.old_secret.iter().filter(|(_, until)| now < *until);
         let stored = std::iter::once(&self.secret).chain(old.map(|(secret, _)| secret));
         stored
-            .map(|stored| Secret::open(ground, &self.of.url, stored))
+            .map(|stored| Secret::open(context, &self.of.url, stored))
             .collect()
     }
 }
@@ -67,7 +67,7 @@ impl Registered for Webhook {
 /// administrators.
 #[derive(nexus_macros::SendSync)]
 pub struct Webhooks {
-    ground: Arc<Ground>,
+    context: Arc<ZoneContext>,
     all: Register<Webhook>,
     tasks: Tasks,
     /// Held while a webhook's task is being replaced.
@@ -76,10 +76,10 @@ pub struct Webhooks {
 
 #[compile_once]
 impl Webhooks {
-    pub(crate) async fn open(ground: &Arc<Ground>) -> Result<Self> {
+    pub(crate) async fn open(context: &Arc<ZoneContext>) -> Result<Self> {
         Ok(Self {
-            ground: Arc::clone(ground),
-            all: open_register(ground, Webhook::reseal).await?,
+            context: Arc::clone(context),
+            all: open_register(context, Webhook::reseal).await?,
             tasks: Tasks::default(),
             changing: tokio::sync::Mutex::default(),
         })
@@ -96,15 +96,15 @@ impl Webhooks {
     }
 
     fn follow(&self, name: &str, webhook: Arc<Webhook>) {
-        let ground = Arc::clone(&self.ground);
-        self.tasks.start(name, move |shift| {
-            courier::deliver(Arc::clone(&ground), Arc::clone(&webhook), shift)
+        let context = Arc::clone(&self.context);
+        self.tasks.start(name, move |control| {
+            sender::deliver(Arc::clone(&context), Arc::clone(&webhook), control)
         });
     }
 
     async fn find(&self, files: &Session, name: &str) -> Result<Arc<Webhook>> {
         let webhook = self.all.find(name)?;
-        match self.ground.is(files, &webhook.of.owner) || administers(files).await {
+        match self.context.is(files, &webhook.of.owner) || administers(files).await {
             true => Ok(webhook),
             false => Err(Error::denied(
                 "this webhook was created with a different API key; use that key or an \
@@ -117,23 +117,23 @@ impl Webhooks {
     /// Creates a webhook. The result includes its signing secret.
     pub async fn create(&self, files: &Session, ask: CreateWebhook) -> Result<Subscription> {
         check_label(Webhook::NOUN, &ask.name)?;
-        let of = Subscribed {
-            id: self.ground.random_id(),
+        let of = SubscriptionSpec {
+            id: self.context.random_id(),
             url: ask.url.trim().to_owned(),
             paths: ask.paths,
             kinds: ask.kinds,
             actor: ask.actor,
-            owner: self.ground.owner(files)?,
+            owner: self.context.owner(files)?,
             since: ask.after.unwrap_or(files.revision().await?).0,
         };
-        self.ground.means.http.check(&of.url)?;
+        self.context.means.http.check(&of.url)?;
         of.check(files).await?;
         let own_max = if administers(files).await {
             OF_ZONE_MAX
         } else {
             OF_OWNER_MAX
         };
-        let secret = Secret::new(&self.ground);
+        let secret = Secret::new(&self.context);
         let new = || {
             let all = self.all.all();
             if all.contains_key(&ask.name) {
@@ -149,7 +149,7 @@ impl Webhooks {
                 ));
             }
             Ok(Webhook {
-                secret: secret.stored(&self.ground, &of.url),
+                secret: secret.stored(&self.context, &of.url),
                 of,
                 old_secret: None,
             })
@@ -159,7 +159,7 @@ impl Webhooks {
         self.follow(&ask.name, Arc::clone(&webhook));
         Ok(Subscription {
             secret: Some(secret.reveal()),
-            ..webhook.of.told(&ask.name, Status::default())
+            ..webhook.of.to_api(&ask.name, Status::default())
         })
     }
 
@@ -168,9 +168,9 @@ impl Webhooks {
         let (sees_all, all) = (administers(files).await, self.all.all());
         let seen = all
             .iter()
-            .filter(|(_, one)| sees_all || self.ground.is(files, &one.of.owner));
+            .filter(|(_, one)| sees_all || self.context.is(files, &one.of.owner));
         Ok(seen
-            .map(|(name, one)| one.of.told(name, self.tasks.status(name)))
+            .map(|(name, one)| one.of.to_api(name, self.tasks.status(name)))
             .collect())
     }
 
@@ -181,13 +181,13 @@ impl Webhooks {
         self.all.remove(files.context(), name).await?;
         self.tasks.stop(name).await;
         let mut edits = JournalEdits::default();
-        edits.remove_all(&Ledger::prefix(&webhook.of));
-        self.ground
+        edits.remove_all(&DeliveryLog::prefix(&webhook.of));
+        self.context
             .zone
             .journal()
             .commit(edits, Durability::Relaxed)
             .await?;
-        Ok(webhook.of.told(name, status))
+        Ok(webhook.of.to_api(name, status))
     }
 
     /// Replaces a webhook's signing secret. The result includes the new secret.
@@ -204,13 +204,13 @@ impl Webhooks {
             self.find(files, &ask.name).await?,
             self.tasks.status(&ask.name),
         );
-        let (secret, url) = (Secret::new(&self.ground), &old.of.url);
-        let until = later(self.ground.now(), Duration::from_secs(overlap));
+        let (secret, url) = (Secret::new(&self.context), &old.of.url);
+        let until = later(self.context.now(), Duration::from_secs(overlap));
         // An old secret whose master key is lost cannot sign, so it is dropped.
-        let opens = old.secret.open(&self.ground, url).is_ok();
+        let opens = old.secret.open(&self.context, url).is_ok();
         let new = Webhook {
             of: old.of.clone(),
-            secret: secret.stored(&self.ground, url),
+            secret: secret.stored(&self.context, url),
             old_secret: opens.then(|| (old.secret.clone(), until)),
         };
         let new = self.all.put(files.context(), &ask.name, || Ok(new)).await?;
@@ -218,7 +218,7 @@ impl Webhooks {
         self.follow(&ask.name, Arc::clone(&new));
         Ok(Subscription {
             secret: Some(secret.reveal()),
-            ..new.of.told(&ask.name, status)
+            ..new.of.to_api(&ask.name, status)
         })
     }
 
@@ -237,25 +237,25 @@ impl Webhooks {
         }
         self.tasks.stop(&ask.name).await;
         let rewound = async {
-            let mut ledger = Ledger::open(&self.ground, &webhook.of).await?;
-            ledger
-                .rewind(ask.after, ask.dead.then(|| self.ground.now()))
+            let mut delivery_log = DeliveryLog::open(&self.context, &webhook.of).await?;
+            delivery_log
+                .rewind(ask.after, ask.dead.then(|| self.context.now()))
                 .await?;
             let mut status = Status::default();
-            ledger.show(&mut status);
-            Ok(webhook.of.told(&ask.name, status))
+            delivery_log.show(&mut status);
+            Ok(webhook.of.to_api(&ask.name, status))
         };
-        let told = rewound.await;
+        let result = rewound.await;
         self.follow(&ask.name, webhook);
-        told
+        result
     }
 
     /// Returns one page of a webhook's deliveries.
     pub async fn deliveries(&self, files: &Session, ask: ListDeliveries) -> Result<DeliveryPage> {
         let webhook = self.find(files, &ask.name).await?;
-        ledger::page(
+        delivery_log::page(
             files,
-            &self.ground.zone.journal(),
+            &self.context.zone.journal(),
             &webhook.of,
             ask.state,
             ask.cursor,

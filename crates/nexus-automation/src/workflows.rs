@@ -15,7 +15,7 @@ use nexus_macros::compile_once;
 use nexus_service_api::Action;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::ground::{Ground, administers};
+use crate::context::{ZoneContext, administers};
 use crate::yaml;
 
 mod actions;
@@ -25,6 +25,7 @@ mod condition;
 mod definition;
 mod deleting;
 mod dialect;
+mod dry_run;
 mod engine;
 mod mcp;
 mod names;
@@ -39,21 +40,20 @@ mod step;
 mod strict;
 mod template;
 mod triggers;
-mod trying;
 
 pub use command::{Ran, Sandbox};
 pub(crate) use run::causes_of;
 
-use catalog::{Catalog, CommandsAllowed, Enabling};
+use catalog::{Catalog, CommandsAllowed, EnabledRecord};
 use definition::{Definition, FOLDER, is_named, parts_of};
-use engine::{EngineHandle, Order};
+use engine::{EngineCommand, EngineHandle};
 
 const LISTED_MAX: usize = 20_000;
 
 /// The workflows of a zone.
 #[derive(nexus_macros::SendSync)]
 pub struct Workflows {
-    ground: Arc<Ground>,
+    context: Arc<ZoneContext>,
     catalog: Arc<Catalog>,
     engine: Arc<EngineHandle>,
     /// The task that deletes executions whose history was removed by retention.
@@ -64,10 +64,10 @@ pub struct Workflows {
 
 #[compile_once]
 impl Workflows {
-    pub(crate) async fn open(ground: &Arc<Ground>) -> Result<Self> {
+    pub(crate) async fn open(context: &Arc<ZoneContext>) -> Result<Self> {
         Ok(Self {
-            ground: Arc::clone(ground),
-            catalog: Arc::new(Catalog::open(ground).await?),
+            context: Arc::clone(context),
+            catalog: Arc::new(Catalog::open(context).await?),
             engine: Arc::new(EngineHandle::new()),
             expiring: parking_lot::Mutex::default(),
             changing: tokio::sync::Mutex::default(),
@@ -75,14 +75,14 @@ impl Workflows {
     }
 
     pub(crate) fn start(&self, sandbox: Option<Arc<dyn Sandbox>>) {
-        let (ground, catalog) = (Arc::clone(&self.ground), Arc::clone(&self.catalog));
-        self.engine.start(runner::Workshop {
-            ground,
+        let (context, catalog) = (Arc::clone(&self.context), Arc::clone(&self.catalog));
+        self.engine.start(runner::Runner {
+            context,
             catalog,
             sandbox,
         });
         let expiring =
-            deleting::expire_hourly(Arc::clone(&self.ground), Arc::downgrade(&self.engine));
+            deleting::expire_hourly(Arc::clone(&self.context), Arc::downgrade(&self.engine));
         *self.expiring.lock() = Some(AbortOnDropHandle::new(tokio::spawn(expiring)));
     }
 
@@ -106,7 +106,7 @@ impl Workflows {
     /// allowed to write the workflow's file.
     pub async fn enable(&self, files: &Session, ask: EnableWorkflow) -> Result<Workflow> {
         let (owner, path) = (
-            self.ground.owner(files)?,
+            self.context.owner(files)?,
             self.find(files, &ask.path).await?,
         );
         let (text, etag) = yaml::text_of(files, &path).await?;
@@ -121,7 +121,7 @@ impl Workflows {
         let warnings = names::check(&definition).map_err(|why| why.with("path", &path))?;
         self.check_allowed(files, &definition).await?;
         let _alone = self.changing.lock().await;
-        self.catalog.check_no_circle(&definition)?;
+        self.catalog.check_no_cycle(&definition)?;
         self.catalog.check_room(&definition)?;
         let before = self
             .catalog
@@ -135,7 +135,7 @@ impl Workflows {
         if !definition.source.on.webhook {
             address = None;
         } else if address.is_none() {
-            secret = Some(self.ground.random_id() + &self.ground.random_id());
+            secret = Some(self.context.random_id() + &self.context.random_id());
             address = secret.as_deref().map(runs::hash_of_secret);
         }
         let watched = self
@@ -143,17 +143,19 @@ impl Workflows {
             .get(&path)
             .filter(|old| before.is_some() && old.definition.watches());
         let revision = watched.map_or(files.revision().await?.0, |old| old.how.since.0);
-        let how = Enabling {
-            id: before.map_or_else(|| self.ground.random_id(), |before| before.id.clone()),
+        let how = EnabledRecord {
+            id: before.map_or_else(|| self.context.random_id(), |before| before.id.clone()),
             text,
             etag,
             owner,
-            since: (revision, self.ground.now()),
+            since: (revision, self.context.now()),
             address,
         };
         self.catalog.put(files.context(), how, definition).await?;
-        self.engine.order(Order::Changed(path.clone())).await?;
-        let zone = Some(&self.ground.name)
+        self.engine
+            .execute(EngineCommand::Changed(path.clone()))
+            .await?;
+        let zone = Some(&self.context.name)
             .filter(|zone| *zone != ROOT_ZONE)
             .map(|zone| format!("/zone:{zone}"));
         let address =
@@ -161,7 +163,7 @@ impl Workflows {
         Ok(Workflow {
             address,
             warnings,
-            ..self.told(files, &path).await?
+            ..self.to_api(files, &path).await?
         })
     }
 
@@ -177,19 +179,19 @@ impl Workflows {
         if workflow
             .schedule
             .as_ref()
-            .is_some_and(|it| it.next_after(self.ground.now()).is_none())
+            .is_some_and(|it| it.next_after(self.context.now()).is_none())
         {
             return Err(Error::invalid(
                 "the `cron` expression matches no future time; check the day and the month",
             ));
         }
         for name in &workflow.source.secrets {
-            self.ground.vault.reveal(name)?;
+            self.context.vault.reveal(name)?;
         }
         for step in &workflow.source.steps {
             match step.action {
                 step::Action::Run(_) => self.catalog.check_commands(&workflow.directory)?,
-                step::Action::Model(_) => drop(actions::model(&self.ground)?),
+                step::Action::Model(_) => drop(actions::model(&self.context)?),
                 _ => {}
             }
         }
@@ -204,7 +206,7 @@ impl Workflows {
             .catalog
             .rows
             .get(&path)
-            .is_some_and(|how| self.ground.is(files, &how.owner))
+            .is_some_and(|how| self.context.is(files, &how.owner))
         {
             files.check_may(Action::Write, &path).await?;
         }
@@ -212,8 +214,10 @@ impl Workflows {
             files.stat(&path, nexus_fs::At::Latest).await?;
         }
         self.catalog.remove(files.context(), &path).await?;
-        self.engine.order(Order::Changed(path.clone())).await?;
-        self.told(files, &path).await
+        self.engine
+            .execute(EngineCommand::Changed(path.clone()))
+            .await?;
+        self.to_api(files, &path).await
     }
 
     /// Allows or forbids `run` steps in a directory, if the request names one. Returns the
@@ -241,14 +245,14 @@ impl Workflows {
 
     /// Lists the workflows that the caller may read.
     pub async fn list(&self, files: &Session, ask: ListWorkflows) -> Result<Vec<Workflow>> {
-        let mut told = Vec::new();
+        let mut result = Vec::new();
         for path in self
             .paths(files, ask.path.as_deref().unwrap_or("/"))
             .await?
         {
-            told.push(self.told(files, &path).await?);
+            result.push(self.to_api(files, &path).await?);
         }
-        Ok(told)
+        Ok(result)
     }
 
     /// Returns the paths of the workflow files under `directory`, including enabled workflows whose
@@ -273,7 +277,7 @@ impl Workflows {
                 ));
             }
         }
-        paths.retain(|path| crate::drafts::fork_of(path).is_none());
+        paths.retain(|path| crate::sandbox_forks::fork_of(path).is_none());
         paths.sort();
         paths.dedup();
         Ok(paths)
@@ -315,7 +319,7 @@ impl Workflows {
         }
     }
 
-    async fn told(&self, files: &Session, path: &str) -> Result<Workflow> {
+    async fn to_api(&self, files: &Session, path: &str) -> Result<Workflow> {
         let (file, enabled) = (yaml::text_of(files, path).await, self.catalog.get(path));
         let Some(enabled) = enabled else {
             let read = file.and_then(|(text, _)| Definition::read(path, &text));
@@ -327,7 +331,7 @@ impl Workflows {
                 ..described(path, read.as_ref().ok())
             });
         };
-        let problem = enabled.files(&self.ground).await.err();
+        let problem = enabled.files(&self.context).await.err();
         let state = if problem.is_some() {
             WorkflowState::Halted
         } else if file.is_ok_and(|(_, etag)| etag != enabled.how.etag) {
@@ -337,7 +341,7 @@ impl Workflows {
         };
         let next = match &enabled.definition.schedule {
             Some(schedule) if problem.is_none() => {
-                schedule.next_after(enabled.last_tick(&self.ground).await?)
+                schedule.next_after(enabled.last_tick(&self.context).await?)
             }
             _ => None,
         };

@@ -94,7 +94,7 @@ pub(crate) fn parse<T: DeserializeOwned>(path: &str, text: &str) -> Result<T> {
 /// known words.
 pub(crate) fn unknown<'k>(word: &str, known: impl IntoIterator<Item = &'k str>) -> String {
     let known: Vec<_> = known.into_iter().collect();
-    let word = crate::ground::beginning(word, 100);
+    let word = crate::context::truncated_to(word, 100);
     let likeness = |other: &&&str| match ELSEWHERE.contains(&(word, other)) {
         true => u32::MAX,
         false => (strsim::jaro_winkler(&word.to_lowercase(), other) * 1e6) as u32,
@@ -112,9 +112,9 @@ pub(crate) fn unknown<'k>(word: &str, known: impl IntoIterator<Item = &'k str>) 
 /// A duration such as `90s` or `2h 30m`, of at most one year.
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(try_from = "String")]
-pub(crate) struct Length(pub Duration);
+pub(crate) struct YamlDuration(pub Duration);
 
-impl TryFrom<String> for Length {
+impl TryFrom<String> for YamlDuration {
     type Error = &'static str;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {

@@ -10,9 +10,9 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use wasmtime::component::{Component, HasSelf, Linker};
 use wasmtime::{Store, UpdateDeadline};
 
+use crate::call_slots::CallSlots;
 use crate::config::{self, ANSWER_BYTES_MAX, CALLS_OF_ONE_PLUGIN_MAX, COMPONENT_BYTES_MAX};
 use crate::error::{no_engine, no_plugin, short, trapped};
-use crate::turns::Turns;
 use crate::world::{self, Host, PluginPre};
 
 /// Loads plugins from WebAssembly components, in binary or WAT text format.
@@ -22,7 +22,7 @@ use crate::world::{self, Host, PluginPre};
 /// so [`PluginFiles`] must not wait for another plugin call.
 pub struct Engine {
     engine: wasmtime::Engine,
-    turns: Arc<Turns>,
+    call_slots: Arc<CallSlots>,
 }
 
 impl Engine {
@@ -33,10 +33,10 @@ impl Engine {
     /// Returns `Unavailable` if the process cannot reserve the address space or start a thread.
     pub fn new() -> Result<Self> {
         let engine = wasmtime::Engine::new(&config::engine()).map_err(|why| no_engine(&why))?;
-        let turns = Turns::new(engine.clone()).map_err(|why| no_engine(&why.into()))?;
+        let call_slots = CallSlots::new(engine.clone()).map_err(|why| no_engine(&why.into()))?;
         Ok(Self {
             engine,
-            turns: Arc::new(turns),
+            call_slots: Arc::new(call_slots),
         })
     }
 }
@@ -54,8 +54,8 @@ impl PluginEngine for Engine {
         let compiled = compiling.await.unwrap_or_else(|panic| Err(panic.into()));
         Ok(Arc::new(Compiled {
             ready: compiled.map_err(|why| no_plugin(&why))?,
-            own_turns: Semaphore::new(CALLS_OF_ONE_PLUGIN_MAX as usize),
-            turns: self.turns.clone(),
+            own_slots: Semaphore::new(CALLS_OF_ONE_PLUGIN_MAX as usize),
+            call_slots: self.call_slots.clone(),
         }))
     }
 }
@@ -71,25 +71,25 @@ fn compile(engine: &wasmtime::Engine, bytes: &[u8]) -> wasmtime::Result<PluginPr
 
 struct Compiled {
     ready: PluginPre<Host>,
-    own_turns: Semaphore,
-    turns: Arc<Turns>,
+    own_slots: Semaphore,
+    call_slots: Arc<CallSlots>,
 }
 
 /// One running instance. `store` is declared first, so that it frees its place in the pool before
 /// the permits let the next call start.
 struct Instance<'a> {
     store: Store<Host>,
-    _turns: [SemaphorePermit<'a>; 2],
+    _permits: [SemaphorePermit<'a>; 2],
 }
 
 impl Compiled {
     async fn instance(&self, files: Arc<dyn PluginFiles>) -> Result<(Instance<'_>, world::Plugin)> {
-        let own_turn = self
-            .own_turns
+        let own_slot = self
+            .own_slots
             .acquire()
             .await
             .expect("the semaphore is never closed");
-        let turn = self.turns.take().await;
+        let turn = self.call_slots.take().await;
         let limits = config::limits();
         let mut store = Store::new(self.ready.engine(), Host { files, limits });
         store.limiter(|host| &mut host.limits);
@@ -103,7 +103,7 @@ impl Compiled {
         });
         let mut instance = Instance {
             store,
-            _turns: [own_turn, turn],
+            _permits: [own_slot, turn],
         };
         let exports = self.ready.instantiate_async(&mut instance.store).await;
         Ok((instance, exports.map_err(|why| trapped(&why))?))

@@ -4,10 +4,10 @@
 #![cfg(feature = "engine")]
 #![deny(missing_docs)]
 
+mod call_slots;
 mod config;
 mod driver;
 mod error;
-mod turns;
 mod world;
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Lists the drivers in this build, and opens the stores that a configuration names.
 //!
 //! To add a driver, add a feature in `Cargo.toml`, an entry in [`KNOWN`], a match arm in
-//! [`Opening`], and a module beside `redb` that opens the store.
+//! [`StoreOpener`], and a module beside `redb` that opens the store.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use nexus_driver_memory::{MemoryCacheStore, MemoryMetastore, MemoryObjectStore, 
 use nexus_fs::Stores;
 use nexus_host::{OpenStores, Opener, SharedZones};
 use nexus_kernel::{Error, Metastore, ObjectStore, Result};
-use nexus_platform::catalog::{Catalog, Pillar, Support};
+use nexus_platform::catalog::{Catalog, StoreRole, Support};
 use nexus_platform::data_folder::DataFolder;
 use nexus_platform::guards;
 use nexus_platform::managed::Opened;
@@ -86,7 +86,7 @@ const REDIS: &[&str] = &[
 ];
 
 const KNOWN: Catalog = {
-    use Pillar::{Cache, Metastore, Objects, Records};
+    use StoreRole::{Cache, Metastore, Objects, Records};
     Catalog(&[
         (&["memory"], &[Metastore, Objects, Cache], Support::Built),
         (&["none"], &[Records, Cache], Support::Built),
@@ -184,15 +184,15 @@ pub(crate) fn check(config: &Config) -> Result<()> {
              `nexus-node cluster init`",
         ));
     }
-    KNOWN.check(&stores.metastore, Pillar::Metastore)?;
+    KNOWN.check(&stores.metastore, StoreRole::Metastore)?;
     check_database(config)?;
     check_read_only(config)?;
-    KNOWN.check(&record_store(config), Pillar::Records)?;
-    KNOWN.check(&config.cache_store, Pillar::Cache)?;
+    KNOWN.check(&record_store(config), StoreRole::Records)?;
+    KNOWN.check(&config.cache_store, StoreRole::Cache)?;
     #[cfg(feature = "driver-redis")]
     redis::check(&config.cache_store)?;
     for uri in [&stores.objects].into_iter().chain(&config.objects_from) {
-        KNOWN.check(uri, Pillar::Objects)?;
+        KNOWN.check(uri, StoreRole::Objects)?;
         if let Some(bucket) = MOUNTABLE
             .iter()
             .find(|opener| opener.scheme == uri.scheme())
@@ -263,12 +263,12 @@ pub(crate) use database::{probe as probe_database, take as take_database};
 
 #[cfg(not(feature = "driver-postgres"))]
 pub(crate) async fn take_database(config: &Config) -> Result<Option<Database>> {
-    Err(KNOWN.missing(&config.stores.metastore, Pillar::Metastore))
+    Err(KNOWN.missing(&config.stores.metastore, StoreRole::Metastore))
 }
 
 #[cfg(not(feature = "driver-postgres"))]
 pub(crate) async fn probe_database(config: &Config) -> Result<std::time::Duration> {
-    Err(KNOWN.missing(&config.stores.metastore, Pillar::Metastore))
+    Err(KNOWN.missing(&config.stores.metastore, StoreRole::Metastore))
 }
 
 /// The object store, and its drivers in the order in which they must be closed.
@@ -284,12 +284,12 @@ type Contents = (Arc<dyn ObjectStore>, Vec<Arc<dyn Managed>>);
     )),
     expect(dead_code, reason = "in-memory stores need no folder")
 )]
-pub(crate) struct Opening<'a> {
+pub(crate) struct StoreOpener<'a> {
     pub config: &'a Config,
     pub folder: &'a Path,
 }
 
-impl<'a> Opening<'a> {
+impl<'a> StoreOpener<'a> {
     pub(crate) fn root(config: &'a Config) -> Self {
         let folder = &config.data;
         Self { config, folder }
@@ -331,7 +331,7 @@ impl<'a> Opening<'a> {
                 let store = redb::open(self)?;
                 Ok((store.clone(), Some(store)))
             }
-            _ => Err(KNOWN.missing(uri, Pillar::Metastore)),
+            _ => Err(KNOWN.missing(uri, StoreRole::Metastore)),
         }
     }
 
@@ -355,7 +355,7 @@ impl<'a> Opening<'a> {
                 let store = nexus_driver_sql::SqlRecordStore::postgres(&config);
                 Ok(Some(Arc::new(store.map_err(|why| why.with("store", uri))?)))
             }
-            _ => Err(KNOWN.missing(&uri, Pillar::Records)),
+            _ => Err(KNOWN.missing(&uri, StoreRole::Records)),
         }
     }
 
@@ -370,7 +370,7 @@ impl<'a> Opening<'a> {
                 Ok((store.clone(), Some(store)))
             }
             #[cfg(not(feature = "driver-redis"))]
-            _ => Err(KNOWN.missing(uri, Pillar::Cache)),
+            _ => Err(KNOWN.missing(uri, StoreRole::Cache)),
         }
     }
 
@@ -394,7 +394,7 @@ impl<'a> Opening<'a> {
             _ if let Some(far) = bare_bucket(uri, true).await? => {
                 bucket::open(self, uri, far, cache).await
             }
-            _ => Err(KNOWN.missing(uri, Pillar::Objects)),
+            _ => Err(KNOWN.missing(uri, StoreRole::Objects)),
         }
     }
 }

@@ -16,9 +16,9 @@
 mod cluster;
 mod config;
 mod database;
-mod doors;
 mod drivers;
 mod environment;
+mod frontends;
 mod node;
 mod offline;
 mod probe;

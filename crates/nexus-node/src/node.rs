@@ -20,9 +20,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cluster::{self, ClusterCommand};
 use crate::config::{Config, MountConfig};
-use crate::doors::{self, Mount};
-use crate::drivers::{self, Database, Opening};
+use crate::drivers::{self, Database, StoreOpener};
 use crate::environment::environment;
+use crate::frontends::{self, Mount};
 use crate::traces::Traces;
 use crate::{database, sandboxes, tls};
 
@@ -150,7 +150,7 @@ impl Node {
             ));
         }
         let _lock = DataFolder::open(&config.data)?;
-        let stores = Opening::root(config).stores().await?;
+        let stores = StoreOpener::root(config).stores().await?;
         while stores.managed.iter().any(|driver| driver.is_moving()) {
             tokio::time::sleep(LOOK_EVERY).await;
         }
@@ -385,7 +385,7 @@ async fn mount_root(zones: &OpenNode, config: &Config, mount: &MountConfig) -> R
         ..Context::system()
     };
     let data = drivers::needs_data_folder(config).then_some(config.data.as_path());
-    doors::mount(zones, context, mount, config.mount_shares_locks, data).await
+    frontends::mount(zones, context, mount, config.mount_shares_locks, data).await
 }
 
 async fn listen(address: SocketAddr) -> Result<(TcpListener, SocketAddr)> {

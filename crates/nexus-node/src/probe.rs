@@ -6,7 +6,7 @@ use nexus_macros::compile_once;
 use nexus_platform::probe::{self, Probed};
 
 use crate::config::{Config, StoreUri};
-use crate::drivers::{self, Opening};
+use crate::drivers::{self, StoreOpener};
 use crate::node::Node;
 
 /// The result of testing one store.
@@ -34,8 +34,8 @@ impl Node {
         crate::tls::check(config)?;
         drivers::traces::tracer(config)?;
         let folder = probe::lock_folder(&config.data, drivers::needs_data_folder(config))?;
-        let trial = Trial {
-            from: Opening::root(config),
+        let trial = Prober {
+            from: StoreOpener::root(config),
             left_alone: folder.as_ref().err().copied(),
         };
         let mut probes = Vec::new();
@@ -62,12 +62,12 @@ impl Node {
     }
 }
 
-struct Trial<'a> {
-    from: Opening<'a>,
+struct Prober<'a> {
+    from: StoreOpener<'a>,
     left_alone: Option<&'static str>,
 }
 
-impl Trial<'_> {
+impl Prober<'_> {
     async fn metastore(&self) -> Result<Probed> {
         if drivers::is_database(&self.from.config.stores.metastore) {
             return drivers::probe_database(self.from.config)

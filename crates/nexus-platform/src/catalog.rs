@@ -7,7 +7,7 @@ use crate::store_uri::StoreUri;
 
 /// The role of a store.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Pillar {
+pub enum StoreRole {
     /// Stores names, attributes and history.
     Metastore,
     /// Stores file contents.
@@ -17,6 +17,9 @@ pub enum Pillar {
     /// Stores temporary data that may be lost at any time.
     Cache,
 }
+
+#[doc(hidden)]
+pub use StoreRole as Pillar;
 
 /// Whether this build has a driver.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -31,23 +34,23 @@ pub enum Support {
 
 /// A catalog entry: a driver's URI schemes, the roles that it supports, and whether it is in this
 /// build.
-pub type Known = (&'static [&'static str], &'static [Pillar], Support);
+pub type Known = (&'static [&'static str], &'static [StoreRole], Support);
 
 /// All drivers that a setting may name.
 pub struct Catalog(pub &'static [Known]);
 
 impl Catalog {
     /// Fails unless this build has a driver for `uri`.
-    pub fn check(&self, uri: &StoreUri, pillar: Pillar) -> Result<()> {
-        match self.support(uri, pillar) {
+    pub fn check(&self, uri: &StoreUri, role: StoreRole) -> Result<()> {
+        match self.support(uri, role) {
             Some(Support::Built) => Ok(()),
-            _ => Err(self.missing(uri, pillar)),
+            _ => Err(self.missing(uri, role)),
         }
     }
 
     /// Explains why there is no driver for `uri`, and lists the schemes that this build offers instead.
-    pub fn missing(&self, uri: &StoreUri, pillar: Pillar) -> Error {
-        let error = match self.support(uri, pillar) {
+    pub fn missing(&self, uri: &StoreUri, role: StoreRole) -> Error {
+        let error = match self.support(uri, role) {
             Some(Support::Needs(feature)) => Error::unsupported(format!(
                 "this build does not include the driver for this store; rebuild it with \
                  --features {feature}"
@@ -61,26 +64,26 @@ impl Catalog {
                  available schemes",
             ),
         };
-        let setting = match pillar {
-            Pillar::Metastore => "metastore",
-            Pillar::Objects => "object_store",
-            Pillar::Records => "record_store",
-            Pillar::Cache => "cache_store",
+        let setting = match role {
+            StoreRole::Metastore => "metastore",
+            StoreRole::Objects => "object_store",
+            StoreRole::Records => "record_store",
+            StoreRole::Cache => "cache_store",
         };
-        let built = self.of(pillar).filter(|known| known.2 == Support::Built);
+        let built = self.of(role).filter(|known| known.2 == Support::Built);
         let available: Vec<_> = built.flat_map(|known| known.0).copied().collect();
         let error = error.with("store", uri).with("as", setting);
         error.with("available", available.join(", "))
     }
 
-    fn of(&self, pillar: Pillar) -> impl Iterator<Item = &Known> {
+    fn of(&self, role: StoreRole) -> impl Iterator<Item = &Known> {
         let all = self.0.iter();
-        all.filter(move |(_, pillars, _)| pillars.contains(&pillar))
+        all.filter(move |(_, roles, _)| roles.contains(&role))
     }
 
-    fn support(&self, uri: &StoreUri, pillar: Pillar) -> Option<Support> {
+    fn support(&self, uri: &StoreUri, role: StoreRole) -> Option<Support> {
         let is_named = |(schemes, ..): &&Known| schemes.contains(&uri.scheme());
-        self.of(pillar).find(is_named).map(|(.., support)| *support)
+        self.of(role).find(is_named).map(|(.., support)| *support)
     }
 }
 
@@ -92,9 +95,13 @@ mod tests {
 
     #[test]
     fn a_driver_left_out_of_the_build_names_its_feature() {
-        let catalog = Catalog(&[(&["tape"], &[Pillar::Objects], Support::Needs("driver-tape"))]);
+        let catalog = Catalog(&[(
+            &["tape"],
+            &[StoreRole::Objects],
+            Support::Needs("driver-tape"),
+        )]);
         let uri = "tape:".parse().unwrap();
-        let refused = catalog.check(&uri, Pillar::Objects).unwrap_err();
+        let refused = catalog.check(&uri, StoreRole::Objects).unwrap_err();
         assert_eq!(refused.kind(), Kind::Unsupported);
         assert!(
             refused.message().contains("--features driver-tape"),

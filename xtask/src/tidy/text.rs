@@ -79,7 +79,7 @@ fn feature_switches(file: &SourceFile) -> Vec<Finding> {
     if may_switch_features(&file.path) {
         return Vec::new();
     }
-    let message = "features are switched in nexus-node's drivers.rs, doors.rs and cluster.rs and inside driver \
+    let message = "features are switched in nexus-node's drivers.rs, frontends.rs and cluster.rs and inside driver \
                    crates only, so that no other crate has builds that nobody tests";
     file.lines()
         .filter(|(_, line)| is_feature_switch(line))
@@ -94,7 +94,7 @@ fn is_feature_switch(line: &str) -> bool {
 
 fn may_switch_features(path: &str) -> bool {
     path.starts_with("crates/nexus-driver-")
-        || ["drivers.rs", "doors.rs", "cluster.rs"]
+        || ["drivers.rs", "frontends.rs", "cluster.rs"]
             .iter()
             .any(|name| path.strip_prefix("crates/nexus-node/src/") == Some(*name))
 }

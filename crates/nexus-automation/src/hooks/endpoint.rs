@@ -18,9 +18,9 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::Command;
 use tokio::sync::Semaphore;
 
-use crate::ground::{Ground, encode};
-use crate::sealing::Stored;
-use crate::signing::{Letter, Secret};
+use crate::context::{ZoneContext, encode};
+use crate::sealing::StoredSecret;
+use crate::signing::{OutgoingMessage, Secret};
 
 const ANSWER_BYTES_MAX: usize = 8 << 20;
 /// The exit status with which a program rejects the operation.
@@ -34,7 +34,7 @@ static PROGRAMS: Semaphore = Semaphore::const_new(32);
 pub(super) enum Endpoint {
     Address {
         url: String,
-        secret: Stored,
+        secret: StoredSecret,
     },
     /// A program, identified by its file name in the `hooks.programs` folder.
     Program(String),
@@ -51,33 +51,33 @@ struct Answer {
 }
 
 impl Endpoint {
-    pub(super) fn check(&self, ground: &Ground) -> Result<()> {
+    pub(super) fn check(&self, context: &ZoneContext) -> Result<()> {
         match self {
-            Self::Address { url, .. } => ground.means.http.check(url),
-            Self::Program(name) => program(ground, name).map(drop),
+            Self::Address { url, .. } => context.means.http.check(url),
+            Self::Program(name) => program(context, name).map(drop),
         }
     }
 
-    pub(super) fn reseal(&mut self, ground: &Ground) -> bool {
+    pub(super) fn reseal(&mut self, context: &ZoneContext) -> bool {
         match self {
-            Self::Address { url, secret } => secret.reseal(ground, url),
+            Self::Address { url, secret } => secret.reseal(context, url),
             Self::Program(_) => false,
         }
     }
 
     pub(super) async fn call(
         &self,
-        ground: &Ground,
+        context: &ZoneContext,
         call: &HookCall,
         timeout: Duration,
     ) -> Result<Verdict> {
-        let body = question(&ground.name, call);
+        let body = request_body(&context.name, call);
         let answer = match self {
             Self::Address { url, secret } => {
-                let secret = Secret::open(ground, url, secret)?;
+                let secret = Secret::open(context, url, secret)?;
                 let (id, content_type) =
-                    (&format!("hook_{}", ground.random_id()), "application/json");
-                let letter = Letter {
+                    (&format!("hook_{}", context.random_id()), "application/json");
+                let letter = OutgoingMessage {
                     url,
                     id,
                     content_type,
@@ -85,10 +85,10 @@ impl Endpoint {
                     timeout,
                     answer_bytes_max: ANSWER_BYTES_MAX,
                 };
-                let answer = ground
+                let answer = context
                     .means
                     .http
-                    .send(letter.signed(ground.now(), [&secret]))
+                    .send(letter.signed(context.now(), [&secret]))
                     .await?;
                 if !answer.is_success() {
                     return Err(Error::unavailable(format!(
@@ -99,7 +99,7 @@ impl Endpoint {
                 answer.body
             }
             Self::Program(name) => {
-                let ran = run(program(ground, name)?, &body).await;
+                let ran = run(program(context, name)?, &body).await;
                 let (status, output, errors) = ran.map_err(|why| {
                     Error::unavailable("cannot run the hook's program").with("cause", why)
                 })?;
@@ -123,7 +123,7 @@ impl Endpoint {
     }
 }
 
-fn question(zone: &str, call: &HookCall) -> Bytes {
+fn request_body(zone: &str, call: &HookCall) -> Bytes {
     let mut question = json!({
         "when": if call.before { "before" } else { "after" },
         "action": call.action,
@@ -174,8 +174,8 @@ fn verdict(answer: &[u8]) -> Result<Verdict> {
     )
 }
 
-fn program(ground: &Ground, name: &str) -> Result<PathBuf> {
-    let folder = ground.means.programs.as_ref().ok_or_else(|| {
+fn program(context: &ZoneContext, name: &str) -> Result<PathBuf> {
+    let folder = context.means.programs.as_ref().ok_or_else(|| {
         Error::unsupported(
             "hook programs are disabled on this node; set `hooks.programs` to the folder that \
              contains them",

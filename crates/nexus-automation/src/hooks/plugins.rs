@@ -19,8 +19,8 @@ use serde::{Deserialize, Serialize};
 
 use super::table::{Hook, Target};
 use super::{Hooks, Rule, TIMEOUT};
-use crate::ground::{Ground, Owner};
-use crate::yaml::{self, Length, unknown};
+use crate::context::{Owner, ZoneContext};
+use crate::yaml::{self, YamlDuration, unknown};
 
 const PLUGINS_MAX: usize = 32;
 const COMMAND_WITHIN: Duration = Duration::from_secs(30);
@@ -54,7 +54,7 @@ struct Declared {
     paths: Vec<String>,
     #[serde(default)]
     order: i32,
-    timeout: Option<Length>,
+    timeout: Option<YamlDuration>,
     #[serde(default)]
     on_failure: HookFailure,
 }
@@ -81,17 +81,17 @@ impl Registered for Installed {
 }
 
 /// The loaded plugins, by name.
-pub(super) type Loaded = BTreeMap<String, Arc<Plugged>>;
+pub(super) type Loaded = BTreeMap<String, Arc<LoadedPlugin>>;
 
-pub(super) struct Plugged {
-    ground: Arc<Ground>,
+pub(super) struct LoadedPlugin {
+    context: Arc<ZoneContext>,
     pub installed: Installed,
     /// The compiled plugin, or the reason that it could not be loaded. In that case its hooks are
     /// still registered, and every call to them fails.
     code: Result<Arc<dyn Plugin>, String>,
 }
 
-impl Plugged {
+impl LoadedPlugin {
     fn code(&self) -> Result<&dyn Plugin> {
         self.code
             .as_deref()
@@ -100,7 +100,7 @@ impl Plugged {
 
     /// Calls the plugin's hook. Paths that the plugin's API key may not read are withheld from it.
     pub(super) async fn hook(&self, call: &HookCall) -> Result<Verdict> {
-        let files = self.ground.files_of(&self.installed.owner)?;
+        let files = self.context.files_of(&self.installed.owner)?;
         let mut call = call.clone();
         let sees_old = match &call.old_path {
             Some(path) => may_read(&files, path).await?,
@@ -116,7 +116,7 @@ impl Plugged {
         self.code()?
             .hook(
                 &call,
-                Arc::new(Reach {
+                Arc::new(PluginReadAccess {
                     files: files.distrusting_links(),
                     caller: None,
                 }),
@@ -135,9 +135,9 @@ impl Plugged {
         self.installed.rules.iter().zip(1..).map(hook).collect()
     }
 
-    fn told(&self, name: &str) -> PluginInfo {
+    fn to_api(&self, name: &str) -> PluginInfo {
         let of = &self.installed;
-        let problem = self.code().and(self.ground.files_of(&of.owner)).err();
+        let problem = self.code().and(self.context.files_of(&of.owner)).err();
         PluginInfo {
             name: name.to_owned(),
             version: of.version.clone(),
@@ -166,13 +166,13 @@ async fn may_read(files: &Session, path: &str) -> Result<bool> {
 
 /// A plugin's read access to files. It is limited to what the plugin's API key may read and, during
 /// a command, to what the caller may read as well.
-struct Reach {
+struct PluginReadAccess {
     files: Session,
     caller: Option<Session>,
 }
 
 #[async_trait]
-impl PluginFiles for Reach {
+impl PluginFiles for PluginReadAccess {
     async fn read(&self, path: &str) -> Result<Bytes> {
         if let Some(caller) = &self.caller {
             caller.check_may(Action::Read, path).await?;
@@ -196,7 +196,7 @@ impl Hooks {
         for (name, installed) in self.installed.all().iter() {
             let code = async {
                 let component = self
-                    .ground
+                    .context
                     .system()
                     .read(&installed.component, At::Latest)
                     .await?
@@ -210,8 +210,8 @@ impl Hooks {
                 self.compile(component).await
             };
             let code = code.await.map_err(|why| why.to_string());
-            let plugged = Arc::new(Plugged {
-                ground: Arc::clone(&self.ground),
+            let plugged = Arc::new(LoadedPlugin {
+                context: Arc::clone(&self.context),
                 installed: Installed::clone(installed),
                 code,
             });
@@ -223,7 +223,7 @@ impl Hooks {
     }
 
     async fn compile(&self, component: Bytes) -> Result<Arc<dyn Plugin>> {
-        let engine = self.ground.means.plugins.as_ref().ok_or_else(|| {
+        let engine = self.context.means.plugins.as_ref().ok_or_else(|| {
             Error::unsupported(
                 "this node was built without plugin support; build it with the feature \
                  `driver-wasm`",
@@ -258,13 +258,13 @@ impl Hooks {
             hash: blake3::hash(&bytes).to_string(),
             owner: ask
                 .key_id
-                .map_or_else(|| self.ground.owner(files), |id| self.bearer_of(id))?,
+                .map_or_else(|| self.context.owner(files), |id| self.bearer_of(id))?,
             directory,
             component,
         };
         let code = Ok(self.compile(bytes).await?);
-        let plugged = Arc::new(Plugged {
-            ground: Arc::clone(&self.ground),
+        let plugged = Arc::new(LoadedPlugin {
+            context: Arc::clone(&self.context),
             installed: installed.clone(),
             code,
         });
@@ -281,12 +281,12 @@ impl Hooks {
         self.plugins
             .lock()
             .insert(name.clone(), Arc::clone(&plugged));
-        Ok(plugged.told(&name))
+        Ok(plugged.to_api(&name))
     }
 
     fn bearer_of(&self, key_id: String) -> Result<Owner> {
         let voucher = Voucher::Key(key_id);
-        let bearer = self.ground.people.bearer(&voucher);
+        let bearer = self.context.people.bearer(&voucher);
         let bearer = bearer.ok_or_else(|| {
             Error::not_found("no valid API key has this id; `nexus keys list` shows the ids")
         })?;
@@ -298,16 +298,16 @@ impl Hooks {
 
     /// Lists the plugins whose directories the caller may read.
     pub async fn list_plugins(&self, files: &Session) -> Result<Vec<PluginInfo>> {
-        let (all, mut told) = (self.plugins.lock().clone(), Vec::new());
+        let (all, mut result) = (self.plugins.lock().clone(), Vec::new());
         for (name, plugin) in all {
             if may_read(files, &plugin.installed.directory).await? {
-                told.push(plugin.told(&name));
+                result.push(plugin.to_api(&name));
             }
         }
-        Ok(told)
+        Ok(result)
     }
 
-    fn plugin(&self, name: &str) -> Result<Arc<Plugged>> {
+    fn plugin(&self, name: &str) -> Result<Arc<LoadedPlugin>> {
         let found = self.plugins.lock().get(name).cloned();
         found.ok_or_else(|| {
             Error::not_found("plugin not found; `nexus plugins list` shows the enabled plugins")
@@ -323,7 +323,7 @@ impl Hooks {
         self.installed.remove(files.context(), name).await?;
         self.table.replace(&format!("{name}/"), Vec::new());
         self.plugins.lock().remove(name);
-        Ok(plugin.told(name))
+        Ok(plugin.to_api(name))
     }
 
     /// Runs a plugin's command. The caller must be allowed to read the plugin's directory.
@@ -337,8 +337,8 @@ impl Hooks {
                 unknown(&ask.command, of.commands.keys().map(String::as_str))
             )));
         }
-        let reach = Arc::new(Reach {
-            files: self.ground.files_of(&of.owner)?.distrusting_links(),
+        let reach = Arc::new(PluginReadAccess {
+            files: self.context.files_of(&of.owner)?.distrusting_links(),
             caller: Some(caller.distrusting_links()),
         });
         let text = tokio::time::timeout(

@@ -17,9 +17,9 @@ use tokio::sync::mpsc;
 
 use super::Rule;
 use super::endpoint::Endpoint;
-use super::plugins::Plugged;
-use crate::drafts::Refusals;
-use crate::ground::{Counts, Ground, Means, beginning};
+use super::plugins::LoadedPlugin;
+use crate::context::{Counts, Dependencies, ZoneContext, truncated_to};
+use crate::sandbox_forks::Refusals;
 use crate::yaml::unknown;
 
 pub(super) const READ: &str = "read";
@@ -27,7 +27,7 @@ const ACTIONS: [&str; 6] = ["write", READ, "delete", "mkdir", "copy", "rename"];
 const TIMEOUT_MAX: Duration = Duration::from_secs(30);
 /// The maximum number of queued calls to `after` hooks. Further calls are dropped and counted as
 /// failures.
-const UNTOLD_MAX: usize = 10_000;
+const AFTER_CALLS_MAX: usize = 10_000;
 const REASON_BYTES_MAX: usize = 500;
 
 tokio::task_local! {
@@ -37,8 +37,8 @@ tokio::task_local! {
 }
 
 pub(super) enum Target {
-    Endpoint(Arc<Ground>, Endpoint),
-    Plugin(Arc<Plugged>),
+    Endpoint(Arc<ZoneContext>, Endpoint),
+    Plugin(Arc<LoadedPlugin>),
 }
 
 pub(super) struct Hook {
@@ -109,8 +109,8 @@ impl Hook {
         self.calls.fetch_add(1, Relaxed);
         let answer = async {
             match &self.target {
-                Target::Endpoint(ground, endpoint) => {
-                    endpoint.call(ground, call, self.rule.timeout).await
+                Target::Endpoint(context, endpoint) => {
+                    endpoint.call(context, call, self.rule.timeout).await
                 }
                 Target::Plugin(plugin) => plugin.hook(call).await,
             }
@@ -127,13 +127,13 @@ impl Hook {
     fn failed(&self, counts: &Counts, error: &Error) {
         self.failures.fetch_add(1, Relaxed);
         counts.hooks_failed.fetch_add(1, Relaxed);
-        let problem = beginning(&error.to_string(), REASON_BYTES_MAX).to_owned();
+        let problem = truncated_to(&error.to_string(), REASON_BYTES_MAX).to_owned();
         if self.problem.lock().replace(problem.clone()).as_ref() != Some(&problem) {
             tracing::warn!(hook = self.name, problem, "a hook failed");
         }
     }
 
-    pub(super) fn told(&self) -> nexus_api::Hook {
+    pub(super) fn to_api(&self) -> nexus_api::Hook {
         nexus_api::Hook {
             name: self.name.clone(),
             when: self.rule.when,
@@ -164,33 +164,33 @@ pub(super) struct Table {
     /// Set when the table is closed. The hooks have then been removed, so operations that they
     /// would have checked are rejected.
     is_closed: AtomicBool,
-    untold: mpsc::Sender<(Arc<Hook>, HookCall)>,
+    after_calls: mpsc::Sender<(Arc<Hook>, HookCall)>,
     counts: Arc<Counts>,
     refusals: Arc<Refusals>,
 }
 
 impl Table {
     /// Returns the table and the task that calls the `after` hooks.
-    pub(super) fn new(means: &Means) -> (Arc<Self>, impl Future<Output = ()> + use<>) {
+    pub(super) fn new(means: &Dependencies) -> (Arc<Self>, impl Future<Output = ()> + use<>) {
         let counts = Arc::clone(&means.counts);
-        let (untold, mut calls) = mpsc::channel(UNTOLD_MAX);
+        let (after_calls, mut calls) = mpsc::channel(AFTER_CALLS_MAX);
         let table = Arc::new(Self {
             hooks: ArcSwap::default(),
             hears_reads: AtomicBool::default(),
             hears_changes: AtomicBool::default(),
             is_closed: AtomicBool::default(),
-            untold,
+            after_calls,
             counts: Arc::clone(&counts),
             refusals: Arc::clone(&means.refusals),
         });
-        let telling = async move {
+        let after_task = async move {
             while let Some((hook, call)) = calls.recv().await {
                 if let Err(error) = hook.call(&call).await {
                     hook.failed(&counts, &error);
                 }
             }
         };
-        (table, telling)
+        (table, after_task)
     }
 
     pub(super) fn all(&self) -> Arc<Vec<Arc<Hook>>> {
@@ -253,8 +253,8 @@ impl Interceptor for Table {
                     continue;
                 }
                 Ok(Verdict::Refuse(reason)) => {
-                    let reason =
-                        beginning(reason.trim(), REASON_BYTES_MAX).replace(char::is_control, " ");
+                    let reason = truncated_to(reason.trim(), REASON_BYTES_MAX)
+                        .replace(char::is_control, " ");
                     Error::denied(format!("a hook rejected the operation: {reason}"))
                 }
                 Err(error) => {
@@ -299,7 +299,7 @@ impl Interceptor for Table {
             .filter(|hook| hook.wants(HookTime::After, &intent))
         {
             if self
-                .untold
+                .after_calls
                 .try_send((Arc::clone(hook), intent.call.clone()))
                 .is_err()
             {

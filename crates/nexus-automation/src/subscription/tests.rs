@@ -5,10 +5,10 @@ use super::*;
 /// The first pauses of a task that gets going, works for so long, and fails.
 async fn pauses_after(working: Duration) -> Vec<u128> {
     let (tasks, (begins, mut begun)) = (Tasks::default(), tokio::sync::mpsc::unbounded_channel());
-    tasks.start("failing", move |shift| {
+    tasks.start("failing", move |control| {
         begins.send(Instant::now()).unwrap();
         async move {
-            shift.status.lock().problem = None;
+            control.status.lock().problem = None;
             sleep(working).await;
             Err(Error::unavailable("the disk is full"))
         }

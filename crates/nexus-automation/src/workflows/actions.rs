@@ -13,10 +13,10 @@ use nexus_service_api::{HttpAnswer, HttpRequest, LanguageModel};
 use serde_json::{Value, json};
 
 use super::definition::Definition;
-use super::runner::{Entry, Workshop};
+use super::runner::{Entry, Runner};
 use super::step::{self, Action, Step};
 use super::template::{Scope, Template};
-use crate::ground::{Ground, beginning, check_depth, encode};
+use crate::context::{ZoneContext, check_depth, encode, truncated_to};
 
 /// The maximum size of a string in a step's output.
 pub(super) const TEXT_BYTES_MAX: usize = 128 << 10;
@@ -25,7 +25,7 @@ const QUOTED_BYTES_MAX: usize = 1_000;
 
 /// One attempt at a step.
 pub(super) struct Attempt<'a> {
-    pub ground: &'a Ground,
+    pub context: &'a ZoneContext,
     pub workflow: &'a Definition,
     /// The owner's `Session`. It distrusts symbolic links, because other users may control the
     /// paths that a step uses.
@@ -33,11 +33,11 @@ pub(super) struct Attempt<'a> {
     pub scope: &'a Scope,
     /// The runner and the step's entry in the execution record. This is `None` when a workflow is
     /// only being tested.
-    pub recorded: Option<(&'a Workshop, &'a Entry<'a>)>,
+    pub recorded: Option<(&'a Runner, &'a Entry<'a>)>,
 }
 
-pub(super) fn model(ground: &Ground) -> Result<&dyn LanguageModel> {
-    let model = ground.means.model.as_deref();
+pub(super) fn model(context: &ZoneContext) -> Result<&dyn LanguageModel> {
+    let model = context.means.model.as_deref();
     model.ok_or_else(|| {
         Error::unsupported(
             "a `model` step needs a language model; configure one with the node's setting \
@@ -48,13 +48,13 @@ pub(super) fn model(ground: &Ground) -> Result<&dyn LanguageModel> {
 
 impl<'a> Attempt<'a> {
     pub(super) fn unrecorded(
-        ground: &'a Ground,
+        context: &'a ZoneContext,
         workflow: &'a Definition,
         files: &Session,
         scope: &'a Scope,
     ) -> Self {
         Self {
-            ground,
+            context,
             workflow,
             files: files.distrusting_links(),
             scope,
@@ -90,7 +90,7 @@ impl<'a> Attempt<'a> {
         })?
     }
 
-    pub(super) fn recorded(&self) -> Result<(&Workshop, &Entry<'_>)> {
+    pub(super) fn recorded(&self) -> Result<(&Runner, &Entry<'_>)> {
         self.recorded.ok_or_else(|| {
             Error::unsupported(
                 "this step cannot be performed in a workflow test, which changes nothing",
@@ -104,7 +104,7 @@ impl<'a> Attempt<'a> {
         let (_, entry) = self.recorded()?;
         Ok(self.files.noting(
             &entry.name,
-            entry.value(StepState::Done, output.clone(), self.ground.now())?,
+            entry.value(StepState::Done, output.clone(), self.context.now())?,
         ))
     }
 
@@ -114,7 +114,7 @@ impl<'a> Attempt<'a> {
         let text = self
             .recorded
             .map_or_else(|| text.to_owned(), |(_, entry)| entry.mask.text(text));
-        (beginning(&text, bytes).to_owned(), text.len() > bytes)
+        (truncated_to(&text, bytes).to_owned(), text.len() > bytes)
     }
 
     fn path(&self, given: Option<&Template>) -> Result<String> {
@@ -161,7 +161,7 @@ impl<'a> Attempt<'a> {
     }
 
     fn knowledge(&self) -> Result<&Knowledge> {
-        let knowledge = self.ground.knowledge.as_deref();
+        let knowledge = self.context.knowledge.as_deref();
         knowledge.ok_or_else(|| {
             Error::unsupported(
                 "search and memories are disabled on this node; enable them by setting \
@@ -271,7 +271,7 @@ impl<'a> Attempt<'a> {
             .maybe(remember.name.as_ref())?
             .unwrap_or(self.recorded()?.1.key[..12].to_owned());
         let user = self
-            .ground
+            .context
             .people
             .user_behind(&self.files.context().principal);
         let mut asker = Asker {
@@ -334,7 +334,7 @@ impl<'a> Attempt<'a> {
 
     /// Sends an HTTP request. Any status other than 2xx is an error.
     pub(super) async fn send(&self, request: HttpRequest) -> Result<HttpAnswer> {
-        let answer = self.ground.means.http.send(request).await?;
+        let answer = self.context.means.http.send(request).await?;
         if answer.is_success() {
             return Ok(answer);
         }
@@ -352,7 +352,7 @@ impl<'a> Attempt<'a> {
             ask.input.text(self.scope)?,
         );
         let (text, truncated) = self.cut(
-            &model(self.ground)?.answer(&instructions, &input).await?,
+            &model(self.context)?.answer(&instructions, &input).await?,
             TEXT_BYTES_MAX,
         );
         Ok(json!({ "text": text, "truncated": truncated }))

@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use super::definition::{Definition, stem};
 use super::run::{Run, tick_entry};
-use crate::ground::{Ground, Owner, read_entry};
+use crate::context::{Owner, ZoneContext, read_entry};
 
 const WATCHING_MAX: usize = 1_000;
 const FOLLOWERS_MAX: usize = 16;
@@ -24,7 +24,7 @@ pub(super) const AHEAD_MAX: i64 = 3_600_000_000_000;
 /// The stored record of an enabled workflow. It includes a copy of the file's text, because a user
 /// who may edit the file does not necessarily have the owner's permissions.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Enabling {
+pub(super) struct EnabledRecord {
     /// Stays the same until the workflow is disabled, or is enabled with a different API key.
     pub id: String,
     pub text: String,
@@ -36,7 +36,7 @@ pub(super) struct Enabling {
     pub address: Option<String>,
 }
 
-impl Registered for Enabling {
+impl Registered for EnabledRecord {
     const SERVICE: Service = Service {
         name: "workflows",
         secret: true,
@@ -58,15 +58,15 @@ impl Registered for CommandsAllowed {
 }
 
 pub(super) struct Enabled {
-    pub how: Arc<Enabling>,
+    pub how: Arc<EnabledRecord>,
     pub definition: Definition,
 }
 
 impl Enabled {
     /// Returns a `Session` with the owner's permissions. Fails if the workflow is halted, because
     /// its owner or its file is no longer available.
-    pub(super) async fn files(&self, ground: &Ground) -> Result<Session> {
-        let files = ground.files_of(&self.how.owner)?;
+    pub(super) async fn files(&self, context: &ZoneContext) -> Result<Session> {
+        let files = context.files_of(&self.how.owner)?;
         match files.stat(&self.definition.path, At::Latest).await {
             Err(why)
                 if matches!(
@@ -96,9 +96,10 @@ impl Enabled {
     }
 
     /// Returns the last scheduled time that has been processed.
-    pub(super) async fn last_tick(&self, ground: &Ground) -> Result<i64> {
-        let stored = read_entry(&ground.zone.journal(), &tick_entry(&self.definition.path)).await?;
-        let (last, now) = (stored.unwrap_or(0).max(self.how.since.1), ground.now());
+    pub(super) async fn last_tick(&self, context: &ZoneContext) -> Result<i64> {
+        let stored =
+            read_entry(&context.zone.journal(), &tick_entry(&self.definition.path)).await?;
+        let (last, now) = (stored.unwrap_or(0).max(self.how.since.1), context.now());
         Ok(if last > now.saturating_add(AHEAD_MAX) {
             now
         } else {
@@ -108,17 +109,17 @@ impl Enabled {
 }
 
 pub(super) struct Catalog {
-    pub rows: Register<Enabling>,
+    pub rows: Register<EnabledRecord>,
     pub commands: Register<CommandsAllowed>,
     /// The enabled workflows by path, except those whose text this version cannot parse.
     enabled: RwLock<BTreeMap<String, Arc<Enabled>>>,
 }
 
 impl Catalog {
-    pub(super) async fn open(ground: &Ground) -> Result<Self> {
-        let settings = ground.zone.settings();
+    pub(super) async fn open(context: &ZoneContext) -> Result<Self> {
+        let settings = context.zone.settings();
         let (rows, mut enabled) = (
-            Register::<Enabling>::open(&*settings).await?,
+            Register::<EnabledRecord>::open(&*settings).await?,
             BTreeMap::new(),
         );
         for (path, how) in rows.all().iter() {
@@ -158,7 +159,7 @@ impl Catalog {
     pub(super) async fn put(
         &self,
         who: &Context,
-        how: Enabling,
+        how: EnabledRecord,
         definition: Definition,
     ) -> Result<()> {
         let path = definition.path.clone();
@@ -222,7 +223,7 @@ impl Catalog {
     }
 
     /// Rejects a workflow whose `after` or `after_failure` triggers would form a cycle.
-    pub(super) fn check_no_circle(&self, new: &Definition) -> Result<()> {
+    pub(super) fn check_no_cycle(&self, new: &Definition) -> Result<()> {
         let (all, own) = (self.enabled.read(), stem(&new.path));
         let mut ways: Vec<Vec<&str>> = new.leaders().map(|leader| vec![own, leader]).collect();
         let mut seen = std::collections::HashSet::new();

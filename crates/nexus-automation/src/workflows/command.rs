@@ -50,9 +50,9 @@ pub struct Ran {
 
 impl Attempt<'_> {
     pub(super) async fn run(&self, run: &step::Run, timeout: Duration) -> Result<Value> {
-        let ((workshop, _), directory) = (self.recorded()?, &self.workflow.directory);
-        workshop.catalog.check_commands(directory)?;
-        let sandbox = workshop.sandbox.as_ref();
+        let ((runner, _), directory) = (self.recorded()?, &self.workflow.directory);
+        runner.catalog.check_commands(directory)?;
+        let sandbox = runner.sandbox.as_ref();
         let sandbox = sandbox.ok_or_else(|| {
             Error::unsupported("this node has no sandbox, so it cannot perform `run` steps")
         })?;
@@ -77,7 +77,7 @@ impl Attempt<'_> {
     /// Returns an error if the script failed or a hook rejected one of its changes. The first line
     /// of the message gives the reason, and the rest is the end of the script's output.
     fn check(&self, ran: &Ran, timeout: Duration) -> Result<()> {
-        let mut message = match (self.ground.means.refusals.of(&ran.fork), ran.status) {
+        let mut message = match (self.context.means.refusals.of(&ran.fork), ran.status) {
             (None, 0) => return Ok(()),
             (Some(refusal), _) => format!("the command's changes were discarded because {refusal}"),
             (None, TIMED_OUT) => {

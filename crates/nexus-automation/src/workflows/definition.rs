@@ -10,10 +10,10 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::condition::Condition;
-use super::schedule::{Missed, Pattern, Place, Schedule, Times};
+use super::schedule::{Missed, NamedTimeZone, Pattern, Schedule, Times};
 use super::step::Step;
 use super::template::{Data, Template};
-use crate::yaml::{self, Length, unknown};
+use crate::yaml::{self, YamlDuration, unknown};
 
 pub(super) const FOLDER: &str = "/.nexus/workflows/";
 const ENDINGS: [&str; 2] = [".yaml", ".yml"];
@@ -55,8 +55,8 @@ pub(super) struct On {
     #[serde(default, deserialize_with = "yaml::short")]
     pub files: Files,
     cron: Option<Pattern>,
-    timezone: Option<Place>,
-    every: Option<Length>,
+    timezone: Option<NamedTimeZone>,
+    every: Option<YamlDuration>,
     missed: Option<Missed>,
     #[serde(default, deserialize_with = "yaml::named")]
     pub webhook: bool,
@@ -83,9 +83,9 @@ pub(super) struct Files {
     kinds: Vec<ChangeKind>,
     actor: Option<String>,
     /// Starts one execution for all changes, after no change has occurred for this long.
-    pub debounce: Option<Length>,
+    pub debounce: Option<YamlDuration>,
     /// Like `debounce`, but applied to each file separately.
-    pub settle: Option<Length>,
+    pub settle: Option<YamlDuration>,
     #[serde(default)]
     pub own_changes: bool,
 }
@@ -387,7 +387,7 @@ impl InputKind {
             Value::String(text) if self != Self::String => text.parse().unwrap_or_default(),
             value => value,
         };
-        crate::ground::check_depth(&value)?;
+        crate::context::check_depth(&value)?;
         match (self, &value) {
             (Self::String, Value::String(_))
             | (Self::Number, Value::Number(_))
@@ -409,7 +409,7 @@ impl On {
                 cron.clone(),
                 zone.clone().map_or(TimeZone::UTC, |zone| zone.0),
             ),
-            (None, Some(Length(period)), None) if period >= Duration::from_secs(1) => {
+            (None, Some(YamlDuration(period)), None) if period >= Duration::from_secs(1) => {
                 Times::Every(period)
             }
             (None, None, None) if self.missed.is_none() => return Ok(None),

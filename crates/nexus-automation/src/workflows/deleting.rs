@@ -14,9 +14,9 @@ use serde_json::Value;
 
 use super::Workflows;
 use super::definition::parts_of;
-use super::engine::{EngineHandle, Order};
+use super::engine::{EngineCommand, EngineHandle};
 use super::run::{Finished, RUNS, Run, finished_steps};
-use crate::ground::{Ground, check_may_change, decode, from_ordinal};
+use crate::context::{ZoneContext, check_may_change, decode, from_ordinal};
 
 /// The number of executions that are read or deleted in one batch.
 const PAGE: usize = 256;
@@ -37,7 +37,7 @@ impl Workflows {
             ));
         }
         let shown = self.shown(files, id, (run, sees_all), Vec::new()).await?;
-        self.engine.order(Order::Delete(vec![id])).await?;
+        self.engine.execute(EngineCommand::Delete(vec![id])).await?;
         Ok(shown)
     }
 
@@ -49,7 +49,7 @@ impl Workflows {
         let (mut runs, mut written) = (BTreeSet::new(), BTreeSet::new());
         // Each execution that was triggered by another, paired with that other execution.
         let mut followers = Vec::new();
-        let mut pages = Pages::of(&self.ground);
+        let mut pages = Pages::of(&self.context);
         while let Some(page) = pages.next().await? {
             for (id, run) in page {
                 let steps = finished_steps(&pages.journal, id).await?;
@@ -84,8 +84,8 @@ impl Workflows {
 
     async fn cancel_open(&self, files: &Session, runs: &[u64]) -> Result<()> {
         for id in runs {
-            let cancel = Order::Cancel(*id, files.context().principal.actor());
-            match self.engine.order(cancel).await {
+            let cancel = EngineCommand::Cancel(*id, files.context().principal.actor());
+            match self.engine.execute(cancel).await {
                 // A conflict means that the execution has already finished.
                 Err(error) if error.kind() != Kind::Conflict => return Err(error),
                 _ => {}
@@ -98,17 +98,17 @@ impl Workflows {
     /// automatically every hour.
     pub async fn expire(&self, files: &Session) -> Result<()> {
         files.check_administers().await?;
-        expire(&self.ground, &self.engine).await
+        expire(&self.context, &self.engine).await
     }
 }
 
-pub(super) async fn expire_hourly(ground: Arc<Ground>, engine: Weak<EngineHandle>) {
+pub(super) async fn expire_hourly(context: Arc<ZoneContext>, engine: Weak<EngineHandle>) {
     loop {
         tokio::time::sleep(EXPIRE_EVERY).await;
         let Some(engine) = engine.upgrade() else {
             return;
         };
-        if let Err(error) = expire(&ground, &engine).await {
+        if let Err(error) = expire(&context, &engine).await {
             tracing::warn!(%error, "cannot delete expired workflow executions; retrying in an hour");
         }
     }
@@ -116,8 +116,8 @@ pub(super) async fn expire_hourly(ground: Arc<Ground>, engine: Weak<EngineHandle
 
 /// Deletes expired executions. An execution expires with the revision of the file that triggered it
 /// or, if no file did, with the history of the time at which it finished.
-async fn expire(ground: &Ground, engine: &EngineHandle) -> Result<()> {
-    let (files, mut pages) = (ground.system(), Pages::of(ground));
+async fn expire(context: &ZoneContext, engine: &EngineHandle) -> Result<()> {
+    let (files, mut pages) = (context.system(), Pages::of(context));
     while let Some(page) = pages.next().await? {
         let mut expired = Vec::new();
         for (id, run) in page {
@@ -143,7 +143,7 @@ async fn expire(ground: &Ground, engine: &EngineHandle) -> Result<()> {
 
 async fn delete_all(engine: &EngineHandle, runs: &[u64]) -> Result<()> {
     for some in runs.chunks(PAGE) {
-        engine.order(Order::Delete(some.to_vec())).await?;
+        engine.execute(EngineCommand::Delete(some.to_vec())).await?;
     }
     Ok(())
 }
@@ -194,9 +194,9 @@ struct Pages {
 }
 
 impl Pages {
-    fn of(ground: &Ground) -> Self {
+    fn of(context: &ZoneContext) -> Self {
         Self {
-            journal: ground.zone.journal(),
+            journal: context.zone.journal(),
             before: None,
         }
     }

@@ -26,9 +26,11 @@ use tokio_util::task::AbortOnDropHandle;
 use super::catalog::Enabled;
 use super::queue::Queue;
 use super::run::{ENDED, OPEN, PROGRESS, RUNS, Run, entry, steps_of};
-use super::runner::{Outcome, Workshop};
+use super::runner::{Outcome, Runner};
 use super::triggers::Triggers;
-use crate::ground::{Ground, Share, decode, encode, from_ordinal, ordinal, read_entry};
+use crate::context::{
+    GaugeContribution, ZoneContext, decode, encode, from_ordinal, ordinal, read_entry,
+};
 use crate::subscription::Position;
 
 mod lifecycle;
@@ -42,7 +44,7 @@ const ENDED_KEPT: u64 = 10_000;
 const FORGOTTEN_TOGETHER: u64 = 128;
 const AFTER_AN_ERROR: Duration = Duration::from_secs(1);
 
-pub(super) enum Order {
+pub(super) enum EngineCommand {
     /// The workflow at this path was enabled or disabled.
     Changed(String),
     Start(Box<Run>),
@@ -55,20 +57,20 @@ pub(super) enum Order {
 
 /// The reply to a command, which carries the id of the affected execution.
 type Reply = oneshot::Sender<Result<u64>>;
-type Orders = mpsc::Receiver<(Order, Reply)>;
+type CommandReceiver = mpsc::Receiver<(EngineCommand, Reply)>;
 
 pub(super) struct EngineHandle {
-    orders: mpsc::Sender<(Order, Reply)>,
+    orders: mpsc::Sender<(EngineCommand, Reply)>,
     /// Holds the receiver until the engine is started.
-    inbox: Mutex<Option<Orders>>,
+    inbox: Mutex<Option<CommandReceiver>>,
     task: Mutex<Option<AbortOnDropHandle<()>>>,
-    signs: Arc<Signs>,
+    status: Arc<EngineStatus>,
     closing: CancellationToken,
 }
 
 /// The engine state that other tasks can observe.
 #[derive(Default)]
-struct Signs {
+struct EngineStatus {
     commits: watch::Sender<()>,
     is_busy: AtomicBool,
 }
@@ -80,23 +82,23 @@ impl EngineHandle {
             orders,
             inbox: Mutex::new(Some(inbox)),
             task: Mutex::default(),
-            signs: Arc::default(),
+            status: Arc::default(),
             closing: CancellationToken::new(),
         }
     }
 
-    pub(super) fn start(&self, workshop: Workshop) {
+    pub(super) fn start(&self, runner: Runner) {
         let Some(mut inbox) = self.inbox.lock().take() else {
             return;
         };
-        let (workshop, signs, closing) = (
-            Arc::new(workshop),
-            Arc::clone(&self.signs),
+        let (runner, status, closing) = (
+            Arc::new(runner),
+            Arc::clone(&self.status),
             self.closing.clone(),
         );
         let task = tokio::spawn(async move {
             loop {
-                let mut engine = Engine::new(&workshop, &signs);
+                let mut engine = Engine::new(&runner, &status);
                 let work = engine.work_or_fail(&mut inbox);
                 let ended = closing.run_until_cancelled(work).await;
                 engine.tasks.shutdown().await;
@@ -131,7 +133,7 @@ impl EngineHandle {
     }
 
     /// Sends a command to the engine and returns after its effects are durable.
-    pub(super) async fn order(&self, order: Order) -> Result<u64> {
+    pub(super) async fn execute(&self, order: EngineCommand) -> Result<u64> {
         let (reply, answer) = oneshot::channel();
         drop(self.orders.send((order, reply)).await);
         answer.await.unwrap_or_else(|_| {
@@ -144,11 +146,11 @@ impl EngineHandle {
     }
 
     pub(super) fn commits(&self) -> watch::Receiver<()> {
-        self.signs.commits.subscribe()
+        self.status.commits.subscribe()
     }
 
     pub(super) fn is_busy(&self) -> bool {
-        self.signs.is_busy.load(Relaxed)
+        self.status.is_busy.load(Relaxed)
     }
 }
 
@@ -161,9 +163,9 @@ struct Progress {
 }
 
 struct Engine {
-    workshop: Arc<Workshop>,
-    ground: Arc<Ground>,
-    signs: Arc<Signs>,
+    runner: Arc<Runner>,
+    context: Arc<ZoneContext>,
+    status: Arc<EngineStatus>,
     journal: Journal,
     /// The progress as it was last stored. `progress` is the current value.
     stored: Progress,
@@ -171,7 +173,7 @@ struct Engine {
     triggers: Triggers,
     queue: Queue,
     open: HashMap<u64, Run>,
-    gauge: Share,
+    gauge: GaugeContribution,
     /// The executions that are collecting a burst of changes, by burst key.
     bursts: HashMap<String, u64>,
     tasks: JoinSet<(u64, Outcome)>,
@@ -188,18 +190,18 @@ struct Engine {
 }
 
 impl Engine {
-    fn new(workshop: &Arc<Workshop>, signs: &Arc<Signs>) -> Self {
-        let ground = Arc::clone(&workshop.ground);
+    fn new(runner: &Arc<Runner>, status: &Arc<EngineStatus>) -> Self {
+        let context = Arc::clone(&runner.context);
         Self {
-            workshop: Arc::clone(workshop),
-            signs: Arc::clone(signs),
-            journal: ground.zone.journal(),
+            runner: Arc::clone(runner),
+            status: Arc::clone(status),
+            journal: context.zone.journal(),
             stored: Progress::default(),
             progress: Progress::default(),
-            triggers: Triggers::new(&ground),
+            triggers: Triggers::new(&context),
             queue: Queue::default(),
             open: HashMap::new(),
-            gauge: Share::of(&ground, |counts| &counts.runs_open),
+            gauge: GaugeContribution::of(&context, |counts| &counts.runs_open),
             bursts: HashMap::new(),
             tasks: JoinSet::new(),
             at_work: HashMap::new(),
@@ -210,11 +212,11 @@ impl Engine {
             deleted: BTreeSet::new(),
             edits: JournalEdits::default(),
             replies: Vec::new(),
-            ground,
+            context,
         }
     }
 
-    async fn work_or_fail(&mut self, orders: &mut Orders) -> Result<()> {
+    async fn work_or_fail(&mut self, orders: &mut CommandReceiver) -> Result<()> {
         let ended = AssertUnwindSafe(self.work(orders)).catch_unwind().await;
         ended.unwrap_or_else(|_| {
             Err(Error::unavailable(
@@ -223,10 +225,10 @@ impl Engine {
         })
     }
 
-    async fn work(&mut self, orders: &mut Orders) -> Result<()> {
+    async fn work(&mut self, orders: &mut CommandReceiver) -> Result<()> {
         self.load().await?;
         loop {
-            self.take_what_is_there(orders).await?;
+            self.collect_events(orders).await?;
             let begun = self.begin_those_ready();
             let is_full = self.is_turn_full();
             self.end_turn(begun).await?;
@@ -241,10 +243,10 @@ impl Engine {
                 .chain(self.triggers.next_tick().filter(|_| has_room))
                 .min();
             tokio::select! {
-                Some((order, reply)) = orders.recv() => self.obey(order, reply).await?,
-                Some(back) = self.tasks.join_next_with_id() => self.came_back(back).await?,
+                Some((order, reply)) = orders.recv() => self.handle_command(order, reply).await?,
+                Some(back) = self.tasks.join_next_with_id() => self.handle_result(back).await?,
                 read = self.triggers.wait_for_changes(), if has_room => read?,
-                () = tokio::time::sleep(self.ground.pause_until(due.unwrap_or(0))), if due.is_some() => {}
+                () = tokio::time::sleep(self.context.pause_until(due.unwrap_or(0))), if due.is_some() => {}
             }
         }
     }
@@ -273,7 +275,7 @@ impl Engine {
             self.open.insert(id, run);
         }
         self.find_orphans();
-        for enabled in self.workshop.catalog.those(|_| true) {
+        for enabled in self.runner.catalog.those(|_| true) {
             self.triggers.add(enabled).await?;
         }
         self.triggers.read_on(self.progress.position).await
@@ -283,22 +285,22 @@ impl Engine {
         self.changed.len() + self.ended.len() + self.replies.len() >= TURN_RUNS_MAX
     }
 
-    async fn take_what_is_there(&mut self, orders: &mut Orders) -> Result<()> {
+    async fn collect_events(&mut self, orders: &mut CommandReceiver) -> Result<()> {
         while let Some(back) = self.tasks.try_join_next_with_id() {
-            self.came_back(back).await?;
+            self.handle_result(back).await?;
             if self.is_turn_full() {
                 break;
             }
         }
         while let Some(id) = self.orphans.pop() {
-            self.disown(id);
+            self.cancel_orphan(id);
             if self.is_turn_full() {
                 break;
             }
         }
         // Each source of work makes progress in every turn, however busy the others are.
         while let Ok((order, reply)) = orders.try_recv() {
-            self.obey(order, reply).await?;
+            self.handle_command(order, reply).await?;
             if self.is_turn_full() {
                 break;
             }
@@ -320,7 +322,7 @@ impl Engine {
                 break;
             }
         }
-        while let Some(id) = self.queue.take_due(self.ground.now()) {
+        while let Some(id) = self.queue.take_due(self.context.now()) {
             self.wake(id).await;
             if self.is_turn_full() {
                 break;
@@ -329,16 +331,16 @@ impl Engine {
         Ok(())
     }
 
-    async fn obey(&mut self, order: Order, reply: Reply) -> Result<()> {
+    async fn handle_command(&mut self, order: EngineCommand, reply: Reply) -> Result<()> {
         let answer = match order {
-            Order::Changed(path) => {
+            EngineCommand::Changed(path) => {
                 self.follow_change(&path).await?;
                 Ok(0)
             }
-            Order::Start(run) => self.start(*run).await,
-            Order::Cancel(id, actor) => self.cancel(id, &actor),
-            Order::Retry(id) => self.retry(id).await,
-            Order::Delete(ids) => self.delete(ids).await,
+            EngineCommand::Start(run) => self.start(*run).await,
+            EngineCommand::Cancel(id, actor) => self.cancel(id, &actor),
+            EngineCommand::Retry(id) => self.retry(id).await,
+            EngineCommand::Delete(ids) => self.delete(ids).await,
         };
         self.replies.push((reply, answer));
         Ok(())
@@ -357,7 +359,7 @@ impl Engine {
     }
 
     async fn end_turn(&mut self, begun: Vec<(u64, Arc<Enabled>)>) -> Result<()> {
-        self.forget_old().await?;
+        self.purge_old().await?;
         let mut edits = std::mem::take(&mut self.edits);
         for id in std::mem::take(&mut self.changed) {
             if let Some(run) = self.open.get(&id) {
@@ -371,14 +373,14 @@ impl Engine {
             edits.put(PROGRESS, encode(&self.progress));
             self.journal.commit(edits, Durability::Sync).await?;
             self.stored = self.progress;
-            self.signs.commits.send_replace(());
+            self.status.commits.send_replace(());
         }
         self.ended.clear();
         self.keys.clear();
         self.deleted.clear();
         for (id, enabled) in begun {
-            let (workshop, run) = (Arc::clone(&self.workshop), self.open[&id].clone());
-            let steps = AssertUnwindSafe(async move { workshop.go_on(id, &run, &enabled).await })
+            let (runner, run) = (Arc::clone(&self.runner), self.open[&id].clone());
+            let steps = AssertUnwindSafe(async move { runner.resume(id, &run, &enabled).await })
                 .catch_unwind();
             self.at_work.insert(
                 id,
@@ -390,7 +392,7 @@ impl Engine {
             );
         }
         self.gauge.set(self.open.len());
-        self.signs.is_busy.store(
+        self.status.is_busy.store(
             !self.open.is_empty() || self.triggers.next_tick().is_some(),
             Relaxed,
         );
@@ -400,7 +402,7 @@ impl Engine {
         Ok(())
     }
 
-    async fn forget_old(&mut self) -> Result<()> {
+    async fn purge_old(&mut self) -> Result<()> {
         if self.progress.ended / FORGOTTEN_TOGETHER == self.stored.ended / FORGOTTEN_TOGETHER
             || self.progress.ended <= ENDED_KEPT
         {

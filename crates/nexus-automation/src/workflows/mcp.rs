@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::actions::{Attempt, TEXT_BYTES_MAX};
 use super::step::Mcp;
-use crate::ground::encode;
+use crate::context::encode;
 
 const VERSION: &str = "2025-11-25";
 const SESSION: &str = "mcp-session-id";
@@ -34,7 +34,7 @@ impl Attempt<'_> {
             "accept".into(),
             "application/json, text/event-stream".into(),
         ));
-        let has_session = self.greet(&mut post).await?;
+        let has_session = self.initialize(&mut post).await?;
         let call =
             json!({ "name": step.tool, "arguments": self.scope.fill(&json!(step.arguments))? });
         let call = json!({ "id": 2, "method": "tools/call", "params": call });
@@ -62,7 +62,7 @@ impl Attempt<'_> {
 
     /// Performs the MCP handshake and adds the headers that later requests need to `post`. Returns
     /// whether they include the `Mcp-Session-Id` header.
-    async fn greet(&self, post: &mut HttpRequest) -> Result<bool> {
+    async fn initialize(&self, post: &mut HttpRequest) -> Result<bool> {
         let client = json!({ "name": "nexus", "version": env!("CARGO_PKG_VERSION") });
         let hello = json!({ "protocolVersion": VERSION, "capabilities": {}, "clientInfo": client });
         let hello = json!({ "id": 1, "method": "initialize", "params": hello });

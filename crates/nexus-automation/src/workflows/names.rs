@@ -39,7 +39,7 @@ const OF_A_BURST: [&str; 3] = ["count", "first_revision", "paths"];
 /// The fields of `event` depend on the trigger, so they only cause warnings.
 pub(super) fn check(workflow: &Definition) -> Result<Vec<String>> {
     let (source, warnings) = (&workflow.source, RefCell::default());
-    let mut place = Place {
+    let mut place = ExpressionSite {
         workflow,
         label: "`if` or `concurrency`".into(),
         earlier: None,
@@ -65,7 +65,7 @@ pub(super) fn check(workflow: &Definition) -> Result<Vec<String>> {
 }
 
 /// A part of a workflow that contains expressions.
-struct Place<'w> {
+struct ExpressionSite<'w> {
     workflow: &'w Definition,
     label: String,
     /// The steps that have finished when this part is evaluated, or `None` if it is evaluated
@@ -76,7 +76,7 @@ struct Place<'w> {
     warnings: &'w RefCell<BTreeSet<String>>,
 }
 
-impl Place<'_> {
+impl ExpressionSite<'_> {
     fn check_condition(&self, condition: Option<&Condition>) -> Result<()> {
         condition.map_or(Ok(()), |it| self.check(&it.references(), true))
     }

@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 
 use super::definition::Definition;
 use super::template::Scope;
-use crate::ground::{Owner, decode, ordinal, read_entry};
+use crate::context::{Owner, decode, ordinal, read_entry};
 
 pub(super) const PROGRESS: &str = "workflows/progress";
 pub(super) const RUNS: &str = "workflows/runs/";
@@ -52,7 +52,7 @@ pub(super) fn tick_entry(workflow: &str) -> String {
 pub(super) struct Run {
     pub workflow: String,
     pub owner: Owner,
-    /// The id of the `Enabling` under which the execution runs.
+    /// The id of the `EnabledRecord` under which the execution runs.
     pub enabling: String,
     /// The id of the API key that requested the execution.
     pub starter: Option<String>,
@@ -165,7 +165,7 @@ impl Run {
         }))
     }
 
-    pub(super) fn told(self, id: u64, steps: Vec<(String, Finished)>) -> WorkflowRun {
+    pub(super) fn to_api(self, id: u64, steps: Vec<(String, Finished)>) -> WorkflowRun {
         let step = |(name, step): (String, Finished)| RunStep {
             name,
             state: step.state,

@@ -17,7 +17,7 @@ use super::command::Sandbox;
 use super::run::{Finished, Run, SESSION, finished_steps, steps_of};
 use super::step::Step;
 use super::template::{Scope, percent_encoded};
-use crate::ground::{Ground, administers, beginning, check_depth, decode, encode};
+use crate::context::{ZoneContext, administers, check_depth, decode, encode, truncated_to};
 
 /// The maximum size of a stored step, which is below the metastore's limit for a value.
 const STORED_BYTES_MAX: usize = 900 << 10;
@@ -32,8 +32,8 @@ const MASKED_LINE_BYTES_MIN: usize = 8;
 
 /// Performs the steps of executions, and holds the services that steps need.
 #[derive(nexus_macros::SendSync)]
-pub(super) struct Workshop {
-    pub ground: Arc<Ground>,
+pub(super) struct Runner {
+    pub context: Arc<ZoneContext>,
     pub catalog: Arc<Catalog>,
     pub sandbox: Option<Arc<dyn Sandbox>>,
 }
@@ -146,7 +146,7 @@ impl Mask {
     }
 
     fn error(&self, error: &Error) -> String {
-        beginning(&self.text(&error.to_string()), ERROR_BYTES_MAX).to_owned()
+        truncated_to(&self.text(&error.to_string()), ERROR_BYTES_MAX).to_owned()
     }
 }
 
@@ -180,8 +180,8 @@ impl Entry<'_> {
     }
 }
 
-impl Workshop {
-    pub(super) async fn go_on(&self, id: u64, run: &Run, enabled: &Enabled) -> Outcome {
+impl Runner {
+    pub(super) async fn resume(&self, id: u64, run: &Run, enabled: &Enabled) -> Outcome {
         let span = tracing::info_span!("workflow", run = id, path = run.workflow);
         self.steps(id, run, enabled)
             .instrument(span)
@@ -199,7 +199,7 @@ impl Workshop {
         let mask = Mask::of(&secrets);
         scope.set_secrets(secrets);
         let mut room = RUN_BYTES_MAX;
-        for (name, finished) in finished_steps(&self.ground.zone.journal(), id).await? {
+        for (name, finished) in finished_steps(&self.context.zone.journal(), id).await? {
             room = room.saturating_sub(encode(&finished.output).len());
             scope.finish_step(&name, finished.output);
         }
@@ -208,7 +208,7 @@ impl Workshop {
                 continue;
             }
             let name = steps_of(id) + &step.name;
-            let key = format!("{} {name} {}", self.ground.name, run.created);
+            let key = format!("{} {name} {}", self.context.name, run.created);
             let key = blake3::hash(key.as_bytes()).to_hex()[..32].to_owned();
             let entry = Entry {
                 name,
@@ -253,13 +253,13 @@ impl Workshop {
             step: step.name.clone(),
             tries,
             error,
-            again_after: pause.map(|pause| self.ground.jittered(pause)),
+            again_after: pause.map(|pause| self.context.jittered(pause)),
         }
     }
 
     async fn secrets(&self, enabled: &Enabled) -> Result<Value> {
         let names = &enabled.definition.source.secrets;
-        if !names.is_empty() && !administers(&self.ground.files_of(&enabled.how.owner)?).await {
+        if !names.is_empty() && !administers(&self.context.files_of(&enabled.how.owner)?).await {
             return Err(Error::denied(
                 "the user who enabled the workflow is no longer an administrator, so it \
                  cannot use secrets",
@@ -267,7 +267,7 @@ impl Workshop {
         }
         names
             .iter()
-            .map(|name| Ok((name.clone(), Value::from(self.ground.vault.reveal(name)?))))
+            .map(|name| Ok((name.clone(), Value::from(self.context.vault.reveal(name)?))))
             .collect()
     }
 
@@ -287,7 +287,7 @@ impl Workshop {
             return Ok((StepState::Skipped, json!({})));
         }
         let workflow = &enabled.definition;
-        let files = self.ground.files_of(&enabled.how.owner)?;
+        let files = self.context.files_of(&enabled.how.owner)?;
         // The operation log shows the program name to everyone who can see the change, and some of
         // them may not be allowed to see the workflow's file.
         let program = match files.is_restricted(&workflow.path).await {
@@ -297,7 +297,7 @@ impl Workshop {
         let files = files.acting_for(Some(format!("{SESSION}{id}").into()), Some(program.into()));
         let attempt = Attempt {
             recorded: Some((self, entry)),
-            ..Attempt::unrecorded(&self.ground, workflow, &files, scope)
+            ..Attempt::unrecorded(&self.context, workflow, &files, scope)
         };
         Ok((StepState::Done, attempt.perform(step).await?))
     }
@@ -309,11 +309,11 @@ impl Workshop {
         entry: &Entry<'_>,
         attempt: Result<(StepState, Value)>,
     ) -> Result<Result<Value>> {
-        let journal = self.ground.zone.journal();
+        let journal = self.context.zone.journal();
         let value = match journal.get(&entry.name).await? {
             Some(value) => value,
             None => match attempt
-                .and_then(|(state, output)| entry.value(state, output, self.ground.now()))
+                .and_then(|(state, output)| entry.value(state, output, self.context.now()))
             {
                 Ok(value) => {
                     let mut edits = JournalEdits::default();

@@ -19,11 +19,11 @@ use serde_json::{Value, json};
 use super::Workflows;
 use super::catalog::Enabled;
 use super::definition::{PRIORITIES, is_named};
-use super::engine::Order;
+use super::engine::EngineCommand;
 use super::run::{Finished, RUNS, Run, finished_steps, key_entry};
 use super::sources;
 use crate::causes;
-use crate::ground::{ListReader, administers, check_depth, check_may_change, page_size};
+use crate::context::{ListReader, administers, check_depth, check_may_change, page_size};
 
 const WAIT_MAX: Duration = Duration::from_mins(5);
 /// The longest tool name that agent clients accept.
@@ -64,9 +64,12 @@ impl Workflows {
                 .map(|key| key_entry(&path, who.key_id.as_deref().unwrap_or_default(), &key)),
             due: ask.at.map(|time| time.0),
             priority,
-            ..self.asked_for(&enabled, event, ask.inputs).await?
+            ..self.requested(&enabled, event, ask.inputs).await?
         };
-        let id = self.engine.order(Order::Start(Box::new(run))).await?;
+        let id = self
+            .engine
+            .execute(EngineCommand::Start(Box::new(run)))
+            .await?;
         self.get(files, id, ask.wait_ms).await
     }
 
@@ -88,25 +91,27 @@ impl Workflows {
         let run = Run {
             key: key.map(|key| key_entry(&enabled.definition.path, "", key)),
             ..self
-                .asked_for(&enabled, json!({ "kind": "webhook", "body": body }), None)
+                .requested(&enabled, json!({ "kind": "webhook", "body": body }), None)
                 .await?
         };
-        self.engine.order(Order::Start(Box::new(run))).await
+        self.engine
+            .execute(EngineCommand::Start(Box::new(run)))
+            .await
     }
 
-    async fn asked_for(
+    async fn requested(
         &self,
         enabled: &Enabled,
         event: Value,
         inputs: Option<Value>,
     ) -> Result<Run> {
-        enabled.files(&self.ground).await?;
-        enabled.run(event, inputs, self.ground.now())
+        enabled.files(&self.context).await?;
+        enabled.run(event, inputs, self.context.now())
     }
 
     /// Returns an execution, after waiting up to `wait_ms` milliseconds for it to finish.
     pub async fn get(&self, files: &Session, id: u64, wait_ms: u64) -> Result<WorkflowRun> {
-        let (journal, mut commits) = (self.ground.zone.journal(), self.engine.commits());
+        let (journal, mut commits) = (self.context.zone.journal(), self.engine.commits());
         let until = tokio::time::Instant::now() + Duration::from_millis(wait_ms).min(WAIT_MAX);
         loop {
             let (run, sees_all) = self.seen(files, id).await?;
@@ -137,11 +142,11 @@ impl Workflows {
         steps: Vec<(String, Finished)>,
     ) -> Result<WorkflowRun> {
         let is_readable = self.is_readable(files, id, &run, sees_all).await?;
-        let mut told = if sees_all { run } else { outside_of(run) }.told(id, steps);
+        let mut result = if sees_all { run } else { redacted(run) }.to_api(id, steps);
         if !is_readable {
-            sources::hide(&mut told);
+            sources::hide(&mut result);
         }
-        Ok(told)
+        Ok(result)
     }
 
     /// Returns whether the caller may see an execution's data. A caller who only started it needs
@@ -157,7 +162,7 @@ impl Workflows {
             return Ok(true);
         }
         match sees_all {
-            true => sources::may_read_all(files, &self.ground.zone.journal(), id, run).await,
+            true => sources::may_read_all(files, &self.context.zone.journal(), id, run).await,
             false => sources::may_read_workflow(files, run).await,
         }
     }
@@ -165,18 +170,18 @@ impl Workflows {
     /// Returns an execution that is visible to the caller, and whether the caller may see the full
     /// record.
     pub(super) async fn seen(&self, files: &Session, id: u64) -> Result<(Run, bool)> {
-        let mut run = Run::get(&self.ground.zone.journal(), id)
+        let mut run = Run::get(&self.context.zone.journal(), id)
             .await?
             .ok_or_else(|| Run::missing(id))?;
         let sees_all = self
-            .sight(files, administers(files).await, &run)
+            .visibility(files, administers(files).await, &run)
             .ok_or_else(|| Run::missing(id))?;
         run.causes = causes::seen_by(files, run.causes).await;
         Ok((run, sees_all))
     }
 
-    fn sight(&self, files: &Session, administers: bool, run: &Run) -> Option<bool> {
-        let sees_all = administers || self.ground.is(files, &run.owner);
+    fn visibility(&self, files: &Session, administers: bool, run: &Run) -> Option<bool> {
+        let sees_all = administers || self.context.is(files, &run.owner);
         (sees_all || (run.starter.is_some() && run.starter == files.context().principal.key_id))
             .then_some(sees_all)
     }
@@ -184,7 +189,7 @@ impl Workflows {
     /// Lists the executions that are visible to the caller, newest first.
     pub async fn runs(&self, files: &Session, ask: ListRuns) -> Result<RunPage> {
         let (journal, size, administers) = (
-            self.ground.zone.journal(),
+            self.context.zone.journal(),
             page_size(ask.limit)?,
             administers(files).await,
         );
@@ -196,7 +201,7 @@ impl Workflows {
         let mut list = ListReader::new(&journal, RUNS, ask.cursor.clone())?;
         let mut runs = Vec::new();
         while let Some((id, mut run)) = list.next::<Run>(runs.len() == size).await? {
-            let sight = self.sight(files, administers, &run);
+            let sight = self.visibility(files, administers, &run);
             if let Some(sees_all) = sight.filter(|_| is_meant(&run)) {
                 run.causes = causes::seen_by(files, run.causes).await;
                 runs.push(self.shown(files, id, (run, sees_all), Vec::new()).await?);
@@ -211,7 +216,7 @@ impl Workflows {
         check_may_change(files)?;
         self.seen(files, id).await?;
         self.engine
-            .order(Order::Cancel(id, files.context().principal.actor()))
+            .execute(EngineCommand::Cancel(id, files.context().principal.actor()))
             .await?;
         self.get(files, id, 0).await
     }
@@ -235,9 +240,9 @@ impl Workflows {
             ));
         }
         if let Some(enabled) = self.catalog.get(&run.workflow) {
-            enabled.files(&self.ground).await?;
+            enabled.files(&self.context).await?;
         }
-        self.engine.order(Order::Retry(id)).await?;
+        self.engine.execute(EngineCommand::Retry(id)).await?;
         self.get(files, id, 0).await
     }
 
@@ -258,7 +263,7 @@ impl Workflows {
     }
 }
 
-fn outside_of(run: Run) -> Run {
+fn redacted(run: Run) -> Run {
     let reason = run.reason.map(|reason| match (run.state, &run.tries) {
         (RunState::Failed, Some((step, _))) => {
             format!(

@@ -8,7 +8,7 @@ use jiff::tz::TimeZone;
 use jiff::{Timestamp, ZonedDateTime};
 use serde::Deserialize;
 
-use crate::ground::later;
+use crate::context::later;
 
 /// A scheduled time counts as missed when it is further in the past than this.
 const LATE_MAX: Duration = Duration::from_mins(1);
@@ -44,9 +44,9 @@ impl TryFrom<String> for Pattern {
 
 #[derive(Clone, Deserialize)]
 #[serde(try_from = "String")]
-pub(super) struct Place(pub TimeZone);
+pub(super) struct NamedTimeZone(pub TimeZone);
 
-impl TryFrom<String> for Place {
+impl TryFrom<String> for NamedTimeZone {
     type Error = &'static str;
 
     fn try_from(name: String) -> Result<Self, Self::Error> {

@@ -8,7 +8,7 @@ use serde_with::skip_serializing_none;
 
 use super::condition::Condition;
 use super::template::{Data, Template};
-use crate::yaml::{self, Length};
+use crate::yaml::{self, YamlDuration};
 
 const TIMEOUT: Duration = Duration::from_mins(1);
 const TIMEOUT_OF_SLOW: Duration = Duration::from_mins(10);
@@ -34,8 +34,8 @@ pub(super) struct Retry {
     /// The total number of attempts, including the first.
     attempts: u32,
     /// The delay before the first retry. Each later delay doubles, up to `delay_max`.
-    delay: Option<Length>,
-    delay_max: Option<Length>,
+    delay: Option<YamlDuration>,
+    delay_max: Option<YamlDuration>,
 }
 
 impl Retry {
@@ -76,7 +76,7 @@ macro_rules! actions {
             name: String,
             #[serde(rename = "if")]
             condition: Option<Condition>,
-            timeout: Option<Length>,
+            timeout: Option<YamlDuration>,
             retry: Option<Retry>,
             #[serde(default)]
             continue_on_error: bool,

@@ -194,7 +194,7 @@ impl Template {
     }
 
     fn failed(&self, why: &minijinja::Error) -> Error {
-        let shown = crate::ground::beginning(&self.0, 200);
+        let shown = crate::context::truncated_to(&self.0, 200);
         Error::invalid(format!(
             "cannot render the template `{}`: {}",
             shown.trim(),

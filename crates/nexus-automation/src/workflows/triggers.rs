@@ -15,12 +15,12 @@ use super::catalog::{AHEAD_MAX, Enabled};
 use super::definition::stem;
 use super::run::{Run, causes_of, tick_entry};
 use crate::causes;
-use crate::drafts::fork_of;
-use crate::ground::{Ground, encode, rfc3339};
+use crate::context::{ZoneContext, encode, rfc3339};
+use crate::sandbox_forks::fork_of;
 use crate::subscription::{Position, open_feed};
 
 pub(super) struct Triggers {
-    ground: Arc<Ground>,
+    context: Arc<ZoneContext>,
     watching: Vec<Arc<Enabled>>,
     following: Vec<Arc<Enabled>>,
     /// The scheduled workflows by path, each with its last processed time.
@@ -41,7 +41,7 @@ struct Reader {
 }
 
 impl Reader {
-    fn take_what_has_come(&mut self) -> Result<()> {
+    fn poll_batch(&mut self) -> Result<()> {
         if self.current.is_none()
             && let Ok(batch) = self.batches.try_recv()
         {
@@ -52,14 +52,14 @@ impl Reader {
 }
 
 impl Triggers {
-    pub(super) fn new(ground: &Arc<Ground>) -> Self {
+    pub(super) fn new(context: &Arc<ZoneContext>) -> Self {
         Self {
-            ground: Arc::clone(ground),
+            context: Arc::clone(context),
             watching: Vec::new(),
             following: Vec::new(),
             scheduled: HashMap::new(),
             ticks: BTreeSet::new(),
-            looked: ground.now(),
+            looked: context.now(),
             reader: None,
         }
     }
@@ -72,7 +72,7 @@ impl Triggers {
             self.following.push(Arc::clone(&enabled));
         }
         if enabled.definition.schedule.is_some() {
-            let last = enabled.last_tick(&self.ground).await?;
+            let last = enabled.last_tick(&self.context).await?;
             self.schedule(enabled, last);
         }
         Ok(())
@@ -107,7 +107,7 @@ impl Triggers {
         &mut self,
         edits: &mut JournalEdits,
     ) -> Result<Option<Vec<Run>>> {
-        let now = self.ground.now();
+        let now = self.context.now();
         if std::mem::replace(&mut self.looked, now) > now.saturating_add(AHEAD_MAX) {
             self.ticks.clear();
             for (enabled, last) in std::mem::take(&mut self.scheduled).into_values() {
@@ -126,7 +126,7 @@ impl Triggers {
             .expect("a workflow with a tick has a schedule")
             .due(last, now);
         edits.put(&tick_entry(&path), encode(&last));
-        if enabled.files(&self.ground).await.is_err() {
+        if enabled.files(&self.context).await.is_err() {
             times.clear();
         }
         let runs = times.into_iter().map(|time| {
@@ -155,7 +155,7 @@ impl Triggers {
             if !leaders.iter().any(|leader| leader == stem(&ended.workflow)) {
                 continue;
             }
-            let Ok(files) = enabled.files(&self.ground).await else {
+            let Ok(files) = enabled.files(&self.context).await else {
                 continue;
             };
             if files
@@ -166,12 +166,12 @@ impl Triggers {
                 continue;
             }
             let mut event = json!({ "kind": "after", "workflow": ended.workflow, "run": id, "state": ended.state });
-            if enabled.how.owner == ended.owner || crate::ground::administers(&files).await {
+            if enabled.how.owner == ended.owner || crate::context::administers(&files).await {
                 (event["outputs"], event["reason"]) = (ended.outputs.clone(), json!(ended.reason));
             }
             runs.push(Run {
                 causes: causes::seen_by(&files, ended.chain()).await,
-                ..enabled.run(event, None, self.ground.now())?
+                ..enabled.run(event, None, self.context.now())?
             });
         }
         Ok(runs)
@@ -189,7 +189,7 @@ impl Triggers {
         let start =
             FeedStart::After(FeedPosition::from(left_at).max(Position::after(first).into()));
         let (mut feed, _) = open_feed(
-            &self.ground.system(),
+            &self.context.system(),
             FeedQuery {
                 start,
                 ..FeedQuery::default()
@@ -219,7 +219,7 @@ impl Triggers {
         let Some(reader) = &mut self.reader else {
             return Ok(None);
         };
-        reader.take_what_has_come()?;
+        reader.poll_batch()?;
         let first = reader
             .current
             .as_ref()
@@ -249,7 +249,7 @@ impl Triggers {
         let Some(reader) = &mut self.reader else {
             return Ok(None);
         };
-        reader.take_what_has_come()?;
+        reader.poll_batch()?;
         let Some((batch, record_at, change_at)) = reader.current.take() else {
             return Ok(None);
         };
@@ -282,7 +282,7 @@ impl Triggers {
         record: &Record,
         change: &Change,
     ) -> Result<Option<Run>> {
-        let Ok(files) = enabled.files(&self.ground).await else {
+        let Ok(files) = enabled.files(&self.context).await else {
             return Ok(None);
         };
         let seen = match files
@@ -300,14 +300,14 @@ impl Triggers {
         else {
             return Ok(None);
         };
-        let causes = causes_of(&self.ground.zone.journal(), record).await?;
+        let causes = causes_of(&self.context.zone.journal(), record).await?;
         if causes.last() == Some(&workflow.path) && !workflow.source.on.files.own_changes {
             return Ok(None);
         }
         let event = workflow.event_of(&files, record, change).await?;
         Ok(Some(Run {
             causes: causes::seen_by(&files, causes).await,
-            ..enabled.run(event, None, self.ground.now())?
+            ..enabled.run(event, None, self.context.now())?
         }))
     }
 }

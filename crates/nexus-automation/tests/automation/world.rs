@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use nexus_api::{EnableWorkflow, ListRuns, RunState, RunWorkflow, Workflow, WorkflowRun, ask};
-use nexus_automation::{Automation, Ground, Means};
+use nexus_automation::{Automation, Dependencies, ZoneContext};
 use nexus_driver_memory::{MemoryMetastore, MemoryObjectStore};
 use nexus_fs::{At, Session, Stores, WriteOptions, Zone, ZoneConfig};
 use nexus_kernel::{Error, Metastore, Result, Timestamp};
@@ -190,10 +190,10 @@ impl Lasting {
             .bearer(&nexus_services::identity::Voucher::Key(first))
             .unwrap();
         let vault = Arc::new(Vault::open(parts, self.masters.clone()).await.unwrap());
-        let mut means = Means::new(self.outside.clone(), self.clock.clone(), entropy);
+        let mut means = Dependencies::new(self.outside.clone(), self.clock.clone(), entropy);
         means.model = Some(self.outside.clone());
         means.plugins.clone_from(&self.plugins);
-        let ground = Ground {
+        let ground = ZoneContext {
             zone: zone.clone(),
             name: "root".into(),
             people,

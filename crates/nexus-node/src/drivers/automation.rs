@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use nexus_automation::Means;
+use nexus_automation::Dependencies;
 use nexus_driver_http::GuardedClient;
 use nexus_kernel::{Error, Result};
 use nexus_service_api::{Brokers, Entropy, Topic};
@@ -13,10 +13,10 @@ use crate::config::Config;
 
 pub(crate) use nexus_driver_http::AllowedHosts;
 
-pub(crate) fn means(config: &Config, entropy: &Arc<dyn Entropy>) -> Result<Means> {
+pub(crate) fn means(config: &Config, entropy: &Arc<dyn Entropy>) -> Result<Dependencies> {
     let http = Arc::new(GuardedClient::new(config.outbound_hosts.clone()));
-    let mut means = Means::new(http, super::clock(), Arc::clone(entropy));
-    means.brokers = Some(Arc::new(Listed(config.outbound_brokers.clone())));
+    let mut means = Dependencies::new(http, super::clock(), Arc::clone(entropy));
+    means.brokers = Some(Arc::new(AllowedBrokers(config.outbound_brokers.clone())));
     means.plugins = super::plugin_engine()?;
     means.programs.clone_from(&config.hook_programs);
     Ok(means)
@@ -24,10 +24,10 @@ pub(crate) fn means(config: &Config, entropy: &Arc<dyn Entropy>) -> Result<Means
 
 /// The brokers that the setting `outbound.brokers` allows. A zone's administrator must not be able
 /// to connect to any other from the node's machine.
-struct Listed(Vec<String>);
+struct AllowedBrokers(Vec<String>);
 
 #[async_trait]
-impl Brokers for Listed {
+impl Brokers for AllowedBrokers {
     async fn connect(&self, url: &str) -> Result<Arc<dyn Topic>> {
         let (scheme, rest) = url.split_once("://").unwrap_or_default();
         if !["nats", "tls"].contains(&scheme) {

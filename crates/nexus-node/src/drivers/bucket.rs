@@ -13,7 +13,7 @@ use nexus_platform::probe::has_rows;
 use nexus_service_api::SystemEntropy;
 use nexus_store_api::{Managed, Metric, metrics};
 
-use super::{Contents, Opening, bare_bucket, clock};
+use super::{Contents, StoreOpener, bare_bucket, clock};
 use crate::config::StoreUri;
 
 mod index;
@@ -25,10 +25,13 @@ const OTHER_CACHE: &str = "bucket-cache-before";
 
 /// Opens the object store of the zone in `metastore`, and the store from which contents are being
 /// migrated, if any.
-pub(super) async fn contents(from: &Opening<'_>, metastore: &dyn Metastore) -> Result<Contents> {
+pub(super) async fn contents(
+    from: &StoreOpener<'_>,
+    metastore: &dyn Metastore,
+) -> Result<Contents> {
     let config = &mut from.config.clone();
     config.lacks_metadata = has_rows(metastore).await? == Some(false);
-    let from = Opening { config, ..*from };
+    let from = StoreOpener { config, ..*from };
     let [cache, old_cache] = caches(&from).await?;
     let (objects, driver) = from.objects(&from.config.stores.objects, cache).await?;
     let Some(uri) = &from.config.objects_from else {
@@ -43,7 +46,7 @@ pub(super) async fn contents(from: &Opening<'_>, metastore: &dyn Metastore) -> R
 
 /// Returns the names of the caches for `object_store` and `object_store_from`. A bucket always uses
 /// the cache whose index owns it, whichever of the two settings names the bucket.
-async fn caches(from: &Opening<'_>) -> Result<[&'static str; 2]> {
+async fn caches(from: &StoreOpener<'_>) -> Result<[&'static str; 2]> {
     let (store, old) = (&from.config.stores.objects, &from.config.objects_from);
     for (uri, cache) in [(Some(store), OTHER_CACHE), (old.as_ref(), CACHE)] {
         if let Some(uri) = uri
@@ -55,7 +58,7 @@ async fn caches(from: &Opening<'_>) -> Result<[&'static str; 2]> {
     Ok([CACHE, OTHER_CACHE])
 }
 
-async fn owns(from: &Opening<'_>, uri: &StoreUri, cache: &str) -> Result<bool> {
+async fn owns(from: &StoreOpener<'_>, uri: &StoreUri, cache: &str) -> Result<bool> {
     if from.config.read_only || !index::exists(from, cache) {
         return Ok(false);
     }
@@ -69,7 +72,7 @@ async fn owns(from: &Opening<'_>, uri: &StoreUri, cache: &str) -> Result<bool> {
 
 /// Deletes everything under the bucket prefix of a closed zone, if it has one. Fails unless the
 /// zone's folder owns the prefix.
-pub(super) async fn erase(from: &Opening<'_>) -> Result<()> {
+pub(super) async fn erase(from: &StoreOpener<'_>) -> Result<()> {
     let uri = &from.config.stores.objects;
     let Some(far) = bare_bucket(uri, true).await? else {
         return Ok(());
@@ -82,7 +85,7 @@ pub(super) async fn erase(from: &Opening<'_>) -> Result<()> {
 
 /// Returns the cache folder. A read-only node uses a separate one, because the configured cache may
 /// belong to the bucket's owner.
-fn cache_folder(from: &Opening<'_>, cache: &str) -> PathBuf {
+fn cache_folder(from: &StoreOpener<'_>, cache: &str) -> PathBuf {
     match &from.config.object_cache.folder {
         _ if from.config.read_only => from.folder.join(format!("{cache}-read-only")),
         Some(folder) => folder.join(cache),
@@ -90,7 +93,7 @@ fn cache_folder(from: &Opening<'_>, cache: &str) -> PathBuf {
     }
 }
 
-fn config(from: &Opening<'_>, identity: String) -> TieredConfig {
+fn config(from: &StoreOpener<'_>, identity: String) -> TieredConfig {
     let cache = &from.config.object_cache;
     let mut config = TieredConfig::default();
     config.kept_bytes_max = cache.bytes_max;
@@ -108,7 +111,7 @@ fn config(from: &Opening<'_>, identity: String) -> TieredConfig {
 
 /// Opens the tiered store that combines the bucket at `uri` with the local cache named `cache`.
 pub(super) async fn open(
-    from: &Opening<'_>,
+    from: &StoreOpener<'_>,
     uri: &StoreUri,
     far: Arc<dyn ObjectStore>,
     cache: &str,

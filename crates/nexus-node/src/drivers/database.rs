@@ -17,7 +17,7 @@ use super::Database;
 use crate::config::Config;
 
 #[derive(Clone)]
-struct Taken {
+struct AcquiredDatabase {
     database: ZoneDatabase,
     data: PathBuf,
 }
@@ -32,7 +32,7 @@ pub(crate) async fn take(config: &Config) -> Result<Option<Database>> {
     );
     Ok(taken.map(|database| Database {
         lost: database.lost(),
-        zones: Arc::new(Taken { database, data }),
+        zones: Arc::new(AcquiredDatabase { database, data }),
     }))
 }
 
@@ -41,7 +41,7 @@ pub(crate) async fn probe(config: &Config) -> Result<Duration> {
 }
 
 #[async_trait]
-impl SharedZones for Taken {
+impl SharedZones for AcquiredDatabase {
     async fn create(&self, id: &str) -> Result<()> {
         self.database.zone(id).await.map(drop)
     }
@@ -71,7 +71,7 @@ impl SharedZones for Taken {
 }
 
 #[async_trait]
-impl ReadBarrier for Taken {
+impl ReadBarrier for AcquiredDatabase {
     async fn confirm_since(&self, then: Instant) -> Result<()> {
         self.database.confirm_since(then).await
     }

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use nexus_driver_local::{LocalConfig, LocalObjectStore};
 use nexus_kernel::Result;
 
-use super::Opening;
+use super::StoreOpener;
 use crate::config::StoreUri;
 
 const SMALLER: usize = 8;
 
-pub(super) fn open(from: &Opening<'_>, uri: &StoreUri) -> Result<Arc<LocalObjectStore>> {
+pub(super) fn open(from: &StoreOpener<'_>, uri: &StoreUri) -> Result<Arc<LocalObjectStore>> {
     let mut config = LocalConfig::new(uri.path_or(&from.folder.join("objects")));
     if from.config.is_one_of_many {
         // Segments are preallocated on disk, so zones other than the root zone use smaller ones.

@@ -24,7 +24,7 @@ use nexus_services::zones::{ListedZone, SERVICE};
 use nexus_store_api::Managed;
 use tokio::sync::{Mutex, OnceCell};
 
-use super::{Opening, local, redb, zones};
+use super::{StoreOpener, local, redb, zones};
 use crate::config::Config;
 
 /// The free space required in addition to the disk reserve. It covers entries in flight when the
@@ -64,7 +64,7 @@ impl MemberDisk {
         let log = RedbConfig {
             path: config.data.join(CLUSTER).join("log.redb"),
             cache_bytes: 8 << 20,
-            ..redb::config(&Opening::root(&config))
+            ..redb::config(&StoreOpener::root(&config))
         };
         Ok(Self {
             log: RedbMetastore::open(&log)?,
@@ -77,7 +77,7 @@ impl MemberDisk {
 
     /// Returns whether the configured metastore file already exists.
     pub(crate) fn is_used(config: &Config) -> bool {
-        redb::config(&Opening::root(config)).path.exists()
+        redb::config(&StoreOpener::root(config)).path.exists()
     }
 
     async fn open_files(&self, zone: &str) -> Result<Arc<ZoneFiles>> {
@@ -98,7 +98,7 @@ impl MemberDisk {
         let (is_founding, reserve_bytes) = (self.is_founding, self.reserve_bytes);
         let opening = move || {
             let (config, folder) = (&config, &folder);
-            let from = Opening { config, folder };
+            let from = StoreOpener { config, folder };
             Ok(Arc::new(ZoneFiles {
                 objects: local::open(&from, &config.stores.objects)?,
                 states: Mutex::default(),

@@ -2,13 +2,13 @@
 
 use nexus_kernel::{Metastore, Result};
 
-use super::{Contents, Opening};
+use super::{Contents, StoreOpener};
 
-pub(super) async fn contents(from: &Opening<'_>, _: &dyn Metastore) -> Result<Contents> {
+pub(super) async fn contents(from: &StoreOpener<'_>, _: &dyn Metastore) -> Result<Contents> {
     let (objects, driver) = from.objects(&from.config.stores.objects, "").await?;
     Ok((objects, Vec::from_iter(driver)))
 }
 
-pub(super) async fn erase(_: &Opening<'_>) -> Result<()> {
+pub(super) async fn erase(_: &StoreOpener<'_>) -> Result<()> {
     Ok(())
 }

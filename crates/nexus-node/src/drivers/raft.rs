@@ -26,7 +26,7 @@ pub(crate) struct Raft {
 impl nexus_host::Cluster for Raft {
     async fn term(&self) -> Arc<dyn Term> {
         let (root, raft) = (self.cluster.leadership().await, self.clone());
-        Arc::new(Leading { raft, root })
+        Arc::new(LeaderTerm { raft, root })
     }
 
     async fn follow(&self, id: &str) -> Result<(SharedZone, BoxFuture<'static, ()>)> {
@@ -34,7 +34,7 @@ impl nexus_host::Cluster for Raft {
         let (metastore, objects) = (following.metastore(), following.objects());
         let zone = SharedZone {
             stores: Stores { metastore, objects },
-            barrier: Arc::new(UpToDate(following.clone())),
+            barrier: Arc::new(FollowerBarrier(following.clone())),
             is_read_only: true,
         };
         Ok((zone, Box::pin(async move { following.ended().await })))
@@ -63,13 +63,13 @@ impl nexus_host::Cluster for Raft {
 }
 
 /// The leader's access to all zones, valid for one Raft term of the root zone.
-struct Leading {
+struct LeaderTerm {
     raft: Raft,
     root: Leadership,
 }
 
 #[async_trait]
-impl Term for Leading {
+impl Term for LeaderTerm {
     async fn confirm(&self) -> Result<()> {
         self.root.confirm().await
     }
@@ -80,7 +80,7 @@ impl Term for Leading {
 }
 
 #[async_trait]
-impl SharedZones for Leading {
+impl SharedZones for LeaderTerm {
     async fn create(&self, id: &str) -> Result<()> {
         self.raft.cluster.found_zone(id).await
     }
@@ -99,7 +99,7 @@ impl SharedZones for Leading {
         };
         Ok(SharedZone {
             stores: Stores { metastore, objects },
-            barrier: Arc::new(StillLeading { term, by_lease }),
+            barrier: Arc::new(LeaderBarrier { term, by_lease }),
             is_read_only: false,
         })
     }
@@ -119,13 +119,13 @@ impl SharedZones for Leading {
 
 /// The leader's read barrier. A leader that was paused or partitioned may not know that it has been
 /// replaced, and must not serve reads from memory without confirming its term.
-struct StillLeading {
+struct LeaderBarrier {
     term: Leadership,
     by_lease: bool,
 }
 
 #[async_trait]
-impl ReadBarrier for StillLeading {
+impl ReadBarrier for LeaderBarrier {
     async fn confirm_since(&self, then: Instant) -> Result<()> {
         match self.by_lease {
             true => self.term.confirm_by_lease(then).await,
@@ -138,10 +138,10 @@ impl ReadBarrier for StillLeading {
     }
 }
 
-struct UpToDate(Following);
+struct FollowerBarrier(Following);
 
 #[async_trait]
-impl ReadBarrier for UpToDate {
+impl ReadBarrier for FollowerBarrier {
     async fn confirm_since(&self, then: Instant) -> Result<()> {
         let confirmed = self.0.confirm_since(then).await;
         confirmed.map_err(|_| for_the_leader())

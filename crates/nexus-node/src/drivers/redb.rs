@@ -5,13 +5,13 @@ use std::sync::Arc;
 use nexus_driver_redb::{RedbConfig, RedbMetastore};
 use nexus_kernel::Result;
 
-use super::Opening;
+use super::StoreOpener;
 
-pub(super) fn open(from: &Opening<'_>) -> Result<Arc<RedbMetastore>> {
+pub(super) fn open(from: &StoreOpener<'_>) -> Result<Arc<RedbMetastore>> {
     RedbMetastore::open(&config(from))
 }
 
-pub(super) fn config(from: &Opening<'_>) -> RedbConfig {
+pub(super) fn config(from: &StoreOpener<'_>) -> RedbConfig {
     let uri = &from.config.stores.metastore;
     let mut config = RedbConfig::new(uri.path_or(&from.folder.join("metastore.redb")));
     let cache_bytes = usize::try_from(from.config.memory.metastore_bytes);

@@ -11,7 +11,7 @@ use nexus_platform::store_uri::{StoreUri, prefix_of};
 use nexus_services::zones::ListedZone;
 use nexus_store_api::{CacheStore, DerivedStore, RecordStore};
 
-use super::{Opening, bucket};
+use super::{StoreOpener, bucket};
 use crate::config::Config;
 
 /// The bucket cache size during a restore, which reads each blob once and gains nothing from a
@@ -72,7 +72,7 @@ impl Configured {
 impl Drivers for Configured {
     async fn open(&self, zone: Option<&ListedZone>, folder: &Path) -> Result<OpenStores> {
         let config = &self.config_of(zone)?;
-        Opening { config, folder }.stores().await
+        StoreOpener { config, folder }.stores().await
     }
 
     async fn open_scratch(&self, folder: &Path, bucket: Option<StoreUri>) -> Result<OpenStores> {
@@ -83,15 +83,15 @@ impl Drivers for Configured {
         config.stores.objects = bucket.unwrap_or(uri("local:")?);
         config.record_store = Some(uri("none:")?);
         config.object_cache.bytes_max = SCRATCH_CACHE_BYTES_MAX;
-        Opening { config, folder }.stores().await
+        StoreOpener { config, folder }.stores().await
     }
 
     fn open_metastore(&self) -> Result<Opened<dyn Metastore>> {
-        Opening::root(&self.0).metastore()
+        StoreOpener::root(&self.0).metastore()
     }
 
     async fn open_cache(&self) -> Result<Opened<dyn CacheStore>> {
-        Opening::root(&self.0).cache().await
+        StoreOpener::root(&self.0).cache().await
     }
 
     async fn open_bucket(
@@ -104,7 +104,7 @@ impl Drivers for Configured {
 
     async fn erase_bucket(&self, zone: &ListedZone, folder: &Path) -> Result<()> {
         let config = &self.config_of(Some(zone))?;
-        bucket::erase(&Opening { config, folder }).await
+        bucket::erase(&StoreOpener { config, folder }).await
     }
 
     fn record_store(
@@ -113,7 +113,7 @@ impl Drivers for Configured {
         folder: &Path,
     ) -> Result<Option<Arc<dyn RecordStore>>> {
         let config = &self.config_of(zone)?;
-        Opening { config, folder }.records()
+        StoreOpener { config, folder }.records()
     }
 
     fn derived_store(&self, folder: &Path) -> Option<Arc<dyn DerivedStore>> {

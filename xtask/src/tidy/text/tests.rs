@@ -81,7 +81,7 @@ fn a_feature_switch_is_found_outside_of_its_places() {
             &["features are switched in"],
         );
         check("crates/nexus-node/src/drivers.rs", switch, &[]);
-        check("crates/nexus-node/src/doors.rs", switch, &[]);
+        check("crates/nexus-node/src/frontends.rs", switch, &[]);
         check("crates/nexus-driver-sql/src/driver.rs", switch, &[]);
     }
 }

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tokio::task::{Id, JoinError};
 
 use super::{Engine, OPEN_MAX};
-use crate::ground::{beginning, encode, later, read_entry};
+use crate::context::{encode, later, read_entry, truncated_to};
 use crate::workflows::catalog::Enabled;
 use crate::workflows::definition::{ARRIVALS, BURST_MAX, Definition, Policy};
 use crate::workflows::run::{ENDED, Failure, OPEN, RUNS, Run, entry, steps_of};
@@ -28,7 +28,7 @@ const GROUP_BYTES_MAX: usize = 1_000;
 
 impl Engine {
     fn enabled(&self, run: &Run) -> Option<Arc<Enabled>> {
-        self.workshop
+        self.runner
             .catalog
             .get(&run.workflow)
             .filter(|enabled| enabled.how.id == run.enabling)
@@ -65,7 +65,7 @@ impl Engine {
                 Some("the zone had too many unfinished workflow executions".to_owned())
             }
             Ok(true) => None,
-            Err(why) => Some(beginning(&why.to_string(), REASON_BYTES_MAX).to_owned()),
+            Err(why) => Some(truncated_to(&why.to_string(), REASON_BYTES_MAX).to_owned()),
         };
         if refusal.is_none()
             && let Some(gathering) = self.gather(&mut run, workflow)
@@ -76,7 +76,7 @@ impl Engine {
         self.edits.put(&entry(OPEN, id), Bytes::new());
         self.bursts
             .extend(run.burst.clone().map(|burst| (burst, id)));
-        let due = run.due.filter(|due| *due > self.ground.now());
+        let due = run.due.filter(|due| *due > self.context.now());
         if let Some(due) = due {
             self.queue.wait(id, &mut run, due);
         }
@@ -143,7 +143,7 @@ impl Engine {
         let (unsettled, latest) = (self.unsettled(run).await, later(run.created, BURST_MAX));
         let (run, now) = (
             self.open.get_mut(&id).expect("the execution is open"),
-            self.ground.now(),
+            self.context.now(),
         );
         match unsettled {
             Ok(Some(pause)) if now < latest => return self.queue.wait(id, run, later(now, pause)),
@@ -177,7 +177,7 @@ impl Engine {
         };
         let path = run.event["path"].as_str().unwrap_or_default();
         Ok(self
-            .ground
+            .context
             .system()
             .distrusting_links()
             .is_being_written(path)
@@ -193,7 +193,7 @@ impl Engine {
             &enabled.definition,
             self.open.get_mut(&id).expect("the execution is open"),
         );
-        (run.state, run.due, run.queued) = (RunState::Queued, None, self.ground.now());
+        (run.state, run.due, run.queued) = (RunState::Queued, None, self.context.now());
         run.burst
             .take()
             .and_then(|burst| self.bursts.remove(&burst));
@@ -246,7 +246,7 @@ impl Engine {
         enabled
     }
 
-    pub(super) async fn came_back(
+    pub(super) async fn handle_result(
         &mut self,
         back: Result<(Id, (u64, Outcome)), JoinError>,
     ) -> Result<()> {
@@ -260,7 +260,7 @@ impl Engine {
         self.at_work.remove(&id);
         let (run, now) = (
             self.open.get_mut(&id).expect("a running execution is open"),
-            self.ground.now(),
+            self.context.now(),
         );
         self.queue.stopped(run);
         match outcome {
@@ -314,7 +314,7 @@ impl Engine {
         run.burst
             .take()
             .and_then(|burst| self.bursts.remove(&burst));
-        let counts = &self.ground.means.counts;
+        let counts = &self.context.means.counts;
         counts
             .runs_succeeded
             .fetch_add(u64::from(state == RunState::Succeeded), Relaxed);
@@ -332,10 +332,10 @@ impl Engine {
         self.edits.remove(&entry(OPEN, id));
         self.edits.put(
             &entry(ENDED, self.progress.ended),
-            encode(&(id, &run.key, self.ground.now())),
+            encode(&(id, &run.key, self.context.now())),
         );
         (run.state, run.reason, run.due) = (state, reason, None);
-        run.ended = Some((self.ground.now(), self.progress.ended));
+        run.ended = Some((self.context.now(), self.progress.ended));
         self.progress.ended += 1;
         self.ended.insert(id, run);
     }
@@ -395,7 +395,7 @@ impl Engine {
             ));
         };
         let enabled = self
-            .workshop
+            .runner
             .catalog
             .get(&run.workflow)
             .filter(|enabled| enabled.how.owner == run.owner);
@@ -444,7 +444,7 @@ impl Engine {
         self.orphans.sort_by_key(|id| self.at_work.contains_key(id));
     }
 
-    pub(super) fn disown(&mut self, id: u64) {
+    pub(super) fn cancel_orphan(&mut self, id: u64) {
         if self
             .open
             .get(&id)
@@ -456,7 +456,7 @@ impl Engine {
 
     pub(super) async fn follow_change(&mut self, path: &str) -> Result<()> {
         self.triggers.remove(path);
-        match self.workshop.catalog.get(path) {
+        match self.runner.catalog.get(path) {
             Some(enabled) => self.triggers.add(enabled).await?,
             None => self.edits.remove(&crate::workflows::run::tick_entry(path)),
         }
@@ -480,7 +480,7 @@ fn group_of(id: u64, run: &Run, workflow: &Definition) -> Result<Option<String>>
                         "{}\0{}\0{}",
                         workflow.directory,
                         run.owner.actor,
-                        beginning(&name, GROUP_BYTES_MAX)
+                        truncated_to(&name, GROUP_BYTES_MAX)
                     ))
                 }
                 None => whole(),

@@ -15,19 +15,22 @@ use nexus_driver_redb::{RedbConfig, RedbMetastore};
 use nexus_kernel::{Error, Result};
 
 use super::cache_folder;
-use crate::drivers::Opening;
+use crate::drivers::StoreOpener;
 
 /// The size of the index's page cache.
 const CACHE_BYTES: usize = 16 << 20;
 
 /// Returns whether an index exists for the cache named `cache`.
-pub(super) fn exists(from: &Opening<'_>, cache: &str) -> bool {
+pub(super) fn exists(from: &StoreOpener<'_>, cache: &str) -> bool {
     in_data_folder(from, cache).exists() || in_cache(from, cache).exists()
 }
 
 /// Opens the index for the cache named `cache`. Also returns an identity that distinguishes the
 /// file from copies of it.
-pub(super) async fn open(from: &Opening<'_>, cache: &str) -> Result<(Arc<RedbMetastore>, String)> {
+pub(super) async fn open(
+    from: &StoreOpener<'_>,
+    cache: &str,
+) -> Result<(Arc<RedbMetastore>, String)> {
     let open = |path: &Path| {
         let mut config = RedbConfig::new(path);
         config.cache_bytes = CACHE_BYTES;
@@ -48,14 +51,14 @@ pub(super) async fn open(from: &Opening<'_>, cache: &str) -> Result<(Arc<RedbMet
     Ok((rows, identity))
 }
 
-fn in_data_folder(from: &Opening<'_>, cache: &str) -> PathBuf {
+fn in_data_folder(from: &StoreOpener<'_>, cache: &str) -> PathBuf {
     let name = cache.replace("cache", "index");
     from.folder.join(format!("{name}.redb"))
 }
 
 /// Returns the path where earlier versions kept the index, and where a read-only node builds its
 /// own.
-fn in_cache(from: &Opening<'_>, cache: &str) -> PathBuf {
+fn in_cache(from: &StoreOpener<'_>, cache: &str) -> PathBuf {
     cache_folder(from, cache).join("packs.redb")
 }
 

@@ -15,12 +15,12 @@ use crate::config::CALLS_MAX;
 /// How long a plugin runs before it yields its thread.
 const TICK: Duration = Duration::from_millis(1);
 
-pub(crate) struct Turns {
+pub(crate) struct CallSlots {
     free: Arc<Semaphore>,
     wake_clock: SyncSender<()>,
 }
 
-impl Turns {
+impl CallSlots {
     /// Starts the timer on a dedicated thread, because plugins may occupy all of Tokio's threads.
     /// The timer pauses while no call is running, and exits when this value is dropped.
     pub(crate) fn new(engine: wasmtime::Engine) -> std::io::Result<Self> {

@@ -27,7 +27,7 @@ impl Workflows {
         let path = self.find(files, &ask.workflow).await?;
         let workflow = Definition::read(&path, &yaml::text_of(files, &path).await?.0)?;
         super::names::check(&workflow).map_err(|why| why.with("path", &path))?;
-        let (owner, now) = (self.ground.owner(files)?, self.ground.now());
+        let (owner, now) = (self.context.owner(files)?, self.context.now());
         let mut run = Run::new(
             &path,
             &owner,
@@ -46,7 +46,7 @@ impl Workflows {
                 RunState::Refused,
                 Some("the workflow's `if` condition is false".into()),
             );
-            return Ok(run.told(0, steps));
+            return Ok(run.to_api(0, steps));
         }
         let secrets = workflow.source.secrets.iter();
         scope.set_secrets(secrets.map(|name| (name.clone(), json!("***"))).collect());
@@ -65,7 +65,7 @@ impl Workflows {
                 step.action,
                 Action::Search(_) | Action::Parse(Parse { to: None, .. })
             ) {
-                match Attempt::unrecorded(&self.ground, &workflow, files, &scope)
+                match Attempt::unrecorded(&self.context, &workflow, files, &scope)
                     .perform(step)
                     .await
                 {
@@ -94,7 +94,7 @@ impl Workflows {
                 },
             ));
         }
-        Ok(run.told(0, steps))
+        Ok(run.to_api(0, steps))
     }
 }
 

@@ -11,11 +11,11 @@ use nexus_service_api::HttpAnswer;
 use parking_lot::Mutex;
 
 use super::Webhook;
-use super::ledger::{Attempt, Delivery, Ledger, Which, is_readable, message_id};
-use crate::drafts::fork_of;
-use crate::ground::{Ground, Share, encode, later};
-use crate::signing::Letter;
-use crate::subscription::{Events, Shift, Status};
+use super::delivery_log::{Attempt, AttemptTarget, Delivery, DeliveryLog, is_readable, message_id};
+use crate::context::{GaugeContribution, ZoneContext, encode, later};
+use crate::sandbox_forks::fork_of;
+use crate::signing::OutgoingMessage;
+use crate::subscription::{Events, Status, TaskControl};
 
 /// The delays between attempts, as the Standard Webhooks specification gives them under "Retries".
 const PAUSES: [Duration; 9] = [
@@ -39,78 +39,82 @@ const GONE: u16 = 410;
 
 /// Delivers events until the webhook is disabled or its task is cancelled.
 pub(super) async fn deliver(
-    ground: Arc<Ground>,
+    context: Arc<ZoneContext>,
     webhook: Arc<Webhook>,
-    shift: Arc<Shift>,
+    control: Arc<TaskControl>,
 ) -> Result<()> {
-    let mut ledger = Ledger::open(&ground, &webhook.of).await?;
-    let sending = send_all(&ground, &webhook, &mut ledger, &shift.status);
-    let ended = shift.stop.run_until_cancelled(sending).await;
-    ledger.save().await?;
+    let mut delivery_log = DeliveryLog::open(&context, &webhook.of).await?;
+    let sending = send_all(&context, &webhook, &mut delivery_log, &control.status);
+    let ended = control.stop.run_until_cancelled(sending).await;
+    delivery_log.save().await?;
     ended.unwrap_or(Ok(()))
 }
 
 async fn send_all(
-    ground: &Arc<Ground>,
+    context: &Arc<ZoneContext>,
     webhook: &Webhook,
-    ledger: &mut Ledger,
+    delivery_log: &mut DeliveryLog,
     status: &Mutex<Status>,
 ) -> Result<()> {
     // If the secrets' master key is missing, fail here, so that events stay in the log and use up
     // no attempts.
-    webhook.secrets(ground, ground.now())?;
-    let mut events = Events::open(ground, &webhook.of, ledger.progress.position, status).await?;
-    let mut pending = Share::of(ground, |counts| &counts.deliveries_pending);
+    webhook.secrets(context, context.now())?;
+    let mut events =
+        Events::open(context, &webhook.of, delivery_log.progress.position, status).await?;
+    let mut pending = GaugeContribution::of(context, |counts| &counts.deliveries_pending);
     loop {
-        let until_saved = ledger.save_in_time().await?;
-        ledger.show(&mut status.lock());
-        pending.set(ledger.due.len());
-        if ledger.progress.off.is_some() {
+        let until_saved = delivery_log.save_in_time().await?;
+        delivery_log.show(&mut status.lock());
+        pending.set(delivery_log.due.len());
+        if delivery_log.progress.off.is_some() {
             return Ok(());
         }
-        let (now, first) = (ground.now(), ledger.due.first().copied());
+        let (now, first) = (context.now(), delivery_log.due.first().copied());
         let pause = first
-            .map_or(IDLE, |(due, _)| ground.pause_until(due))
+            .map_or(IDLE, |(due, _)| context.pause_until(due))
             .min(until_saved);
-        let (which, mut delivery) = if now < ledger.progress.quiet_until {
-            tokio::time::sleep(ground.pause_until(ledger.progress.quiet_until)).await;
+        let (which, mut delivery) = if now < delivery_log.progress.quiet_until {
+            tokio::time::sleep(context.pause_until(delivery_log.progress.quiet_until)).await;
             continue;
         } else if let Some((_, number)) = first.filter(|(due, _)| *due <= now) {
-            ledger.due.pop_first();
-            (Which::Again(number), ledger.delivery(number).await?)
-        } else if ledger.due.len() >= RETRYING_MAX {
+            delivery_log.due.pop_first();
+            (
+                AttemptTarget::Again(number),
+                delivery_log.delivery(number).await?,
+            )
+        } else if delivery_log.due.len() >= RETRYING_MAX {
             tokio::time::sleep(pause).await;
             continue;
         } else if let Some((after, event)) = events.unsent.pop_front() {
             if event["subject"].as_str().and_then(fork_of).is_some() {
                 continue;
             }
-            (Which::New(after), Delivery::of(event))
+            (AttemptTarget::New(after), Delivery::of(event))
         } else {
             if let Some(idle) = events.fill(pause).await? {
-                ledger.pass_to(idle).await?;
+                delivery_log.pass_to(idle).await?;
             }
             continue;
         };
         // Events that were read with an API key are not sent once that key is no longer valid.
-        let files = ground.files_of(&webhook.of.owner)?;
-        let is_again = matches!(which, Which::Again(_));
+        let files = context.files_of(&webhook.of.owner)?;
+        let is_again = matches!(which, AttemptTarget::Again(_));
         let answer = if is_again && !is_readable(&files, &delivery.event).await? {
             Err(Error::denied(
                 "the event was not sent because the webhook's owner may no longer read \
                  this path",
             ))
         } else {
-            send(ground, webhook, &delivery).await
+            send(context, webhook, &delivery).await
         };
-        judge(ground, answer, &mut delivery, ledger);
-        ledger.note(which, &delivery).await?;
+        record_attempt(context, answer, &mut delivery, delivery_log);
+        delivery_log.note(which, &delivery).await?;
     }
 }
 
-async fn send(ground: &Ground, webhook: &Webhook, delivery: &Delivery) -> Result<HttpAnswer> {
-    let now = ground.now();
-    let letter = Letter {
+async fn send(context: &ZoneContext, webhook: &Webhook, delivery: &Delivery) -> Result<HttpAnswer> {
+    let now = context.now();
+    let letter = OutgoingMessage {
         url: &webhook.of.url,
         id: &message_id(&webhook.of, &delivery.event),
         content_type: "application/cloudevents+json",
@@ -118,17 +122,17 @@ async fn send(ground: &Ground, webhook: &Webhook, delivery: &Delivery) -> Result
         timeout: TIMEOUT,
         answer_bytes_max: ANSWER_BYTES_MAX,
     };
-    let request = letter.signed(now, &webhook.secrets(ground, now)?);
-    ground.means.http.send(request).await
+    let request = letter.signed(now, &webhook.secrets(context, now)?);
+    context.means.http.send(request).await
 }
 
-fn judge(
-    ground: &Ground,
+fn record_attempt(
+    context: &ZoneContext,
     answer: Result<HttpAnswer>,
     delivery: &mut Delivery,
-    ledger: &mut Ledger,
+    delivery_log: &mut DeliveryLog,
 ) {
-    let now = ground.now();
+    let now = context.now();
     delivery
         .attempts
         .drain(..delivery.attempts.len().saturating_sub(PAUSES.len()));
@@ -147,10 +151,10 @@ fn judge(
     }
     let mut pause = PAUSES
         .get(delivery.failures)
-        .map(|pause| ground.jittered(*pause));
+        .map(|pause| context.jittered(*pause));
     delivery.failures += 1;
     if answer.as_ref().is_some_and(|answer| answer.status == GONE) {
-        ledger.progress.off = Some(
+        delivery_log.progress.off = Some(
             "the webhook is disabled because its URL responded with HTTP status 410; \
                  replay it to resume"
                 .into(),
@@ -158,13 +162,13 @@ fn judge(
         pause = None;
     }
     if let Some(wanted) = answer.and_then(|answer| retry_after(&answer, now)) {
-        ledger.progress.quiet_until = later(now, wanted);
+        delivery_log.progress.quiet_until = later(now, wanted);
         pause = pause.map(|pause| pause.max(wanted));
     }
     delivery.due = pause.map(|pause| later(now, pause));
     if pause.is_none() {
         delivery.state = DeliveryState::Dead;
-        ground
+        context
             .means
             .counts
             .deliveries_dead

@@ -18,7 +18,7 @@ use nexus_services::vault::Vault;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::drafts::Refusals;
+use crate::sandbox_forks::Refusals;
 
 /// How often a task that waits for a wall-clock time checks the clock, which may be adjusted while
 /// the task sleeps.
@@ -27,7 +27,7 @@ pub(crate) const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// The dependencies of automation that all zones of a node share.
 #[derive(Clone)]
 #[non_exhaustive]
-pub struct Means {
+pub struct Dependencies {
     /// The HTTP client for webhooks, hooks and workflow steps.
     pub http: Arc<dyn HttpClient>,
     /// Connects to message brokers. If this is `None`, exporters are unavailable.
@@ -45,7 +45,7 @@ pub struct Means {
     entropy: Arc<dyn Entropy>,
 }
 
-impl Means {
+impl Dependencies {
     /// Creates the dependencies with every optional field set to `None`.
     #[must_use]
     pub fn new(
@@ -86,16 +86,16 @@ pub struct Counts {
 }
 
 /// One task's contribution to a gauge. Dropping this value subtracts the contribution.
-pub(crate) struct Share {
+pub(crate) struct GaugeContribution {
     counts: Arc<Counts>,
     gauge: fn(&Counts) -> &AtomicU64,
     own: u64,
 }
 
-impl Share {
-    pub(crate) fn of(ground: &Ground, gauge: fn(&Counts) -> &AtomicU64) -> Self {
+impl GaugeContribution {
+    pub(crate) fn of(context: &ZoneContext, gauge: fn(&Counts) -> &AtomicU64) -> Self {
         Self {
-            counts: Arc::clone(&ground.means.counts),
+            counts: Arc::clone(&context.means.counts),
             gauge,
             own: 0,
         }
@@ -107,14 +107,14 @@ impl Share {
     }
 }
 
-impl Drop for Share {
+impl Drop for GaugeContribution {
     fn drop(&mut self) {
         self.set(0);
     }
 }
 
 /// A zone, together with the services that its automation uses.
-pub struct Ground {
+pub struct ZoneContext {
     /// The zone, which must be open for writing.
     pub zone: Zone,
     /// The name of the zone.
@@ -126,7 +126,7 @@ pub struct Ground {
     /// The knowledge service, used by `parse`, `search` and `remember` steps.
     pub knowledge: Option<Arc<Knowledge>>,
     /// The dependencies that all zones of the node share.
-    pub means: Means,
+    pub means: Dependencies,
 }
 
 /// The identity whose permissions a workflow, webhook, exporter or plugin uses. The permissions are
@@ -137,7 +137,7 @@ pub(crate) struct Owner {
     pub actor: String,
 }
 
-impl Ground {
+impl ZoneContext {
     /// Returns the current time in nanoseconds, the unit of all stored times.
     pub(crate) fn now(&self) -> i64 {
         self.means.clock.now().0
@@ -318,7 +318,7 @@ pub(crate) fn page_size(limit: Option<usize>) -> Result<usize> {
 }
 
 /// Truncates `text` to at most `bytes` bytes, at a character boundary.
-pub(crate) fn beginning(text: &str, bytes: usize) -> &str {
+pub(crate) fn truncated_to(text: &str, bytes: usize) -> &str {
     &text[..text.floor_char_boundary(bytes)]
 }
 

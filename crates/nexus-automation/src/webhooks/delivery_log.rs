@@ -17,8 +17,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::time::Instant;
 
-use crate::ground::{Ground, ListReader, decode, encode, from_ordinal, ordinal, read_entry};
-use crate::subscription::{Position, Status, Subscribed};
+use crate::context::{ListReader, ZoneContext, decode, encode, from_ordinal, ordinal, read_entry};
+use crate::subscription::{Position, Status, SubscriptionSpec};
 
 const DELIVERED_KEPT: u64 = 1_000;
 /// A webhook is disabled when it has this many dead letters.
@@ -57,7 +57,7 @@ pub(super) struct Attempt {
     pub answer: String,
 }
 
-pub(super) struct Ledger {
+pub(super) struct DeliveryLog {
     journal: Journal,
     prefix: String,
     pub progress: Progress,
@@ -72,7 +72,7 @@ pub(super) struct Ledger {
 
 /// Identifies the delivery that an attempt belongs to.
 #[derive(Clone, Copy)]
-pub(super) enum Which {
+pub(super) enum AttemptTarget {
     /// The first attempt for the next event, with the feed position that follows the event.
     New(Position),
     Again(u64),
@@ -90,13 +90,13 @@ impl Delivery {
     }
 }
 
-impl Ledger {
-    pub(super) fn prefix(of: &Subscribed) -> String {
+impl DeliveryLog {
+    pub(super) fn prefix(of: &SubscriptionSpec) -> String {
         format!("webhooks/{}/", of.id)
     }
 
-    pub(super) async fn open(ground: &Ground, of: &Subscribed) -> Result<Self> {
-        let (journal, prefix) = (ground.zone.journal(), Self::prefix(of));
+    pub(super) async fn open(context: &ZoneContext, of: &SubscriptionSpec) -> Result<Self> {
+        let (journal, prefix) = (context.zone.journal(), Self::prefix(of));
         let stored = read_entry(&journal, &format!("{prefix}progress")).await?;
         let progress = stored.unwrap_or_else(|| Progress {
             position: Position::after(of.since),
@@ -141,10 +141,10 @@ impl Ledger {
     }
 
     /// Records the result of an attempt. A failure is saved immediately.
-    pub(super) async fn note(&mut self, which: Which, delivery: &Delivery) -> Result<()> {
+    pub(super) async fn note(&mut self, which: AttemptTarget, delivery: &Delivery) -> Result<()> {
         let number = match which {
-            Which::Again(number) => number,
-            Which::New(after) => {
+            AttemptTarget::Again(number) => number,
+            AttemptTarget::New(after) => {
                 self.forget_oldest().await?;
                 self.progress.position = after;
                 self.progress.next += 1;
@@ -267,7 +267,7 @@ impl Ledger {
 }
 
 /// Returns the `webhook-id` header for an event.
-pub(super) fn message_id(of: &Subscribed, event: &Value) -> String {
+pub(super) fn message_id(of: &SubscriptionSpec, event: &Value) -> String {
     format!("msg_{}_{}", of.id, event["id"].as_str().unwrap_or_default())
 }
 
@@ -288,25 +288,25 @@ pub(super) async fn is_readable(files: &Session, event: &Value) -> Result<bool> 
 pub(super) async fn page(
     files: &Session,
     journal: &Journal,
-    of: &Subscribed,
+    of: &SubscriptionSpec,
     state: Option<DeliveryState>,
     cursor: Option<String>,
     size: usize,
 ) -> Result<DeliveryPage> {
-    let (prefix, mut deliveries) = (format!("{}sent/", Ledger::prefix(of)), Vec::new());
+    let (prefix, mut deliveries) = (format!("{}sent/", DeliveryLog::prefix(of)), Vec::new());
     let mut list = ListReader::new(journal, &prefix, cursor)?;
     while let Some((_, delivery)) = list.next::<Delivery>(deliveries.len() == size).await? {
         if state.is_none_or(|state| state == delivery.state)
             && is_readable(files, &delivery.event).await?
         {
-            deliveries.push(told(of, delivery));
+            deliveries.push(to_api(of, delivery));
         }
     }
     let next = list.cursor;
     Ok(DeliveryPage { deliveries, next })
 }
 
-fn told(of: &Subscribed, delivery: Delivery) -> nexus_api::Delivery {
+fn to_api(of: &SubscriptionSpec, delivery: Delivery) -> nexus_api::Delivery {
     let data = &delivery.event["data"];
     let text = |field: &str| data[field].as_str().unwrap_or_default().to_owned();
     let attempt = |Attempt {
