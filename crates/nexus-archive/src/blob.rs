@@ -1,4 +1,4 @@
-//! Blobs, by their hash.
+//! Blob names in an archive. A blob is named by the hash of its bytes.
 
 use std::fmt;
 
@@ -6,42 +6,45 @@ use bytes::Bytes;
 use nexus_kernel::{Entry, Error, Result};
 use sha2::Digest;
 
-/// How many bytes a blob's name has: which hash, and 256 bits of it.
+/// The length of a blob name in bytes: one byte for the hash algorithm, then a 256-bit hash.
 pub const BLOB_NAME_LEN: usize = 33;
 
-/// The kind of row that counts how often a blob is used.
+/// The first key byte of a row that holds the reference count of a blob.
 const COUNT_TAG: u8 = b'c';
 const BLAKE3: u8 = 1;
 const SHA256: u8 = 2;
 
-/// The name of a blob: the hash of its bytes, after a byte that says which hash.
+/// The name of a blob: one byte that identifies the hash algorithm, then the hash of the blob.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BlobName([u8; BLOB_NAME_LEN]);
 
 impl BlobName {
-    /// Takes a name apart from its bytes.
+    /// Parses a name from its stored bytes.
     ///
     /// # Errors
     ///
-    /// `Corrupt` for another length or an unknown hash.
+    /// `Corrupt` if the length is wrong or the hash algorithm is unknown.
     pub fn new(bytes: &[u8]) -> Result<Self> {
         let known = |name: &[u8; BLOB_NAME_LEN]| [BLAKE3, SHA256].contains(&name[0]);
         let name = bytes.try_into().ok().filter(known);
         name.map(Self).ok_or_else(|| {
-            Error::corrupt("a blob of the archive has no name that this version knows").with(
+            Error::corrupt(
+                "the archive contains a blob name that this version of Nexus does not recognise",
+            )
+            .with(
                 "name",
                 hex::encode(&bytes[..bytes.len().min(BLOB_NAME_LEN)]),
             )
         })
     }
 
-    /// The name as it is written.
+    /// Returns the name in its stored form.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8; BLOB_NAME_LEN] {
         &self.0
     }
 
-    /// Whether these are the bytes of the blob.
+    /// Returns whether the hash of `blob` matches this name.
     #[must_use]
     pub fn is_of(&self, blob: &[u8]) -> bool {
         let (algorithm, hash) = (self.0[0], &self.0[1..]);
@@ -69,12 +72,12 @@ impl fmt::Debug for BlobName {
     }
 }
 
-/// The blob that a row says is in use: a row `c` counts uses, and one that counts none names a
-/// blob that may be gone.
+/// Returns the blob that a reference-count row (tag `c`) marks as in use. Returns `None` for other
+/// rows, and for a count of zero, whose blob may already be deleted.
 ///
 /// # Errors
 ///
-/// `Corrupt` for such a row without a blob's name.
+/// `Corrupt` if the key of a reference-count row does not contain a valid blob name.
 pub fn blob_named_by(row: &Entry) -> Result<Option<BlobName>> {
     let Some((&COUNT_TAG, name)) = row.key.split_first() else {
         return Ok(None);

@@ -1,4 +1,4 @@
-//! Blocks as bytes, and the hash that joins them.
+//! The byte layout of an archive's blocks, and the hash chain that links them.
 //!
 //! ```text
 //! kind (1)  length (4, big-endian)  payload (length)  hash (32)
@@ -10,10 +10,10 @@ use prost::Message;
 
 use crate::VERSION;
 
-/// Most bytes in a block, its head and hash aside.
+/// The maximum size of a block's payload in bytes, excluding its head and hash.
 pub const PAYLOAD_BYTES_MAX: usize = 16 << 20;
 
-/// Most rows or blobs in a block: each of them takes memory beside its bytes.
+/// The maximum number of rows or blobs in a block. Each item needs memory in addition to its bytes.
 pub const BLOCK_ITEMS_MAX: usize = 200_000;
 
 pub(crate) const HEAD_LEN: usize = 5;
@@ -23,35 +23,35 @@ pub(crate) const PREAMBLE_LEN: usize = 12;
 const MAGIC: [u8; 8] = *b"NXZONE\r\n";
 const CONTEXT: &str = "nexus 2026-11 zone archive, version 1: block";
 
-/// The hash over an archive from its first byte to the end of some block.
+/// The hash of an archive from its first byte to the end of a given block.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct ChainHash([u8; HASH_LEN]);
 
 impl ChainHash {
-    /// Takes a hash from its bytes.
+    /// Creates a hash from its bytes.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` when there are not 32.
+    /// `InvalidArgument` if `bytes` is not 32 bytes long.
     pub fn new(bytes: &[u8]) -> Result<Self> {
         let hash = bytes.try_into().map_err(|_| {
-            Error::invalid("the hash of an archive has 32 bytes").with("bytes", bytes.len())
+            Error::invalid("an archive hash must be 32 bytes long").with("bytes", bytes.len())
         })?;
         Ok(Self(hash))
     }
 
-    /// As it is written.
+    /// Returns the hash in its stored form.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8; HASH_LEN] {
         &self.0
     }
 
-    /// Where a chain begins: with what comes before the first block.
+    /// Returns the initial value of the chain, which is derived from the preamble.
     pub(crate) fn beginning() -> Self {
         Self(blake3::derive_key(CONTEXT, &preamble()))
     }
 
-    /// The hash at the end of the next block.
+    /// Returns the value of the chain after the block with this head and payload.
     pub(crate) fn after(&self, head: &[u8], payload: &[u8]) -> Self {
         let mut hasher = blake3::Hasher::new_derive_key(CONTEXT);
         hasher.update(&self.0).update(head).update(payload);
@@ -71,7 +71,7 @@ impl std::fmt::Debug for ChainHash {
     }
 }
 
-/// What a block is.
+/// The type of a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Header = 1,
@@ -94,7 +94,7 @@ impl Kind {
     }
 }
 
-/// What comes before the first block.
+/// Returns the bytes that precede the first block: the magic number and the format version.
 pub(crate) fn preamble() -> [u8; PREAMBLE_LEN] {
     let mut preamble = [0; PREAMBLE_LEN];
     preamble[..MAGIC.len()].copy_from_slice(&MAGIC);
@@ -102,18 +102,19 @@ pub(crate) fn preamble() -> [u8; PREAMBLE_LEN] {
     preamble
 }
 
-/// Checks what comes before the first block.
+/// Checks the magic number and the format version.
 pub(crate) fn check_preamble(found: &[u8; PREAMBLE_LEN]) -> Result<()> {
     let (magic, version) = found.split_at(MAGIC.len());
     if magic != MAGIC {
         return Err(Error::invalid(
-            "this is no archive of a zone; name a file that `nexus zone export` wrote",
+            "the file is not a zone archive; specify a file written by `nexus zones export`",
         ));
     }
     let version = u32::from_be_bytes(version.try_into().expect("four bytes are left"));
     if version != VERSION {
         return Err(Error::unsupported(
-            "the archive has a format that this version cannot read; use the version that wrote it, or a newer one",
+            "this version of Nexus cannot read the archive's format; use the version that \
+             wrote it, or a newer one",
         )
         .with("format", version)
         .with("supported format", VERSION));
@@ -121,7 +122,7 @@ pub(crate) fn check_preamble(found: &[u8; PREAMBLE_LEN]) -> Result<()> {
     Ok(())
 }
 
-/// A block as it is written, and the chain after it.
+/// Encodes a block. Returns its bytes and the value of the chain after it.
 pub(crate) fn frame(
     before: &ChainHash,
     kind: Kind,
@@ -146,16 +147,15 @@ pub(crate) fn check_items(items: usize) -> Result<()> {
     if items <= BLOCK_ITEMS_MAX {
         return Ok(());
     }
-    Err(
-        Error::limit("a block of an archive has at most 200000 rows or blobs; make more blocks")
-            .with("limit", BLOCK_ITEMS_MAX),
+    Err(Error::limit(
+        "an archive block can hold at most 200000 rows or blobs; split them over more \
+             blocks",
     )
+    .with("limit", BLOCK_ITEMS_MAX))
 }
 
 pub(crate) fn too_large(bytes: usize) -> Error {
-    Error::limit(
-        "a block of an archive has at most 16 MiB; a row or blob is larger than any can be",
-    )
-    .with("bytes", bytes)
-    .with("most", PAYLOAD_BYTES_MAX)
+    Error::limit("an archive block can hold at most 16 MiB; a row or blob is larger than allowed")
+        .with("bytes", bytes)
+        .with("most", PAYLOAD_BYTES_MAX)
 }

@@ -1,22 +1,23 @@
-//! The archive of a whole zone: every row of its metastore with the revision that wrote it, then
-//! every blob that those rows name. `docs/operations/archive.md` draws the bytes.
-//! This crate is meant for users who read or write archives.
+//! Reads and writes zone archives. An archive contains every row of a zone's metastore, with the
+//! revision that wrote it, followed by every blob that those rows reference.
+//! `docs/operations/archive.md` describes the byte layout. This crate is meant for users who read
+//! or write archives.
 //!
-//! An archive is a chain of blocks. Each ends with a hash over itself and the one before, so that
-//! what is cut, changed or moved is noticed at the first block that it touches, and the last hash
-//! is one over everything. A [`Writer`] makes blocks, a [`Reader`] takes them apart and believes
-//! nothing that it has not checked. Neither keeps more than a block in memory.
+//! An archive is a chain of blocks. Each block ends with a hash of its own bytes and of the
+//! previous block's hash. Truncation, modification or reordering is therefore detected at the first
+//! affected block, and the last hash covers the whole archive. A [`Writer`] encodes blocks, and a
+//! [`Reader`] decodes and verifies them. Neither keeps more than one block in memory.
 //!
-//! Only the order of rows and the names of blobs mean something here; what a row says is the
-//! business of whoever puts it into a store.
+//! This crate checks only the order of the rows and the names of the blobs. The code that imports
+//! the rows into a store interprets their values.
 //!
-//! | file | holds |
+//! | module | contents |
 //! | --- | --- |
-//! | `blob` | how blobs are named, and which row names one |
-//! | `chain` | blocks as bytes, and the hash that joins them |
-//! | `messages` | what is in a block |
-//! | `tally` | what has to agree between the parts of an archive |
-//! | `reader`, `writer` | archives |
+//! | `blob` | blob names, and the rows that reference blobs |
+//! | `chain` | the byte layout of blocks, and the hash chain |
+//! | `messages` | the payloads of blocks |
+//! | `consistency` | consistency checks between the parts of an archive |
+//! | `reader`, `writer` | reading and writing archives |
 #![deny(missing_docs)]
 
 mod blob;
@@ -35,8 +36,8 @@ pub use reader::{Block, Reader};
 pub use tally::Progress;
 pub use writer::Writer;
 
-/// The version of the format that this build writes, and the only one that it reads.
+/// The format version that this build writes. It is also the only version that this build reads.
 pub const VERSION: u32 = 1;
 
-/// How much a writer gathers in a block of rows or blobs before it begins another.
+/// The number of bytes of rows or blobs that a writer should collect before it starts a new block.
 pub const BLOCK_BYTES: usize = 1 << 20;

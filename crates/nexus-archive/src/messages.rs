@@ -1,4 +1,5 @@
-//! What is in a block, as Protocol Buffers: fields may be added, numbers are never reused.
+//! The payloads of archive blocks, as Protocol Buffers messages. Fields may be added, but field
+//! numbers are never reused.
 
 use std::fmt;
 
@@ -6,7 +7,7 @@ use bytes::Bytes;
 use nexus_kernel::{Entry, Revision, Timestamp, Value};
 use prost::Message;
 
-/// The hash that names the contents of a zone.
+/// The hash algorithm that a zone uses to identify file contents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
 pub enum HashAlgorithm {
@@ -16,64 +17,65 @@ pub enum HashAlgorithm {
     Sha256 = 2,
 }
 
-/// The first block: what the archive is of.
+/// The first block, which describes the archive.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Header {
-    /// The zone it was made of. A name for people: it may be imported under any other.
+    /// The name of the exported zone. It is informational: the archive can be imported under any
+    /// name.
     #[prost(string, tag = "1")]
     pub zone: String,
-    /// The revision of the zone that it has.
+    /// The revision of the zone that the archive contains.
     #[prost(uint64, tag = "2")]
     pub revision_number: u64,
-    /// The hash that names contents.
+    /// The zone's content hash algorithm.
     #[prost(enumeration = "HashAlgorithm", tag = "3")]
     pub hash: i32,
-    /// When it was begun.
+    /// The time at which the export started, in nanoseconds since the epoch.
     #[prost(sfixed64, tag = "4")]
     pub created_ns: i64,
-    /// Whether it has the settings of the zone, with the hashes of keys.
+    /// Whether the archive includes the zone's settings and the hashes of its API keys.
     #[prost(bool, tag = "5")]
     pub secrets: bool,
-    /// What wrote it.
+    /// The program that wrote the archive.
     #[prost(string, tag = "6")]
     pub program: String,
 }
 
 impl Header {
-    /// The revision of the zone that it has.
+    /// Returns the revision of the zone that the archive contains.
     #[must_use]
     pub fn revision(&self) -> Revision {
         Revision(self.revision_number)
     }
 
-    /// When it was begun.
+    /// Returns the time at which the export started.
     #[must_use]
     pub fn created(&self) -> Timestamp {
         Timestamp(self.created_ns)
     }
 }
 
-/// After the rows: what there was of them, and what will come.
+/// The block that follows the last row. It counts the rows and announces the number of blobs.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Rows {
-    /// How many there were.
+    /// The number of rows in the archive.
     #[prost(uint64, tag = "1")]
     pub rows: u64,
-    /// How many blobs they name: so many follow.
+    /// The number of blobs that the rows reference. That many blobs follow.
     #[prost(uint64, tag = "2")]
     pub blobs: u64,
 }
 
-/// The last block.
+/// The last block of an archive.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Trailer {
-    /// How many rows there were.
+    /// The number of rows in the archive.
     #[prost(uint64, tag = "1")]
     pub rows: u64,
-    /// How many blobs there were.
+    /// The number of blobs in the archive.
     #[prost(uint64, tag = "2")]
     pub blobs: u64,
-    /// Their bytes.
+    /// The total size of the blobs in bytes.
     #[prost(uint64, tag = "3")]
     pub blob_bytes: u64,
 }
@@ -98,23 +100,23 @@ pub(crate) struct Row {
 pub(crate) struct BlobsBlock {
     #[prost(message, repeated, tag = "1")]
     pub(crate) blobs: Vec<Blob>,
-    /// The names of blobs that are left out. They come after `blobs` in the order of names.
+    /// The names of omitted blobs. They sort after the names in `blobs`.
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub(crate) missing: Vec<Bytes>,
     #[prost(message, repeated, tag = "3")]
     pub(crate) damaged_files: Vec<DamagedFile>,
 }
 
-/// A version of a file whose content is damaged or lost, in whole or in part.
+/// A version of a file whose content is partly or completely damaged or lost.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct DamagedFile {
-    /// Where the file is, or was when it was deleted.
+    /// The path of the file, or its last path if it was deleted.
     #[prost(string, tag = "1")]
     pub path: String,
-    /// Its version.
+    /// The number of the damaged version.
     #[prost(uint64, tag = "2")]
     pub version: u64,
-    /// False if that version has been replaced or deleted.
+    /// False if this version has been replaced or deleted.
     #[prost(bool, tag = "3")]
     pub is_current: bool,
 }

@@ -1,4 +1,4 @@
-//! Taking an archive apart.
+//! Decodes and verifies an archive, one block at a time.
 
 use bytes::Bytes;
 use nexus_kernel::{Entry, Error, Result};
@@ -14,10 +14,12 @@ use crate::chain::{
 use crate::messages::{BlobsBlock, DamagedFile, HashAlgorithm, Header, Rows, RowsBlock, Trailer};
 use crate::tally::{Progress, Tally, damaged};
 
-/// Reads an archive block by block. What it answers is checked: the hash of the block and of all
-/// before it, the order of rows, the name of each blob; at the end, that nothing is missing.
+/// Reads an archive one block at a time. Before it returns a block, the reader verifies the hash
+/// chain, the order of the rows and the name of each blob. At the end it verifies that nothing is
+/// missing.
 ///
-/// Any error ends it. [`progress`](Self::progress) then tells where the last good block ends.
+/// A reader cannot continue after an error. [`progress`](Self::progress) then reports where the
+/// last valid block ends.
 pub struct Reader<R> {
     input: R,
     header: Header,
@@ -28,26 +30,26 @@ pub struct Reader<R> {
     damaged_files: Vec<DamagedFile>,
 }
 
-/// A part of an archive.
+/// A decoded block of an archive.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Block {
     /// Rows, in key order.
     Rows(Vec<Entry>),
-    /// There are no more rows.
+    /// The end of the rows.
     RowsEnd(Rows),
-    /// Blobs, in the order of their names. [`Reader::missing`] has those that were left out.
+    /// Blobs, ordered by name. [`Reader::missing`] lists the blobs that were omitted.
     Blobs(Vec<(BlobName, Bytes)>),
-    /// The archive is whole; nothing follows.
+    /// The end of a complete archive.
     End(Trailer),
 }
 
 impl<R: AsyncRead + Unpin> Reader<R> {
-    /// Begins with the first byte of an archive.
+    /// Reads the header. `input` must be positioned at the first byte of the archive.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for something else, `Unsupported` for a format of another version,
-    /// `Corrupt` for a damaged header, `Unavailable` when it cannot be read.
+    /// `InvalidArgument` if the input is not an archive, `Unsupported` if it has another format
+    /// version, `Corrupt` if the header is damaged, and `Unavailable` if reading fails.
     pub async fn begin(mut input: R) -> Result<Self> {
         let mut preamble = [0; PREAMBLE_LEN];
         let len = fill(&mut input, &mut preamble).await?;
@@ -68,7 +70,7 @@ impl<R: AsyncRead + Unpin> Reader<R> {
         };
         let (kind, payload) = next_block(&mut input, &mut before).await?.ok_or_else(cut)?;
         if kind != Kind::Header {
-            return Err(damaged("it does not begin with a header"));
+            return Err(damaged("the first block is not a header"));
         }
         let header: Header = decode(payload)?;
         check_header(&header)?;
@@ -84,36 +86,36 @@ impl<R: AsyncRead + Unpin> Reader<R> {
         })
     }
 
-    /// What the archive is of.
+    /// Returns the archive's header.
     #[must_use]
     pub fn header(&self) -> &Header {
         &self.header
     }
 
-    /// How far it was read, as far as it is good.
+    /// Returns the position and the totals after the last valid block.
     #[must_use]
     pub fn progress(&self) -> &Progress {
         &self.progress
     }
 
-    /// The blobs that the last block lists as missing: the rows name them, and the archive lacks their bytes.
+    /// Returns the blobs that the last block lists as missing. The rows reference them, but the
+    /// archive does not contain their bytes.
     #[must_use]
     pub fn missing(&self) -> &[BlobName] {
         &self.missing
     }
 
-    /// The files that the last block lists as using missing blobs.
+    /// Returns the files that the last block lists as using missing blobs.
     #[must_use]
     pub fn damaged_files(&self) -> &[DamagedFile] {
         &self.damaged_files
     }
 
-    /// The next block; none after the last.
+    /// Returns the next block, or `None` after the last one.
     ///
     /// # Errors
     ///
-    /// `Corrupt` for an archive that is cut short or not what was written, `Unavailable` when it
-    /// cannot be read.
+    /// `Corrupt` if the archive is truncated or modified, and `Unavailable` if reading fails.
     pub async fn next(&mut self) -> Result<Option<Block>> {
         self.missing.clear();
         self.damaged_files.clear();
@@ -147,7 +149,7 @@ impl<R: AsyncRead + Unpin> Reader<R> {
                 self.tally.trailer(&trailer, progress)?;
                 Ok(Block::End(trailer))
             }
-            _ => Err(damaged("its parts are not in order")),
+            _ => Err(damaged("the blocks are out of order")),
         }
     }
 
@@ -178,7 +180,7 @@ impl<R: AsyncRead + Unpin> Reader<R> {
     async fn expect_no_more(&mut self) -> Result<()> {
         match fill(&mut self.input, &mut [0]).await? {
             0 => Ok(()),
-            _ => Err(damaged("something follows its end")),
+            _ => Err(damaged("there is data after the last block")),
         }
     }
 }
@@ -186,17 +188,18 @@ impl<R: AsyncRead + Unpin> Reader<R> {
 fn check_header(header: &Header) -> Result<()> {
     if HashAlgorithm::try_from(header.hash).is_err() {
         return Err(Error::unsupported(
-            "the zone's hash is not known to this version; use the version that wrote the archive, or a newer one",
+            "this version of Nexus does not support the zone's hash algorithm; use the \
+             version that wrote the archive, or a newer one",
         )
         .with("hash", header.hash));
     }
     if header.revision_number == 0 {
-        return Err(damaged("it has no revision"));
+        return Err(damaged("the header has no revision"));
     }
     Ok(())
 }
 
-/// The next block, its hash checked; none where the input ends before it.
+/// Reads the next block and verifies its hash. Returns `None` if the input ends before the block.
 async fn next_block(
     input: &mut (impl AsyncRead + Unpin),
     progress: &mut Progress,
@@ -210,7 +213,7 @@ async fn next_block(
     let (kind, len) = head.split_at(1);
     let len = u32::from_be_bytes(len.try_into().expect("four bytes are left")) as usize;
     if len > PAYLOAD_BYTES_MAX {
-        return Err(damaged("a block is larger than any can be").because(too_large(len)));
+        return Err(damaged("a block exceeds the maximum size").because(too_large(len)));
     }
     let mut rest = vec![0; len + HASH_LEN];
     if fill(input, &mut rest).await? < rest.len() {
@@ -220,16 +223,16 @@ async fn next_block(
     let (payload, hash) = (rest.slice(..len), &rest[len..]);
     let chain = progress.chain.after(&head, &payload);
     if hash != chain.as_bytes() {
-        return Err(damaged("a block does not have the hash that it should"));
+        return Err(damaged("the hash of a block does not match its contents"));
     }
-    let kind = Kind::from_byte(kind[0]).ok_or_else(|| damaged("it has a part of unknown kind"))?;
+    let kind = Kind::from_byte(kind[0]).ok_or_else(|| damaged("a block has an unknown type"))?;
     progress.chain = chain;
     progress.blocks += 1;
     progress.bytes += (HEAD_LEN + len + HASH_LEN) as u64;
     Ok(Some((kind, payload)))
 }
 
-/// Reads until the buffer is full or the input ends; answers how much there was.
+/// Reads until the buffer is full or the input ends. Returns the number of bytes read.
 async fn fill(input: &mut (impl AsyncRead + Unpin), buffer: &mut [u8]) -> Result<usize> {
     let mut len = 0;
     while len < buffer.len() {
@@ -250,7 +253,8 @@ fn decode<M: Message + Default>(payload: Bytes) -> Result<M> {
     M::decode(payload).map_err(unreadable)
 }
 
-/// Decodes a block of rows or blobs. They are counted first: each takes memory, an empty one too.
+/// Decodes a block of rows or blobs. The items are counted first, because even an empty item needs
+/// memory once it is decoded.
 fn decode_items<M: Message + Default>(payload: Bytes) -> Result<M> {
     let (mut rest, mut items) = (&payload[..], 0);
     while !rest.is_empty() {
@@ -259,16 +263,17 @@ fn decode_items<M: Message + Default>(payload: Bytes) -> Result<M> {
         items += 1;
     }
     check_items(items)
-        .map_err(|why| damaged("a block has more rows or blobs than any can have").because(why))?;
+        .map_err(|why| damaged("a block has more rows or blobs than allowed").because(why))?;
     decode(payload)
 }
 
 fn unreadable(why: DecodeError) -> Error {
-    damaged("a block cannot be read").because(why)
+    damaged("a block cannot be decoded").because(why)
 }
 
 fn cut() -> Error {
     Error::corrupt(
-        "the archive was cut short; go on with `nexus zone export --resume`, or export the zone again",
+        "the archive is truncated; continue the export with `nexus zones export \
+         --resume`, or export the zone again",
     )
 }

@@ -1,4 +1,4 @@
-//! What has to agree between the parts of an archive, counted as they pass.
+//! Running totals of an archive, and the checks that its rows, blobs and trailer are consistent.
 
 use bytes::Bytes;
 use nexus_kernel::{Entry, Error, Result, Revision};
@@ -7,30 +7,32 @@ use crate::blob::{BlobName, blob_named_by};
 use crate::chain::ChainHash;
 use crate::messages::{Rows, Trailer};
 
-/// How far an archive is written or read: enough to go on with writing it after its rows.
+/// The position and totals of an archive that is being written or read. They are sufficient to
+/// resume writing once all rows have been written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Progress {
-    /// The revision that it has.
+    /// The revision of the zone that the archive contains.
     pub revision: Revision,
-    /// Blocks so far.
+    /// The number of blocks so far.
     pub blocks: u64,
-    /// Bytes so far.
+    /// The number of bytes so far.
     pub bytes: u64,
-    /// The hash over those bytes.
+    /// The hash of those bytes.
     pub chain: ChainHash,
-    /// Rows so far.
+    /// The number of rows so far.
     pub rows: u64,
-    /// Blobs that the rows so far name.
+    /// The number of blobs that those rows reference.
     pub blobs_named: u64,
-    /// Whether these are all rows.
+    /// Whether the end of the rows has been reached.
     pub has_all_rows: bool,
-    /// Blobs so far, including those that are listed as missing.
+    /// The number of blobs so far, including those that are listed as missing.
     pub blobs: u64,
-    /// Their bytes.
+    /// The total size of those blobs in bytes.
     pub blob_bytes: u64,
 }
 
-/// Checks that rows come in order, and that the blobs are those that the rows name, in that order.
+/// Checks that the rows are sorted, and that the blobs are exactly those that the rows reference,
+/// in the same order.
 pub(crate) struct Tally {
     pub(crate) last_key: Option<Bytes>,
     last_blob: Option<BlobName>,
@@ -50,12 +52,10 @@ impl Tally {
 
     pub(crate) fn row(&mut self, row: &Entry, progress: &mut Progress) -> Result<()> {
         if self.last_key.as_ref().is_some_and(|last| row.key <= *last) {
-            return Err(damaged("its rows are not in order"));
+            return Err(damaged("the rows are not in order"));
         }
         if !(Revision(1)..=progress.revision).contains(&row.value.revision) {
-            return Err(damaged(
-                "a row is of a revision that the archive does not have",
-            ));
+            return Err(damaged("a row has a revision outside the archive's range"));
         }
         if let Some(blob) = blob_named_by(row)? {
             self.named.update(blob.as_bytes());
@@ -68,7 +68,9 @@ impl Tally {
 
     pub(crate) fn rows_end(&self, said: &Rows, progress: &mut Progress) -> Result<()> {
         if (said.rows, said.blobs) != (progress.rows, progress.blobs_named) {
-            return Err(damaged("it does not have the rows that it says"));
+            return Err(damaged(
+                "the number of rows or referenced blobs differs from the recorded count",
+            ));
         }
         progress.has_all_rows = true;
         Ok(())
@@ -82,16 +84,16 @@ impl Tally {
     ) -> Result<()> {
         self.name(name, progress)?;
         if !name.is_of(bytes) {
-            return Err(damaged("a blob is not what its name says").with("blob", name));
+            return Err(damaged("the hash of a blob does not match its name").with("blob", name));
         }
         progress.blob_bytes += bytes.len() as u64;
         Ok(())
     }
 
-    /// The name of the next blob, whether its bytes follow or are missing.
+    /// Checks and counts the name of the next blob, whether its bytes are present or missing.
     pub(crate) fn name(&mut self, name: BlobName, progress: &mut Progress) -> Result<()> {
         if self.last_blob.is_some_and(|last| name <= last) {
-            return Err(damaged("its blobs are not in order"));
+            return Err(damaged("the blobs are not in order"));
         }
         self.last_blob = Some(name);
         self.found.update(name.as_bytes());
@@ -102,16 +104,20 @@ impl Tally {
     pub(crate) fn trailer(&self, said: &Trailer, progress: &Progress) -> Result<()> {
         let counted = (progress.rows, progress.blobs, progress.blob_bytes);
         if (said.rows, said.blobs, said.blob_bytes) != counted {
-            return Err(damaged("it does not have what its end says"));
+            return Err(damaged(
+                "the totals in the last block do not match the contents",
+            ));
         }
         if self.named.finalize() != self.found.finalize() {
-            return Err(damaged("its blobs are not those that its rows name"));
+            return Err(damaged(
+                "the blobs differ from those that the rows reference",
+            ));
         }
         Ok(())
     }
 }
 
-/// Says that an archive is not what was written, and why.
+/// Returns the error for a damaged or modified archive, with the reason.
 pub(crate) fn damaged(why: &'static str) -> Error {
     Error::corrupt("the archive is damaged or was changed; export the zone again").with("why", why)
 }

@@ -1,4 +1,4 @@
-//! Making an archive.
+//! Encodes an archive, one block at a time.
 
 use bytes::{Bytes, BytesMut};
 use nexus_kernel::{Entry, Error, Result};
@@ -9,8 +9,8 @@ use crate::chain::{self, ChainHash, Kind, check_items, frame};
 use crate::messages::{Blob, BlobsBlock, DamagedFile, Header, Rows, RowsBlock, Trailer};
 use crate::tally::Progress;
 
-/// Makes the blocks of an archive, one after the other: rows in key order, then
-/// [`rows_end`](Self::rows_end), then in order the blobs that they name, then
+/// Encodes the blocks of an archive in sequence. Write the rows in key order, call
+/// [`rows_end`](Self::rows_end), write the referenced blobs in name order, and call
 /// [`finish`](Self::finish).
 #[derive(Debug)]
 pub struct Writer {
@@ -18,11 +18,11 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Begins an archive; answers its first bytes too.
+    /// Starts an archive. Returns the writer and the first bytes of the archive.
     ///
     /// # Errors
     ///
-    /// `LimitExceeded` for a header beyond any sense.
+    /// `LimitExceeded` if the header does not fit in a block.
     pub fn begin(header: &Header) -> Result<(Self, Bytes)> {
         let preamble = chain::preamble();
         let mut writer = Self {
@@ -44,32 +44,35 @@ impl Writer {
         Ok((writer, first.freeze()))
     }
 
-    /// Goes on with an archive that has all its rows, where a [`Reader`](crate::Reader) stopped.
+    /// Resumes an archive that already contains all its rows, at the position where a
+    /// [`Reader`](crate::Reader) stopped.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for one without all its rows: another state of the zone has others.
+    /// `InvalidArgument` if the rows are incomplete, because the remaining rows would come from a
+    /// different state of the zone.
     pub fn resume(progress: Progress) -> Result<Self> {
         if !progress.has_all_rows || progress.blobs > progress.blobs_named {
             return Err(Error::invalid(
-                "only an archive that has all its rows can be gone on with; export anew",
+                "the export cannot be resumed because the archive does not contain all \
+                 its rows; export the zone again",
             ));
         }
         Ok(Self { progress })
     }
 
-    /// How far it is.
+    /// Returns the position and the totals so far.
     #[must_use]
     pub fn progress(&self) -> &Progress {
         &self.progress
     }
 
-    /// A block of rows, one at least.
+    /// Encodes a block of one or more rows.
     ///
     /// # Errors
     ///
-    /// `LimitExceeded` for more than a block takes, `Corrupt` for a row that names a blob and has
-    /// no name of one.
+    /// `LimitExceeded` if the rows do not fit in one block, and `Corrupt` if a reference-count row
+    /// has an invalid blob name.
     pub fn rows(&mut self, rows: Vec<Entry>) -> Result<Bytes> {
         check_items(rows.len())?;
         for row in &rows {
@@ -81,11 +84,11 @@ impl Writer {
         self.block(Kind::Rows, &RowsBlock { rows })
     }
 
-    /// The block after the last rows.
+    /// Encodes the block that marks the end of the rows.
     ///
     /// # Errors
     ///
-    /// None that can happen.
+    /// This function does not fail in practice.
     pub fn rows_end(&mut self) -> Result<Bytes> {
         self.progress.has_all_rows = true;
         let end = Rows {
@@ -95,12 +98,12 @@ impl Writer {
         self.block(Kind::RowsEnd, &end)
     }
 
-    /// A block of blobs, one at least. Whether they are what their names say is for the caller to
-    /// know, and for every reader to check.
+    /// Encodes a block of one or more blobs. The caller must ensure that each blob matches its
+    /// name. The writer does not check this, but every reader does.
     ///
     /// # Errors
     ///
-    /// `LimitExceeded` for more than a block takes.
+    /// `LimitExceeded` if the blobs do not fit in one block.
     pub fn blobs(&mut self, blobs: Vec<(BlobName, Bytes)>) -> Result<Bytes> {
         check_items(blobs.len())?;
         let blob = |(name, bytes): (BlobName, Bytes)| Blob {
@@ -118,11 +121,11 @@ impl Writer {
         self.block(Kind::Blobs, &block)
     }
 
-    /// A block that stands in for blobs that are left out, at their place in the order of names.
+    /// Encodes a block that lists omitted blobs. Write it where those blobs belong in name order.
     ///
     /// # Errors
     ///
-    /// `LimitExceeded` for more than a block takes.
+    /// `LimitExceeded` if the names do not fit in one block.
     pub fn missing(&mut self, names: Vec<BlobName>) -> Result<Bytes> {
         check_items(names.len())?;
         self.progress.blobs += names.len() as u64;
@@ -134,11 +137,12 @@ impl Writer {
         self.block(Kind::Blobs, &block)
     }
 
-    /// A block after the last blob that lists files whose blobs are [missing](Self::missing).
+    /// Encodes a block that lists the files whose blobs are [missing](Self::missing). Write it
+    /// after the last blob.
     ///
     /// # Errors
     ///
-    /// `LimitExceeded` for more than a block takes.
+    /// `LimitExceeded` if the list does not fit in one block.
     pub fn damaged_files(&mut self, damaged_files: Vec<DamagedFile>) -> Result<Bytes> {
         check_items(damaged_files.len())?;
         let block = BlobsBlock {
@@ -148,11 +152,11 @@ impl Writer {
         self.block(Kind::Blobs, &block)
     }
 
-    /// The last block.
+    /// Encodes the last block.
     ///
     /// # Errors
     ///
-    /// `Corrupt` when fewer blobs were written than the rows name.
+    /// `Corrupt` if the number of blobs written differs from the number that the rows reference.
     pub fn finish(mut self) -> Result<Bytes> {
         let Progress {
             rows,
@@ -162,11 +166,11 @@ impl Writer {
             ..
         } = self.progress;
         if blobs != blobs_named {
-            return Err(
-                Error::corrupt("blobs of the archive are missing; export anew")
-                    .with("blobs", blobs)
-                    .with("named", blobs_named),
-            );
+            return Err(Error::corrupt(
+                "blobs are missing from the archive; export the zone again",
+            )
+            .with("blobs", blobs)
+            .with("named", blobs_named));
         }
         let trailer = Trailer {
             rows,

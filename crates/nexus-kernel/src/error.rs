@@ -1,4 +1,4 @@
-//! One error type for every layer.
+//! The error type that every layer of Nexus uses.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -8,38 +8,39 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 type Source = Box<dyn std::error::Error + Send + Sync + 'static>;
 
-/// What went wrong, as far as a program needs to know in order to act. Doors map each
-/// kind to a status of their protocol in one table.
+/// The category of an error, which a program can use to decide what to do. Each front end has one
+/// table that maps these kinds to the statuses of its protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Kind {
-    /// The thing named does not exist.
+    /// The requested item does not exist.
     NotFound,
-    /// The thing to be created exists.
+    /// The item to be created already exists.
     AlreadyExists,
-    /// A file where a directory is needed, or the reverse.
+    /// A file was given where a directory is needed, or the reverse.
     WrongType,
-    /// A directory that must be empty is not.
+    /// A directory that must be empty has entries.
     NotEmpty,
-    /// The request itself is malformed; sent again it will fail again.
+    /// The request is malformed. Sending it again will fail in the same way.
     InvalidArgument,
-    /// No valid credential came with the request.
+    /// The request has no valid credential.
     Unauthenticated,
-    /// The caller is known and may not do this.
+    /// The caller is authenticated but is not allowed to do this.
     PermissionDenied,
-    /// The state is not what the caller asserted (a stale etag, a lost race).
+    /// The state differs from what the caller expected, for example because of a stale etag or a
+    /// concurrent change.
     Conflict,
-    /// A limit was reached: a size, a count, a quota, a full disk.
+    /// A limit on a size or a count was reached, a quota is used up, or the disk is full.
     LimitExceeded,
-    /// This driver, mode or build does not offer the operation.
+    /// This driver, mode or build does not support the operation.
     Unsupported,
-    /// A store or peer failed or cannot be reached; trying again may help.
+    /// A store or peer failed or cannot be reached. Retrying may help.
     Unavailable,
-    /// Stored data is not what was written.
+    /// Stored data differs from what was written.
     Corrupt,
 }
 
 impl Kind {
-    /// The kind's name as doors and logs print it, in `snake_case`.
+    /// Returns the name of the kind in `snake_case`, as it appears in responses and logs.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -69,10 +70,10 @@ pub enum Outcome {
     Unknown,
 }
 
-/// What failed, on what, why, and what to do about it.
+/// An error that states what failed, on what, why, and what to do about it.
 ///
-/// The message and the context are meant for whoever made the request; [`source`] holds
-/// inside detail and is for logs only.
+/// The message and the context are meant for the caller. [`source`] holds internal details and is
+/// only for logs.
 ///
 /// [`source`]: std::error::Error::source
 pub struct Error(Box<Inner>);
@@ -86,7 +87,8 @@ struct Inner {
 }
 
 impl Error {
-    /// An error of `kind` that changed nothing. `message` says why and what to do next.
+    /// Creates an error of `kind` for a request that changed nothing. `message` should state the
+    /// reason and what to do next.
     #[must_use]
     pub fn new(kind: Kind, message: impl Into<Cow<'static, str>>) -> Self {
         Self(Box::new(Inner {
@@ -98,14 +100,14 @@ impl Error {
         }))
     }
 
-    /// Adds a named fact: the path, the key, the limit.
+    /// Adds a named value to the context, such as a path, a key or a limit.
     #[must_use]
     pub fn with(mut self, name: &'static str, value: impl fmt::Display) -> Self {
         self.0.context.push((name, value.to_string()));
         self
     }
 
-    /// Attaches the cause, for logs.
+    /// Attaches the underlying cause, which appears only in logs.
     #[must_use]
     pub fn because(mut self, source: impl Into<Source>) -> Self {
         self.0.source = Some(source.into());
@@ -119,31 +121,31 @@ impl Error {
         self
     }
 
-    /// What went wrong.
+    /// Returns the category of the error.
     #[must_use]
     pub fn kind(&self) -> Kind {
         self.0.kind
     }
 
-    /// Whether the change may have happened.
+    /// Returns whether the change may have been applied.
     #[must_use]
     pub fn outcome(&self) -> Outcome {
         self.0.outcome
     }
 
-    /// The sentence for the person who reads it, without the context.
+    /// Returns the human-readable message, without the context.
     #[must_use]
     pub fn message(&self) -> &str {
         &self.0.message
     }
 
-    /// Every named fact, in the order they were added.
+    /// Returns the named values of the context, in the order in which they were added.
     #[must_use]
     pub fn context(&self) -> &[(&'static str, String)] {
         &self.0.context
     }
 
-    /// The first fact of that name.
+    /// Returns the first context value with this name.
     #[must_use]
     pub fn fact(&self, name: &str) -> Option<&str> {
         let found = self.0.context.iter().find(|(key, _)| *key == name);

@@ -1,15 +1,16 @@
-//! The contracts Nexus stands on. This crate is meant for users who embed Nexus or write a driver.
+//! The storage interfaces that the rest of Nexus is built on. This crate is meant for users who
+//! embed Nexus or write a driver.
 //!
-//! Three traits, the plain types they speak, and one [`Error`]. Nothing here does I/O,
-//! starts a thread, or knows a wire format; a driver implements a trait, the filesystem
-//! (`nexus-fs`) is written once over them.
+//! The crate defines three traits, the value types in their signatures, and one [`Error`] type. It
+//! does no I/O, starts no threads and has no wire format. A driver implements one of the traits,
+//! and the filesystem (`nexus-fs`) works with any implementation.
 //!
-//! * [`Metastore`]: an ordered, revisioned key space with conditional atomic batches.
-//! * [`ObjectStore`]: blobs by key, streamed both ways.
-//! * [`VfsRouter`]: which mount serves a path.
+//! * [`Metastore`]: an ordered key-value store with revisions and conditional atomic batches.
+//! * [`ObjectStore`]: a store of blobs by key, with streaming reads and writes.
+//! * [`VfsRouter`]: a table that maps path prefixes to targets.
 //!
-//! Each trait has a contract suite in `nexus-testkit`, one named test per clause. The
-//! documentation of the traits is the contract; the suite is its proof.
+//! The documentation of each trait is its contract. `nexus-testkit` has a test suite for each
+//! trait, with one named test for each clause.
 #![deny(missing_docs)]
 
 mod error;

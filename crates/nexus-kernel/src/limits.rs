@@ -1,4 +1,4 @@
-//! What a call may carry, checked the same way by every driver.
+//! Validation of metastore requests against [`Limits`]. Every driver uses these checks.
 
 use crate::{
     Entry, Error, Guard, KeyRange, Limits, Op, RESTORE_NOTE_BYTES_MAX, RestoreStep, Restoring,
@@ -6,65 +6,67 @@ use crate::{
 };
 
 impl Limits {
-    /// Checks one key.
+    /// Checks the length of a key.
     ///
     /// # Errors
     ///
-    /// `LimitExceeded` when it is too long.
+    /// `LimitExceeded` if the key is too long.
     pub fn check_key(&self, key: &[u8]) -> Result<()> {
         at_most("key bytes", key.len(), self.key_bytes_max)
     }
 
-    /// Checks the keys of one `get_many`.
+    /// Checks the keys of one `get_many` call.
     ///
     /// # Errors
     ///
-    /// `LimitExceeded` when there are too many or one is too long.
+    /// `LimitExceeded` if there are too many keys or a key is too long.
     pub fn check_keys(&self, keys: &[impl AsRef<[u8]>]) -> Result<()> {
         at_most("keys in one call", keys.len(), self.txn_items_max)?;
         keys.iter().try_for_each(|key| self.check_key(key.as_ref()))
     }
 
-    /// Checks a range: both ends are keys, and in order. Equal ends make an empty range.
+    /// Checks that both ends of a range are valid keys and are in order. Equal ends form an empty
+    /// range.
     ///
     /// # Errors
     ///
-    /// `LimitExceeded` for an end too long, `InvalidArgument` for ends out of order.
+    /// `LimitExceeded` if an end is too long, and `InvalidArgument` if the start is after the end.
     pub fn check_range(&self, range: &KeyRange) -> Result<()> {
         self.check_key(&range.start)?;
         self.check_key(&range.end)?;
         if range.start > range.end {
             return Err(Error::invalid(
-                "a range must not start after its end; swap the two",
+                "the start of the range is after its end; swap the two",
             ));
         }
         Ok(())
     }
 
-    /// Checks a scan.
+    /// Checks the range and the limits of a scan.
     ///
     /// # Errors
     ///
-    /// As [`check_range`](Self::check_range); `InvalidArgument` for a limit of 0,
-    /// `LimitExceeded` for too large a one.
+    /// The errors of [`check_range`](Self::check_range), `InvalidArgument` if a limit is 0, and
+    /// `LimitExceeded` if the entry limit is too large.
     pub fn check_scan(&self, scan: &Scan) -> Result<()> {
         if scan.limit == 0 || scan.bytes_max == 0 {
-            return Err(Error::invalid("a scan must ask for at least one entry"));
+            return Err(Error::invalid("a scan must request at least one entry"));
         }
         at_most("entries in one page", scan.limit, self.scan_entries_max)?;
         self.check_range(&scan.range)
     }
 
-    /// Checks a transaction, and returns how many bytes of keys and values it carries.
+    /// Checks a transaction and returns the total size of its keys and values in bytes.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` when it has no operation or a range out of order, `LimitExceeded`
-    /// when it is too large as a whole or in one of its keys or values.
+    /// `InvalidArgument` if the transaction has no operation or has a reversed range.
+    /// `LimitExceeded` if the transaction, or one of its keys or values, is too large.
     pub fn check_txn(&self, txn: &Txn) -> Result<usize> {
         if txn.ops.is_empty() {
             return Err(Error::invalid(
-                "a transaction needs at least one operation; to only read, use get or scan",
+                "a transaction needs at least one operation; use get or scan to read \
+                 without writing",
             ));
         }
         let items = txn.guards.len() + txn.ops.len();
@@ -80,12 +82,14 @@ impl Limits {
         Ok(bytes)
     }
 
-    /// Checks a step of a restore against where the store is: `newest` is its revision.
+    /// Checks a restore step against the state of the store. `newest` is the store's current
+    /// revision, and `begun` is the restore in progress, if any.
     ///
     /// # Errors
     ///
-    /// `Conflict` for a step that does not fit there, `InvalidArgument` for rows out of order or
-    /// of revisions that the restore does not reach, `LimitExceeded` when it is too large.
+    /// `Conflict` if the step is not valid in this state. `InvalidArgument` if rows are out of
+    /// order or have revisions outside the restore's range. `LimitExceeded` if the step is too
+    /// large.
     pub fn check_restore(
         &self,
         step: &RestoreStep,
@@ -97,9 +101,12 @@ impl Limits {
             (RestoreStep::Begin { .. }, None) if newest != Revision::ZERO => {
                 Err(Restoring::not_empty(newest))
             }
-            (RestoreStep::Begin { revision, .. }, None) if *revision == Revision::ZERO => Err(
-                Error::invalid("a restore ends at revision 1 or later; take it from the archive"),
-            ),
+            (RestoreStep::Begin { revision, .. }, None) if *revision == Revision::ZERO => {
+                Err(Error::invalid(
+                    "the revision of a restore must be at least 1; use the revision in the \
+                     archive",
+                ))
+            }
             (RestoreStep::Begin { note, .. }, None) => check_note(note),
             (_, None) => Err(Restoring::not_begun()),
             (RestoreStep::Rows { rows, note }, Some(begun)) => {
@@ -119,13 +126,15 @@ impl Limits {
             bytes += self.check_row(key.len(), row.value.bytes.len())?;
             if before.is_some_and(|before| key <= before) {
                 return Err(Error::invalid(
-                    "the rows of a restore come in key order, each once; take them from one scan",
+                    "restored rows must be in key order, without duplicates; read them \
+                     with a single scan",
                 )
                 .with("key", key.escape_ascii()));
             }
             if !(Revision(1)..=begun.revision).contains(&row.value.revision) {
                 return Err(Error::invalid(
-                    "a row of a restore has a revision that the restore reaches",
+                    "the revision of a restored row must be between 1 and the restored \
+                     revision",
                 )
                 .with("key", key.escape_ascii())
                 .with("revision", row.value.revision)
@@ -164,7 +173,8 @@ impl Limits {
 }
 
 impl Txn {
-    /// The bytes of its keys and values, stamps included, as [`Limits::txn_bytes_max`] counts them.
+    /// Returns the size of the transaction's keys and values in bytes, including stamps. This is
+    /// the size that [`Limits::txn_bytes_max`] limits.
     #[must_use]
     pub fn bytes(&self) -> usize {
         let guards = self.guards.iter().map(Guard::bytes);

@@ -1,9 +1,10 @@
-//! An ordered, revisioned key space with conditional atomic batches.
+//! The [`Metastore`] trait: an ordered key-value store with revisions and conditional atomic
+//! batches.
 //!
-//! The shape is that of FoundationDB (transactions as guards and operations over ordered
-//! keys, atomic operations, stamped keys) and of etcd (one revision counter, conditional
-//! batches, waiting past a revision). It is small so that an embedded database, a Raft
-//! group and a SQL server can all implement it, and so that filesystem code exists once.
+//! The design follows FoundationDB (transactions made of guards and operations on ordered keys,
+//! atomic operations, versionstamped keys) and etcd (one revision counter, conditional batches,
+//! waiting for a revision). The interface is small so that an embedded database, a Raft group and a
+//! SQL server can all implement it, and the filesystem needs only one implementation.
 
 use std::sync::Arc;
 
@@ -12,146 +13,154 @@ use bytes::Bytes;
 
 use crate::{CommitObserver, MetastoreSnapshot, RestoreStep, Restoring, Result, Revision};
 
-/// How many bytes [`Op::PutStamped`] appends to its key: the revision, big-endian.
+/// The number of bytes that [`Op::PutStamped`] appends to its key. This suffix, the stamp, is the
+/// commit's revision in big-endian order.
 pub const STAMP_LEN: usize = 8;
 
 /// A durable, ordered map from byte keys to byte values.
 ///
 /// # Contract
 ///
-/// * **Atomic.** A transaction applies whole or not at all, also across a crash.
-/// * **Ordered.** Transactions apply one after another; each that applies takes the next
-///   [`Revision`], and every value remembers the revision that last wrote it. All commits
-///   in this process that were acknowledged are visible to a [`Freshness::Linearizable`] read.
-/// * **Unmistakable.** A revision that anybody could see names one commit for ever. When a crash
-///   takes commits back, the store goes on after all revisions they may have had, and those
-///   count as reached: whoever waits past one goes on with the next commit there is.
-/// * **Durable.** [`Durability::Sync`] commits survive power loss once acknowledged.
-///   [`Durability::Relaxed`] ones are visible at once and survive a crash of the process's
-///   machine only after the next `Sync` commit or [`sync`](Self::sync); a crash keeps a prefix of the commit order.
-/// * **Whole.** While a [restore](Self::restore) has begun and not ended, all other calls but
-///   [`limits`](Self::limits), [`set_barrier`](Self::set_barrier) and
-///   [`restoring`](Self::restoring) are refused with `Conflict`, also after a crash: nobody takes
-///   half a state for a whole one.
-/// * **Never stuck.** A store that may run out of room refuses transactions before it does, and keeps
-///   some for those that delete something, whatever else they do. Deleting what is not there counts:
-///   so a transaction says that it makes room.
-/// * **Explicit.** A transaction beyond [`Limits`] is refused with `LimitExceeded`, a
-///   malformed one with `InvalidArgument`; nothing is truncated.
+/// * **Atomic.** A transaction is applied completely or not at all, even if the process crashes.
+/// * **Ordered.** Transactions are applied one after another. Each applied transaction gets the
+///   next [`Revision`], and every value records the revision that last wrote it. A
+///   [`Freshness::Linearizable`] read sees every commit that was acknowledged in this process.
+/// * **Unique revisions.** A revision that any reader could have seen is never assigned to another
+///   commit. If a crash loses commits, the store skips every revision that they may have had.
+///   Skipped revisions count as reached, so a caller that waits for a later revision continues with
+///   the next commit that exists.
+/// * **Durable.** An acknowledged [`Durability::Sync`] commit survives power loss. A
+///   [`Durability::Relaxed`] commit is visible at once, but is guaranteed to survive a machine
+///   crash only after the next `Sync` commit or [`sync`](Self::sync). A crash preserves a prefix of
+///   the commit order.
+/// * **No partial restores.** While a [restore](Self::restore) is in progress, every other call
+///   except [`limits`](Self::limits), [`set_barrier`](Self::set_barrier) and
+///   [`restoring`](Self::restoring) fails with `Conflict`, even after a crash. A partly restored
+///   state is therefore never mistaken for a complete one.
+/// * **Reserved space.** A store that can run out of space rejects transactions before it does, and
+///   reserves some space for transactions that contain a deletion, whatever else they contain.
+///   Deleting an absent key counts, so a transaction can use that to declare that it frees space.
+/// * **Explicit limits.** A transaction that exceeds [`Limits`] fails with `LimitExceeded`, and a
+///   malformed one fails with `InvalidArgument`. Nothing is truncated.
 ///
 /// # Errors
 ///
-/// I/O trouble is `Unavailable`, unreadable data `Corrupt`. A failed commit says through
-/// [`Outcome`](crate::Outcome) whether it may have been applied.
+/// I/O failures are `Unavailable`, and unreadable data is `Corrupt`. The
+/// [`Outcome`](crate::Outcome) of a failed commit states whether the commit may have been applied.
 ///
 /// # Cancel safety
 ///
-/// Dropping a `commit` future does not withdraw the transaction: it may still apply. All
-/// other calls only read and may be dropped at will.
+/// Dropping a `commit` future does not cancel the transaction, which may still be applied. Calls
+/// that only read can be dropped at any time.
 #[async_trait]
 pub trait Metastore: Send + Sync + 'static {
-    /// What this store accepts.
+    /// Returns the size limits of this store.
     fn limits(&self) -> Limits;
 
-    /// The value of `key`, or `None`.
+    /// Returns the value of `key`, or `None` if the key is absent.
     async fn get(&self, key: &[u8], freshness: Freshness) -> Result<Option<Value>>;
 
-    /// The values of `keys`, in their order, all from one state of the store.
+    /// Returns the values of `keys` in the same order. All values come from one state of the store.
     async fn get_many(&self, keys: &[Bytes], freshness: Freshness) -> Result<Vec<Option<Value>>>;
 
-    /// One page of a range in key order, from one state of the store.
+    /// Returns one page of a range in key order. The page comes from one state of the store.
     async fn scan(&self, scan: Scan, freshness: Freshness) -> Result<Page>;
 
     /// Checks all guards against the current state and, if they hold, applies all
     /// operations in order.
     async fn commit(&self, txn: Txn) -> Result<Commit>;
 
-    /// Waits until the store is past `after`; returns the newest revision it has.
+    /// Waits until the store has a revision later than `after`, and returns its newest revision.
     async fn changed(&self, after: Revision) -> Result<Revision>;
 
-    /// Waits until everything visible at the time of the call is durable; returns the
-    /// newest revision that is.
+    /// Waits until everything that is visible at the time of the call is durable, and returns the
+    /// newest durable revision.
     async fn sync(&self) -> Result<Revision>;
 
-    /// Sets what the store has to wait for before it makes anything durable from now on,
-    /// in place of what was set before. See [`FlushBarrier`].
+    /// Sets the barrier that the store must flush before it makes any further commit durable,
+    /// replacing the previous barrier. See [`FlushBarrier`].
     fn set_barrier(&self, barrier: Arc<dyn FlushBarrier>);
 
-    /// Has `observer` told of every commit from elsewhere that a read after this call may not show yet, in place of the one
-    /// before. A store that only this process changes has none to tell of.
+    /// Registers `observer`, replacing the previous one. The store notifies it of every commit by
+    /// another process that a read after this call might not show yet. A store that only this
+    /// process changes never notifies it.
     async fn observe(&self, _observer: Arc<dyn CommitObserver>) -> Result<()> {
         Ok(())
     }
 
-    /// Removes from the store's files what they still hold of deleted or overwritten values. Returns a sentence for each
-    /// place where such data may remain.
+    /// Erases the remains of deleted and overwritten values from the store's files. Returns one
+    /// sentence for each place where such data may remain.
     async fn scrub(&self) -> Result<Vec<String>> {
         Ok(vec![
             "the metastore's database may keep deleted data, such as PostgreSQL's dead rows and write-ahead log".into(),
         ])
     }
 
-    /// The newest state, to be read at leisure. `LimitExceeded` while
-    /// [`Limits::snapshots_max`] others are held.
+    /// Returns a snapshot of the newest state, which stays readable while it is held. Fails with
+    /// `LimitExceeded` if [`Limits::snapshots_max`] snapshots are already held.
     async fn snapshot(&self) -> Result<Arc<dyn MetastoreSnapshot>>;
 
-    /// Takes one step of a restore; durable when it is answered. `Conflict` for a step that does
-    /// not fit where the restore is: see [`RestoreStep`]. A refused step changes nothing.
+    /// Applies one step of a restore. The step is durable when the call returns. Fails with
+    /// `Conflict` if the step is not valid at this stage; see [`RestoreStep`]. A rejected step
+    /// changes nothing.
     async fn restore(&self, step: RestoreStep) -> Result<()>;
 
-    /// How far a restore has come that has begun and not ended.
+    /// Returns the progress of the current restore, or `None` if no restore is in progress.
     async fn restoring(&self) -> Result<Option<Restoring>>;
 }
 
-/// Makes durable what commits refer to and the store does not hold, as a filesystem with
-/// ordered data writes the blocks of a file before the journal that names them.
+/// Flushes data that commits refer to but that is kept outside the metastore, such as blobs. This
+/// is the same ordering that ext4 uses with `data=ordered`, where file data reaches the disk before
+/// the metadata that refers to it.
 ///
 /// # Contract
 ///
-/// * **Before.** The store decides what becomes durable, then waits for [`flush`](Self::flush)
-///   unless [`is_clean`](Self::is_clean), and only then makes it durable. So whoever puts a
-///   content without waiting for the disk, makes the barrier unclean by that, and then submits
-///   a commit that names the content, never finds the commit without the content after a
-///   crash. That holds for both durabilities.
-/// * **Whatever the reason.** A `Sync` commit, [`Metastore::sync`], the store's own time or limits
-///   for `Relaxed` commits, its end. A store that has nothing to make durable does not ask.
-/// * **Failure.** When `flush` fails, nothing of what waited for it becomes durable. `Sync`
-///   commits, `sync`, and `Relaxed` commits for which there is no room without a flush answer
-///   `Unavailable` and are not applied. What was acknowledged stays visible and is tried again, and
-///   the store goes on; only a store that ends cannot try again, and says so.
-/// * **Where.** The store may wait for `flush` in a thread of its own, inside the runtime in
-///   which [`Metastore::set_barrier`] was called. It may not wait in a worker of a runtime without
-///   giving it back.
+/// * **Order.** The store first decides which commits to make durable. It then waits for
+///   [`flush`](Self::flush), unless [`is_clean`](Self::is_clean) returns true, and only then makes
+///   those commits durable. A writer can therefore store content without syncing it, which makes
+///   the barrier dirty, and then submit a commit that refers to the content. After a crash, the
+///   commit never exists without the content. This holds for both durability levels.
+/// * **Every flush.** The barrier applies whatever triggers the store's flush: a `Sync` commit,
+///   [`Metastore::sync`], the store's own timer or limits for `Relaxed` commits, or shutdown. A
+///   store that has nothing to make durable does not call the barrier.
+/// * **Failure.** If `flush` fails, none of the commits that waited for it become durable. `Sync`
+///   commits, `sync` calls, and `Relaxed` commits that cannot be buffered without a flush fail with
+///   `Unavailable` and are not applied. Acknowledged commits stay visible, and the store keeps
+///   running and retries the flush. A store that is shutting down cannot retry, and reports the
+///   failure.
+/// * **Threads.** The store may wait for `flush` on a thread of its own, inside the runtime in
+///   which [`Metastore::set_barrier`] was called. It must not block a runtime worker thread while
+///   it waits.
 #[async_trait]
 pub trait FlushBarrier: Send + Sync + 'static {
-    /// Whether everything that was put before this call is durable: then the store need not
-    /// call [`flush`](Self::flush). Asked often; must neither block nor cost much.
+    /// Returns whether everything that was stored before this call is durable, so that the store
+    /// can skip [`flush`](Self::flush). It is called often, so it must be cheap and must not block.
     fn is_clean(&self) -> bool;
 
-    /// Makes durable everything that was put before this call.
+    /// Makes everything that was stored before this call durable.
     async fn flush(&self) -> Result<()>;
 }
 
-/// What a metastore accepts in one call.
+/// The size limits of one metastore call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Longest key in bytes, stamp included.
+    /// The maximum length of a key in bytes, including its stamp.
     pub key_bytes_max: usize,
-    /// Longest value in bytes.
+    /// The maximum length of a value in bytes.
     pub value_bytes_max: usize,
-    /// Most guards and operations together in one transaction, and most keys in one
-    /// `get_many`.
+    /// The maximum total number of guards and operations in one transaction, and the maximum number
+    /// of keys in one `get_many` call.
     pub txn_items_max: usize,
-    /// Most bytes of keys and values in one transaction.
+    /// The maximum total size of the keys and values in one transaction, in bytes.
     pub txn_bytes_max: usize,
-    /// Largest page a scan returns; a larger request is refused.
+    /// The maximum number of entries in one page of a scan. A request for more is rejected.
     pub scan_entries_max: usize,
-    /// Most snapshots that may be held at a time.
+    /// The maximum number of snapshots that can be held at the same time.
     pub snapshots_max: usize,
 }
 
 impl Limits {
-    /// What every driver accepts at least, and the bundled ones exactly.
+    /// The limits of the bundled drivers. Every driver must accept at least this much.
     pub const STANDARD: Self = Self {
         key_bytes_max: 1024,
         value_bytes_max: 1 << 20,
@@ -162,23 +171,23 @@ impl Limits {
     };
 }
 
-/// How fresh an answer must be.
+/// The consistency level of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Freshness {
-    /// Reflects every commit acknowledged anywhere before the call began.
+    /// The read sees every commit that any member acknowledged before the call began.
     Linearizable,
-    /// Reflects at least this revision; waits for it if it is still on the way.
+    /// The read sees at least this revision, and waits for it if necessary.
     AtLeast(Revision),
-    /// Whatever this replica has; never waits.
+    /// The read sees the current state of this replica, and never waits.
     Local,
 }
 
 /// A value and the revision that last wrote it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Value {
-    /// The bytes.
+    /// The stored bytes.
     pub bytes: Bytes,
-    /// The commit that wrote them.
+    /// The revision of the commit that wrote them.
     pub revision: Revision,
 }
 
@@ -192,28 +201,29 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// Bytes of its key and value.
+    /// Returns the total size of the key and the value in bytes.
     #[must_use]
     pub const fn bytes(&self) -> usize {
         self.key.len() + self.value.bytes.len()
     }
 }
 
-/// Keys from `start` (included) to `end` (excluded), in byte order.
+/// The keys from `start` (inclusive) to `end` (exclusive), in byte order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyRange {
-    /// First key of the range.
+    /// The first key in the range.
     pub start: Bytes,
-    /// First key after it.
+    /// The first key after the range.
     pub end: Bytes,
 }
 
 impl KeyRange {
-    /// All keys that begin with `prefix`.
+    /// Returns the range of all keys that begin with `prefix`.
     ///
     /// # Panics
     ///
-    /// If `prefix` is empty or all `0xFF`: such a range has no end.
+    /// Panics if `prefix` is empty or consists only of `0xFF` bytes, because such a range has no
+    /// end.
     #[must_use]
     pub fn prefix(prefix: impl Into<Bytes>) -> Self {
         let start = prefix.into();
@@ -227,39 +237,40 @@ impl KeyRange {
         }
     }
 
-    /// Whether `key` lies in the range.
+    /// Returns whether `key` is in the range.
     #[must_use]
     pub fn contains(&self, key: &[u8]) -> bool {
         *self.start <= *key && *key < *self.end
     }
 }
 
-/// Which end of a range a scan begins at.
+/// The order in which a scan returns keys.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ScanDirection {
-    /// From the first key up.
+    /// Ascending key order.
     #[default]
     Forward,
-    /// From the last key down.
+    /// Descending key order.
     Backward,
 }
 
 /// A request for one page of a range.
 #[derive(Clone, Debug)]
 pub struct Scan {
-    /// The keys wanted.
+    /// The range to scan.
     pub range: KeyRange,
-    /// Most entries to return; 1 up to [`Limits::scan_entries_max`].
+    /// The maximum number of entries to return, from 1 to [`Limits::scan_entries_max`].
     pub limit: usize,
-    /// No entry is added once those before it have so many bytes of keys and values; 1 at least.
-    /// So a page has fewer than this and one entry more, and it has an entry if there is one.
+    /// The page ends once its keys and values total at least this many bytes. The minimum is 1. A
+    /// page can exceed this size by its last entry, and has at least one entry unless the range is
+    /// empty.
     pub bytes_max: usize,
-    /// The order.
+    /// The order of the entries.
     pub direction: ScanDirection,
 }
 
 impl Scan {
-    /// The first `limit` entries of `range`.
+    /// Creates a scan of the first `limit` entries of `range`.
     #[must_use]
     pub const fn forward(range: KeyRange, limit: usize) -> Self {
         Self {
@@ -270,7 +281,7 @@ impl Scan {
         }
     }
 
-    /// The last `limit` entries of `range`, last first.
+    /// Creates a scan of the last `limit` entries of `range`, in descending order.
     #[must_use]
     pub const fn backward(range: KeyRange, limit: usize) -> Self {
         Self {
@@ -281,14 +292,14 @@ impl Scan {
         }
     }
 
-    /// The same, with pages that end once they have so many bytes.
+    /// Sets the size in bytes at which a page ends.
     #[must_use]
     pub fn bytes_max(mut self, bytes_max: usize) -> Self {
         self.bytes_max = bytes_max;
         self
     }
 
-    /// Whether a page with so many entries, of so many bytes, takes another one.
+    /// Returns whether a page that has `entries` entries and `bytes` bytes can take another entry.
     #[must_use]
     pub const fn takes_more(&self, entries: usize, bytes: usize) -> bool {
         entries < self.limit && bytes < self.bytes_max
@@ -300,82 +311,84 @@ impl Scan {
 pub struct Page {
     /// The entries, in the scan's order.
     pub entries: Vec<Entry>,
-    /// Whether the range holds more beyond the last entry.
+    /// Whether the range has more entries after the last one.
     pub more: bool,
     /// The revision of the state that was read.
     pub revision: Revision,
 }
 
-/// Makes a retry of an applied transaction recognisable. Chosen at random by the proposer.
+/// A transaction id, which lets a store recognise the retry of a transaction that it has already
+/// applied. The submitter chooses it at random.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct TxnId(pub u128);
 
 /// When a commit may be acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Durability {
-    /// After it is durable.
+    /// The commit is acknowledged after it is durable.
     #[default]
     Sync,
-    /// Once it is visible; durable with the next `Sync` commit.
+    /// The commit is acknowledged once it is visible. It is durable after the next `Sync` commit.
     Relaxed,
 }
 
-/// A condition on the state before a transaction.
+/// A condition that must hold for a transaction to be applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Guard {
     /// The key has no value.
     Absent(Bytes),
     /// The key has a value.
     Present(Bytes),
-    /// The key has a value that this revision wrote.
+    /// The key has a value that was last written at this revision.
     RevisionIs(Bytes, Revision),
-    /// No key of the range has a value.
+    /// The range contains no keys.
     RangeEmpty(KeyRange),
 }
 
-/// A change to the state.
+/// A write operation in a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Op {
     /// Sets a key.
     Put(Bytes, Bytes),
-    /// Removes a key; removing an absent key is no error.
+    /// Removes a key. Removing an absent key is not an error.
     Delete(Bytes),
     /// Removes every key of a range.
     DeleteRange(KeyRange),
-    /// Adds to a signed 64-bit big-endian counter; an absent one counts as 0. A value of
-    /// another length refuses the transaction as `InvalidArgument`, an overflow as
-    /// `LimitExceeded`. A counter that reaches 0 stays, with the value 0.
+    /// Adds to a signed 64-bit big-endian counter. An absent key counts as 0. The transaction fails
+    /// with `InvalidArgument` if the existing value has another length, and with `LimitExceeded` on
+    /// overflow. A counter that reaches 0 is kept, with the value 0.
     Add(Bytes, i64),
-    /// Sets a key to the larger of its value and this one, in byte order; an absent key is
-    /// smaller than anything. A key that has the larger value already is not written, and
-    /// keeps its revision.
+    /// Sets a key to this value if the key is absent or its current value is smaller in byte order.
+    /// Otherwise the key is not written and keeps its revision.
     Max(Bytes, Bytes),
-    /// Sets the key made of this prefix and the commit's own revision ([`STAMP_LEN`] bytes).
+    /// Sets the key that consists of this prefix followed by the commit's own revision
+    /// ([`STAMP_LEN`] bytes).
     PutStamped(Bytes, Bytes),
 }
 
-/// Guards and operations that apply together.
+/// A transaction: guards that are checked and operations that are applied, atomically.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Txn {
-    /// When given, a store that keeps ids ([`Metastore::commit`]) answers a retry of an
-    /// applied transaction with its first revision instead of applying it again. Stores
-    /// remember a bounded number of recent ids; the bundled drivers keep 4,096.
+    /// An optional id. If a store that remembers ids has already applied the transaction,
+    /// [`Metastore::commit`] returns the original revision instead of applying it again. Stores
+    /// remember a bounded number of recent ids; the bundled drivers remember 4,096.
     pub id: Option<TxnId>,
-    /// All must hold, else nothing happens.
+    /// The conditions. If one fails, the transaction changes nothing.
     pub guards: Vec<Guard>,
-    /// Applied in order; later ones see earlier ones. At least one.
+    /// One or more operations. They are applied in order, and each sees the effects of the earlier
+    /// ones.
     pub ops: Vec<Op>,
     /// When the commit may be acknowledged.
     pub durability: Durability,
 }
 
-/// What became of a transaction.
+/// The result of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[must_use = "a transaction with guards may not have been applied"]
 pub enum Commit {
-    /// It applied, as this revision.
+    /// The transaction was applied at this revision.
     Applied(Revision),
-    /// A guard did not hold, and nothing happened.
+    /// A guard failed, and nothing changed.
     Conflict {
         /// The position in [`Txn::guards`] of the first guard that failed.
         guard: usize,

@@ -1,4 +1,4 @@
-//! Blobs by key, streamed both ways.
+//! The [`ObjectStore`] trait: a store of blobs by key, with streaming reads and writes.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -12,33 +12,33 @@ use futures_core::Stream;
 
 use crate::{Durability, Error, Result, Timestamp};
 
-/// A body on its way: pieces of any size, in order. An `Err` ends it.
+/// A stream of bytes, delivered in order in pieces of any size. An `Err` item ends the stream.
 pub type ByteStream = Pin<Box<dyn Stream<Item = Result<Bytes>> + Send + 'static>>;
 
 /// A flat store of blobs.
 ///
 /// # Contract
 ///
-/// * A blob becomes visible whole or not at all; a failed, cut short or cancelled put
-///   leaves what was there before.
-/// * With [`PutMode::IfAbsent`] exactly one of many concurrent puts creates the blob, and
-///   an existing blob is never touched.
-/// * A `Sync` put is durable when it returns. A `Relaxed` one is visible when it returns
-///   and durable after the next [`sync`](Self::sync), so that many blobs share a flush.
-/// * Keys never reach outside the store, whatever they contain.
+/// * A blob becomes visible completely or not at all. A failed, interrupted or cancelled put leaves
+///   the previous blob in place.
+/// * With [`PutMode::IfAbsent`], exactly one of several concurrent puts creates the blob, and an
+///   existing blob is never modified.
+/// * A `Sync` put is durable when it returns. A `Relaxed` put is visible when it returns and
+///   durable after the next [`sync`](Self::sync), so that many blobs can share one flush.
+/// * No key can refer to a location outside the store.
 ///
 /// # Errors
 ///
-/// A missing blob is `NotFound`, a range that begins beyond the end `InvalidArgument`, a
-/// full disk `LimitExceeded`, other I/O trouble `Unavailable`.
+/// `NotFound` for a missing blob, `InvalidArgument` for a range that begins beyond the end of the
+/// blob, `LimitExceeded` for a full disk, and `Unavailable` for other I/O failures.
 ///
 /// # Cancel safety
 ///
-/// Every future may be dropped; see above for what a dropped put leaves. A dropped delete may still
-/// happen, but not after a later put of the same key has answered.
+/// Every future can be dropped. The contract above describes a dropped put. A dropped delete may
+/// still take effect, but not after a later put of the same key has returned.
 #[async_trait]
 pub trait ObjectStore: Send + Sync + 'static {
-    /// What this store can do.
+    /// Returns the optional features and the limits of this store.
     fn capabilities(&self) -> Capabilities;
 
     /// Stores a blob. A `body` that yields an error aborts the put and returns that error.
@@ -49,29 +49,30 @@ pub trait ObjectStore: Send + Sync + 'static {
         options: PutOptions,
     ) -> Result<PutOutcome>;
 
-    /// Opens a blob, whole or a range of it. A range is cut at the blob's end.
+    /// Opens a blob, or a range of it, for reading. A range is truncated at the end of the blob.
     async fn get(&self, key: &ObjectKey, range: Option<Range<u64>>) -> Result<Blob>;
 
-    /// Opens a blob past the cache that [`get`](Self::get) would answer from: either of the two may be damaged
-    /// and the other whole. None where that answers from the only copy.
+    /// Opens a blob, bypassing the cache that [`get`](Self::get) reads from. If one of the two
+    /// copies is damaged, the other may be intact. Returns `None` if `get` already reads the only
+    /// copy.
     async fn get_uncached(&self, key: &ObjectKey) -> Result<Option<Blob>> {
         let _ = key;
         Ok(None)
     }
 
-    /// What is known of a blob without opening it.
+    /// Returns the metadata of a blob without opening it.
     async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta>;
 
-    /// Opens the file that has a blob and nothing else, byte for byte, where the filesystem of
-    /// this machine has one: for who reads past this store. None at any time, for instance while
-    /// the bytes are still in a journal, and for a missing blob. What was opened never changes:
-    /// a put that replaces the blob leaves it as it is, and so does a delete.
+    /// Opens the local file that contains exactly this blob, so that the caller can read it
+    /// directly. The store may return `None` at any time, for example while the bytes are still in
+    /// a write-ahead log, and returns `None` for a missing blob. The opened file never changes,
+    /// even if the blob is later replaced or deleted.
     async fn local_file(&self, key: &ObjectKey) -> Result<Option<File>>;
 
-    /// Removes a blob; says whether there was one.
+    /// Removes a blob and returns whether it existed.
     async fn delete(&self, key: &ObjectKey) -> Result<bool>;
 
-    /// Up to `limit` blobs whose keys begin with `prefix` and come after `after`, in key
+    /// Lists up to `limit` blobs whose keys begin with `prefix` and sort after `after`, in key
     /// order.
     async fn list(
         &self,
@@ -88,8 +89,8 @@ pub trait ObjectStore: Send + Sync + 'static {
         options: PutOptions,
     ) -> Result<PutOutcome>;
 
-    /// Removes from the store's files what they still hold of deleted blobs. Returns a sentence for each place where such
-    /// data may remain.
+    /// Erases the remains of deleted blobs from the store's files. Returns one sentence for each
+    /// place where such data may remain.
     async fn scrub(&self) -> Result<Vec<String>> {
         Ok(vec![
             "the service that stores the contents may keep deleted data, such as a bucket with versioning or soft delete, or PostgreSQL's dead rows".into(),
@@ -100,8 +101,8 @@ pub trait ObjectStore: Send + Sync + 'static {
     async fn sync(&self) -> Result<()>;
 }
 
-/// The name of a blob: 1 to 512 bytes of ASCII letters, digits and `-_.=/`, of non-empty
-/// `/`-separated segments, none of them `.` or `..`.
+/// The name of a blob. It has 1 to 512 bytes and consists of ASCII letters, digits and `-_.=/`. The
+/// segments between slashes must not be empty, `.` or `..`.
 ///
 /// ```
 /// use nexus_kernel::ObjectKey;
@@ -112,14 +113,14 @@ pub trait ObjectStore: Send + Sync + 'static {
 pub struct ObjectKey(Box<str>);
 
 impl ObjectKey {
-    /// Most bytes in a key.
+    /// The maximum length of an object key in bytes.
     pub const BYTES_MAX: usize = 512;
 
-    /// Checks and takes a name.
+    /// Validates a name and creates an object key from it.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` when the name breaks the rules of the type.
+    /// `InvalidArgument` if the name breaks the rules of [`ObjectKey`].
     pub fn new(name: impl Into<Box<str>>) -> Result<Self> {
         let name = name.into();
         let legal = |b: u8| b.is_ascii_alphanumeric() || b"-_.=/".contains(&b);
@@ -128,12 +129,13 @@ impl ObjectKey {
             return Ok(Self(name));
         }
         Err(Error::invalid(
-            "an object key is 1 to 512 ASCII letters, digits or -_.=/ without empty, . or .. segments",
+            "invalid object key; use 1 to 512 ASCII letters, digits or -_.=/ and no \
+             empty, . or .. segments",
         )
         .with("key", name.escape_debug()))
     }
 
-    /// The name.
+    /// Returns the object key as a string.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
@@ -152,72 +154,73 @@ impl fmt::Display for ObjectKey {
     }
 }
 
-/// What a store can do beyond the contract.
+/// The optional features and the limits of an object store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Capabilities {
-    /// `copy` happens inside the store, without the bytes passing through this process.
+    /// Whether `copy` runs inside the store, without passing the bytes through this process.
     pub server_side_copy: bool,
-    /// Largest blob, in bytes.
+    /// The maximum size of a blob in bytes.
     pub blob_bytes_max: u64,
-    /// Whether blobs survive the process.
+    /// Whether blobs outlive the process.
     pub durable: bool,
 }
 
-/// What a put does when the key is taken.
+/// What a put does if a blob with the same key exists.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PutMode {
     /// Replaces the blob atomically.
     #[default]
     Overwrite,
-    /// Leaves it and answers [`PutOutcome::AlreadyExists`].
+    /// Keeps the existing blob and returns [`PutOutcome::AlreadyExists`].
     IfAbsent,
 }
 
-/// How a blob is to be stored.
+/// The options of a put.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PutOptions {
-    /// What to do when the key is taken.
+    /// What to do if a blob with the same key exists.
     pub mode: PutMode,
-    /// When the put may return.
+    /// Whether the blob must be durable before the put returns.
     pub durability: Durability,
 }
 
-/// What a put did.
+/// The result of a put.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PutOutcome {
     /// The blob is stored.
     Stored {
-        /// Its length in bytes.
+        /// The size of the blob in bytes.
         size: u64,
     },
-    /// The key was taken and the mode was [`PutMode::IfAbsent`]. The existing blob is as
-    /// durable as the options asked for.
+    /// The blob already existed and the mode was [`PutMode::IfAbsent`]. The existing blob has the
+    /// requested durability.
     AlreadyExists,
 }
 
-/// What is known of a blob.
+/// The metadata of a blob.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ObjectMeta {
-    /// Its name.
+    /// The object key.
     pub key: ObjectKey,
-    /// Its length in bytes.
+    /// The size in bytes.
     pub size: u64,
-    /// When it was stored, by the store's clock.
+    /// The time at which the blob was stored, by the store's clock.
     pub modified: Timestamp,
 }
 
 impl ObjectMeta {
-    /// The bytes that `range` selects of this blob: all of them without a range, else the
-    /// range cut at the blob's end.
+    /// Returns `range` truncated at the end of the blob, or the blob's full range if `range` is
+    /// `None`.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` when the range begins beyond the end or runs backwards.
+    /// `InvalidArgument` if the range starts after the end of the blob or after its own end.
     pub fn select(&self, range: Option<Range<u64>>) -> Result<Range<u64>> {
         let range = range.unwrap_or(0..self.size);
         if range.start > self.size || range.start > range.end {
             return Err(Error::invalid(
-                "ask for a range that begins inside the blob and runs forward",
+                "invalid range; it must start inside the blob and must not end before it \
+                 starts",
             )
             .with("key", &self.key)
             .with("range", format_args!("{}..{}", range.start, range.end))
@@ -229,9 +232,9 @@ impl ObjectMeta {
 
 /// An open blob.
 pub struct Blob {
-    /// Facts of the whole blob.
+    /// The metadata of the whole blob.
     pub meta: ObjectMeta,
-    /// Which bytes `body` carries.
+    /// The byte range that `body` contains.
     pub range: Range<u64>,
     /// The bytes.
     pub body: ByteStream,
@@ -242,6 +245,6 @@ pub struct Blob {
 pub struct ObjectPage {
     /// The blobs, in key order.
     pub objects: Vec<ObjectMeta>,
-    /// Whether there are more after the last.
+    /// Whether more blobs follow this page.
     pub more: bool,
 }

@@ -1,20 +1,25 @@
-//! Commits that a process has not made itself, for what it keeps in memory of a store.
+//! Notification of commits made by other processes, so that a process can keep its caches of a
+//! metastore up to date.
 
 use crate::{Op, Revision};
 
-/// To be called with the revision of a transaction, or with none if it did not apply.
+/// A callback that receives the revision of a transaction, or `None` if the transaction was not
+/// applied.
 pub type AfterCommit = Box<dyn FnOnce(Option<Revision>) + Send>;
 
-/// Is told of the commits that come to a [`Metastore`](crate::Metastore) from elsewhere.
+/// Receives the commits that other processes make to a [`Metastore`](crate::Metastore).
 ///
 /// # Contract
 ///
-/// * **Around.** [`before`](Self::before) is called before any read shows a transaction, and what it answers before the store
-///   counts that transaction as reached. They come one at a time, in the order of the commits.
-/// * **No further.** Once it has answered `None`, reads show the state before that transaction or fail, and the store never
-///   again says that it is up to date. Who wants newer states opens it anew.
-/// * **Quick.** Neither call may block.
+/// * **Order.** The store calls [`before`](Self::before) before any read shows a transaction, and
+///   calls the returned callback before it counts the transaction's revision as reached. It reports
+///   transactions one at a time, in commit order.
+/// * **Stopping.** After `before` returns `None`, reads either show the state before that
+///   transaction or fail, and the store never again reports that it is up to date. To see newer
+///   states, reopen the store.
+/// * **No blocking.** Neither `before` nor the callback may block.
 pub trait CommitObserver: Send + Sync + 'static {
-    /// These operations may be applied now. `None` if what is in memory cannot follow them.
+    /// Announces operations that may be applied next. Returns `None` if the observer's in-memory
+    /// state cannot be updated to match them.
     fn before(&self, ops: &[Op]) -> Option<AfterCommit>;
 }

@@ -1,56 +1,56 @@
-//! Which mount serves a path.
+//! The [`VfsRouter`] trait: a table that maps path prefixes to targets.
 
 use crate::Result;
 
-/// The table of mounts.
+/// A routing table of [`Mount`] entries.
 ///
-/// Mount points are absolute, normalised paths (`/`, `/a/b`). A path belongs to the mount
-/// with the longest mount point that is the path itself or one of its ancestors, compared
-/// by whole components: `/ab` is not below `/a`.
+/// Mount points are absolute, normalised paths (`/`, `/a/b`). A path is routed to the entry with
+/// the longest mount point that is the path itself or one of its ancestors. Paths are compared by
+/// whole components, so `/ab` is not below `/a`.
 ///
 /// # Errors
 ///
-/// Adding at a taken mount point is `AlreadyExists`, removing or resolving where nothing
-/// is mounted `NotFound`, a relative or unnormalised path `InvalidArgument`.
+/// `AlreadyExists` when adding an entry at a mount point that is in use, `NotFound` when no entry
+/// matches a removal or a lookup, and `InvalidArgument` for a relative or unnormalised path.
 pub trait VfsRouter: Send + Sync + 'static {
-    /// Adds a mount; visible to every resolve that begins after this returns.
+    /// Adds an entry. Every lookup that begins after this call returns sees it.
     ///
     /// # Errors
-    /// See the trait.
+    /// See [`VfsRouter`].
     fn add(&self, mount: Mount) -> Result<()>;
 
-    /// Removes the mount at exactly this point.
+    /// Removes and returns the entry at exactly this mount point.
     ///
     /// # Errors
-    /// See the trait.
+    /// See [`VfsRouter`].
     fn remove(&self, point: &str) -> Result<Mount>;
 
-    /// All mounts, by mount point.
+    /// Returns all entries, ordered by mount point.
     fn list(&self) -> Vec<Mount>;
 
-    /// The mount a path belongs to, and the rest of the path below it.
+    /// Returns the entry that a path is routed to, and the rest of the path below its mount point.
     ///
     /// # Errors
-    /// See the trait.
+    /// See [`VfsRouter`].
     fn resolve(&self, path: &str) -> Result<Routed>;
 }
 
-/// One mounted thing.
+/// An entry of a [`VfsRouter`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mount {
-    /// Where, as an absolute normalised path.
+    /// The mount point, as an absolute normalised path.
     pub point: String,
-    /// What, by name: a zone, or an external store.
+    /// The name of the target: a zone or an external store.
     pub target: String,
-    /// Whether writes below it are refused.
+    /// Whether writes below the mount point are rejected.
     pub read_only: bool,
 }
 
-/// Where a path leads.
+/// The result of routing a path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Routed {
-    /// The mount.
+    /// The matching entry.
     pub mount: Mount,
-    /// The path inside it: absolute, `/` for the mount point itself.
+    /// The absolute path inside the target. It is `/` for the mount point itself.
     pub rest: String,
 }

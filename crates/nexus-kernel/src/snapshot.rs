@@ -1,107 +1,110 @@
-//! A state of a metastore that stays, and how a store comes to have one.
+//! Read-only snapshots of a metastore, and the steps that restore a saved state into an empty
+//! metastore.
 
 use async_trait::async_trait;
 use bytes::Bytes;
 
 use crate::{Entry, Error, Page, Result, Revision, Scan};
 
-/// One state of a [`Metastore`](crate::Metastore), readable for as long as this is held.
+/// One state of a [`Metastore`](crate::Metastore), which stays readable while this value is held.
 ///
 /// # Contract
 ///
-/// * **One state.** Every scan answers from the state as of [`revision`](Self::revision), with the
-///   revisions that wrote its values, whatever is committed meanwhile.
-/// * **Nobody waits.** It holds up neither writers nor readers. What it keeps from being reclaimed
-///   takes room on the disk or in memory, so it is for work that ends.
-/// * **Ends with the store.** When the store is closed, scans answer `Unavailable`, and nothing of
-///   the store stays open because of it.
+/// * **Consistent.** Every scan reads the state at [`revision`](Self::revision), including the
+///   revisions that wrote its values, regardless of later commits.
+/// * **Non-blocking.** A snapshot blocks neither writers nor readers. It prevents old data from
+///   being reclaimed, which uses disk space or memory, so hold it only for a finite task.
+/// * **Closed with the store.** After the store is closed, scans fail with `Unavailable`. A
+///   snapshot keeps none of the store's resources open.
 ///
 /// # Errors
 ///
-/// As the reads of the store it is of.
+/// The same as for reads of the store.
 #[async_trait]
 pub trait MetastoreSnapshot: Send + Sync + 'static {
-    /// The state it is.
+    /// Returns the revision of the snapshot.
     fn revision(&self) -> Revision;
 
-    /// One page of a range in key order. Pages have the limits of the store's own scans.
+    /// Returns one page of a range in key order. The store's scan limits apply.
     async fn scan(&self, scan: Scan) -> Result<Page>;
 
-    /// Reads the next part of what the store keeps of this state, and compares it with the checksums it
-    /// was written with. Answers how many bytes it read, and `None` once it has read all: at once, in a
-    /// store that keeps no checksums.
+    /// Reads the next part of the snapshot's stored data and verifies its checksums. Returns the
+    /// number of bytes read, or `None` when everything has been read. A store without checksums
+    /// returns `None` at once.
     async fn verify_next(&self) -> Result<Option<u64>> {
         Ok(None)
     }
 }
 
-/// Most bytes of a [`Restoring::note`].
+/// The maximum size of a [`Restoring::note`] in bytes.
 pub const RESTORE_NOTE_BYTES_MAX: usize = 4096;
 
-/// One step on the way of an empty store to a state that another one had, with the revisions it
-/// had there.
+/// One step of a restore, which fills an empty store with another store's rows and keeps their
+/// revisions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestoreStep {
-    /// Begins, in a store in which nothing was ever committed.
+    /// Starts the restore. The store must never have had a commit.
     Begin {
-        /// The revision that the store will have come to: 1 at least.
+        /// The revision that the store will have after the restore. It must be at least 1.
         revision: Revision,
-        /// Whatever the one who restores needs in order to go on after a crash.
+        /// Opaque data that the caller needs in order to resume after a crash.
         note: Bytes,
     },
-    /// Stores rows, and replaces the note, together.
+    /// Stores rows and replaces the note, atomically.
     Rows {
-        /// In key order, all after those of the steps before, none of them of a later revision
-        /// than the restore's. As many and as large as fit one transaction; none at all just
-        /// replace the note.
+        /// The rows, in key order. They must sort after the rows of earlier steps, must not be
+        /// newer than the restore's revision, and must fit in one transaction. An empty list only
+        /// replaces the note.
         rows: Vec<Entry>,
         /// As in [`Begin`](Self::Begin).
         note: Bytes,
     },
-    /// Ends: from now on the store serves, at the restore's revision.
+    /// Completes the restore. The store then serves requests at the restore's revision.
     Finish,
-    /// Removes all that was restored: the store is empty again.
+    /// Removes all restored rows, which leaves the store empty.
     Abandon,
 }
 
-/// A restore that has begun and not ended.
+/// The state of a restore that is in progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Restoring {
-    /// The revision that the store will have come to.
+    /// The revision that the store will have after the restore.
     pub revision: Revision,
-    /// The last key that is stored.
+    /// The key of the last row restored so far.
     pub last_key: Option<Bytes>,
     /// The note of the last step.
     pub note: Bytes,
 }
 
 impl Restoring {
-    /// Why a store in the middle of a restore serves nothing else.
+    /// Returns the error for any other request to a store that is being restored.
     #[must_use]
     pub fn refusal() -> Error {
         Error::conflict(
-            "a restore into this store was begun and not ended; go on with it from the same archive, or abandon it and begin anew",
+            "a restore into this store is unfinished; resume it from the same archive, or \
+             abandon it and start again",
         )
     }
 
-    /// Why a step that goes on with a restore is refused where none has begun.
+    /// Returns the error for a restore step when no restore is in progress.
     #[must_use]
     pub fn not_begun() -> Error {
-        Error::conflict("no restore into this store has begun; begin one first")
+        Error::conflict("no restore into this store is in progress; start one first")
     }
 
-    /// Why no restore begins in a store that has been used.
+    /// Returns the error for starting a restore in a store that has commits.
     #[must_use]
     pub fn not_empty(revision: Revision) -> Error {
-        Error::conflict("only an empty store can be restored into; name a new one")
+        Error::conflict("a restore needs an empty store; specify a new one")
             .with("revision", revision)
     }
 
-    /// Why no second restore begins.
+    /// Returns the error for starting a second restore.
     #[must_use]
     pub fn already_begun() -> Error {
         Error::conflict(
-            "a restore into this store has begun already; go on with it, or abandon it first",
+            "a restore into this store is already in progress; resume it, or abandon it \
+             first",
         )
     }
 }

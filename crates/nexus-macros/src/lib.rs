@@ -12,13 +12,14 @@ use syn::{
 
 /// Compiles the body of an `async fn` once, in the crate that defines it.
 ///
-/// The compiler treats the body of an `async fn` like a generic function. Each crate that awaits it generates its code
-/// again, with everything that it awaits in turn, and walks the whole nested future to prove that it is `Send`. This
-/// attribute puts a boxed future between the caller and the body, which stops both. The signature stays the same, and a
-/// call costs one allocation, so the hot path of reads does without it.
+/// The compiler treats the body of an `async fn` like a generic function. Each crate that awaits
+/// the function generates its code again, along with everything that it awaits, and walks the whole
+/// nested future to prove that it is `Send`. This attribute puts a boxed future between the caller
+/// and the body, which avoids both costs. The signature stays the same. Each call costs one
+/// allocation, so the hot path of reads does not use the attribute.
 ///
-/// It applies to a free function, to a method with `self`, or to every `pub async fn` of an `impl` block that has no
-/// type parameters.
+/// The attribute applies to a free function, to a method with `self`, or to every `pub async fn`
+/// without type parameters in an `impl` block.
 ///
 /// ```
 /// struct Counter(u32);
@@ -67,9 +68,10 @@ pub fn declare_send(_: TokenStream, item: TokenStream) -> TokenStream {
 
 /// Proves once that a struct is `Send` and `Sync`, so that the compiler does not walk its fields again for each future that holds it.
 ///
-/// The compiler cannot reuse that proof for a type that has a lifetime anywhere inside, even `'static`. The state of a zone
-/// is thousands of types, and walking them took most of the time to compile the crates above it. This derive implements both
-/// traits explicitly, and asserts that every field has them, which is what the compiler would have checked.
+/// The compiler cannot cache that proof for a type that contains any lifetime, even `'static`. The
+/// state of a zone consists of thousands of types, and walking them would dominate the compile time
+/// of the crates that use it. This derive implements both traits explicitly and asserts that every
+/// field implements them, which is the check that the compiler would have made.
 ///
 /// ```compile_fail,E0277
 /// #[derive(nexus_macros::SendSync)]
@@ -100,10 +102,11 @@ pub fn send_sync(item: TokenStream) -> TokenStream {
     .into()
 }
 
-/// Gets the signature of a function and a call of its body. Returns the function that replaces it, and any helpers.
+/// Takes the signature of a function and a call of its body. Returns the replacement function and
+/// any helpers.
 type Wrap = fn(Signature, &Call) -> Vec<Tokens>;
 
-/// A call of the function that has the original body.
+/// A call of the function that contains the original body.
 struct Call {
     owner: Option<Tokens>,
     name: Ident,
@@ -216,7 +219,8 @@ fn name_arguments(signature: &mut Signature) -> Vec<Ident> {
     signature.inputs.iter_mut().enumerate().map(name).collect()
 }
 
-/// The signature of a plain function that returns the boxed future. Every lifetime in the arguments outlives that future.
+/// Returns the signature of a non-async function that returns the boxed future. Every lifetime in
+/// the arguments outlives that future.
 fn boxing_signature(mut signature: Signature) -> Signature {
     signature.asyncness = None;
     signature.ident = format_ident!("{}_boxed", signature.ident);

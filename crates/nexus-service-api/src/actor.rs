@@ -1,4 +1,5 @@
-//! The name of a principal, as records keep it.
+//! Parsing and validation of actor names. An actor name identifies a principal in records, in the
+//! form `kind:id`.
 
 use std::sync::Arc;
 
@@ -6,34 +7,35 @@ use nexus_kernel::{Error, Result};
 
 use crate::PrincipalKind;
 
-/// Most bytes in the name of somebody who is acted for.
+/// The maximum length in bytes of the actor name in
+/// [`Context::on_behalf_of`](crate::Context::on_behalf_of).
 pub const ACTOR_BYTES_MAX: usize = 128;
 
-/// Reads `user:ID` or `agent:ID`: whom one can act for. The system is nobody to act for.
-/// Whether there is such a user or agent is not asked.
+/// Parses the name of an actor on whose behalf a caller acts: `user:ID` or `agent:ID`. A caller
+/// cannot act on behalf of the system. The function does not check that the user or agent exists.
 ///
 /// # Errors
 ///
-/// `InvalidArgument` for another kind, for an id that is empty or has spaces or control
-/// characters, and for a name of more than [`ACTOR_BYTES_MAX`] bytes.
+/// `InvalidArgument` if the kind is neither `user` nor `agent`, if the id is empty or contains
+/// spaces or control characters, or if the name is longer than [`ACTOR_BYTES_MAX`] bytes.
 pub fn parse_actor(text: &str) -> Result<Arc<str>> {
     if text.len() <= ACTOR_BYTES_MAX && is_actor(text) {
         return Ok(text.into());
     }
     let shown: String = text.chars().take(ACTOR_BYTES_MAX).collect();
     Err(Error::invalid(
-        "whom to act for is user:ID or agent:ID, of up to 128 bytes, without spaces and control \
-         characters",
+        "invalid actor to act on behalf of; use user:ID or agent:ID, with at most 128 \
+         bytes and no spaces or control characters",
     )
     .with("given", shown.escape_debug()))
 }
 
-/// Refuses what cannot be the name of an actor in a record, such as an id without its kind: who
-/// looks for that would find nothing, and take it for an answer.
+/// Rejects a name that no record can have as its actor, such as an id without a kind. A search for
+/// such a name would return a misleading empty result.
 ///
 /// # Errors
 ///
-/// `InvalidArgument`, with what to write instead.
+/// `InvalidArgument`, with a message that shows the correct form.
 pub fn check_actor(name: &str) -> Result<()> {
     let kinds = [
         PrincipalKind::User,
@@ -45,7 +47,7 @@ pub fn check_actor(name: &str) -> Result<()> {
     }
     let shown: String = name.chars().take(ACTOR_BYTES_MAX).collect();
     let shown = shown.escape_debug();
-    let error = Error::invalid("name an actor with its kind: agent:ID or user:ID");
+    let error = Error::invalid("an actor must include its kind; write agent:ID or user:ID");
     Err(error.with("given", shown))
 }
 

@@ -1,11 +1,12 @@
-//! The changes of a commit, as an [`Authorizer`](crate::Authorizer) sees them just before it is sent.
+//! The changes of a commit, in the form that an [`Authorizer`](crate::Authorizer) receives just
+//! before the commit is sent.
 
 /// One change of a commit that has not been sent yet.
 #[derive(Clone, Copy, Debug)]
 pub struct PendingChange<'a> {
     /// The absolute path, without symbolic links.
     pub path: &'a str,
-    /// The inode that it changes. The number of a new inode is never used again, even if the commit fails.
+    /// The inode that changes. The number of a new inode is never reused, even if the commit fails.
     pub inode: u64,
     /// What happens at the path.
     pub effect: Effect<'a>,
@@ -17,16 +18,16 @@ pub struct PendingChange<'a> {
 pub enum Effect<'a> {
     /// An empty directory is created.
     CreatesDirectory,
-    /// A removed directory comes back with its contents and its old inode.
+    /// A removed directory is restored with its contents and its old inode.
     RestoresDirectory,
-    /// A directory is moved here from that path.
+    /// A directory is moved here from the given path.
     MovesDirectory(&'a str),
-    /// A directory is copied or forked here from that path.
+    /// A directory is copied or forked here from the given path.
     CopiesDirectory(&'a str),
     /// A file or a symbolic link is created, copied, linked or moved here.
     PutsFile,
-    /// It is removed.
+    /// The file, link or directory is removed.
     Removes,
-    /// Its content, attributes or metadata change.
+    /// The content, attributes or metadata change.
     Modifies,
 }

@@ -1,81 +1,84 @@
-//! Whether they may.
+//! The [`Authorizer`] trait, which makes every access control decision.
 
 use async_trait::async_trait;
 use nexus_kernel::Result;
 
 use crate::{Context, PendingChange, Place, Principal};
 
-/// The fact of a refusal that says that the caller is not to know of the target. Who asked for it by its
-/// path or inode is told that it is not there.
+/// The name of the error context entry that marks the target of a denied request as hidden from the
+/// caller. A caller that requested the target by path or inode is told that it does not exist.
 pub const HIDDEN: &str = "hidden";
 
-/// Decides every access. The filesystem asks it before it acts and for every entry that a
-/// listing, a glob, a grep or a watch would show; doors ask it for administration.
+/// Decides every access. The filesystem calls the authorizer before each operation, and for each
+/// entry that a listing, glob, grep or watch would return. Front ends call it for administrative
+/// operations.
 ///
-/// An error means "could not decide" and is treated as a refusal.
+/// If the authorizer cannot decide, it returns an error, which is treated as a denial.
 #[async_trait]
 pub trait Authorizer: Send + Sync + 'static {
-    /// Refuses, or not.
+    /// Checks that `who` may perform `action` on `target`.
     ///
     /// # Errors
     ///
-    /// `PermissionDenied`, with what was asked and which grant would allow it.
+    /// `PermissionDenied`, which names the request and the grant that would allow it.
     async fn authorize(&self, who: &Context, action: Action, target: Target<'_>) -> Result<()>;
 
-    /// Which of many targets are visible to `who`, in order. For filtering, where a refusal
-    /// is no error.
+    /// Returns, for each target in order, whether it is visible to `who`. Use this for filtering,
+    /// where a denial is not an error.
     async fn visible(&self, who: &Context, targets: &[Target<'_>]) -> Result<Vec<bool>>;
 
-    /// Whether everything below `target` is visible to `who`, so that a subtree need not be
-    /// filtered entry by entry. May answer `false` when unsure.
+    /// Returns whether everything below `target` is visible to `who`, so that the subtree need not
+    /// be filtered entry by entry. An implementation may return `false` when unsure.
     async fn sees_all_below(&self, who: &Context, target: Target<'_>) -> bool;
 
-    /// Whether these entries of a directory, by their inodes, are all visible to `who`, so that they need
-    /// not be filtered one by one. May answer `false` when unsure.
+    /// Returns whether these inodes in `directory` are all visible to `who`, so that they need not
+    /// be filtered one by one. An implementation may return `false` when unsure.
     fn sees_entries(&self, who: &Context, directory: Target<'_>, entries: &[u64]) -> bool {
         let _ = (who, directory, entries);
         false
     }
 
-    /// Whether [`admit`](Self::admit) has to see a change. Asked of every change, so it must be cheap.
+    /// Returns whether [`admit`](Self::admit) needs to see a change. It is called for every change,
+    /// so it must be cheap.
     fn guards(&self, change: &PendingChange<'_>) -> bool {
         let _ = change;
         false
     }
 
-    /// Asked just before a commit is sent, with the changes that this [`guards`](Self::guards), except those in
-    /// mounted stores. It may give new inodes their roles before they exist. The commit can still fail.
+    /// Checks a commit just before it is sent. `changes` are those that [`guards`](Self::guards)
+    /// selected, except changes in attached stores. An implementation may assign roles to new
+    /// inodes before they exist. The commit can still fail afterwards.
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` refuses the whole commit.
+    /// `PermissionDenied` rejects the whole commit.
     async fn admit(&self, who: &Context, changes: &[PendingChange<'_>]) -> Result<()> {
         let _ = (who, changes);
         Ok(())
     }
 
-    /// Who delegated their rights to `who`, at the start of the chain.
+    /// Returns the principal at the start of the chain of delegations that gave `who` its rights.
     fn delegator(&self, who: &Context) -> Option<Principal> {
         let _ = who;
         None
     }
 
-    /// Whether one of these directories is restricted, or denies somebody.
+    /// Returns whether one of these directories is restricted or denies access to a subject.
     ///
     /// # Errors
     ///
-    /// `Unavailable` if that is not known.
+    /// `Unavailable` if the result cannot be determined.
     fn restricts(&self, inodes: &[u64]) -> Result<bool> {
         let _ = inodes;
         Ok(false)
     }
 
-    /// Whether somebody who may use the place of a symbolic link could be kept out of its target, or out of a part of it.
-    /// Both are given by their inodes.
+    /// Returns whether a subject with access to a symbolic link's location could lack access to all
+    /// or part of its target. `link` and `target` are the inodes on the two paths.
     ///
     /// # Errors
     ///
-    /// Whatever the zone answers.
+    /// Any error from reading the zone.
     async fn link_crosses_roles(
         &self,
         link: &[u64],
@@ -86,12 +89,12 @@ pub trait Authorizer: Send + Sync + 'static {
         Ok(false)
     }
 
-    /// Asked besides [`authorize`](Self::authorize) before something is done to a directory with all below
-    /// it at once: a copy, fork, merge, move, removal or restore.
+    /// Checks an operation on a whole subtree: a copy, fork, merge, move, removal or restore. It is
+    /// called in addition to [`authorize`](Self::authorize).
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` if it is not allowed everywhere below.
+    /// `PermissionDenied` if the action is not allowed everywhere in the subtree.
     async fn authorize_below(
         &self,
         who: &Context,
@@ -102,25 +105,28 @@ pub trait Authorizer: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Asked before a directory is moved by a copy and a removal, which gives all in it other inodes.
+    /// Checks a directory before it is moved by copying and removing it, which gives everything in
+    /// it new inode numbers.
     ///
     /// # Errors
     ///
-    /// `Conflict` if something that keeps people out would be lost by that.
+    /// `Conflict` if the move would lose an access restriction.
     async fn check_renumbering(&self, target: Target<'_>) -> Result<()> {
         let _ = target;
         Ok(())
     }
 
-    /// Whether `who`, who may write to `directory`, may change or end something that `maker` has put on it: a
-    /// snapshot or a workspace registration. Not asked about the maker or an administrator.
+    /// Returns whether `who`, who can write to `directory`, may change or delete a snapshot or
+    /// workspace registration that `maker` created on it. It is not called for the creator or for
+    /// an administrator.
     async fn may_override(&self, who: &Context, directory: &Place, maker: &str) -> Result<bool> {
         let _ = (who, directory, maker);
         Ok(true)
     }
 
-    /// Warnings about who can newly read `from` once it is moved, copied, forked or linked to `to`. Where the
-    /// inode stays the same, the inodes of `to` end with it.
+    /// Returns warnings about subjects that gain read access to `from` when it is moved, copied,
+    /// forked or linked to `to`. If the operation keeps the inode, that inode is the last of the
+    /// inodes of `to`.
     async fn warn_of_new_readers(
         &self,
         from: Target<'_>,
@@ -131,25 +137,27 @@ pub trait Authorizer: Send + Sync + 'static {
         Vec::new()
     }
 
-    /// Whether this judges the files in a [run fork](crate::RunForkPath) as it judges their originals. Then a run
-    /// needs no right on all that is below its directory: what is hidden there is hidden in the fork.
+    /// Returns whether this authorizer applies the same rules to the files in a [run
+    /// fork](crate::RunForkPath) as to their originals. If so, a run does not need rights to its
+    /// entire directory, because whatever is hidden there is also hidden in the fork.
     fn guards_run_forks(&self) -> bool {
         false
     }
 
-    /// Whether what `who` may do depends on [`Target::inodes`], and can change while their credential
-    /// stays. Only then are all inodes looked up for a path of the past, as in the log, and is each use
-    /// of an open file asked for.
+    /// Returns whether the permissions of `who` depend on [`Target::inodes`] and can change while
+    /// the credential stays the same. Only then does the filesystem look up all inodes of a
+    /// historical path, such as one in the log, and authorise each use of an open file.
     fn follows_inodes(&self, who: &Context) -> bool {
         let _ = who;
         false
     }
 }
 
-/// What is asked for.
+/// The kind of access that is requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Action {
-    /// See that it exists, its attributes, and (of a directory) its visible entries.
+    /// See that the target exists, read its attributes, and list the visible entries of a
+    /// directory.
     Stat,
     /// Read content, custom metadata or history.
     Read,
@@ -159,12 +167,13 @@ pub enum Action {
     Create,
     /// Remove this entry from its directory.
     Delete,
-    /// Manage keys, settings, garbage collection: nothing of the tree.
+    /// Perform administration that does not concern files, such as managing keys, settings and
+    /// garbage collection.
     Administer,
 }
 
 impl Action {
-    /// The name as refusals print it.
+    /// Returns the name of the action as it appears in error messages.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -178,13 +187,13 @@ impl Action {
     }
 }
 
-/// What it is asked of.
+/// The file or directory to which access is requested.
 #[derive(Clone, Copy, Debug)]
 pub struct Target<'a> {
     /// The absolute path, normalised.
     pub path: &'a str,
-    /// The inode numbers from the root's down to the target's; down to its nearest existing
-    /// ancestor's where the target does not exist. Policies that follow files through
-    /// renames go by these.
+    /// The inode numbers on the path, from the root to the target, or to the nearest existing
+    /// ancestor if the target does not exist. Policies that follow files through renames use these
+    /// numbers.
     pub inodes: &'a [u64],
 }

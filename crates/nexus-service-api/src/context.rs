@@ -1,4 +1,4 @@
-//! Who asks.
+//! The identity of a caller, and the other information that accompanies each request.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,27 +12,29 @@ pub use nexus_api::{PrincipalKind, Rights};
 /// Everything a request carries besides its arguments. Cheap to clone.
 #[derive(Clone, Debug, nexus_macros::SendSync)]
 pub struct Context {
-    /// Who asks, as the credential says.
+    /// The caller, as identified by its credential.
     pub principal: Arc<Principal>,
-    /// For whom the principal acts, where its credential allows that, as [`parse_actor`] reads it.
-    /// It is put on record and decides nothing: what may be done is the principal's alone.
+    /// The actor on whose behalf the principal acts, if its credential allows that, in the form
+    /// that [`parse_actor`] accepts. It is only recorded: permissions depend on the principal
+    /// alone.
     ///
     /// [`parse_actor`]: crate::parse_actor
     pub on_behalf_of: Option<Arc<str>>,
-    /// Names the run of an agent whose operations belong together.
+    /// The name of the session, which groups related operations in the log.
     pub session: Option<Arc<str>>,
-    /// The name of the program that asks, as it calls itself; of a mount, the process.
+    /// The name that the calling program reports. For a mount, it identifies the calling process.
     pub program: Option<Arc<str>>,
-    /// Names this request in logs and operation records.
+    /// The id of this request in logs and operation records.
     pub request_id: Option<Arc<str>>,
-    /// When the answer is of no more use; long operations stop there.
+    /// The time after which the response is no longer useful. Long operations stop then.
     pub deadline: Option<Timestamp>,
-    /// Leases without which no change is committed; up to [`FENCES_MAX`](crate::FENCES_MAX).
+    /// Leases that must be held for any change to be committed, up to
+    /// [`FENCES_MAX`](crate::FENCES_MAX).
     pub fences: Vec<Fence>,
 }
 
 impl Context {
-    /// A context with nothing but who asks.
+    /// Creates a context that has only a principal.
     #[must_use]
     pub fn new(principal: Arc<Principal>) -> Self {
         Self {
@@ -46,21 +48,22 @@ impl Context {
         }
     }
 
-    /// The node itself, or a program that embeds it: may do anything.
+    /// Creates a context with unrestricted access, for the node itself or a program that embeds it.
     #[must_use]
     pub fn system() -> Self {
         Self::new(Arc::new(Principal::system()))
     }
 
-    /// Refuses to go on past the deadline.
+    /// Checks that the deadline has not passed.
     ///
     /// # Errors
     ///
-    /// `Unavailable` when `now` is past it.
+    /// `Unavailable` if `now` is at or after the deadline.
     pub fn check_deadline(&self, now: Timestamp) -> Result<()> {
         match self.deadline {
             Some(deadline) if now >= deadline => Err(Error::unavailable(
-                "the request's deadline passed before it finished; ask for less or allow more time",
+                "the request's deadline passed before it finished; make the request \
+                 smaller or allow more time",
             )),
             _ => Ok(()),
         }
@@ -70,36 +73,37 @@ impl Context {
 /// A user, an agent or the system, and what its credential grants.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Principal {
-    /// Which sort of caller.
+    /// The type of caller.
     pub kind: PrincipalKind,
-    /// Its name, unique within its kind and zone.
+    /// The caller's name, which is unique within its kind and zone.
     pub id: String,
-    /// The key it came with, by public id; none for the system.
+    /// The public id of the caller's API key. It is `None` for the system.
     pub key_id: Option<String>,
     /// The zone the credential is bound to.
     pub zone: String,
-    /// What it may do there.
+    /// The caller's rights in that zone.
     pub rights: Rights,
-    /// If given, an absolute path: nothing outside of it may be touched. Or several: see [`prefixes`](Self::prefixes).
+    /// If set, the absolute path to which the caller is confined. The string can hold several
+    /// paths; see [`prefixes`](Self::prefixes).
     pub prefix: Option<String>,
-    /// When the credential ends by itself.
+    /// When the credential expires.
     pub expires: Option<Timestamp>,
-    /// Whether it has been ended before that.
+    /// Whether the credential has been revoked.
     pub revocation: Revocation,
 }
 
-/// Tells everyone who holds a principal that its credential is in force no longer: revoked,
-/// or changed so that what the principal says of it is not true any more. Clones are one.
+/// A shared flag that marks a principal's credential as no longer valid, because it was revoked or
+/// was changed so that the principal is out of date. Clones share the flag.
 #[derive(Clone, Debug, Default)]
 pub struct Revocation(Arc<AtomicBool>);
 
 impl Revocation {
-    /// Ends the credential, for good.
+    /// Invalidates the credential permanently.
     pub fn revoke(&self) {
         self.0.store(true, Ordering::Release);
     }
 
-    /// Whether it was ended.
+    /// Returns whether the credential has been invalidated.
     #[must_use]
     pub fn is_revoked(&self) -> bool {
         self.0.load(Ordering::Acquire)
@@ -115,7 +119,7 @@ impl PartialEq for Revocation {
 impl Eq for Revocation {}
 
 impl Principal {
-    /// The node itself.
+    /// Returns the principal of the node itself.
     #[must_use]
     pub fn system() -> Self {
         Self {
@@ -130,23 +134,25 @@ impl Principal {
         }
     }
 
-    /// The paths that it is confined to; none if it reaches the whole zone.
+    /// Returns the paths to which the principal is confined. There are none if it can access the
+    /// whole zone.
     pub fn prefixes(&self) -> impl Iterator<Item = &str> {
         crate::split_prefixes(self.prefix.as_deref())
     }
 
-    /// Its name as records keep it: `kind:id`.
+    /// Returns the principal's name as it appears in records: `kind:id`.
     #[must_use]
     pub fn actor(&self) -> String {
         format!("{}:{}", self.kind.as_str(), self.id)
     }
 
-    /// Refuses a principal whose credential has ended since it was read; `now` is asked only
-    /// where it matters. So what is under way ends with its credential too.
+    /// Checks that the credential has not been revoked or expired since authentication, so that
+    /// operations in progress stop when it is. `now` is called only if the credential has an expiry
+    /// time.
     ///
     /// # Errors
     ///
-    /// `Unauthenticated`.
+    /// `Unauthenticated` if the credential is no longer valid.
     pub fn check_in_force(&self, now: impl FnOnce() -> Timestamp) -> Result<()> {
         let expired = || self.expires.is_some_and(|end| end <= now());
         if self.revocation.is_revoked() || expired() {

@@ -1,4 +1,5 @@
-//! Subjects, objects and their relationships. Programs use these types through `nexus_services::sharing`.
+//! The subjects, objects and relationships of relationship-based access control. Programs use these
+//! types through `nexus_services::sharing`.
 
 use nexus_kernel::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -10,16 +11,17 @@ pub struct Entity {
     /// `file`, `user`, `agent`, `group`, or one of the zone's own types.
     #[serde(rename = "type")]
     pub kind: String,
-    /// Of a file, its path. `*` is everyone.
+    /// The id of the entity. For a file it is the path, and `*` means everyone.
     #[serde(default)]
     pub id: String,
-    /// Those are meant who have this relation to it; of a group its members, unless given.
+    /// If set, the entity stands for all subjects that have this relation to it. For a group, the
+    /// default is its members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub relation: Option<String>,
 }
 
 impl Entity {
-    /// The one of this type and id.
+    /// Creates an entity with this type and id.
     #[must_use]
     pub fn new(kind: &str, id: &str) -> Self {
         Self {
@@ -33,24 +35,24 @@ impl Entity {
 /// A relationship between entities.
 #[derive(Clone, Debug)]
 pub struct Relationship {
-    /// Names it also after its file was renamed.
+    /// The id of the relationship, which stays the same when its file is renamed.
     pub id: String,
-    /// Who.
+    /// The entity that has the relation.
     pub subject: Entity,
-    /// As what.
+    /// The name of the relation.
     pub relation: String,
-    /// To what.
+    /// The entity to which the subject is related.
     pub object: Entity,
-    /// When it ends.
+    /// When the relationship expires.
     pub expires: Option<Timestamp>,
 }
 
-/// A type of things, with its relations and permissions.
+/// The definition of an object type, with its relations and permissions.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Namespace {
-    /// What the type is called.
+    /// The name of the type.
     pub object_type: String,
-    /// `relations` and `permissions`, by name. Each is `{}` if it is written; else a list of which one is
-    /// enough, or such a list as `union` or `intersection`.
+    /// The `relations` and `permissions`, by name. Each is `{}` if it is assigned directly.
+    /// Otherwise it is a list of alternatives, or such a list under `union` or `intersection`.
     pub config: Map<String, Value>,
 }

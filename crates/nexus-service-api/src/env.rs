@@ -1,19 +1,20 @@
-//! Time and randomness, so that a test or a simulation can supply its own.
+//! Traits for the clock and the source of randomness, so that tests and simulations can supply
+//! their own.
 
 use nexus_kernel::Timestamp;
 
-/// Tells the time of day.
+/// A source of wall-clock time.
 pub trait Clock: Send + Sync + 'static {
-    /// Now. May step backwards when the machine's clock is set.
+    /// Returns the current time. The time can move backwards when the machine's clock is set.
     fn now(&self) -> Timestamp;
 }
 
 /// A source of unpredictable bytes.
 pub trait Entropy: Send + Sync + 'static {
-    /// Fills `bytes`.
+    /// Fills `bytes` with random data.
     fn fill(&self, bytes: &mut [u8]);
 
-    /// A random 128-bit number, for ids.
+    /// Returns a random 128-bit number for use as an id.
     fn id(&self) -> u128;
 }
 
@@ -33,7 +34,7 @@ impl Clock for SystemClock {
     }
 }
 
-/// The operating system's generator, through a cryptographically secure one per thread.
+/// A cryptographically secure generator for each thread, seeded by the operating system.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SystemEntropy;
 

@@ -1,4 +1,4 @@
-//! The precondition that a lease is still held.
+//! Fencing tokens, which make a change conditional on a lease still being held.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,20 +6,20 @@ use std::sync::Arc;
 
 use nexus_kernel::{Error, Result};
 
-/// Most fences that one request carries.
+/// The maximum number of fences in one request.
 pub const FENCES_MAX: usize = 8;
 
-/// A lease that must still be held when a change is committed: the token that its grant gave
-/// and what it is on. As in Kleppmann's "How to do distributed locking", so that a holder that
-/// was paused past its lease cannot write; but checked in the commit itself, not by what is
-/// written to.
+/// A lease that must still be held when a change is committed, identified by its token and its
+/// resource. It stops a holder that was paused beyond the end of its lease from writing, as
+/// described in Kleppmann's "How to do distributed locking". Nexus checks the token as part of the
+/// commit itself.
 ///
-/// It is no credential: it can only keep a change from happening.
+/// A fence is not a credential. It can only prevent a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fence {
-    /// The lease.
+    /// The token that was returned when the lease was granted.
     pub token: u64,
-    /// What it is on: `/a/path`, `ino:42` or `name:deploy`.
+    /// The locked resource: `/a/path`, `ino:42` or `name:deploy`.
     pub resource: Arc<str>,
 }
 
@@ -32,7 +32,7 @@ impl fmt::Display for Fence {
 impl FromStr for Fence {
     type Err = Error;
 
-    /// Reads `TOKEN RESOURCE`.
+    /// Parses `TOKEN RESOURCE`.
     fn from_str(text: &str) -> Result<Self> {
         let parts = text.split_once(' ').filter(|(_, rest)| !rest.is_empty());
         let fence = parts.and_then(|(token, resource)| {
@@ -44,8 +44,8 @@ impl FromStr for Fence {
         fence.ok_or_else(|| {
             let shown: String = text.chars().take(100).collect();
             Error::invalid(
-                "a fence is the token of a lease and what it is on, like `4711 /docs/a.txt` or \
-                 `4711 name:deploy`",
+                "invalid fence; expected a lease token and the locked resource, like \
+                 `4711 /docs/a.txt` or `4711 name:deploy`",
             )
             .with("given", shown.escape_debug())
         })

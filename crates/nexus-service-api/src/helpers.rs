@@ -1,4 +1,4 @@
-//! What drivers and the filesystem would otherwise each write for themselves. Internal: no part of the contracts.
+//! Utilities that drivers and the filesystem share. They are internal and not part of any contract.
 
 use std::future::poll_fn;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -16,7 +16,7 @@ pub fn none_if<T>(kind: Kind, result: Result<T>) -> Result<Option<T>> {
     }
 }
 
-/// Turns the result of a permission check into yes or no. Other errors stay errors.
+/// Converts the result of a permission check to a boolean. Other errors are returned unchanged.
 pub fn is_permitted(checked: Result<()>) -> Result<bool> {
     Ok(none_if(Kind::PermissionDenied, checked)?.is_some())
 }
@@ -34,7 +34,7 @@ pub async fn read_body(mut body: ByteStream, bytes_max: usize) -> Result<Option<
     Ok(Some(bytes.freeze()))
 }
 
-/// Where a metastore keeps the barrier of [`Metastore::set_barrier`].
+/// Holds the barrier that a metastore receives through [`Metastore::set_barrier`].
 #[derive(Default)]
 pub struct BarrierSlot(RwLock<Option<Arc<dyn FlushBarrier>>>);
 
@@ -55,8 +55,11 @@ impl BarrierSlot {
             return Ok(());
         };
         barrier.flush().await.map_err(|cause| {
-            Error::unavailable("what the change refers to cannot be made durable; try again later")
-                .because(cause)
+            Error::unavailable(
+                "the content that the change refers to could not be flushed to storage; try \
+                 again later",
+            )
+            .because(cause)
         })
     }
 }
@@ -65,13 +68,13 @@ impl BarrierSlot {
 pub struct Scanner<'a> {
     store: &'a dyn Metastore,
     freshness: Freshness,
-    /// The scan for the next page; none after the last.
+    /// The scan for the next page, or `None` after the last page.
     rest: Option<Scan>,
     rows: std::vec::IntoIter<Entry>,
 }
 
 impl<'a> Scanner<'a> {
-    /// The limits of `scan` are those of one page.
+    /// Creates a scanner. The limits of `scan` apply to each page.
     pub fn new(store: &'a dyn Metastore, scan: Scan, freshness: Freshness) -> Self {
         Self {
             store,
@@ -81,7 +84,7 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// The next page. An empty range has one, which is empty.
+    /// Returns the next page. An empty range yields one empty page.
     pub async fn next_page(&mut self) -> Result<Option<Vec<Entry>>> {
         let Some(mut scan) = self.rest.clone() else {
             return Ok(None);
@@ -94,7 +97,7 @@ impl<'a> Scanner<'a> {
         Ok(Some(page.entries))
     }
 
-    /// The next row.
+    /// Returns the next row.
     pub async fn next_row(&mut self) -> Result<Option<Entry>> {
         if self.rows.len() == 0 {
             self.rows = self.next_page().await?.unwrap_or_default().into_iter();
@@ -102,7 +105,7 @@ impl<'a> Scanner<'a> {
         Ok(self.rows.next())
     }
 
-    /// All rows of the range.
+    /// Returns all rows of the range.
     pub async fn all(mut self) -> Result<Vec<Entry>> {
         let mut all = Vec::new();
         while let Some(page) = self.next_page().await? {

@@ -1,4 +1,4 @@
-//! Keys: the credentials callers come with.
+//! The [`KeyService`] trait, which manages the API keys that callers authenticate with.
 
 use async_trait::async_trait;
 use nexus_api::Delegate;
@@ -8,180 +8,193 @@ use crate::{Context, Principal, PrincipalKind, Rights};
 
 pub use nexus_api::{Key as KeyInfo, KeyPage, Rate};
 
-/// The fact of an error that says after how many milliseconds the same request may pass.
+/// The name of the error context entry that gives the number of milliseconds to wait before
+/// retrying.
 pub const RETRY_AFTER_MS: &str = "retry_after_ms";
 
-/// Makes, checks and ends keys. A door gives it the secret a request came with and gets the
-/// caller's identity; nothing else in a request says who the caller is.
+/// Creates, authenticates and revokes API keys. A front end passes the secret from a request to
+/// this service and receives the caller's identity. No other part of a request determines that
+/// identity.
 ///
-/// A key is two things: its public id, which logs, listings and operation records show, and
-/// its secret (`sk-…`), which is returned once by [`create`](Self::create) and kept only as a
-/// hash.
+/// A key has two parts. Its public id appears in logs, listings and operation records. Its secret
+/// (`sk-…`) is returned once by [`create`](Self::create) and is stored only as a hash.
 ///
-/// Everything but [`authenticate`](Self::authenticate) and what is about one's own delegations needs
-/// [`Action::Administer`](crate::Action::Administer) and asks the authorizer for it itself:
-/// `PermissionDenied` is among the errors of each.
+/// Managing keys requires [`Action::Administer`](crate::Action::Administer), except for
+/// [`authenticate`](Self::authenticate) and for a caller's own delegations. Each method calls the
+/// authorizer itself, so each can fail with `PermissionDenied`.
 #[async_trait]
 pub trait KeyService: Send + Sync + 'static {
-    /// Whose secret this is. On the hot path of every request: answers known keys from
-    /// memory. A key that was revoked or has expired is refused from that moment on.
+    /// Returns the principal that a secret belongs to. Every request calls this, so known keys are
+    /// served from memory. A key is rejected as soon as it is revoked or expires.
     ///
     /// # Errors
     ///
-    /// `Unauthenticated` for anything that is not the secret of a key in force, without
-    /// saying which of the reasons it is; `Unavailable` when keys cannot be looked up.
+    /// `Unauthenticated` if the secret does not belong to a valid key; the error does not reveal
+    /// the reason. `Unavailable` if keys cannot be looked up.
     async fn authenticate(&self, secret: &str) -> Result<Principal>;
 
-    /// Counts a request of somebody who was just authenticated. Without waiting for anything.
+    /// Counts a request against the rate limit of a caller that was just authenticated. It never
+    /// waits.
     ///
     /// # Errors
     ///
-    /// `LimitExceeded` while the key asks more often than it may, with [`RETRY_AFTER_MS`] as a fact.
+    /// `LimitExceeded` while the key exceeds its rate limit, with [`RETRY_AFTER_MS`] in the
+    /// context.
     fn admit(&self, who: &Principal) -> Result<()> {
         let _ = who;
         Ok(())
     }
 
-    /// Makes a key, durably before it returns.
+    /// Creates a key. The key is durable when the call returns.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for a name, id, zone or prefix that no key can have, or an expiry in
-    /// the past; `LimitExceeded` when there are too many keys.
+    /// `InvalidArgument` for an invalid name, id, zone or prefix, or an expiry time in the past.
+    /// `LimitExceeded` if there are too many keys.
     async fn create(&self, who: &Context, new: NewKey) -> Result<CreatedKey>;
 
-    /// Up to `limit` keys, revoked and expired ones included, by id, beginning after the
-    /// page that gave `cursor`.
+    /// Lists up to `limit` keys in id order, including revoked and expired keys, starting after the
+    /// page that returned `cursor`.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for a limit of 0 or a cursor that no page gave.
+    /// `InvalidArgument` for a limit of 0 or an invalid cursor.
     async fn list(&self, who: &Context, limit: usize, cursor: Option<&str>) -> Result<KeyPage>;
 
-    /// What is known of a key.
+    /// Returns information about a key.
     ///
     /// # Errors
     ///
-    /// `NotFound` when there is no key of that id.
+    /// `NotFound` if there is no key with this id.
     async fn get(&self, who: &Context, key_id: &str) -> Result<KeyInfo>;
 
-    /// Ends a key: durably before it returns, and at once. Ending it again changes nothing.
+    /// Revokes a key. The revocation takes effect at once and is durable when the call returns.
+    /// Revoking a key again changes nothing.
     ///
     /// # Errors
     ///
-    /// `NotFound` when there is no key of that id.
+    /// `NotFound` if there is no key with this id.
     async fn revoke(&self, who: &Context, key_id: &str) -> Result<KeyInfo>;
 
-    /// Sets how often a key may ask, durably before it returns; `None` for as often as every key.
+    /// Sets the rate limit of a key, or restores the default limit if `rate` is `None`. The change
+    /// is durable when the call returns.
     ///
     /// # Errors
     ///
-    /// `NotFound` when there is no key of that id; `InvalidArgument` for a key that was revoked or
-    /// a rate that none can have; `Unsupported` where keys have no rates of their own.
+    /// `NotFound` if there is no key with this id, `InvalidArgument` for a revoked key or an
+    /// invalid rate, and `Unsupported` if the service has no per-key rate limits.
     async fn limit(&self, who: &Context, key_id: &str, rate: Option<Rate>) -> Result<KeyInfo> {
         let _ = (who, key_id, rate);
-        Err(Error::unsupported("keys have no limits of their own here"))
+        Err(Error::unsupported(
+            "this key service does not support per-key rate limits",
+        ))
     }
 
-    /// Changes a key, durably before it returns, and with effect on the next request that
-    /// comes with it.
+    /// Changes a key. The change is durable when the call returns, and applies from the key's next
+    /// request.
     ///
     /// # Errors
     ///
-    /// `NotFound` when there is no key of that id; `InvalidArgument` for a key that was
-    /// revoked, and as [`create`](Self::create).
+    /// `NotFound` if there is no key with this id, `InvalidArgument` for a revoked key, and the
+    /// errors of [`create`](Self::create).
     async fn update(&self, who: &Context, key_id: &str, update: KeyUpdate) -> Result<KeyInfo>;
 
-    /// Makes a key for an agent that may do a part of what `who` may, and that `who` may revoke.
+    /// Creates a key that gives an agent a subset of the rights of `who`, and that `who` can
+    /// revoke.
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` for more than the caller's key allows; `Unsupported` where nothing is
-    /// delegated; as [`create`](Self::create).
+    /// `PermissionDenied` if the request exceeds the rights of the caller's key, `Unsupported` if
+    /// the service does not support delegation, and the errors of [`create`](Self::create).
     async fn delegate(&self, who: &Context, ask: Delegate) -> Result<CreatedKey> {
         let _ = (who, ask);
-        Err(Error::unsupported("rights cannot be delegated here"))
+        Err(Error::unsupported(
+            "this key service does not support delegation",
+        ))
     }
 
-    /// The keys that stand on one of `who`'s; for an administrator, all that stand on another.
+    /// Returns the keys that were delegated from a key of `who`. For an administrator, returns all
+    /// delegated keys.
     fn delegations(&self, who: &Principal) -> Vec<KeyInfo> {
         let _ = who;
         Vec::new()
     }
 
-    /// Whether somebody has an account or is a registered agent, with or without a key.
+    /// Returns whether a user account or a registered agent with this id exists, with or without a
+    /// key.
     fn is_registered(&self, kind: PrincipalKind, id: &str) -> bool {
         let _ = (kind, id);
         false
     }
 
-    /// The user who owns a registered agent.
+    /// Returns the user who owns a registered agent.
     fn user_of_agent(&self, id: &str) -> Option<String> {
         let _ = id;
         None
     }
 
-    /// The most that their account, or that of an agent's owner, lets them do; none if they are kept out.
+    /// Returns the highest rights that the user's account, or the account of the agent's owner,
+    /// allows. Returns `None` if the account allows no access.
     fn rights_max(&self, kind: PrincipalKind, id: &str) -> Option<Rights> {
         let _ = (kind, id);
         Some(Rights::Admin)
     }
 
-    /// Whose rights somebody uses who came with a delegated key.
+    /// Returns the origin of the rights of a caller that authenticated with a delegated key.
     fn delegation(&self, who: &Principal) -> Option<Delegation> {
         let _ = who;
         None
     }
 }
 
-/// The way by which an agent has its rights.
+/// The chain of delegations through which an agent received its rights.
 #[derive(Clone, Debug)]
 pub struct Delegation {
-    /// Whose they are.
+    /// The principal that originally holds the rights.
     pub from: Principal,
-    /// The names of the agents that they were given and passed on to.
+    /// The names of the agents to which the rights were delegated, directly or indirectly.
     pub agents: Vec<String>,
 }
 
-/// A key to be made.
+/// The parameters for creating a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewKey {
-    /// What people call it.
+    /// A human-readable name for the key.
     pub name: String,
-    /// Which sort of caller its bearer is; never `System`.
+    /// The type of the key's holder. It must not be `System`.
     pub kind: PrincipalKind,
-    /// Who its bearer is.
+    /// The id of the key's holder.
     pub id: String,
-    /// The zone it is bound to.
+    /// The zone to which the key is bound.
     pub zone: String,
-    /// What it grants.
+    /// The rights that the key grants.
     pub rights: Rights,
-    /// If given, an absolute path: nothing outside of it may be touched. Or several, by
-    /// [`join_prefixes`](crate::join_prefixes).
+    /// If set, the absolute path to which the key is confined. Use
+    /// [`join_prefixes`](crate::join_prefixes) for several paths.
     pub prefix: Option<String>,
-    /// If given, it is refused from then on.
+    /// If set, the time at which the key expires.
     pub expires: Option<Timestamp>,
 }
 
-/// Changes to a key; what is `None` stays.
+/// Changes to a key. A field that is `None` is left unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeyUpdate {
-    /// What people call it.
+    /// The new human-readable name.
     pub name: Option<String>,
-    /// What it grants.
+    /// The new rights.
     pub rights: Option<Rights>,
-    /// The most that it grants: lowers what is more, and raises nothing.
+    /// An upper bound on the rights. It lowers higher rights and never raises them.
     pub rights_max: Option<Rights>,
-    /// When it ends; `Some(None)` for never.
+    /// The new expiry time. `Some(None)` removes the expiry time.
     pub expires: Option<Option<Timestamp>>,
 }
 
-/// A key just made.
+/// A newly created key.
 #[derive(Clone, PartialEq, Eq)]
 pub struct CreatedKey {
-    /// What will be known of it.
+    /// The stored information about the key.
     pub info: KeyInfo,
-    /// The secret, `sk-…`: shown to whoever asked, and never again.
+    /// The secret, `sk-…`. It is returned only once, to the creator.
     pub secret: String,
 }
 

@@ -1,18 +1,19 @@
-//! The protocols between the filesystem, the services and the doors.
-//! This crate is meant for users who embed Nexus or write a driver.
+//! The interfaces between the filesystem, the services and the front ends. This crate is meant for
+//! users who embed Nexus or write a driver.
 //!
-//! * [`Context`] and [`Principal`]: who asks, taken from a credential and nothing else;
-//!   [`parse_actor`] reads the name of one. A [`Fence`] is the lease that a change stands on.
-//! * [`Authorizer`]: the one place that decides whether they may.
-//! * [`Places`]: where files are, for those who decide by inodes.
-//! * [`Settings`]: small values kept with the zone they belong to.
-//! * [`ServiceRows`]: what services keep there, with history and in the log.
-//! * [`KeyService`]: the credentials callers come with.
-//! * [`Embedder`] and [`LanguageModel`]: models that services ask.
-//! * [`HttpClient`] and [`Brokers`]: what the node sends to others.
-//! * [`Plugin`]: code of others inside the node.
-//! * [`Clock`] and [`Entropy`]: time and randomness as parameters.
-//! * [`wrong_json`]: what doors say of JSON that they cannot use.
+//! * [`Context`] and [`Principal`] identify the caller, based only on its credential.
+//!   [`parse_actor`] parses a principal's name. A [`Fence`] makes a change conditional on a lease.
+//! * [`Authorizer`] makes every access control decision.
+//! * [`Places`] maps between paths and inodes, for services that track files by inode.
+//! * [`Settings`] stores small values in a zone.
+//! * [`ServiceRows`] stores a service's data in a zone, with history and entries in the operation
+//!   log.
+//! * [`KeyService`] manages API keys.
+//! * [`Embedder`] and [`LanguageModel`] are the machine learning models that services call.
+//! * [`HttpClient`] and [`Brokers`] send the node's outbound requests and messages.
+//! * [`Plugin`] is third-party code that runs inside the node.
+//! * [`Clock`] and [`Entropy`] supply time and randomness.
+//! * [`wrong_json`] rewords JSON parsing errors for API clients.
 #![deny(missing_docs)]
 
 mod actor;
@@ -54,5 +55,6 @@ pub use provider::{IdentityProvider, SignInAttempt, Vouched};
 pub use rows::{ROW_CHANGES_MAX, ROW_NAME_BYTES_MAX, RowChange, Service, ServiceRows};
 pub use settings::{Expect, Setting, Settings};
 
-/// The fact of the error that ends a search which had to leave out files: how many.
+/// The name of the error context entry that gives the number of files that an incomplete search
+/// skipped.
 pub const NOT_SEARCHED: &str = "not_searched";

@@ -1,37 +1,40 @@
-//! Models that services ask.
+//! Traits for the embedding models and language models that services call.
 
 use async_trait::async_trait;
 use nexus_kernel::Result;
 
-/// Tells what texts mean, as vectors whose cosine is high for texts that mean the same.
+/// An embedding model. It maps texts to vectors whose cosine similarity is high when the texts have
+/// similar meanings.
 #[async_trait]
 pub trait Embedder: Send + Sync + 'static {
-    /// Stands with every vector that is stored: another name for whatever makes other vectors.
+    /// Returns the name of the model, which is stored with every vector. A model that produces
+    /// different vectors must have a different name.
     fn model(&self) -> &str;
 
-    /// Of each vector.
+    /// Returns the number of dimensions of each vector.
     fn dimension(&self) -> usize;
 
-    /// Whether it keeps up with reading, so that vectors are worth waiting for and not worth storing.
+    /// Returns whether embedding is about as fast as reading. If so, callers compute vectors on
+    /// demand instead of storing them.
     fn is_quick(&self) -> bool {
         false
     }
 
-    /// A vector for each text, in order.
+    /// Returns a vector for each text, in order.
     ///
     /// # Errors
     ///
-    /// `Unavailable` when it may work later.
+    /// `Unavailable` if a later retry may succeed.
     async fn embed(&self, texts: Vec<String>) -> Result<Vec<Vec<f32>>>;
 }
 
-/// Answers in words.
+/// A model that generates text.
 #[async_trait]
 pub trait LanguageModel: Send + Sync + 'static {
-    /// What it says of `input` when it is told `instructions`.
+    /// Returns the model's response to `input`, given `instructions`.
     ///
     /// # Errors
     ///
-    /// `Unavailable` when it may work later.
+    /// `Unavailable` if a later retry may succeed.
     async fn answer(&self, instructions: &str, input: &str) -> Result<String>;
 }

@@ -1,4 +1,4 @@
-//! What the node sends to others, at addresses that its users name.
+//! Traits for the HTTP requests and broker messages that a node sends to URLs chosen by its users.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,95 +7,100 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use nexus_kernel::Result;
 
-/// Asks servers of HTTP, where the node's settings let it. No error has more of an address than its host and port.
+/// Sends HTTP requests to the servers that the node's settings allow. Errors reveal only the host
+/// and port of a URL.
 #[async_trait]
 pub trait HttpClient: Send + Sync + 'static {
-    /// Refuses an address that is none, or that is refused whatever its name resolves to.
+    /// Rejects a URL that is malformed, or that is forbidden regardless of what its host name
+    /// resolves to.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument`, `PermissionDenied`.
+    /// `InvalidArgument` for a malformed URL, and `PermissionDenied` for a forbidden one.
     fn check(&self, url: &str) -> Result<()>;
 
-    /// Asks once. A redirect is an answer like any other.
+    /// Sends a request once, without retries. A redirect is returned instead of being followed.
     ///
     /// # Errors
     ///
-    /// As [`check`](Self::check), also for what the name resolves to now; `Unavailable` when no whole answer came in time.
+    /// The errors of [`check`](Self::check), which also apply to the address that the host name
+    /// resolves to. `Unavailable` if no complete response arrives in time.
     async fn send(&self, request: HttpRequest) -> Result<HttpAnswer>;
 }
 
-/// A request of HTTP.
+/// An HTTP request.
 #[derive(Clone)]
 pub struct HttpRequest {
-    /// Like `POST`.
+    /// The method, such as `POST`.
     pub method: String,
-    /// With `http` or `https`.
+    /// An `http` or `https` URL.
     pub url: String,
-    /// Names and values.
+    /// The header names and values.
     pub headers: Vec<(String, String)>,
-    /// May be empty.
+    /// The body, which may be empty.
     pub body: Bytes,
-    /// For all of it, from the lookup of the name to the end of the answer.
+    /// The time limit for the whole request, from the DNS lookup to the end of the response.
     pub timeout: Duration,
-    /// No more of the answer's body is read.
+    /// The maximum number of bytes to read from the response body.
     pub answer_bytes_max: usize,
 }
 
-/// An answer of HTTP.
+/// An HTTP response.
 #[derive(Clone, Debug)]
 pub struct HttpAnswer {
-    /// Like 200.
+    /// The status code, such as 200.
     pub status: u16,
-    /// Names in lower case, and values.
+    /// The header names, in lower case, and their values.
     pub headers: Vec<(String, String)>,
-    /// Its beginning.
+    /// The body, up to the size limit of the request.
     pub body: Bytes,
-    /// Whether there was more.
+    /// Whether the body exceeded that limit.
     pub truncated: bool,
 }
 
 impl HttpAnswer {
-    /// The first value of a header, whose name is given in lower case.
+    /// Returns the first value of a header. `name` must be in lower case.
     #[must_use]
     pub fn header(&self, name: &str) -> Option<&str> {
         let found = self.headers.iter().find(|(own, _)| own == name);
         found.map(|(_, value)| value.as_str())
     }
 
-    /// Whether its status is 2xx.
+    /// Returns whether the status is 2xx.
     #[must_use]
     pub fn is_success(&self) -> bool {
         (200..300).contains(&self.status)
     }
 }
 
-/// The kinds of message brokers that a node can reach.
+/// Connects to the kinds of message broker that a node supports.
 #[async_trait]
 pub trait Brokers: Send + Sync + 'static {
-    /// Connects to the topic that an address like `nats://host:4222/subject` names.
+    /// Connects to the topic at a URL such as `nats://host:4222/subject`.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for what is no such address, `Unsupported` for a kind that the build lacks, `Unavailable`.
+    /// `InvalidArgument` for a malformed URL, `Unsupported` for a kind of broker that this build
+    /// lacks, and `Unavailable` if the connection fails.
     async fn connect(&self, url: &str) -> Result<Arc<dyn Topic>>;
 }
 
-/// Where a broker keeps messages.
+/// A topic on a message broker.
 #[async_trait]
 pub trait Topic: Send + Sync + 'static {
-    /// Returns, within a bounded time, when the broker has stored all of them, in this order.
+    /// Publishes the messages in order, and returns when the broker has stored all of them. The
+    /// call takes a bounded time.
     ///
     /// # Errors
     ///
-    /// `Unavailable`; then any beginning of them may be stored.
+    /// `Unavailable`, in which case any prefix of the messages may have been stored.
     async fn publish(&self, messages: Vec<Message>) -> Result<()>;
 }
 
 /// A CloudEvent for a broker.
 #[derive(Clone, Debug)]
 pub struct Message {
-    /// The same whenever it is sent again.
+    /// The message id, which stays the same when the message is sent again.
     pub id: String,
     /// The event, as JSON.
     pub body: Bytes,

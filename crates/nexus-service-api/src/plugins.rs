@@ -1,4 +1,4 @@
-//! Code of others that runs inside the node.
+//! Traits for plugins: third-party WebAssembly components that run inside the node.
 
 use std::sync::Arc;
 
@@ -6,55 +6,57 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use nexus_kernel::Result;
 
-/// What is about to be done, or was, as a hook is told it.
+/// The description of an operation that a hook receives, before or after the operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HookCall {
-    /// Whether it is still to be done.
+    /// True if the operation has not been performed yet.
     pub before: bool,
     /// `write`, `read`, `delete`, `mkdir`, `copy` or `rename`.
     pub action: &'static str,
-    /// Where.
+    /// The path of the operation.
     pub path: String,
-    /// Of a copy or a rename, from where.
+    /// The source path of a copy or a rename.
     pub old_path: Option<String>,
-    /// Who does it, as `kind:id`.
+    /// The caller, as `kind:id`.
     pub actor: String,
-    /// Of the file.
+    /// The size of the file in bytes.
     pub size: u64,
-    /// Before a write, what is to be written, unless that is too long.
+    /// Before a write, the content to be written, unless it is too large.
     pub content: Option<Bytes>,
 }
 
-/// What a hook answers.
+/// The decision of a hook.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It goes on.
+    /// The operation proceeds.
     Allow,
-    /// It does not, for this reason.
+    /// The operation is rejected for this reason.
     Refuse(String),
-    /// This is written in place of the content.
+    /// These bytes are written instead of the original content.
     Rewrite(Bytes),
 }
 
-/// Makes plugins of WebAssembly components.
+/// Compiles WebAssembly components into plugins.
 #[async_trait]
 pub trait PluginEngine: Send + Sync + 'static {
-    /// Compiles one.
+    /// Compiles a component.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for what is no component, or not one of the plugins' world.
+    /// `InvalidArgument` if the bytes are not a component, or the component does not implement the
+    /// plugin interface (its WIT world).
     async fn load(&self, component: Bytes) -> Result<Arc<dyn Plugin>>;
 }
 
-/// A compiled plugin. Each call has an instance of its own with bounded memory, yields to other tasks, and ends when it is
-/// dropped. One that traps is `Unavailable`.
+/// A compiled plugin. Each call runs in its own instance with bounded memory, yields to other
+/// tasks, and stops when its future is dropped. A call that traps fails with `Unavailable`.
 #[async_trait]
 pub trait Plugin: Send + Sync + 'static {
-    /// Asks its hook.
+    /// Calls the plugin's hook.
     async fn hook(&self, call: &HookCall, files: Arc<dyn PluginFiles>) -> Result<Verdict>;
 
-    /// Runs one of its commands, and answers what that prints. What it refuses is `InvalidArgument`, in its words.
+    /// Runs one of the plugin's commands and returns its output. If the plugin rejects the command,
+    /// the call fails with `InvalidArgument` and the plugin's message.
     async fn command(
         &self,
         name: &str,
@@ -63,9 +65,9 @@ pub trait Plugin: Send + Sync + 'static {
     ) -> Result<String>;
 }
 
-/// All that a plugin can reach.
+/// Read access to files, which is the only capability that a plugin has.
 #[async_trait]
 pub trait PluginFiles: Send + Sync + 'static {
-    /// The content of a file.
+    /// Returns the content of a file.
     async fn read(&self, path: &str) -> Result<Bytes>;
 }

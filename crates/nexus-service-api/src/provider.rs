@@ -1,53 +1,56 @@
-//! Somebody else who says who people are.
+//! The interface to an external identity provider, for single sign-on.
 
 use async_trait::async_trait;
 use nexus_kernel::{Result, Timestamp};
 
-/// A provider of OpenID Connect.
+/// An OpenID Connect provider.
 ///
 /// # Errors
 ///
-/// `Unauthenticated` with the check that failed, `Unavailable` when the provider does not answer as it should.
+/// `Unauthenticated`, naming the check that failed, or `Unavailable` if the provider does not
+/// respond correctly.
 #[async_trait]
 pub trait IdentityProvider: Send + Sync + 'static {
-    /// Where a browser goes to sign in.
+    /// Returns the URL to which a browser is sent to sign in.
     async fn sign_in_address(&self, attempt: &SignInAttempt) -> Result<String>;
 
-    /// Who signed in, by the code that the browser came back with.
+    /// Exchanges the authorization code that the browser received for the user's identity.
     async fn redeem(&self, attempt: &SignInAttempt, code: &str) -> Result<Vouched>;
 
-    /// Whose token a program has sent.
+    /// Verifies a token that a program sent, and returns the identity in it.
     async fn verify(&self, token: &str) -> Result<Vouched>;
 
-    /// The login name in a valid token whose `sub` claim is a login, and not the permanent subject that
-    /// [`verify`](Self::verify) returns. An account that has this login as its subject is moved to the permanent one.
+    /// Returns the login name from a valid token whose `sub` claim is a login name rather than the
+    /// permanent subject that [`verify`](Self::verify) returns. An account that has this login name
+    /// as its subject is migrated to the permanent subject.
     async fn login_subject(&self, token: &str) -> Result<Option<String>> {
         let _ = token;
         Ok(None)
     }
 }
 
-/// What ties the provider's answer to one browser's question: three texts of 64 hexadecimal digits that nobody
-/// can guess.
+/// The secrets that bind the provider's response to one browser's sign-in request. Each is a random
+/// string of 64 hexadecimal digits.
 #[derive(Clone)]
 pub struct SignInAttempt {
-    /// Comes back in the address.
+    /// The value that the provider returns in the redirect URL.
     pub state: String,
-    /// Comes back in the token.
+    /// The value that the provider returns in the token.
     pub nonce: String,
-    /// Of PKCE: the provider sees its hash first, and itself with the code.
+    /// The PKCE code verifier. The provider first receives its hash, and later receives the
+    /// verifier with the code.
     pub verifier: String,
 }
 
-/// Whom a provider vouches for.
+/// An identity that a provider has verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Vouched {
-    /// The provider.
+    /// The provider's issuer identifier.
     pub issuer: String,
-    /// Its name for them, which never changes.
+    /// The provider's permanent identifier for the user.
     pub subject: String,
-    /// Their e-mail address, if the provider has verified it.
+    /// The user's e-mail address, if the provider has verified it.
     pub email: Option<String>,
-    /// When the token ends.
+    /// When the token expires.
     pub expires: Timestamp,
 }

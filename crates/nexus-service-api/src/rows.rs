@@ -1,4 +1,4 @@
-//! What services keep in the zone.
+//! Service rows: the versioned data that services store in a zone.
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -6,59 +6,64 @@ use nexus_kernel::{Result, Revision};
 
 use crate::{Context, Expect, Setting};
 
-/// Most changes in one commit of a service.
+/// The maximum number of changes in one commit of a service.
 pub const ROW_CHANGES_MAX: usize = 1_000;
-/// Longest name of a row.
+/// The maximum length of a row name in bytes.
 pub const ROW_NAME_BYTES_MAX: usize = 900;
 
-/// Whose rows they are.
+/// Identifies the service that owns a set of rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Service {
-    /// A word in lower case. The log calls its commits so.
+    /// The name of the service, as one lower-case word. The operation log labels the service's
+    /// commits with it.
     pub name: &'static str,
-    /// Whether an archive has them only where secrets are asked for. Their names are no secret.
+    /// Whether archives include the rows only when secrets are requested. The names of the rows are
+    /// not secret.
     pub secret: bool,
 }
 
-/// The rows of one service: named values that are committed like files. Each commit is in the log with
-/// who made it, what it replaces stays as long as the log does, and archives have both.
+/// The rows of one service: named values that are committed in the same way as files. The operation
+/// log records each commit and its author. Replaced values are kept as long as the log is, and
+/// archives contain both.
 ///
-/// The service decides who may change them, and what their values mean.
+/// The service decides who may change the rows and what their values mean.
 #[async_trait]
 pub trait ServiceRows: Send + Sync + 'static {
-    /// The row of a name.
+    /// Returns the row with this name.
     async fn get(&self, name: &str) -> Result<Option<Setting>>;
 
-    /// What the row of a name was at a revision.
+    /// Returns the row with this name as it was at revision `at`.
     ///
     /// # Errors
     ///
-    /// `NotFound` when history does not reach back to it.
+    /// `NotFound` if the history no longer reaches back to that revision.
     async fn get_at(&self, name: &str, at: Revision) -> Result<Option<Setting>>;
 
-    /// The next rows after a name, in order, up to `limit`; none after the last.
+    /// Returns up to `limit` rows after the name `after`, in order. The result is empty after the
+    /// last row.
     async fn list(&self, after: Option<&str>, limit: usize) -> Result<Vec<Setting>>;
 
-    /// Makes all changes durably, or none; also on a full disk, since rights are taken away so.
+    /// Applies all changes atomically and durably. This works even on a full disk, because such
+    /// commits are used to revoke rights.
     ///
     /// # Errors
     ///
-    /// `Conflict` when a row is not as expected, `InvalidArgument` for a name that is there twice or
-    /// that no row can have, `LimitExceeded` for more than [`ROW_CHANGES_MAX`].
+    /// `Conflict` if a row does not match its precondition, `InvalidArgument` for a duplicate or
+    /// invalid name, and `LimitExceeded` for more than [`ROW_CHANGES_MAX`] changes.
     async fn commit(&self, who: &Context, changes: &[RowChange]) -> Result<Revision>;
 
-    /// Makes rows of the settings whose names begin with `prefix`, named by the rest. Whenever it
-    /// stops, each is either a setting or a row.
+    /// Converts the settings whose names begin with `prefix` into rows, and removes the prefix from
+    /// their names. If the call is interrupted, each value is either a setting or a row.
     async fn adopt_settings(&self, prefix: &str) -> Result<()>;
 }
 
 /// A change of one row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RowChange {
-    /// Its name: 1 to [`ROW_NAME_BYTES_MAX`] bytes, none of them zero.
+    /// The name of the row: 1 to [`ROW_NAME_BYTES_MAX`] bytes, none of them zero.
     pub name: String,
-    /// Its new value; none to remove it.
+    /// The new value, or `None` to remove the row.
     pub value: Option<Bytes>,
-    /// What it must be before.
+    /// The precondition on the current value.
     pub expect: Expect,
 }

@@ -1,4 +1,4 @@
-//! Small values kept with the zone they belong to.
+//! The [`Settings`] trait, which stores small named values in a zone.
 
 use std::sync::Arc;
 
@@ -11,20 +11,21 @@ use crate::{Service, ServiceRows};
 /// A durable map of names to small values, in the zone's own metastore.
 #[async_trait]
 pub trait Settings: Send + Sync + 'static {
-    /// The value of a name.
+    /// Returns the setting with this name.
     async fn get(&self, name: &str) -> Result<Option<Setting>>;
 
-    /// Up to `limit` settings whose names begin with `prefix` and come after `after`.
+    /// Returns up to `limit` settings whose names begin with `prefix` and sort after `after`.
     async fn list(&self, prefix: &str, after: Option<&str>, limit: usize) -> Result<Vec<Setting>>;
 
-    /// Sets a name durably, or removes it when `value` is `None`.
+    /// Stores a setting durably, or removes it if `value` is `None`.
     ///
     /// # Errors
     ///
-    /// `Conflict` when the present value is not the one expected.
+    /// `Conflict` if the current value does not match `expect`.
     async fn put(&self, name: &str, value: Option<Bytes>, expect: Expect) -> Result<Revision>;
 
-    /// The rows of a service beside these settings, where there are such: a zone has them.
+    /// Returns the rows of a service in the same store. A zone supports service rows; other
+    /// implementations may return `None`.
     fn rows(&self, service: Service) -> Option<Arc<dyn ServiceRows>> {
         let _ = service;
         None
@@ -34,21 +35,21 @@ pub trait Settings: Send + Sync + 'static {
 /// One setting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Setting {
-    /// Its name.
+    /// The name of the setting.
     pub name: String,
-    /// Its value.
+    /// The value of the setting.
     pub value: Bytes,
-    /// The revision that wrote it.
+    /// The revision that wrote the value.
     pub revision: Revision,
 }
 
-/// What must hold for a put.
+/// The precondition of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expect {
-    /// Anything.
+    /// There is no precondition.
     Any,
-    /// No value yet.
+    /// The name must have no value.
     Absent,
-    /// The value this revision wrote.
+    /// The current value must have been written at this revision.
     Revision(Revision),
 }

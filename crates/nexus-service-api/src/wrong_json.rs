@@ -1,9 +1,10 @@
-//! What is wrong with JSON, in words of JSON: the parser speaks of types of this program.
+//! Rewords JSON parsing errors so that they name JSON types instead of Rust types.
 
 use std::fmt::Display;
 
-/// What the parser calls types, and what one sends for them. `u` stands for `u8` to `usize`, `i` and
-/// `f` likewise; after a space comes a name.
+/// The parser's names for types, and the JSON values that they correspond to. `u` stands for `u8`
+/// to `usize`, and `i` and `f` work in the same way. An entry that ends in a space is followed by a
+/// name.
 const TYPES: [(&str, &str); 11] = [
     ("struct ", "an object"),
     ("internally tagged enum ", "an object"),
@@ -18,7 +19,7 @@ const TYPES: [(&str, &str); 11] = [
     ("f", "a number"),
 ];
 
-/// The message of a parser, for who sent the JSON.
+/// Returns a parser's error message, reworded for the client that sent the JSON.
 #[must_use]
 pub fn in_words(error: &impl Display) -> String {
     let message = { error.to_string() }.replace("unknown variant", "unknown value");

@@ -1,24 +1,26 @@
-//! What the drivers of buckets have in common: keys lie below a prefix, and blobs are objects.
+//! Helpers that bucket drivers share: key prefixes, listings, and conversions between objects and
+//! blobs.
 
 use nexus_kernel::{Blob, Error, ObjectKey, ObjectMeta, ObjectPage, PutMode, PutOutcome, Result};
 
 use crate::{Changed, Condition, ExternalBlob, ExternalObject, KEY_BYTES_MAX, Listing};
 
-/// Checks that the key of any blob has room behind a prefix.
+/// Checks that a prefix leaves room for the longest possible blob key.
 ///
 /// # Errors
 ///
-/// `InvalidArgument` if not.
+/// `InvalidArgument` if the prefix is too long.
 pub fn check_blob_prefix(prefix: &str) -> Result<()> {
     if prefix.len() + ObjectKey::BYTES_MAX <= KEY_BYTES_MAX {
         return Ok(());
     }
     Err(Error::invalid(
-        "the prefix has more than 511 bytes; choose a shorter one",
+        "the prefix is longer than 511 bytes; choose a shorter one",
     ))
 }
 
-/// What the names of objects below a configured folder begin with: nothing, or the folder with its `/`.
+/// Returns the object key prefix for a configured folder: the folder followed by `/`, or an empty
+/// string for the top level.
 #[doc(hidden)]
 #[must_use]
 pub fn folder_prefix(folder: &str) -> String {
@@ -28,7 +30,7 @@ pub fn folder_prefix(folder: &str) -> String {
     }
 }
 
-/// Whether the host of a URL is this machine.
+/// Returns whether the host of a URL is this machine.
 #[doc(hidden)]
 #[must_use]
 pub fn is_loopback(host: &str) -> bool {
@@ -36,12 +38,13 @@ pub fn is_loopback(host: &str) -> bool {
     host == "localhost" || address.is_ok_and(|address| address.is_loopback())
 }
 
-/// Up to `limit` blobs after a key, of a store whose lists begin with that key, or before it. `page` is told
-/// where to go on, and how many names are of use.
+/// Lists up to `limit` blobs after the object key `after`, for a store whose listings start at or
+/// before that key. `page` receives the continuation token and the number of names that are still
+/// needed.
 ///
 /// # Errors
 ///
-/// Those of `page`.
+/// The errors of `page`.
 pub async fn list_blobs<F: Future<Output = Result<Listing>>>(
     after: Option<&ObjectKey>,
     limit: usize,
@@ -50,7 +53,8 @@ pub async fn list_blobs<F: Future<Output = Result<Listing>>>(
     let mut objects = Vec::new();
     let mut next = None;
     loop {
-        // One more tells whether there are more, and `after` is on the first page.
+        // Request two extra names: one to detect a further page, and one because the first page
+        // includes `after`.
         let listing = page(next, (limit - objects.len()).saturating_add(2)).await?;
         let blobs = listing.objects.iter().filter_map(ExternalObject::as_blob);
         objects.extend(blobs.filter(|blob| Some(&blob.key) > after));
@@ -64,7 +68,8 @@ pub async fn list_blobs<F: Future<Output = Result<Listing>>>(
 }
 
 impl Listing {
-    /// A page of what is below a prefix, with which the names of `folders` still begin.
+    /// Creates a page of the entries below `prefix`, and strips the prefix from the names in
+    /// `folders`.
     #[must_use]
     pub fn below(
         prefix: &str,
@@ -74,7 +79,8 @@ impl Listing {
     ) -> Self {
         let below = |name: String| name.strip_prefix(prefix).unwrap_or(&name).to_owned();
         Self {
-            // Some tools mark the folder of the prefix by an object of its name, which has no key here.
+            // Some tools mark a folder with an object of the same name, whose key is empty without
+            // the prefix.
             objects: objects.filter(|object| !object.key.is_empty()).collect(),
             folders: folders.into_iter().map(below).collect(),
             next,
@@ -83,7 +89,7 @@ impl Listing {
 }
 
 impl ExternalObject {
-    /// As the blob with this key.
+    /// Returns the object's metadata as that of the blob with this key.
     #[must_use]
     pub fn meta(&self, key: ObjectKey) -> ObjectMeta {
         ObjectMeta {
@@ -93,7 +99,8 @@ impl ExternalObject {
         }
     }
 
-    /// None if no blob can have its key: somebody else put it there.
+    /// Returns the object's metadata as that of a blob. Returns `None` if the key is not a valid
+    /// blob key, which means that another program stored the object.
     #[must_use]
     pub fn as_blob(&self) -> Option<ObjectMeta> {
         Some(self.meta(ObjectKey::new(self.key.as_str()).ok()?))
@@ -101,7 +108,7 @@ impl ExternalObject {
 }
 
 impl ExternalBlob {
-    /// As the blob with this key.
+    /// Converts the open object into the blob with this key.
     #[doc(hidden)]
     #[must_use]
     pub fn into_blob(self, key: &ObjectKey) -> Blob {
@@ -114,7 +121,8 @@ impl ExternalBlob {
 }
 
 impl Condition {
-    /// Whether it holds where the object has this etag, or where there is none.
+    /// Returns whether the condition holds for an object with this etag. `None` means that the
+    /// object does not exist.
     #[doc(hidden)]
     #[must_use]
     pub fn holds(&self, etag: Option<&str>) -> bool {
@@ -136,7 +144,8 @@ impl From<PutMode> for Condition {
 }
 
 impl Changed<ExternalObject> {
-    /// Of what a change made, or else what stood against it, in the terms of a driver.
+    /// Converts a driver's result, which holds either the new object or the existing object that
+    /// failed the condition.
     pub fn of<T>(change: Result<T, Option<T>>, object: impl FnOnce(T) -> ExternalObject) -> Self {
         match change {
             Ok(made) => Self::Made(object(made)),

@@ -1,4 +1,4 @@
-//! The store that forgets.
+//! The [`CacheStore`] trait: a best-effort cache with counters and publish/subscribe channels.
 
 use std::time::Duration;
 
@@ -6,49 +6,51 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 
-/// Most bytes in the name of an entry or of a channel.
+/// The maximum length in bytes of a cache key or a channel name.
 pub const CACHE_KEY_BYTES_MAX: usize = 512;
-/// Most bytes in a value or in a message.
+/// The maximum size in bytes of a value or a message.
 pub const CACHE_VALUE_BYTES_MAX: usize = 1 << 20;
 
-/// What is heard on a channel. Ends only with the store.
+/// The stream of messages from a channel. It ends only when the store is dropped.
 pub type Heard = BoxStream<'static, Bytes>;
 
-/// Entries that live for a while, and channels to call others awake: for what several nodes count
-/// together, and for copies of what is kept elsewhere.
+/// A store of expiring entries and notification channels. Nodes use it for shared counters and for
+/// copies of data that is stored elsewhere.
 ///
-/// **It forgets.** Any entry may be gone at any moment, and any message may go unheard. So whoever
-/// uses it gives the same answers without it, perhaps slower: the truth lies in the zone.
+/// **It is lossy.** Any entry can disappear at any time, and any message can be lost. Callers must
+/// produce the same results without it, although perhaps more slowly. The zone is the source of
+/// truth.
 ///
-/// That is why nothing here answers an error. A store that is away, full or read-only answers at
-/// once as if it had forgotten, counts that in a figure, and finds its way back by itself. No call
-/// waits longer than a fraction of a second.
+/// For that reason no method returns an error. A store that is unreachable, full or read-only
+/// responds at once as if it had lost the entry, counts the failure in a metric, and recovers by
+/// itself. No call waits longer than a fraction of a second.
 ///
-/// A change that got lost leaves the entry as it was. So **what is read may be old**, by as much as
-/// the time it was given to live: a right, for instance, is never read from here unless its revision
-/// is part of the key.
+/// A lost write leaves the previous entry in place, so **a value may be stale** for up to its time
+/// to live. For example, a permission is never read from the cache unless its revision is part of
+/// the cache key.
 ///
-/// A key or value that is longer than [`CACHE_KEY_BYTES_MAX`] or [`CACHE_VALUE_BYTES_MAX`] is
-/// forgotten at once. A time to live counts from the last change, in whole milliseconds, and is at
-/// least one.
+/// An entry whose key is longer than [`CACHE_KEY_BYTES_MAX`], or whose value is longer than
+/// [`CACHE_VALUE_BYTES_MAX`], is discarded at once. The time to live counts from the last change,
+/// in whole milliseconds, and is at least one millisecond.
 ///
 /// # Cancel safety
 ///
-/// A change whose future is dropped may or may not be made.
+/// If the future of a write is dropped, the write may or may not take effect.
 #[async_trait]
 pub trait CacheStore: Send + Sync + 'static {
-    /// The value of `key`, unless there is none or it is forgotten.
+    /// Returns the value of `key`, or `None` if the entry is absent or was lost.
     async fn get(&self, key: &str) -> Option<Bytes>;
 
-    /// Remembers `value` for up to `time_to_live`. Answers whether that is sure.
+    /// Stores `value` for up to `time_to_live`. Returns whether the write was confirmed.
     async fn set(&self, key: &str, value: Bytes, time_to_live: Duration) -> bool;
 
-    /// Forgets `key`. Answers whether that is sure.
+    /// Removes `key`. Returns whether the removal was confirmed.
     async fn delete(&self, key: &str) -> bool;
 
-    /// As [`set`](Self::set), if the value is `expected` at that moment; `None` expects that there is
-    /// none. Of several who expect the same, one is answered `true`; with `false`, nothing may have
-    /// happened or the change was made all the same. Since the store forgets, this is no lock.
+    /// Works like [`set`](Self::set) if the current value is `expected`, where `None` means no
+    /// value. Of several callers that expect the same value, one receives `true`. After `false`,
+    /// the write may or may not have taken effect. The store is lossy, so this cannot serve as a
+    /// lock.
     async fn compare_and_set(
         &self,
         key: &str,
@@ -57,26 +59,26 @@ pub trait CacheStore: Send + Sync + 'static {
         time_to_live: Duration,
     ) -> bool;
 
-    /// Adds to a counter, which begins at 0, and answers what it is then; `None` if that is not
-    /// known. Its value is its number in decimal. Nothing is added to what is no counter, nor past
-    /// `i64::MAX`.
+    /// Adds to a counter, which starts at 0, and returns its new value, or `None` if the value is
+    /// unknown. A counter is stored as a decimal number. The call changes nothing if the entry is
+    /// not a counter or the sum would exceed `i64::MAX`.
     async fn add(&self, key: &str, amount: u64, time_to_live: Duration) -> Option<u64>;
 
-    /// Tells all who listen on `channel`, on every node.
+    /// Sends a message to all subscribers of `channel`, on every node.
     async fn publish(&self, channel: &str, message: Bytes);
 
-    /// Listens on `channel` for what is published once this has returned. Who listens too slowly
-    /// misses messages.
+    /// Subscribes to the messages that are published on `channel` after this call returns. A slow
+    /// subscriber misses messages.
     async fn subscribe(&self, channel: &str) -> Heard;
 }
 
-/// Whether a store takes a key and a value of such lengths.
+/// Returns whether a key and a value are within the size limits of a cache store.
 #[must_use]
 pub fn cache_fits(key: &str, value: &[u8]) -> bool {
     key.len() <= CACHE_KEY_BYTES_MAX && value.len() <= CACHE_VALUE_BYTES_MAX
 }
 
-/// A time to live as stores keep it: from a millisecond to a year.
+/// Converts a time to live to milliseconds, clamped between one millisecond and one year.
 #[must_use]
 pub fn lifetime_ms(time_to_live: Duration) -> u64 {
     const YEAR_MS: u64 = 365 * 24 * 60 * 60 * 1000;

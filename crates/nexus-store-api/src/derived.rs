@@ -1,27 +1,30 @@
-//! The store of what was worked out of contents.
+//! The [`DerivedStore`] trait, which stores data that is computed from file contents.
 
 use async_trait::async_trait;
 use nexus_kernel::Result;
 
-/// Texts, indexes and vectors by the hash of the content they were made of. Losing one costs the time to make it again.
+/// Stores extracted texts, indexes and vectors under the hash of the content that they were
+/// computed from. A lost entry can be computed again.
 #[async_trait]
 pub trait DerivedStore: Send + Sync + 'static {
-    /// Whether anything was ever put in.
+    /// Returns whether anything has ever been stored.
     fn is_in_use(&self) -> bool;
 
-    /// What of this kind was made of a content.
+    /// Returns the data of this kind that was derived from a content.
     async fn get(&self, content: &str, kind: &str) -> Result<Option<Vec<u8>>>;
 
-    /// Keeps it.
+    /// Stores the data of this kind that was derived from a content.
     ///
     /// # Errors
     ///
     /// `LimitExceeded` when the disk is nearly full.
     async fn put(&self, content: &str, kind: &str, value: Vec<u8>) -> Result<()>;
 
-    /// The next contents of which something is kept, in order; none after the last.
+    /// Returns up to `limit` hashes of contents that have entries, in order, starting after
+    /// `after`. The result is empty after the last one.
     async fn contents(&self, after: &str, limit: usize) -> Result<Vec<String>>;
 
-    /// Removes all that was made of these contents, and leaves nothing of it in its files.
+    /// Removes all data derived from these contents, and leaves no trace of it in the store's
+    /// files.
     async fn erase(&self, contents: Vec<String>) -> Result<()>;
 }

@@ -1,4 +1,5 @@
-//! Stores that keep their own layout, and that other programs change, too.
+//! The [`ExternalStore`] trait: a bucket or folder that keeps its own layout and that other
+//! programs also change.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -6,62 +7,67 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use nexus_kernel::{ByteStream, Error, Kind, Result, Timestamp};
 
-/// Most bytes in the key of an object, as on S3 and GCS.
+/// The maximum length of an object key in bytes, as on S3 and GCS.
 pub const KEY_BYTES_MAX: usize = 1024;
 
-/// Checks the length of a key, the same way in every driver.
+/// Checks the length of an object key. Every driver uses this check.
 ///
 /// # Errors
 ///
-/// `InvalidArgument` when it is empty or longer than [`KEY_BYTES_MAX`].
+/// `InvalidArgument` if the key is empty or longer than [`KEY_BYTES_MAX`].
 pub fn check_key(key: &str) -> Result<()> {
     if (1..=KEY_BYTES_MAX).contains(&key.len()) {
         return Ok(());
     }
     Err(
-        Error::invalid("the key of an object has 1 to 1,024 bytes; choose another name")
+        Error::invalid("an object key must be 1 to 1,024 bytes long; choose another name")
             .with("bytes", key.len()),
     )
 }
 
-/// A bucket or a folder, or the part of one below a prefix, as its owners see it.
+/// A bucket or a folder, or the part of one below a prefix, in the layout that its other users see.
 ///
 /// # Contract
 ///
-/// * Keys are UTF-8 text of 1 to [`KEY_BYTES_MAX`] bytes that the store takes literally: `a//b`, `..`
-///   and control characters name objects like any other, and never reach outside the prefix. `/` parts
-///   folders. A folder on disk has only the names that its filesystem can hold, and its empty directories
-///   are folders, too, which a bucket does not have.
-/// * Others may change anything at any time. An etag stands for one content of one object: it is
-///   another after each change, and text without a meaning of its own.
-/// * An object becomes visible whole or not at all; a failed, cut short or cancelled put leaves what
-///   was there before.
-/// * A change is durable when it returns.
-/// * [`Condition`]s are checked by the store at the moment of the change where
-///   [`ExternalCapabilities`] says so, else just before.
+/// * Object keys are UTF-8 text of 1 to [`KEY_BYTES_MAX`] bytes, and the store takes them
+///   literally. `a//b`, `..` and control characters are ordinary keys and never refer to anything
+///   outside the prefix. `/` separates folders. A folder on disk supports only the names that its
+///   filesystem allows and, unlike a bucket, can contain empty folders.
+/// * Other programs may change anything at any time. An etag is an opaque string that identifies
+///   one content of one object, and it changes whenever the object does.
+/// * An object becomes visible completely or not at all. A failed, interrupted or cancelled put
+///   leaves the previous object in place.
+/// * A change is durable when the call returns.
+/// * A [`Condition`] is checked atomically with the change if [`ExternalCapabilities`] says so, and
+///   otherwise just before the change.
 ///
 /// # Errors
 ///
-/// An object that is not there, or went between two calls, is `NotFound`; a key that the store cannot
-/// hold and a range that begins beyond the end `InvalidArgument`; a refused credential
-/// `PermissionDenied`; a missing bucket `NotFound` with what to do; trouble on the way `Unavailable`,
-/// marked as unknown when a change may have been made. Each names the store, and none a credential.
+/// * `NotFound` if the object does not exist or was removed between two calls. A missing bucket is
+///   also `NotFound`, with advice on what to do.
+/// * `InvalidArgument` for a key that the store cannot hold, or a range that begins beyond the end.
+/// * `PermissionDenied` if the store rejects the credential.
+/// * `Unavailable` for network or I/O failures. The outcome is unknown if a change may have been
+///   applied.
+///
+/// Every error names the store, and no error contains a credential.
 #[async_trait]
 pub trait ExternalStore: Send + Sync + 'static {
-    /// Where it is, for people: `s3://bucket/prefix`. Holds no credential.
+    /// Returns the URL of the store for display, such as `s3://bucket/prefix`. It contains no
+    /// credential.
     fn address(&self) -> &str;
 
-    /// What this store can do.
+    /// Returns the optional features and the limits of this store.
     fn capabilities(&self) -> ExternalCapabilities;
 
-    /// One page of a folder, or of all that is below it.
+    /// Returns one page of the entries of a folder, or of everything below it.
     async fn list(&self, ask: &ListRequest) -> Result<Listing>;
 
-    /// What is known of an object without opening it; none if there is none.
+    /// Returns the metadata of an object without opening it, or `None` if it does not exist.
     async fn head(&self, key: &str) -> Result<Option<ExternalObject>>;
 
-    /// Opens an object, whole or a range of it, which is cut at its end. With an `etag` it is
-    /// `Conflict` if the object has another by now.
+    /// Opens an object, or a range of it, for reading. A range is truncated at the end of the
+    /// object. If `etag` is given and no longer matches, the call fails with `Conflict`.
     async fn get(
         &self,
         key: &str,
@@ -77,7 +83,7 @@ pub trait ExternalStore: Send + Sync + 'static {
         condition: &Condition,
     ) -> Result<Changed<ExternalObject>>;
 
-    /// Removes an object; says whether there was one.
+    /// Removes an object and returns whether it existed.
     async fn delete(&self, key: &str, condition: &Condition) -> Result<Changed<bool>>;
 
     /// Copies an object inside the store.
@@ -88,8 +94,8 @@ pub trait ExternalStore: Send + Sync + 'static {
         condition: &Condition,
     ) -> Result<Changed<ExternalObject>>;
 
-    /// As [`put`](Self::put), of a file that comes from the key `like`. If that object is still there, the new one
-    /// gets what the store keeps beside its bytes: type, metadata, encryption.
+    /// Works like [`put`](Self::put), for a file that originates from the object `like`. If that
+    /// object still exists, the new object inherits its content type, metadata and encryption.
     async fn put_like(
         &self,
         key: &str,
@@ -101,23 +107,24 @@ pub trait ExternalStore: Send + Sync + 'static {
         self.put(key, body, condition).await
     }
 
-    /// Whether there is a folder with this key, which has no slash at its end.
+    /// Returns whether a folder with this key exists. The key has no trailing slash.
     async fn has_folder(&self, key: &str) -> Result<bool> {
         Ok(first_in_folder(self, key).await?.is_some())
     }
 
-    /// Whether a folder can be there with nothing in it, as on a disk.
+    /// Returns whether the store supports empty folders, as a disk does.
     fn has_empty_folders(&self) -> bool {
         false
     }
 
-    /// Makes a folder with nothing in it. In a bucket that is nothing: a folder is there as long as
-    /// something is in it.
+    /// Creates an empty folder. In a bucket this does nothing, because a folder exists only while
+    /// it contains an object.
     async fn make_folder(&self, _key: &str) -> Result<()> {
         Ok(())
     }
 
-    /// Makes a folder that others see although it stays empty: in a bucket, the marker object `key/`.
+    /// Creates a folder that other programs can see even while it is empty. In a bucket this
+    /// creates the marker object `key/`.
     async fn mark_folder(&self, key: &str) -> Result<()> {
         if self.has_empty_folders() {
             return self.make_folder(key).await;
@@ -126,10 +133,10 @@ pub trait ExternalStore: Send + Sync + 'static {
         self.put(&marker, empty, &Condition::Absent).await.map(drop)
     }
 
-    /// Removes a folder with nothing in it. In a bucket that removes its markers: the objects `key/` and `key`,
-    /// if they are empty.
+    /// Removes an empty folder. In a bucket this removes the marker objects `key/` and `key`, if
+    /// they are empty.
     async fn remove_folder(&self, key: &str) -> Result<()> {
-        // `InvalidArgument`: the store holds no object of such a name.
+        // `InvalidArgument` means that the store cannot hold an object with this name.
         let removed = async {
             let (marker, first) = (format!("{key}/"), first_in_folder(self, key).await?);
             match first.is_some_and(|first| first.key == marker && first.size > 0) {
@@ -152,7 +159,8 @@ pub trait ExternalStore: Send + Sync + 'static {
     }
 }
 
-/// A page may be empty although more follows.
+/// Returns the first object below a folder. It loops because a page can be empty although more
+/// follow.
 async fn first_in_folder<S: ExternalStore + ?Sized>(
     store: &S,
     key: &str,
@@ -172,84 +180,86 @@ async fn first_in_folder<S: ExternalStore + ?Sized>(
     }
 }
 
-/// Opens external stores by their addresses.
+/// Opens external stores by URL.
 #[async_trait]
 pub trait OpenExternal: Send + Sync + 'static {
-    /// Checks an address without going there.
+    /// Validates a URL without contacting the store.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for an address that leads nowhere or holds a credential, `Unsupported` for a
-    /// kind of store that this build does not know, `PermissionDenied` for one that may not be mounted.
+    /// `InvalidArgument` if the URL is invalid or contains a credential, `Unsupported` if this
+    /// build does not support the kind of store, and `PermissionDenied` if attaching the store is
+    /// not allowed.
     fn check(&self, address: &str) -> Result<()>;
 
-    /// Opens one; to be written to, if `writable`.
+    /// Opens a store, with write access if `writable` is true.
     ///
     /// # Errors
     ///
-    /// As [`check`](Self::check); those of [`ExternalStore`].
+    /// The errors of [`check`](Self::check) and of [`ExternalStore`].
     async fn open(&self, address: &str, writable: bool) -> Result<Arc<dyn ExternalStore>>;
 }
 
-/// What a store can do beyond the contract.
+/// The optional features and the limits of an external store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ExternalCapabilities {
-    /// Puts check their condition at the moment of the change.
+    /// Whether a put checks its condition atomically.
     pub conditional_put: bool,
-    /// So do deletes.
+    /// Whether a delete checks its condition atomically.
     pub conditional_delete: bool,
-    /// `copy` happens inside the store, without the bytes passing through this process.
+    /// Whether `copy` runs inside the store, without passing the bytes through this process.
     pub server_side_copy: bool,
-    /// Largest object, in bytes.
+    /// The maximum size of an object in bytes.
     pub object_bytes_max: u64,
 }
 
-/// What has to be true of an object for a change to be made.
+/// The precondition of a change to an object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Condition {
-    /// Nothing.
+    /// There is no precondition.
     #[default]
     None,
-    /// There is none.
+    /// The object must not exist.
     Absent,
-    /// It has this etag.
+    /// The object must have this etag.
     Etag(String),
 }
 
-/// What came of a change.
+/// The result of a conditional change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Changed<T> {
-    /// It was made.
+    /// The change was applied.
     Made(T),
-    /// The condition did not hold, so nothing was changed. This is there instead.
+    /// The condition failed, so nothing changed. The value is the current object, if there is one.
     Refused(Option<ExternalObject>),
 }
 
-/// What is known of an object.
+/// The metadata of an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExternalObject {
-    /// Its name below the prefix.
+    /// The object key, relative to the store's prefix.
     pub key: String,
-    /// Its length in bytes.
+    /// The size in bytes.
     pub size: u64,
-    /// When it was last changed, by the store's clock.
+    /// The time of the last change, by the store's clock.
     pub modified: Timestamp,
-    /// Which content it has.
+    /// The store's identifier for the current content.
     pub etag: String,
 }
 
 impl ExternalObject {
-    /// The bytes that `range` selects of this object: all of them without a range, else the range cut
-    /// at the object's end.
+    /// Returns `range` truncated at the end of the object, or the object's full range if `range` is
+    /// `None`.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` when the range begins beyond the end or runs backwards.
+    /// `InvalidArgument` if the range starts after the end of the object or after its own end.
     pub fn select(&self, range: Option<Range<u64>>) -> Result<Range<u64>> {
         let range = range.unwrap_or(0..self.size);
         if range.start > self.size || range.start > range.end {
             return Err(Error::invalid(
-                "ask for a range that begins inside the object and runs forward",
+                "invalid range; it must start inside the object and must not end before \
+                 it starts",
             )
             .with("key", self.key.escape_debug())
             .with("range", format_args!("{}..{}", range.start, range.end))
@@ -261,35 +271,36 @@ impl ExternalObject {
 
 /// An open object.
 pub struct ExternalBlob {
-    /// Facts of the whole object.
+    /// The metadata of the whole object.
     pub object: ExternalObject,
-    /// Which bytes `body` carries.
+    /// The byte range that `body` contains.
     pub range: Range<u64>,
     /// The bytes.
     pub body: ByteStream,
 }
 
-/// What to list.
+/// A request for one page of a listing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ListRequest {
-    /// Only keys that begin with this: empty, or the name of a folder with the `/` at its end.
+    /// The prefix of the keys to list: either empty, or a folder name with a trailing `/`.
     pub prefix: String,
-    /// Also what is in the folders below, instead of their names.
+    /// Whether to list the objects in subfolders instead of the names of the subfolders.
     pub recursive: bool,
-    /// Where to go on: [`Listing::next`] of the page before.
+    /// The continuation token: [`Listing::next`] of the previous page.
     pub page: Option<String>,
-    /// Most names in the answer; 0 is as many as the store gives at once.
+    /// The maximum number of names to return. 0 selects the store's own page size.
     pub limit: usize,
 }
 
-/// One page of a list.
+/// One page of a listing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Listing {
-    /// Objects, in the order of their keys.
+    /// The objects, in key order.
     pub objects: Vec<ExternalObject>,
-    /// Folders by their whole names below the store's prefix, in order, each with the `/` at its end. An
-    /// object may have the same name without it.
+    /// The full names of the folders relative to the store's prefix, in order, each with a trailing
+    /// `/`. An object may have the same name without the slash.
     pub folders: Vec<String>,
-    /// Where the next page begins; none after the last. A page may be empty and not the last.
+    /// The continuation token, or `None` on the last page. A page can be empty although more
+    /// follow.
     pub next: Option<String>,
 }

@@ -1,12 +1,16 @@
-//! Contracts of the stores beside the zone. This crate is meant for users who embed Nexus or write a driver.
+//! The interfaces of the auxiliary stores that a zone can use, and helpers for their drivers. This
+//! crate is meant for users who embed Nexus or write a driver.
 //!
-//! * [`ExternalStore`]: a bucket or a folder that others use, too, mounted in its own layout.
-//! * [`RecordStore`]: [tables] about a zone for questions in SQL, made from a [`RecordSource`].
-//! * [`CacheStore`]: what may be forgotten: counters, copies, wake-ups.
-//! * [`DerivedStore`]: texts, indexes and vectors that were worked out of contents.
-//! * [`Listeners`] and [`Turns`]: for drivers; the latter so that changes of one object arrive in the order they were made.
-//! * [`Attempts`] and [`Progress`]: for drivers; timeouts that measure time without progress.
-//! * [`list_blobs`] and [`check_blob_prefix`]: for drivers that keep blobs in a bucket.
+//! * [`ExternalStore`] is a bucket or folder that other programs also use, attached in its own
+//!   layout.
+//! * [`RecordStore`] holds SQL [tables] that describe a zone, filled from a [`RecordSource`].
+//! * [`CacheStore`] holds data that may be lost: counters, cached copies and notifications.
+//! * [`DerivedStore`] holds texts, indexes and vectors that are computed from file contents.
+//! * [`Listeners`] delivers a cache driver's messages to local subscribers.
+//! * [`KeyLocks`] lets a driver send the changes to one object in the order in which they were
+//!   made.
+//! * [`Attempts`] and [`Progress`] give drivers timeouts that measure time without progress.
+//! * [`list_blobs`] and [`check_blob_prefix`] help drivers that keep blobs in a bucket.
 #![deny(missing_docs)]
 
 mod buckets;

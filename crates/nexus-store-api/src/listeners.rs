@@ -1,4 +1,4 @@
-//! Who listens to which channel in this process.
+//! The subscribers of cache channels in this process.
 
 use std::collections::HashMap;
 
@@ -9,15 +9,16 @@ use tokio::sync::broadcast::{self, error::RecvError};
 
 use crate::Heard;
 
-/// Messages that a slow listener may be behind before it misses some.
+/// The number of messages that a slow subscriber can fall behind before it misses some.
 const BEHIND_MAX: usize = 256;
 
-/// For drivers of a [`CacheStore`](crate::CacheStore): hands each message to all who listen here.
+/// Delivers each message to all subscribers in this process. It is a helper for
+/// [`CacheStore`](crate::CacheStore) drivers.
 #[derive(Default)]
 pub struct Listeners(Mutex<HashMap<String, broadcast::Sender<Bytes>>>);
 
 impl Listeners {
-    /// One more, who hears what is told from now on.
+    /// Adds a subscriber, which receives the messages that are sent to `channel` from now on.
     pub fn add(&self, channel: &str) -> Heard {
         let mut channels = self.0.lock();
         channels.retain(|_, listeners| listeners.receiver_count() > 0);
@@ -26,15 +27,15 @@ impl Listeners {
         stream::unfold(sender.subscribe(), next).boxed()
     }
 
-    /// Tells all who listen on `channel`.
+    /// Sends a message to all subscribers of `channel`.
     pub fn tell(&self, channel: &str, message: Bytes) {
         if let Some(listeners) = self.0.lock().get(channel) {
-            // Fails if nobody listens any more.
+            // Sending fails only if no subscriber is left.
             let _ = listeners.send(message);
         }
     }
 
-    /// The channels that somebody listens on.
+    /// Returns the channels that have subscribers.
     #[must_use]
     pub fn channels(&self) -> Vec<String> {
         let channels = self.0.lock();
@@ -43,7 +44,7 @@ impl Listeners {
     }
 }
 
-/// Passes over what was missed.
+/// Returns the next message, skipping any that the subscriber missed.
 async fn next(
     mut receiver: broadcast::Receiver<Bytes>,
 ) -> Option<(Bytes, broadcast::Receiver<Bytes>)> {

@@ -1,4 +1,4 @@
-//! What a node needs from a driver besides its store: metrics, and an orderly close.
+//! The management interface of a driver, through which a node reads its metrics and closes it.
 
 use std::sync::Arc;
 
@@ -8,35 +8,35 @@ use nexus_kernel::Result;
 /// A store or service that a node monitors and closes.
 #[async_trait]
 pub trait Managed: Send + Sync + 'static {
-    /// Its current metrics.
+    /// Returns the current metrics.
     fn metrics(&self) -> Vec<Metric>;
 
-    /// Whether it still moves contents from one store to another.
+    /// Returns whether the driver is still migrating contents from one store to another.
     fn is_moving(&self) -> bool {
         false
     }
 
-    /// Fails if it is a bucket prefix that another node has taken over.
+    /// Fails if the store is a bucket prefix that another node has taken over.
     async fn check_owner(&self) -> Result<()> {
         Ok(())
     }
 
-    /// The same, but it asks the bucket only if the last check failed.
+    /// Works like `check_owner`, but contacts the bucket only if the last check failed.
     async fn check_not_superseded(&self) -> Result<()> {
         Ok(())
     }
 
-    /// Whether it is a bucket prefix, which another node could take over.
+    /// Returns whether the store is a bucket prefix, which another node could take over.
     fn is_bucket(&self) -> bool {
         false
     }
 
-    /// If it is a bucket, waits until that has every content.
+    /// If the store is a bucket, waits until every content has been uploaded to it.
     async fn upload_all(&self) -> Result<()> {
         Ok(())
     }
 
-    /// Makes everything durable and lets go of its files.
+    /// Makes everything durable and closes the driver's files.
     async fn close(self: Arc<Self>) -> Result<()>;
 }
 
@@ -51,7 +51,7 @@ pub enum MetricValue {
     Now(u64),
 }
 
-/// Makes a list of [`Metric`]s from rows like `"name" = Total(value), "Description";`.
+/// Creates a list of [`Metric`]s from lines like `"name" = Total(value), "Description";`.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! metrics {

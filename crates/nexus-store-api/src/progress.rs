@@ -1,7 +1,7 @@
 //! Timeouts that measure time without progress, so that a slow transfer is not mistaken for a dead one.
 //!
-//! The code that moves the bytes sits below an SDK, and the code that waits sits above `ObjectStore`. Neither
-//! interface carries progress, so it travels in a task-local variable.
+//! The code that transfers the bytes is below an SDK, and the code that waits is above
+//! `ObjectStore`. Neither interface reports progress, so a task-local variable carries it.
 
 use std::convert::Infallible;
 use std::pin::pin;
@@ -13,19 +13,19 @@ use futures::{Stream, stream};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
-/// A request body goes to the connection in pieces of at most this size.
+/// A request body is passed to the connection in pieces of at most this size.
 const PIECE_BYTES: usize = 64 << 10;
 /// Only the first attempts of a request count as progress. Otherwise a server that reads each body and then
 /// fails would be retried for ever.
 const COUNTED_ATTEMPTS: u32 = 3;
-/// The longest wait for send buffers to drain, as a multiple of the allowed silence.
+/// The longest wait for send buffers to drain, as a multiple of the idle timeout.
 const DRAIN_MAX: u32 = 3;
 
 tokio::task_local! {
     static CURRENT: Progress;
 }
 
-/// Records when bytes last moved. Clones share the record.
+/// Records when bytes were last transferred. Clones share the record.
 #[derive(Clone, Debug, Default)]
 pub struct Progress {
     last: Arc<Mutex<Option<Instant>>>,
@@ -33,7 +33,8 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// The record of the enclosing [`watch`](Self::watch). Outside of one, a record that nobody reads.
+    /// Returns the record of the enclosing [`watch`](Self::watch) call. Outside such a call,
+    /// returns an unused record.
     #[must_use]
     pub fn current() -> Self {
         CURRENT.try_with(Self::clone).unwrap_or_default()
@@ -44,7 +45,7 @@ impl Progress {
         CURRENT.scope(self.clone(), work)
     }
 
-    /// Records that bytes have just moved.
+    /// Records that bytes have just been transferred.
     pub fn moved(&self) {
         *self.last.lock() = Some(Instant::now());
         if let Some(outer) = &self.outer {
@@ -52,8 +53,8 @@ impl Progress {
         }
     }
 
-    /// A request body that records progress whenever the connection takes more of it. The first piece does not
-    /// count, because even a dead connection takes that.
+    /// Returns a request body that records progress whenever the connection accepts more of it. The
+    /// first piece does not count, because even a dead connection accepts it.
     pub fn body(
         self,
         parts: Vec<Bytes>,
@@ -73,7 +74,7 @@ impl Progress {
         }))
     }
 
-    /// Waits for `work`. Returns `None` once nothing has moved for `silence`.
+    /// Waits for `work`. Returns `None` if there is no progress for the duration `silence`.
     pub async fn timeout<F: Future>(&self, silence: Duration, work: F) -> Option<F::Output> {
         let began = Instant::now();
         let since = || self.last().map_or(began, |last| last.max(began));
@@ -96,7 +97,8 @@ async fn while_time_is_left<F: Future>(left: impl Fn() -> Duration, work: F) -> 
     }
 }
 
-/// The attempts of one request. Time during which bytes move is not charged to its deadline.
+/// Tracks the attempts of one request. Time spent transferring bytes does not count towards its
+/// deadline.
 #[derive(Debug)]
 pub struct Attempts {
     began: Instant,
@@ -106,7 +108,8 @@ pub struct Attempts {
 }
 
 impl Attempts {
-    /// An attempt ends after `silence` without progress, and the request after `deadline` without progress.
+    /// Creates a tracker. An attempt times out after `silence` without progress, and the whole
+    /// request after `deadline` without progress.
     #[must_use]
     pub fn new(deadline: Duration, silence: Duration) -> Self {
         let began = Instant::now();
@@ -118,7 +121,7 @@ impl Attempts {
         }
     }
 
-    /// No attempt should begin after this time.
+    /// Returns the time after which no new attempt should start.
     #[must_use]
     pub fn until(&self) -> Instant {
         self.until
@@ -147,8 +150,9 @@ impl Attempts {
         answer
     }
 
-    /// Megabytes can wait in send buffers, where their progress is invisible. They get as much time again as
-    /// the request has taken so far: next to nothing on a fast line, and more with each attempt on a slow one.
+    /// Returns the extra time allowed for send buffers to drain. They can hold megabytes whose
+    /// progress is invisible. The allowance is the time that the request has taken so far, so it is
+    /// tiny on a fast link and grows with each attempt on a slow one.
     fn drain(&self, so_far: Duration) -> Duration {
         so_far.min(self.silence * DRAIN_MAX)
     }
@@ -160,7 +164,7 @@ pub async fn to_its_end<T: Send + 'static>(work: impl Future<Output = T> + Send 
         Ok(made) => made,
         Err(ended) => match ended.try_into_panic() {
             Ok(panic) => std::panic::resume_unwind(panic),
-            // The runtime is shutting down, and the caller with it.
+            // The runtime is shutting down, so the caller is about to be dropped too.
             Err(_) => std::future::pending().await,
         },
     }

@@ -1,4 +1,4 @@
-//! The store that answers questions.
+//! The [`RecordStore`] trait: a SQL database that holds a queryable copy of a zone's metadata.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -11,54 +11,57 @@ pub mod tables;
 
 use tables::Table;
 
-/// [Tables](tables) about one zone, for questions in SQL.
+/// A database of [tables](tables) that describe one zone and can be queried in SQL.
 ///
-/// **It is a projection.** The truth lies in the zone: a [`RecordSource`] makes all rows anew, so
-/// losing the database loses nothing. A store is made without reaching its database, and finds its way
-/// back after every failure.
+/// **The tables are a projection.** The zone is the source of truth, and a [`RecordSource`] can
+/// rebuild every row, so losing the database loses no data. A store is created without connecting
+/// to its database, and reconnects after every failure.
 #[async_trait]
 pub trait RecordStore: Send + Sync + 'static {
-    /// Whose SQL it speaks: `sqlite`, `postgresql`.
+    /// Returns the SQL dialect: `sqlite` or `postgresql`.
     fn dialect(&self) -> &'static str;
 
-    /// Makes or migrates the tables, and takes the lease to write them, unless another node has it.
-    /// Whoever has it calls this or [`apply`](Self::apply) at least every [`CLAIM_EVERY`].
+    /// Creates or migrates the tables and acquires the lease to write them, unless another node
+    /// holds it. The holder must call this method or [`apply`](Self::apply) at least every
+    /// [`CLAIM_EVERY`].
     ///
     /// # Errors
     ///
-    /// `Unavailable` while the database is away, `PermissionDenied` without the rights to write it,
-    /// `LimitExceeded` when it is full, `Unsupported` for tables of a newer version.
+    /// `Unavailable` if the database is unreachable, `PermissionDenied` without write access,
+    /// `LimitExceeded` if the database is full, and `Unsupported` if a newer version created the
+    /// tables.
     async fn claim(&self) -> Result<Claim>;
 
-    /// Makes all edits and moves the mark, in one transaction.
+    /// Applies all edits and advances the mark, in one transaction.
     ///
     /// # Errors
     ///
-    /// `Conflict` when the tables are not at `from`, or another has taken the lease: so no update is
-    /// applied twice. The first error among the edits; as [`claim`](Self::claim).
+    /// `Conflict` if the tables are not at `from` or another node has taken the lease, so no update
+    /// is applied twice. Also the first error in the stream of edits, and the errors of
+    /// [`claim`](Self::claim).
     async fn apply(&self, from: Option<Mark>, update: Update) -> Result<()>;
 
-    /// Answers one statement, which the database lets read the tables and do nothing else.
+    /// Runs one statement. The database allows it only to read the tables.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for SQL that is wrong or does more than read, `LimitExceeded` when it takes too
-    /// long, `Unavailable` while the database is away.
+    /// `InvalidArgument` if the SQL is invalid or not read-only, `LimitExceeded` if it takes too
+    /// long, and `Unavailable` if the database is unreachable.
     async fn query(&self, sql: &str, limits: QueryLimits) -> Result<Rows>;
 
-    /// Says what would keep it from working, and changes nothing.
+    /// Checks that the store can work, without changing anything.
     ///
     /// # Errors
     ///
-    /// As [`claim`](Self::claim).
+    /// The errors of [`claim`](Self::claim).
     async fn check(&self) -> Result<()>;
 
-    /// Removes from the database's files what they still hold of deleted rows. Returns a sentence for each place where
-    /// such data may remain.
+    /// Erases the remains of deleted rows from the database's files. Returns one sentence for each
+    /// place where such data may remain.
     ///
     /// # Errors
     ///
-    /// As [`claim`](Self::claim).
+    /// The errors of [`claim`](Self::claim).
     async fn scrub(&self) -> Result<Vec<String>> {
         Ok(vec![format!(
             "the {} database of the SQL tables may keep deleted rows",
@@ -66,104 +69,105 @@ pub trait RecordStore: Send + Sync + 'static {
         )])
     }
 
-    /// Gives the lease back, if the database can be reached; else it runs out.
+    /// Releases the lease. If the database is unreachable, the lease expires instead.
     async fn release(&self);
 
-    /// As [`release`](Self::release), and lets go of the database.
+    /// Releases the lease, like [`release`](Self::release), and closes the database.
     async fn close(&self);
 }
 
 /// How often the holder of a lease renews it.
 pub const CLAIM_EVERY: Duration = Duration::from_secs(2);
 
-/// A zone as rows of the [tables].
+/// Converts a zone into rows of the [tables].
 #[async_trait]
 pub trait RecordSource: Send + Sync + 'static {
-    /// The newest revision, once that is later than `after`.
+    /// Waits for a revision later than `after`, and returns the newest revision.
     async fn changed(&self, after: Revision) -> Result<Revision>;
 
-    /// What tables at this mark are to the zone.
+    /// Returns how tables at this mark relate to the zone.
     async fn fit(&self, mark: Mark) -> Result<Fit>;
 
-    /// What brings tables further that [follow](Fit::Follows) the zone; without a mark, what makes them
-    /// anew.
+    /// Returns the update that advances tables that [follow](Fit::Follows) the zone. Without a
+    /// mark, returns an update that rebuilds them.
     async fn update(&self, after: Option<Mark>) -> Result<Update>;
 }
 
-/// What a store found when it asked for the lease.
+/// The result of an attempt to acquire the lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Claim {
-    /// Whether this store may write.
+    /// Whether this store holds the lease and may write.
     pub is_ours: bool,
-    /// How far the tables are; none before their first update.
+    /// The position of the tables, or `None` before their first update.
     pub mark: Option<Mark>,
 }
 
-/// How far tables have come, and in which history.
+/// A checkpoint that records which zone's history the tables reflect, and up to which revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Mark {
-    /// When the zone was made, which tells it from others.
+    /// The creation time of the zone, which distinguishes it from other zones.
     pub zone: Timestamp,
     /// Every commit up to this one is in the tables.
     pub revision: Revision,
-    /// The newest operation that rows may show, and its time. A zone that lacks it has gone back.
+    /// The revision and time of the newest operation that the rows may reflect. If the zone lacks
+    /// this operation, it has been rolled back.
     pub witness: (Revision, Timestamp),
 }
 
-/// What tables are to a zone.
+/// How a set of tables relates to a zone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fit {
-    /// Its log leads from them to today.
+    /// The zone's log can bring the tables up to date.
     Follows,
-    /// They show what the zone has lost in a crash or by a restore, or its log does not reach back to
-    /// them.
+    /// The tables contain changes that the zone lost in a crash or a restore, or the log no longer
+    /// reaches back to their position.
     Astray,
-    /// They are of another zone.
+    /// The tables belong to another zone.
     Foreign,
 }
 
-/// What one transaction does to the tables.
+/// The changes that one transaction makes to the tables.
 pub struct Update {
-    /// In order, each of a bounded size.
+    /// The edits, in order. Each has a bounded size.
     pub edits: BoxStream<'static, Result<Edit>>,
-    /// Where they lead.
+    /// The position of the tables after the edits.
     pub mark: Mark,
 }
 
-/// A change of a table. Rows are found by its first column.
+/// A change to a table. Rows are selected by the table's first column.
 #[derive(Clone, Debug)]
 pub enum Edit {
     /// Removes all rows.
     Clear(&'static Table),
     /// Removes the rows with one of these values.
     Delete(&'static Table, Vec<Cell>),
-    /// Removes the rows in a range; texts are in the order of their bytes.
+    /// Removes the rows in a range. Text is compared in byte order.
     DeleteRange(&'static Table, Range<Cell>),
     /// Adds rows, each with a cell for every column.
     Insert(&'static Table, Vec<Vec<Cell>>),
 }
 
-/// How the rows that a service keeps in the zone make a table. Secret ones make none.
+/// The mapping from a service's rows in the zone to a table. Secret rows are never mapped.
 #[derive(Clone, Copy, Debug)]
 pub struct ServiceTable {
-    /// Whose.
+    /// The name of the service.
     pub service: &'static str,
-    /// Its first column has the name of the row.
+    /// The table. Its first column holds the name of the service row.
     pub table: &'static Table,
-    /// The cells for a name, its value and the commit that wrote it; none to leave it out.
+    /// Returns the cells for a row's name, value and revision, or `None` to omit the row.
     pub cells: fn(&str, &[u8], Revision) -> Option<Vec<Cell>>,
 }
 
 /// A value in a row.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Cell {
-    /// None.
+    /// SQL `NULL`.
     Null,
-    /// A whole number; also 1 for true and 0 for false.
+    /// An integer. Booleans are 1 for true and 0 for false.
     Integer(i64),
-    /// Another number.
+    /// A floating-point number.
     Real(f64),
-    /// Text. A time is `2026-01-31 12:00:00.000000`, in UTC.
+    /// Text. Times have the form `2026-01-31 12:00:00.000000`, in UTC.
     Text(String),
 }
 
@@ -203,24 +207,24 @@ impl<T: Into<Self>> From<Option<T>> for Cell {
     }
 }
 
-/// What a question may take.
+/// The resource limits of a query.
 #[derive(Clone, Copy, Debug)]
 pub struct QueryLimits {
-    /// Most rows of the answer.
+    /// The maximum number of rows in the result.
     pub rows: usize,
-    /// Most bytes in them.
+    /// The maximum size of the result in bytes.
     pub bytes: usize,
-    /// Longest time.
+    /// The maximum execution time.
     pub time: Duration,
 }
 
-/// An answer.
+/// The result of a query.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Rows {
     /// The names of the columns.
     pub columns: Vec<String>,
     /// The rows.
     pub rows: Vec<Vec<Cell>>,
-    /// Whether there were more than the limits allow.
+    /// Whether the limits caused rows to be omitted.
     pub truncated: bool,
 }

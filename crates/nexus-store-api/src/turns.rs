@@ -1,7 +1,8 @@
-//! One change of a name at a time.
+//! Per-key locks, which let a driver send one change of an object at a time.
 //!
-//! A caller may give up while its request is on the way. The request then ends by itself, and the next
-//! change of the same name waits for that, so that the two arrive in the order they were made.
+//! A caller may be cancelled while its request is in flight. The request then finishes in the
+//! background, and the next change of the same object waits for it, so the two changes arrive in
+//! the order in which they were made.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,11 +11,11 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
-/// Whose turn it is, by name.
+/// A set of exclusive locks, one for each object key.
 #[derive(Clone, Default)]
 pub struct Turns(Arc<Mutex<HashMap<String, Arc<AsyncMutex<()>>>>>);
 
-/// The right to change an object, until it is dropped.
+/// Exclusive access to one object key, which is released on drop.
 pub struct Turn {
     turns: Turns,
     name: String,
@@ -22,7 +23,7 @@ pub struct Turn {
 }
 
 impl Turns {
-    /// Waits until nobody else changes this name.
+    /// Waits for exclusive access to `name`.
     pub async fn take(&self, name: &str) -> Turn {
         let lock = self.0.lock().entry(name.to_owned()).or_default().clone();
         let mut turn = Turn {
@@ -34,7 +35,8 @@ impl Turns {
         turn
     }
 
-    /// Makes a change in its turn. Once begun it finishes, even if the caller gives up.
+    /// Runs a change while holding the lock for `name`. Once started, the change finishes even if
+    /// the caller is cancelled.
     #[doc(hidden)]
     pub async fn run<T: Send + 'static>(&self, name: &str, change: BoxFuture<'static, T>) -> T {
         let turn = self.take(name).await;
@@ -51,7 +53,8 @@ impl Drop for Turn {
     fn drop(&mut self) {
         self.held = None;
         let mut turns = self.turns.0.lock();
-        // Locks are only shared out under this lock, so the last one here is the last of all.
+        // References to a lock are cloned only under the map's mutex, so a count of 1 means that
+        // the lock is unused.
         if let Some(lock) = turns.get(&self.name)
             && Arc::strong_count(lock) == 1
         {

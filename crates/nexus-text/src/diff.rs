@@ -1,6 +1,7 @@
-//! Where two sequences of lines or words differ, by Myers' algorithm.
+//! Computes the differences between two sequences of lines or words with Myers' algorithm.
 //!
-//! The time grows with the length times the number of differences, so callers bound their input.
+//! The running time is proportional to the length times the number of differences, so callers must
+//! bound their input.
 
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
@@ -9,27 +10,30 @@ use diffy::{DiffOptions, HunkRange};
 
 use crate::lines::steps_to_compare;
 
-/// From this many tokens on, those that only one side has are set aside before the comparison, as git does.
-/// That makes unrelated texts cheap. Short inputs stay whole, which aligns repeated tokens better.
+/// For inputs with at least this many tokens, tokens that occur on only one side are removed before
+/// the comparison, as in git. This makes unrelated texts cheap to compare. Shorter inputs are not
+/// filtered, which aligns repeated tokens better.
 const FILTER_FROM: usize = 1024;
-/// If more of the remaining tokens differ than this, the search for the fewest changes takes too long.
+/// If more than this many of the remaining tokens differ, finding a minimal diff takes too long.
 const EXACT_CHANGES_MAX: usize = 1536;
-/// Both sides are then cut into equally many parts, with about this many tokens in each pair of parts.
+/// When a minimal diff takes too long, both sides are split into the same number of parts, with
+/// about this many tokens in each pair of parts.
 const PART_TOKENS: usize = 512;
 
 /// A range of the old sequence, and the range of the new one that replaces it. One of them may be empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Replacement {
-    /// What was removed, counted from 0.
+    /// The removed range, counted from 0.
     pub old: Range<usize>,
-    /// What was added.
+    /// The added range.
     pub new: Range<usize>,
 }
 
-/// The fewest changes of lines that turn `old` into `new`, in order. There are equal lines between any two.
+/// Returns a minimal list of line changes that turn `old` into `new`, in order. Unchanged lines
+/// separate any two changes.
 #[must_use]
 pub fn diff_lines(old: &str, new: &str) -> Vec<Replacement> {
-    // Hunks count from 1, but an empty one names the line before it.
+    // Hunks count from 1, but an empty hunk refers to the line before it.
     let lines = |range: HunkRange| {
         let first = range.start() - usize::from(!range.is_empty());
         first..first + range.len()
@@ -42,7 +46,8 @@ pub fn diff_lines(old: &str, new: &str) -> Vec<Replacement> {
     hunks.collect()
 }
 
-/// As [`diff_lines`], for any pieces of text. Where thousands of them differ, the changes need not be the fewest.
+/// Works like [`diff_lines`], for arbitrary tokens. If thousands of tokens differ, the result may
+/// not be minimal.
 #[must_use]
 pub fn diff_tokens(old: &[&str], new: &[&str]) -> Vec<Replacement> {
     // diffy compares only lines, so each token becomes a line that holds its number.
@@ -72,7 +77,7 @@ pub fn diff_tokens(old: &[&str], new: &[&str]) -> Vec<Replacement> {
     gaps
 }
 
-/// The old and the new position of the lines that stay.
+/// Returns the old and new positions of the unchanged lines.
 fn equal_lines(old_text: &str, new_text: &str) -> Vec<(usize, usize)> {
     let old: Vec<&str> = old_text.split_inclusive('\n').collect();
     let new: Vec<&str> = new_text.split_inclusive('\n').collect();
@@ -92,7 +97,8 @@ fn equal_lines(old_text: &str, new_text: &str) -> Vec<(usize, usize)> {
     equal
 }
 
-/// The old and the new position of each item that `changes` leave alone, in an old sequence of `old_len` items.
+/// Returns the old and new position of each item that `changes` leave unchanged. The old sequence
+/// has `old_len` items.
 pub fn equal_pairs(
     changes: &[Replacement],
     old_len: usize,

@@ -1,7 +1,7 @@
-//! Files that an editor saved.
+//! Decodes text files in the encodings that editors commonly use.
 
-/// The text of a file in UTF-8, or in UTF-16 as Windows saves it, without its byte order mark.
-/// None if it is in a code page, or no text.
+/// Decodes UTF-8, or UTF-16 with a byte order mark as Windows writes it, and removes the byte order
+/// mark. Returns `None` for other encodings and for binary data that is not valid text.
 #[must_use]
 pub fn decode(bytes: &[u8]) -> Option<String> {
     let wide = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {

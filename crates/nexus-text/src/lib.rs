@@ -1,5 +1,5 @@
-//! Texts as people save them: their encodings, their lines compared and merged in bounded time, and
-//! the paths in their settings. This crate is internal to Nexus.
+//! Text utilities: decoding, line diffs and merges in bounded time, and expansion of paths in
+//! settings. This crate is internal to Nexus.
 #![deny(missing_docs)]
 
 mod diff;

@@ -1,27 +1,29 @@
-//! Three versions of a text made one, as diff3 does it.
+//! Three-way merging of text by lines, in the style of diff3.
 
 use std::collections::HashMap;
 
 use diffy::{ConflictStyle, MergeOptions};
 
-/// Largest text that is merged line by line; a larger one that both sides changed is a conflict.
+/// The size of the largest text that is merged line by line. A larger text that both sides changed
+/// is a conflict.
 pub const TEXT_BYTES_MAX: u64 = 4 << 20;
 
-/// Most steps that a text's lines may take to merge, for each side: the lines of both versions, times
-/// those that differ. Two that differ in more are a conflict.
+/// The maximum cost of comparing one side of a merge with the base. The cost is the total number of
+/// lines in both versions times the number of differing lines. A costlier merge is a conflict.
 pub const LINE_STEPS_MAX: u64 = 200_000_000;
 
-/// What became of a text that both sides changed.
+/// The result of merging a text that both sides changed.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Merged {
-    /// The changes do not touch.
+    /// The changes do not overlap.
     Clean(String),
-    /// They do: a text with all three versions of such lines between markers.
+    /// The changes conflict. The text shows all three versions of the conflicting lines between
+    /// markers.
     Marked(String),
 }
 
-/// Takes in what both sides changed of `base`; lines that both did are marked. None if the texts
-/// differ in too much.
+/// Merges the changes that both sides made to `base`, and marks conflicting lines. Returns `None`
+/// if comparing either side would take more than `steps_max` steps.
 #[must_use]
 pub fn merge_lines([base, ours, theirs]: [&str; 3], steps_max: u64) -> Option<Merged> {
     let mut sides = [ours, theirs].into_iter();
@@ -36,10 +38,10 @@ pub fn merge_lines([base, ours, theirs]: [&str; 3], steps_max: u64) -> Option<Me
     })
 }
 
-/// How many steps it takes to compare two texts; none if more than `steps_max`. It takes as many as
-/// they have lines, times those that differ (Myers, "An O(ND) Difference Algorithm and Its
-/// Variations", 1986). How many differ is found by the same algorithm without its path, and not
-/// looked for any further than there are steps.
+/// Returns the number of steps needed to compare two texts, or `None` if it exceeds `steps_max`.
+/// The number is the total number of lines times the number of differing lines (Myers, "An O(ND)
+/// Difference Algorithm and Its Variations", 1986). The function counts the differing lines with
+/// the same algorithm, without recording the edit path, and stops at the limit.
 #[must_use]
 pub fn steps_to_compare(old: &str, new: &str, steps_max: u64) -> Option<u64> {
     let mut numbers = HashMap::new();
@@ -47,8 +49,8 @@ pub fn steps_to_compare(old: &str, new: &str, steps_max: u64) -> Option<u64> {
     let lines = old.len() + new.len();
     let steps_max = usize::try_from(steps_max).unwrap_or(usize::MAX);
     let differ_max = lines.min(steps_max / lines.max(1));
-    // The furthest line of the old text that is reached on each diagonal; in the middle of these
-    // is the one on which both texts have come equally far.
+    // `reached` holds the furthest line of the old text reached on each diagonal. The middle
+    // diagonal is the one on which both texts have advanced equally.
     let middle = differ_max + 1;
     let mut reached = vec![0; 2 * middle + 1];
     for differ in 0..=differ_max {
@@ -73,7 +75,7 @@ pub fn steps_to_compare(old: &str, new: &str, steps_max: u64) -> Option<u64> {
     None
 }
 
-/// A number for each line, the same for the same.
+/// Maps each line to a number, so that equal lines have equal numbers.
 fn numbered<'t>(text: &'t str, numbers: &mut HashMap<&'t str, usize>) -> Vec<usize> {
     let lines = text.split_inclusive('\n');
     lines
@@ -84,7 +86,7 @@ fn numbered<'t>(text: &'t str, numbers: &mut HashMap<&'t str, usize>) -> Vec<usi
         .collect()
 }
 
-/// A content as text, if it is UTF-8 without NUL.
+/// Returns the bytes as text if they are UTF-8 without NUL characters.
 #[must_use]
 pub fn as_text(bytes: &[u8]) -> Option<String> {
     let text = std::str::from_utf8(bytes).ok()?;

@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::fmt;
 
-/// Why a path cannot be expanded. It displays as a message that says what to do.
+/// The reason why a path cannot be expanded. Its `Display` output says what to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ExpandError {
@@ -82,7 +82,7 @@ pub fn expand_path(
     Ok(expanded)
 }
 
-/// Whether a path from a flag or an environment variable still needs [`expand_path`].
+/// Returns whether a path from a flag or an environment variable still needs [`expand_path`].
 ///
 /// A shell has usually expanded such a path already, so a `$` inside it is part of a name. One
 /// that starts with `~` or `$` has not passed through a shell, as in `--data=~/x`.
@@ -91,14 +91,14 @@ pub fn is_unexpanded(argument: &str) -> bool {
     argument.starts_with(['~', '$'])
 }
 
-/// Writes a literal path so that [`expand_path`] reads it back as the same file.
+/// Escapes a literal path so that [`expand_path`] expands it to the same file.
 #[must_use]
 pub fn escape_path(path: &str) -> String {
     let start = if path.starts_with('~') { "./" } else { "" };
     format!("{start}{}", path.replace('$', "$$"))
 }
 
-/// The variable name that a text starts with; empty if there is none.
+/// Returns the variable name at the start of `text`, or an empty string if there is none.
 fn leading_name(text: &str) -> &str {
     if text.starts_with(|first: char| first.is_ascii_digit()) {
         return "";

@@ -1,12 +1,11 @@
-//! The metadata cache: dentries (also of names that do not exist), inodes, and the times of
-//! directories. Bounded, sharded, and never stale.
+//! The metadata cache. It holds dentries (including negative ones), inodes and directory
+//! modification times. It is bounded and sharded, and never returns stale entries.
 //!
-//! A hit is one lookup without a lock held across an await. Two rules keep out what a
-//! commit replaces. While a commit is on its way, the entries it changes are not in the
-//! cache: they are dropped before it is sent ([`Changing`]) and come back when its outcome
-//! is known, so that no reader sees less than the store. And every shard carries the newest
-//! revision that touched it (its floor): whoever reads the store notes the floor first and
-//! may put the result in only if the floor has not moved since.
+//! A hit is a single lookup, and no lock is held across an await. Two rules prevent stale entries.
+//! First, the entries that a commit changes are evicted before the commit is sent ([`Changing`])
+//! and are cached again only when its outcome is known, so the cache never lags behind the store.
+//! Second, each shard records the newest revision that touched it, called its floor. A reader notes
+//! the floor before it reads the store, and may cache the result only if the floor has not moved.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, Hash, RandomState};
@@ -21,14 +20,14 @@ use crate::records::{DentryRecord, InodeRecord};
 
 const SHARDS: usize = 64;
 
-/// An inode as cached: what is stored, and the commit that wrote it.
+/// A cached inode: the stored record and the revision that wrote it.
 #[derive(Debug)]
 pub struct CachedInode {
     pub record: InodeRecord,
     pub revision: Revision,
 }
 
-/// A dentry as cached; `None` for a name known not to exist.
+/// A cached dentry. `None` means that the name is known not to exist.
 pub type CachedDentry = Option<(DentryRecord, Revision)>;
 
 #[derive(Debug, PartialEq, Eq, Hash)]
@@ -65,21 +64,22 @@ impl Weighter<NameKey, CachedDentry> for ByBytes {
     }
 }
 
-/// Proof of when a read of the store began; see the module.
+/// Records a shard's floor at the start of a store read. See the module documentation.
 pub struct Ticket {
     key: u64,
     floor: Revision,
 }
 
-/// What a commit that is on its way changes. Forgotten without an outcome, its entries stay
-/// out of the cache.
+/// The entries that an in-flight commit changes. If this value is dropped without an outcome, those
+/// entries are never cached again.
 #[derive(Debug, Default)]
 pub struct Changing(Vec<u64>);
 
 #[derive(Default)]
 struct Shard {
     floor: Revision,
-    /// The hashes of entries that commits on their way change, and how many commits do.
+    /// The hashes of the entries that in-flight commits change, each with the number of such
+    /// commits.
     changing: HashMap<u64, usize>,
 }
 
@@ -92,7 +92,7 @@ pub struct MetaCache {
 }
 
 impl MetaCache {
-    /// A cache that holds about `bytes` of entries, two thirds of them inodes.
+    /// Creates a cache of about `bytes` bytes, two thirds of which are for inodes.
     pub fn new(bytes: u64) -> Self {
         let entries = |bytes: u64| usize::try_from(bytes / 300).unwrap_or(usize::MAX);
         let (inodes, dentries) = (bytes / 3 * 2, bytes / 3);
@@ -141,35 +141,35 @@ impl MetaCache {
         self.fill(ticket, || self.times.insert(ino, time));
     }
 
-    /// Drops a dentry that a commit is about to change.
+    /// Evicts a dentry that a commit is about to change.
     pub fn change_dentry(&self, changing: &mut Changing, parent: u64, name: &str) {
         self.change(changing, self.name_hash(parent, name), || {
             self.dentries.remove(&NameRef { parent, name });
         });
     }
 
-    /// Drops an inode that a commit is about to change.
+    /// Evicts an inode that a commit is about to change.
     pub fn change_inode(&self, changing: &mut Changing, ino: u64) {
         self.change(changing, self.inode_hash(ino), || {
             self.inodes.remove(&ino);
         });
     }
 
-    /// Drops the time of a directory that a commit is about to change.
+    /// Evicts a directory's modification time that a commit is about to change.
     pub fn change_time(&self, changing: &mut Changing, ino: u64) {
         self.change(changing, self.time_hash(ino), || {
             self.times.remove(&ino);
         });
     }
 
-    /// Ends what a commit began that did not apply and never will.
+    /// Releases the entries of a commit that was not applied and never will be.
     pub fn unchanged(&self, changing: Changing) {
         for key in changing.0 {
             self.shard(key).lock().settle(key);
         }
     }
 
-    /// Takes in what a commit made of a dentry.
+    /// Records the state of a dentry after a commit.
     pub fn changed_dentry(
         &self,
         revision: Revision,
@@ -183,7 +183,7 @@ impl MetaCache {
         });
     }
 
-    /// Takes in what a commit made of an inode.
+    /// Records the state of an inode after a commit.
     pub fn changed_inode(&self, revision: Revision, ino: u64, now: Option<InodeRecord>) {
         self.changed(self.inode_hash(ino), revision, || {
             if let Some(record) = now {
@@ -193,13 +193,13 @@ impl MetaCache {
         });
     }
 
-    /// Takes in that a commit changed the entries of a directory.
+    /// Records that a commit changed the entries of a directory.
     pub fn changed_time(&self, revision: Revision, ino: u64) {
-        // What it is now only the store knows: the largest of several.
+        // The new time is the maximum of several writes, so only the store knows it.
         self.changed(self.time_hash(ino), revision, || {});
     }
 
-    /// Ends what a commit of another process began. What its entries are now, the next read finds.
+    /// Releases the entries of another process's commit. The next read loads their new values.
     pub fn changed_elsewhere(&self, revision: Revision, changing: Changing) {
         for key in changing.0 {
             self.changed(key, revision, || {});
@@ -253,7 +253,7 @@ impl MetaCache {
 
     fn changed(&self, key: u64, revision: Revision, insert: impl FnOnce()) {
         let mut shard = self.shard(key).lock();
-        // An older commit's value must not stand for a newer one that came in first.
+        // An older commit's value must not replace that of a newer commit that was reported first.
         let newest = revision >= shard.floor;
         shard.floor = revision.max(shard.floor);
         if shard.settle(key) && newest {
@@ -263,7 +263,7 @@ impl MetaCache {
 }
 
 impl Shard {
-    /// Ends one commit's change of an entry; says whether no other is on its way.
+    /// Ends one commit's change to an entry. Returns true if no other in-flight commit changes it.
     fn settle(&mut self, key: u64) -> bool {
         let left = self.changing.get_mut(&key).map_or(0, |count| {
             *count -= 1;

@@ -1,4 +1,5 @@
-//! The tree as one caller sees it: the one place where rights are asked for.
+//! [`Caller`], which combines a tree with a caller's identity. All permission checks on the tree go
+//! through it.
 
 use std::sync::Arc;
 
@@ -17,18 +18,19 @@ use crate::view::View;
 mod intercepted;
 mod links;
 
-/// Who asks, and which tree.
+/// A tree and the context of the caller that accesses it.
 #[derive(Clone, nexus_macros::SendSync)]
 pub struct Caller {
     pub tree: Arc<Tree>,
     pub context: Context,
-    /// It acts on paths that others control, so it follows only [harmless links](Self::check_links).
+    /// Whether the caller acts on paths that others control, and therefore follows only [safe
+    /// links](Self::check_links).
     pub distrusts_links: bool,
 }
 
 #[nexus_macros::declare_send]
 impl Caller {
-    /// The system itself, for what no request asked for.
+    /// Creates the system caller, for background work that no request started.
     pub fn system(tree: Arc<Tree>) -> Self {
         Self {
             tree,
@@ -37,12 +39,13 @@ impl Caller {
         }
     }
 
-    /// The principal as records name it.
+    /// Returns the principal's name as it appears in records.
     pub fn actor(&self) -> String {
         self.context.principal.actor()
     }
 
-    /// The one authorization point: nothing is read or changed without passing it.
+    /// Checks that the caller may perform `action` on a path. Every read and change passes this
+    /// check.
     pub async fn permit(&self, action: Action, path: &str, inodes: &[u64]) -> Result<()> {
         self.check_in_force()?;
         let target = Target { path, inodes };
@@ -52,7 +55,7 @@ impl Caller {
             .await
     }
 
-    /// As [`permit`](Self::permit), of where an inode is that was asked for by its number.
+    /// Works like [`permit`](Self::permit), for a target that the caller specified by inode number.
     pub async fn permit_asked(
         &self,
         action: Action,
@@ -66,7 +69,7 @@ impl Caller {
         if refusal.fact(HIDDEN).is_none() {
             return Err(asked.without_path(&refusal));
         }
-        // As for a name that is missing, if its directory may be seen.
+        // If the caller can see the directory, report the same error as for a missing name.
         let depth = inodes.iter().position(|ino| *ino == asked.ino);
         if let (Some(_), Some((directory, _)), Some(depth)) = (asked.name, path::split(path), depth)
             && self
@@ -79,7 +82,8 @@ impl Caller {
         Err(gone(asked.ino).because(refusal))
     }
 
-    /// Where an inode is, if that may be done there.
+    /// Returns the path of an inode and the inodes on it, after checking that `action` is allowed
+    /// there.
     pub async fn permit_inode(&self, action: Action, ino: Ino) -> Result<(String, Vec<u64>)> {
         let (path, chain) = self.place_of(ino).await?;
         self.permit_asked(action, Asked::inode(ino.0), (&path, &chain))
@@ -87,8 +91,8 @@ impl Caller {
         Ok((path, chain))
     }
 
-    /// As [`permit`](Self::permit), of where a path led; first whether each link on the way may
-    /// be seen. One that may not is refused as if nothing were there.
+    /// Works like [`permit`](Self::permit), for a resolved path. It first checks that each symbolic
+    /// link on the path is visible. A hidden link is reported as not found.
     pub async fn permit_at(&self, action: Action, place: &ResolvedPath<'_>) -> Result<()> {
         for link in &place.links {
             let seen = self.permit(Action::Stat, &link.path, &link.chain).await;
@@ -116,7 +120,8 @@ impl Caller {
         }
     }
 
-    /// Asks for a stat, for those to whom a missing place is no error: says whether it is hidden.
+    /// Checks stat access and returns whether the path is hidden. It is for operations that do not
+    /// treat a missing path as an error.
     pub async fn is_hidden(&self, place: &ResolvedPath<'_>) -> Result<bool> {
         match self.permit_at(Action::Stat, place).await {
             Err(error) if error.kind() == Kind::NotFound && place.links.is_empty() => Ok(true),
@@ -124,7 +129,7 @@ impl Caller {
         }
     }
 
-    /// Asks about all that is below a directory, once that itself is permitted.
+    /// Checks access to everything below a directory. Call it after checking the directory itself.
     pub async fn permit_below(&self, action: Action, path: &str, inodes: &[u64]) -> Result<()> {
         let target = Target { path, inodes };
         self.tree
@@ -133,13 +138,14 @@ impl Caller {
             .await
     }
 
-    /// Whether this caller's rights go by inodes.
+    /// Returns whether the caller's permissions depend on inodes.
     pub fn follows_inodes(&self) -> bool {
         self.tree.authorizer.follows_inodes(&self.context)
     }
 
-    /// As [`permit`](Self::permit), of a path that the commit `when` has put on record about an inode. It goes
-    /// by today's rights on the directories of then.
+    /// Works like [`permit`](Self::permit), for the path that the commit `when` recorded for an
+    /// inode. It applies the current permissions of the directories that were on the path at that
+    /// time.
     pub async fn permit_on_record(
         &self,
         action: Action,
@@ -158,27 +164,30 @@ impl Caller {
                     return Err(error);
                 }
                 Err(error) => {
-                    return Err(
-                        Error::denied("it is not known any more where this was").because(error)
-                    );
+                    return Err(Error::denied(
+                        "access cannot be checked because the file's location at that \
+                             time is no longer known",
+                    )
+                    .because(error));
                 }
             };
             let here = self.permit(action, path, &chain).await;
             if chain.last() == Some(&ino) {
                 return here;
             }
-            // Where it was neither before nor after, both must allow it.
+            // If the inode was at this path neither before nor after the commit, both states must
+            // allow access.
             permitted = permitted.and(here);
         }
         permitted
     }
 
-    /// Asks for an action that is not about a file.
+    /// Checks that the caller may perform administrative operations.
     pub async fn administer(&self) -> Result<()> {
         self.permit(Action::Administer, "/", &[]).await
     }
 
-    /// Refuses to go on past the request's deadline, or with a credential that has ended.
+    /// Fails if the request's deadline has passed or its credential is no longer valid.
     pub fn check_goes_on(&self) -> Result<()> {
         self.check_in_force()?;
         if self.context.deadline.is_none() {
@@ -192,7 +201,7 @@ impl Caller {
         self.context.principal.check_in_force(|| clock.now())
     }
 
-    /// A body that ends with the credential it was opened with.
+    /// Wraps a stream so that it fails once the caller's credential is no longer valid.
     pub fn while_in_force(&self, body: ByteStream) -> ByteStream {
         let caller = self.clone();
         Box::pin(body.map(move |piece| {
@@ -201,13 +210,13 @@ impl Caller {
         }))
     }
 
-    /// The path of an inode and the inodes on it; of an open file without a name, the path
-    /// it was opened by.
+    /// Returns the path of an inode and the inodes on it. For an unlinked open file, returns the
+    /// path by which it was opened.
     pub async fn place_of(&self, ino: Ino) -> Result<(String, Vec<u64>)> {
         let mut view = self.tree.view(At::Latest).await?;
         for _ in 0..TORN_MAX {
             match self.place_in(&view, ino.0).await {
-                // On the move, maybe: it exists, and no names lead to it.
+                // The inode exists but has no path, so a concurrent move may be in progress.
                 Err(error)
                     if error.kind() == Kind::NotFound && view.inode(ino.0).await?.is_some() =>
                 {
@@ -228,7 +237,8 @@ impl Caller {
     }
 }
 
-/// What is hidden is not there. The refusal stays its cause, which no door tells, for the audit.
+/// Reports a hidden path as not found. The denial is kept as the cause for the audit log, and front
+/// ends never return it.
 fn as_told(refusal: Error, path: &str) -> Error {
     match refusal.fact(HIDDEN) {
         Some(_) => not_found(path).because(refusal),

@@ -1,10 +1,11 @@
-//! Work that takes the processor for long.
+//! Runs CPU-intensive work outside the async runtime's worker threads.
 
 use nexus_kernel::{Error, Result};
 
-/// Does `work` on a thread where computing for long does no harm. It ends though nobody waits
-/// for it any more.
+/// Runs `work` on the blocking thread pool. The work finishes even if the caller is cancelled.
 pub async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T> {
     let done = tokio::task::spawn_blocking(work).await;
-    done.map_err(|why| Error::unavailable("the work was interrupted; try again").because(why))
+    done.map_err(|why| {
+        Error::unavailable("a background computation was interrupted; try again").because(why)
+    })
 }

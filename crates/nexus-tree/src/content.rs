@@ -1,11 +1,13 @@
-//! Where the bytes of files lie.
+//! Storage of file contents.
 //!
-//! A content is named by its hash (its etag). Small ones lie inline in the inode; up to
-//! [`WHOLE_BYTES_MAX`] a content is one blob; beyond, it is cut into chunks at places that
-//! depend on the content (FastCDC, Xia et al. 2020), so that a change in the middle leaves
-//! most chunks shared, and a manifest in the metastore lists them. A blob is durable before
-//! the commit that names it is: that of a durable commit when it is sent, that of a relaxed one
-//! when the metastore makes it durable (`barrier`). Every read checks the hash of what it read.
+//! A content is identified by its hash, the etag. Small contents are stored inline in the inode. A
+//! content of up to [`WHOLE_BYTES_MAX`] is one blob. A larger one is split into content-defined
+//! chunks (FastCDC, Xia et al. 2020), so that a change in the middle leaves most chunks shared, and
+//! a manifest in the metastore lists the chunks.
+//!
+//! A blob always becomes durable before the commit that references it. For a `Sync` commit this
+//! happens before the commit is sent. For a `Relaxed` commit it happens when the metastore flushes
+//! (see `barrier`). Every blob that is read from the object store is verified against its hash.
 
 use std::collections::HashSet;
 use std::sync::{Arc, OnceLock};
@@ -41,7 +43,7 @@ pub use pins::Pinned;
 pub use reader::collect;
 pub use upload::{Placement, Stored, Upload};
 
-/// A content up to this many bytes is one blob.
+/// The size of the largest content that is stored as a single blob.
 pub const WHOLE_BYTES_MAX: usize = 1 << 20;
 /// Key prefix of all blobs in the object store.
 pub const BLOB_PREFIX: &str = "b/";
@@ -55,32 +57,32 @@ impl Weighter<Etag, Bytes> for ByBytes {
     }
 }
 
-/// How contents are kept.
+/// The settings of a [`ContentStore`].
 pub struct ContentConfig {
-    /// The hash that names them.
+    /// The hash algorithm for etags.
     pub hash: HashAlgorithm,
-    /// Those up to this many bytes lie in the inode itself.
+    /// The size of the largest content that is stored in the inode itself.
     pub inline_bytes_max: usize,
-    /// Where larger ones are cut.
+    /// The chunk sizes for large contents.
     pub chunks: ChunkSizes,
-    /// Memory for them, in bytes.
+    /// The size of the in-memory blob cache in bytes.
     pub cache_bytes: u64,
 }
 
 pub struct ContentStore {
     pub objects: Arc<dyn ObjectStore>,
-    /// Blobs that were found missing or damaged: whoever writes the same bytes replaces them.
+    /// Blobs that were found missing or damaged. The next write of the same bytes replaces them.
     damaged: Mutex<HashSet<Etag>>,
     relaxed: Arc<RelaxedPuts>,
     metastore: Arc<dyn Metastore>,
     cache: Cache<Etag, Bytes, ByBytes>,
     pub pins: pins::Pins,
-    /// Where history begins.
+    /// The oldest readable revision.
     floor: Floor,
     algorithm: HashAlgorithm,
     inline_bytes_max: usize,
     pub sizes: ChunkSizes,
-    /// Who reads what only another store has.
+    /// Reads contents that exist only in an attached store.
     pub external: OnceLock<Arc<dyn External>>,
 }
 
@@ -109,7 +111,7 @@ impl ContentStore {
         }
     }
 
-    /// What commits have to wait for before they become durable.
+    /// Returns the barrier that commits must wait for before they become durable.
     pub fn barrier(&self) -> Arc<dyn FlushBarrier> {
         Arc::clone(&self.relaxed) as Arc<dyn FlushBarrier>
     }
@@ -123,15 +125,15 @@ impl ContentStore {
         self.relaxed.flush().await
     }
 
-    /// A whole blob, from memory or the object store, its hash checked. Those who want the
-    /// same one at the same time wait for one of them to read it.
+    /// Returns a whole, verified blob from the cache or the object store. Concurrent requests for
+    /// the same blob share one read.
     pub async fn blob(&self, etag: &Etag) -> Result<Bytes> {
         self.cache
             .get_or_insert_async(etag, self.read_blob(etag))
             .await
     }
 
-    /// A whole blob from the object store, its hash checked.
+    /// Reads a whole blob from the object store and verifies its hash.
     pub async fn read_blob(&self, etag: &Etag) -> Result<Bytes> {
         let opened = self.objects.get(&blob_key(etag), None).await;
         match self.checked(etag, opened).await {
@@ -153,12 +155,13 @@ impl ContentStore {
         let other = self.objects.get_uncached(&blob_key(etag)).await.transpose();
         let bytes = self.checked(etag, other.ok_or(damage)?).await?;
         if let Err(error) = self.mend(etag, bytes.clone(), Durability::Relaxed).await {
-            tracing::warn!(%error, %etag, "the damaged copy stays for now");
+            tracing::warn!(%error, %etag, "the damaged copy of a content could not be repaired yet");
         }
         Ok(bytes)
     }
 
-    /// As [`read_blob`](Self::read_blob); also checks what is behind a cache.
+    /// Works like [`read_blob`](Self::read_blob), and also verifies the copy behind the object
+    /// store's cache.
     pub async fn verify_blob(&self, etag: &Etag) -> Result<Bytes> {
         let behind = match self.objects.get_uncached(&blob_key(etag)).await.transpose() {
             Some(opened) => self.checked(etag, opened).await.map(drop),
@@ -175,7 +178,7 @@ impl ContentStore {
     }
 
     async fn mend(&self, etag: &Etag, whole: Bytes, durability: Durability) -> Result<()> {
-        tracing::warn!(%etag, "one copy of a content was missing or damaged, and is made anew from the other");
+        tracing::warn!(%etag, "one copy of a content was missing or damaged; repairing it from the other copy");
         self.damaged.lock().insert(*etag);
         self.put_blob(etag, whole, durability).await
     }
@@ -207,7 +210,7 @@ impl ContentStore {
         ))
     }
 
-    /// Drops a blob from memory.
+    /// Evicts a blob from the in-memory cache.
     pub fn forget(&self, etag: &Etag) {
         self.cache.remove(etag);
     }
@@ -234,20 +237,21 @@ impl ContentStore {
     }
 }
 
-/// Where a blob lies: spread over 256 folders by the first byte of its hash.
+/// Returns the object key of a blob. Blobs are spread over 256 prefixes by the first byte of their
+/// hash.
 pub fn blob_key(etag: &Etag) -> ObjectKey {
     ObjectKey::new(format!("{BLOB_PREFIX}{:02x}/{etag}", etag.hash[0]))
         .expect("an etag is a legal key")
 }
 
-/// False if the key is that of a content, and these bytes are not it.
+/// Returns false if `key` is the object key of a blob and `bytes` do not match its hash.
 #[must_use]
 pub fn is_intact_blob(key: &ObjectKey, bytes: &[u8]) -> bool {
     let etag = parse_blob_key(key).filter(|etag| blob_key(etag) == *key);
     etag.is_none_or(|etag| Etag::of(etag.algorithm, bytes) == etag)
 }
 
-/// The etag in a blob's key.
+/// Extracts the etag from the object key of a blob.
 pub fn parse_blob_key(key: &ObjectKey) -> Option<Etag> {
     key.as_str().rsplit('/').next()?.parse().ok()
 }

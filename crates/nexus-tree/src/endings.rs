@@ -1,4 +1,4 @@
-//! How what is gone ended: what an inode last was, and which operation took it away.
+//! History lookups for removed inodes: their last state, and the operation that removed them.
 
 use nexus_kernel::{KeyRange, Result, Revision, Scan};
 
@@ -10,8 +10,9 @@ use crate::view::View;
 
 #[nexus_macros::declare_send]
 impl View<'_> {
-    /// The operation that removed an inode, or a directory above it. Below a deleted directory
-    /// rows go without an operation; then it is that of the directory.
+    /// Returns the operation that removed an inode or one of its ancestors. The rows below a
+    /// deleted directory are purged without operations of their own, so for those inodes it returns
+    /// the directory's removal.
     pub async fn removal_of(&self, ino: u64) -> Result<Option<Revision>> {
         let mut here = ino;
         for _ in 0..DEPTH_MAX {
@@ -34,7 +35,7 @@ impl View<'_> {
         Ok(None)
     }
 
-    /// What an inode is, or last was.
+    /// Returns the current state of an inode, or its last state if it was removed.
     pub async fn last_state(&self, ino: u64) -> Result<Option<InodeRecord>> {
         if let Some(inode) = self.inode(ino).await? {
             return Ok(Some(inode.record.clone()));
@@ -43,11 +44,11 @@ impl View<'_> {
         let Some((_, ended)) = last.into_iter().next() else {
             return Ok(None);
         };
-        // Of what was collected, the place is known.
+        // A collected state still records its location.
         records::decode(ended.into_known()).map(Some)
     }
 
-    /// The newest version of an inode that has ended; 0 if none is known of.
+    /// Returns the version of an inode's newest superseded state, or 0 if none is known.
     pub async fn last_version(&self, ino: u64) -> Result<u64> {
         let last = self.last_ended(keys::inode_history(ino), 1).await?;
         let Some((_, ended)) = last.into_iter().next() else {
@@ -60,7 +61,8 @@ impl View<'_> {
         Ok(record.version)
     }
 
-    /// When the state ended that an inode had at a point of the past, since this revision.
+    /// Returns the revision that superseded the inode's state in this historical view, provided
+    /// that the state began at `since`.
     pub async fn end_of_state(self, ino: u64, since: Revision) -> Result<Option<Revision>> {
         let Some(at) = self.at else { return Ok(None) };
         let page = self.scan(keys::inode_history_after(ino, at), 1).await?;
@@ -72,7 +74,7 @@ impl View<'_> {
         Ok(Some(end).filter(|_| ended.since == since.0))
     }
 
-    /// When a name last ceased to name an inode.
+    /// Returns the revision at which a name last stopped pointing to an inode.
     async fn end_of(&self, parent: u64, name: &str, ino: u64) -> Result<Option<Revision>> {
         const LOOK_MAX: usize = 100;
         let prefix = keys::dentry_history(parent, name);
@@ -88,7 +90,7 @@ impl View<'_> {
         Ok(None)
     }
 
-    /// The last ended states of a row, the newest first.
+    /// Returns the most recent superseded states of a row, newest first.
     async fn last_ended(
         &self,
         prefix: bytes::Bytes,

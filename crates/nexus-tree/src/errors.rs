@@ -1,4 +1,4 @@
-//! Errors that several parts of the tree answer with.
+//! Constructors for the errors that several modules of the tree return.
 
 use nexus_kernel::{Error, Revision};
 pub use nexus_types::unreadable;
@@ -26,17 +26,19 @@ pub fn not_a_directory(path: &str) -> Error {
 }
 
 pub fn exists(path: &str) -> Error {
-    Error::already_exists("something with this name exists").with("path", path)
+    Error::already_exists("a file or directory with this name already exists").with("path", path)
 }
 
 pub fn gone(ino: u64) -> Error {
     Error::not_found("the inode does not exist any more").with("ino", ino)
 }
 
-/// The answer to who reads what has been collected; `oldest` is the oldest that can be read there.
+/// Returns the error for reading history that has been collected. `oldest` is the oldest readable
+/// revision.
 pub fn collected(oldest: Revision) -> Error {
     Error::not_found(
-        "this has been collected from history by retention; name a later point, or a snapshot",
+        "retention has removed this state from the history; specify a later revision or \
+         time, or a snapshot",
     )
     .with("oldest_readable", oldest)
 }

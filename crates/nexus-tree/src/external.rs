@@ -1,4 +1,5 @@
-//! Directories whose names and contents another store has, and what the tree asks of who knows it.
+//! The interface through which the tree reads and changes directories that are backed by an
+//! attached store.
 
 use std::ops::Range;
 
@@ -8,84 +9,87 @@ use nexus_service_api::Context;
 
 use crate::records::{ExternalRecord, InodeRecord, ManifestPage};
 
-/// Who knows the stores that are mounted.
+/// Gives the tree access to the attached stores.
 #[async_trait]
 pub trait External: Send + Sync {
-    /// Whether there are any, so that it costs nothing where there are none.
+    /// Returns whether any store is attached, so that a zone without one can skip all further
+    /// calls.
     fn has_any(&self) -> bool;
 
-    /// Whether a directory is in a mounted store.
+    /// Returns whether a directory is in an attached store.
     fn holds(&self, dir: u64) -> bool;
 
-    /// Makes sure that a name of such a directory is as its store has it.
+    /// Synchronises one name in such a directory with its store.
     ///
     /// # Errors
     ///
-    /// Those of the store.
+    /// The errors of the store.
     async fn freshen(&self, dir: u64, name: &str) -> Result<()>;
 
-    /// Whether the names of a directory are as its store has them, up to `last` or all there are. If
-    /// not, more of them are afterwards. `again` when the same look at them goes on.
+    /// Returns whether the names in a directory are synchronised with its store up to `last`, or
+    /// completely if `last` is `None`. If they are not, the call synchronises more of them. `again`
+    /// is true when the same listing continues.
     ///
     /// # Errors
     ///
-    /// Those of the store.
+    /// The errors of the store.
     async fn reaches(&self, dir: u64, last: Option<&str>, again: bool) -> Result<bool>;
 
-    /// Reads a range of an object that must still be the one that was noted.
+    /// Reads a range of an object, which must not have changed since it was recorded.
     ///
     /// # Errors
     ///
-    /// `NotFound` if the store has another by now; those of the store.
+    /// `NotFound` if the object has changed, and the errors of the store.
     async fn read(&self, object: &ExternalRecord, range: Range<u64>) -> Result<ByteStream>;
 
-    /// Does in the stores what a transaction is about to commit.
+    /// Applies to the attached stores the changes that a transaction is about to commit.
     ///
     /// # Errors
     ///
-    /// `Conflict` if a store has something else there than the transaction goes by, `Unsupported` for
-    /// what a store cannot hold; those of the stores.
+    /// `Conflict` if a store's state differs from what the transaction read, `Unsupported` for
+    /// something that a store cannot hold, and the errors of the stores.
     async fn carry_out(&self, by: &Context, changes: &[NameChange<'_>]) -> Result<Carried>;
 }
 
-/// A name that leads to something else after a transaction, or to another content.
+/// A name whose inode or content a transaction changes.
 #[derive(Debug)]
 pub struct NameChange<'t> {
     pub parent: u64,
     pub name: String,
     pub before: Option<Named>,
     pub now: Option<Named>,
-    /// The chunks of its content, if only this transaction has the list of them.
+    /// The manifest of the new content, if it exists only in this transaction so far.
     pub chunks: Option<&'t [(u64, ManifestPage)]>,
 }
 
-/// What a name leads to.
+/// The inode that a name points to.
 #[derive(Clone, Debug)]
 pub struct Named {
     pub ino: u64,
-    /// Made by this transaction.
+    /// Whether this transaction created the inode.
     pub is_new: bool,
-    /// It is there after the transaction, too.
+    /// Whether the inode still exists after the transaction.
     pub stays: bool,
-    /// None of a directory that the transaction did not have to read.
+    /// The inode record. It is `None` for a directory that the transaction did not need to read.
     pub record: Option<InodeRecord>,
 }
 
-/// What came of it.
+/// The result of applying a transaction to the attached stores.
 #[derive(Default)]
 pub struct Carried {
-    /// What inodes are in a store from now on.
+    /// The new external records of the affected inodes.
     pub records: Vec<(u64, ExternalRecord)>,
-    /// What the transaction goes by has changed: it has to begin anew.
+    /// Whether the state that the transaction read has changed, so that it must restart.
     pub again: bool,
-    /// To be committed with it.
+    /// Additional operations to commit with the transaction.
     pub ops: Vec<Op>,
-    /// Kept until the transaction has its answer.
+    /// A guard to hold until the outcome of the transaction is known.
     pub held: Option<Box<dyn Held>>,
 }
 
-/// What stores have and the zone has not yet. It is just dropped if the commit fails or is given up.
+/// A guard for changes that the stores have applied but the zone has not yet committed. It is
+/// simply dropped if the commit fails or is abandoned.
 pub trait Held: Send + Sync {
-    /// The zone has it, too.
+    /// Reports that the zone has committed the changes.
     fn committed(self: Box<Self>);
 }

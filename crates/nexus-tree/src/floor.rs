@@ -1,4 +1,4 @@
-//! The oldest readable revision.
+//! Tracks the floor of a zone's history, which is its oldest readable revision.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,9 +8,9 @@ use nexus_kernel::{Freshness, Metastore, Result, Revision};
 pub use crate::errors::collected;
 use crate::keys;
 
-/// The oldest readable revision, as this process knows it: it rises before anything below it is
-/// removed. So whoever has read rows, and then finds the floor still below what was read, has seen
-/// all that there was.
+/// The oldest readable revision, as known to this process. It is raised before any older history is
+/// removed. A reader that reads rows and then finds that the floor has not passed its revision
+/// therefore knows that no row was missing.
 #[derive(Clone, Debug, Default)]
 pub struct Floor(Arc<AtomicU64>);
 
@@ -28,7 +28,8 @@ impl Floor {
         Revision(self.0.load(Ordering::SeqCst))
     }
 
-    /// Refuses a content with this count whose last use was collected while it was being read.
+    /// Fails if the content's last reference was collected during a read. `count` is the row key of
+    /// its reference count.
     pub async fn check_in_use(&self, metastore: &dyn Metastore, count: &[u8]) -> Result<()> {
         let count = metastore.get(count, Freshness::Linearizable).await?;
         match count.is_some_and(|count| count.bytes.iter().any(|byte| *byte != 0)) {

@@ -1,9 +1,10 @@
-//! Forks as rows: a directory as of a revision at another place, where it changes by itself.
+//! The storage of forks. A fork is a copy-on-write copy of a directory at a given revision, which
+//! changes independently of its origin.
 //!
-//! A name or an inode of a fork without a row of its own is what the origin has there as of the
-//! fork's base ([`shown`]); its number tells which that is ([`parts`]). The first change of one
-//! writes its row, as copying on the first write does in ZFS clones, Btrfs snapshots and overlayfs,
-//! from which the whiteouts are, too. What a fork needs of the past stays readable by [`pins`].
+//! A name or inode in a fork that has no row of its own is inherited from the origin at the fork's
+//! base revision ([`shown`]). Its inode number identifies the original ([`parts`]). The first
+//! change writes a row, as in ZFS clones, Btrfs snapshots and overlayfs, and a removal writes a
+//! whiteout, as in overlayfs. [`pins`] keep the history that a fork needs readable.
 
 pub mod known;
 pub mod numbers;

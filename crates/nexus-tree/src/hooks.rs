@@ -1,4 +1,4 @@
-//! What a commit asks of the features that stand on the tree.
+//! Commit callbacks, through which a commit consults features that are built on the tree.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -9,17 +9,18 @@ use nexus_service_api::Context;
 
 use crate::tree::Tree;
 
-/// Keeps an inode from being opened until it is dropped.
+/// A guard that prevents an inode from being opened until it is dropped.
 pub type Removal = Box<dyn Any + Send + Sync>;
 
-/// Locks and open files, as far as commits depend on them.
+/// The commit callbacks for locks and open files.
 #[async_trait]
 pub trait CommitHooks: Send + Sync {
-    /// What must hold at a commit because the request says so: the leases that it stands on.
+    /// Returns the guards for the leases that the request is fenced by.
     ///
     /// # Errors
     ///
-    /// `Conflict` when it does not hold now; `PermissionDenied` for what the caller may not see.
+    /// `Conflict` if a lease is no longer held, and `PermissionDenied` if the caller may not see
+    /// the locked resource.
     async fn conditions(
         &self,
         tree: &Arc<Tree>,
@@ -27,12 +28,13 @@ pub trait CommitHooks: Send + Sync {
         now: Timestamp,
     ) -> Result<Vec<Guard>>;
 
-    /// Keeps an inode that is to be removed from being opened; none if it is open.
+    /// Prevents an inode that is about to be removed from being opened. Returns `None` if it is
+    /// already open.
     fn begin_removal(&self, ino: u64) -> Option<Removal>;
 
-    /// The path that an open inode was opened by, and the inodes on it.
+    /// Returns the path by which an open inode was opened, and the inodes on that path.
     fn opened_by(&self, ino: u64) -> Option<(String, Vec<u64>)>;
 
-    /// An inode that was open has lost its last name: whoever closes it last removes it.
+    /// Reports that an open inode has lost its last name. Closing its last handle then removes it.
     fn lost_its_names(&self, tree: &Arc<Tree>, ino: u64);
 }

@@ -1,4 +1,4 @@
-//! Fresh inode numbers.
+//! Allocation of inode numbers.
 
 use std::ops::Range;
 
@@ -10,11 +10,12 @@ use crate::forks::PART_SHIFT;
 use crate::keys;
 use crate::records::unreadable;
 
-/// How many numbers one commit reserves. What a stop leaves over is never used.
+/// The number of inode numbers that one commit reserves. Numbers that remain at shutdown are never
+/// used.
 const BLOCK: u64 = 4096;
 
-/// Hands out inode numbers from blocks reserved in the metastore, so that numbers stay
-/// dense (neighbours in the key space) and a create costs no commit of its own.
+/// Allocates inode numbers from blocks that are reserved in the metastore. This keeps the numbers
+/// dense, and so adjacent in the key space, and avoids an extra commit for each new inode.
 #[derive(Default)]
 pub struct InoAllocator {
     block: Mutex<Range<u64>>,
@@ -31,8 +32,8 @@ impl InoAllocator {
     }
 }
 
-/// Takes the next block. `Relaxed` is enough: a crash that loses the reservation loses
-/// every later commit too, and with them all uses of its numbers.
+/// Reserves the next block. `Relaxed` is enough: a crash that loses the reservation also loses
+/// every later commit, including all uses of its numbers.
 async fn reserve(metastore: &dyn Metastore) -> Result<Range<u64>> {
     loop {
         let found = metastore

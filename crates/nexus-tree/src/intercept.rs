@@ -1,31 +1,35 @@
-//! Somebody outside the tree who is asked before things are done, and told afterwards.
+//! The interceptor interface, through which hooks are called before and after operations on the
+//! tree.
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use nexus_kernel::Result;
 use nexus_service_api::HookCall;
 
-/// Something that a caller has the right to do.
+/// An operation that the caller is authorised to perform.
 #[derive(Clone, Debug)]
 pub struct Intent {
-    /// What it is.
+    /// The description of the operation.
     pub call: HookCall,
-    /// Whether it is done to a directory with all below it.
+    /// Whether the operation applies to a directory and everything below it.
     pub is_of_a_tree: bool,
 }
 
-/// Has a say in the changes and reads of a zone.
+/// Observes the changes and reads of a zone, and can reject or rewrite them.
 #[async_trait]
 pub trait Interceptor: Send + Sync + 'static {
-    /// Whether it wants to hear of any `read`, or of anything else. Asked of every operation.
+    /// Returns whether the interceptor handles any reads (if `for_reads` is true) or any changes
+    /// (otherwise). It is called for every operation.
     fn is_listening(&self, for_reads: bool) -> bool;
 
-    /// Whether [`before`](Self::before) is to be asked of this, which has no content yet.
+    /// Returns whether [`before`](Self::before) must be called for this operation. `intent` does
+    /// not include the content yet.
     fn has_a_say(&self, intent: &Intent) -> bool;
 
-    /// Refuses, or answers another content for a write. Asked again when the commit loses a race.
+    /// Rejects an operation with an error, or returns replacement content for a write. It is called
+    /// again if the commit is retried after a conflict.
     async fn before(&self, intent: Intent) -> Result<Option<Bytes>>;
 
-    /// It was done.
+    /// Reports that the operation was performed.
     fn after(&self, intent: Intent);
 }

@@ -1,7 +1,8 @@
-//! Where services note how far their work has come.
+//! Progress records of services, such as the execution records of workflows.
 //!
-//! Entries are settings, named `journal/...`. Unlike the rows of a service they have no history and are not in the log, so
-//! thousands a second cost a row each, and a follower need not open the zone anew for them.
+//! The entries are settings named `journal/...`. Unlike service rows, they have no history and do
+//! not appear in the operation log. Each costs only one row, even at thousands a second, and a
+//! follower does not have to reopen the zone when they change.
 
 use bytes::Bytes;
 use nexus_kernel::{Guard, Op};
@@ -13,7 +14,8 @@ pub fn key(name: &str) -> Bytes {
     keys::setting(&format!("journal/{name}"))
 }
 
-/// An entry that is written by the commit of a change, and only if it is not there yet.
+/// An entry that is written in the same commit as a change. The commit is applied only if the entry
+/// does not exist yet.
 pub struct Note {
     pub key: Bytes,
     pub value: Bytes,

@@ -1,54 +1,55 @@
-//! The table of keys: one function per kind of row.
+//! The layout of row keys in the metastore, with one function for each kind of row. A key prefix is
+//! completed by `Op::PutStamped`, which appends the commit's revision (the stamp).
 //!
-//! A lock is `i` and an ino, or `n`, a free name and 0.
+//! In the table, "lock" is either `i` and an ino, or `n`, a free-form name and 0.
 //!
-//! Numbers are big-endian, so that byte order is number order. A name or etag that is
-//! followed by more ends in a zero byte, which names cannot contain.
+//! Numbers are big-endian, so byte order equals numeric order. A name that is followed by further
+//! fields ends in a zero byte, which names cannot contain.
 //!
 //! | tag | key | value |
 //! | --- | --- | --- |
 //! | `i` | ino | [`InodeRecord`](crate::records::InodeRecord) |
 //! | `d` | parent ino, name | [`DentryRecord`](crate::records::DentryRecord) |
-//! | `t` | directory ino | when its entries last changed (8 bytes, only grows) |
-//! | `h` | ino, end revision | what the inode was until then |
-//! | `e` | parent ino, name, 0, end revision | what the name pointed to until then |
-//! | `l` | revision | operation record, or its beginning |
-//! | `L` | number from 1, revision | how an operation record goes on that is larger than a value |
-//! | `k` | lock, `h`, revision | a lease, under its token |
-//! | `k` | lock, `w`, revision | a place in the queue for a lease |
-//! | `x` | ino, metadata key | custom metadata value |
-//! | `z` | ino, metadata key, 0, end revision | what the value was until then |
-//! | `m` | metadata key, 0, ino | nothing: finds inodes by metadata key |
-//! | `p` | ino, parent ino, name | nothing: the names of an inode beyond its first |
-//! | `c` | etag | reference count of a blob (signed counter) |
-//! | `f` | etag | reference count of a manifest (signed counter) |
+//! | `t` | directory ino | the time at which its entries last changed (8 bytes, only increases) |
+//! | `h` | ino, end revision | the state of the inode until that revision |
+//! | `e` | parent ino, name, 0, end revision | the dentry until that revision |
+//! | `l` | revision | an operation record, or its first row |
+//! | `L` | number from 1, revision | a continuation row of an operation record that exceeds one value |
+//! | `k` | lock, `h`, revision | a lease; the revision is its token |
+//! | `k` | lock, `w`, revision | a waiter in the queue for a lease |
+//! | `x` | ino, metadata key | a custom metadata value |
+//! | `z` | ino, metadata key, 0, end revision | the metadata value until that revision |
+//! | `m` | metadata key, 0, ino | empty; an index of inodes by metadata key |
+//! | `p` | ino, parent ino, name | empty; an additional name (hard link) of an inode |
+//! | `c` | etag | the reference count of a blob (signed counter) |
+//! | `f` | etag | the reference count of a manifest (signed counter) |
 //! | `n` | etag, offset | one page of the chunk list of a large content |
-//! | `o` | ino | an inode without a name that some handle still holds |
-//! | `q` | directory ino, revision | a detached tree that is still to be cleared: nothing while all of it is there |
-//! | `b` | owner, 0 | how many cursors of the change feed a principal has |
+//! | `o` | ino | an unlinked inode that is still open |
+//! | `q` | directory ino, revision | a detached tree that awaits purging; empty while it is intact |
+//! | `b` | owner, 0 | the number of change feed cursors that a principal has |
 //! | `b` | owner, 0, name | a cursor of the change feed |
-//! | `u` | revision | that operation is undone, by the commit that wrote the row or that it names |
+//! | `u` | revision | marks an operation as undone by the commit that the row names, or that wrote it |
 //! | `s` | name | a setting |
-//! | `r` | 1 if secret or 0, service, 0, name | a row of a service |
-//! | `R` | the same, 0, end revision | what it was until then |
-//! | `v` | name | the filesystem's own facts: format, counters |
-//! | `j` | session, 0, revision | nothing: finds the operations of a run |
+//! | `r` | 1 if secret or 0, service, 0, name | a service row |
+//! | `R` | the same, 0, end revision | the service row until that revision |
+//! | `v` | name | the filesystem's own variables: format, counters |
+//! | `j` | session, 0, revision | empty; an index of operations by session |
 //! | `g` | name | a snapshot |
-//! | `G` | directory ino, number | the name of a snapshot of the directory; under 0, the last number given |
-//! | `a` | ino, revision | [`DerivedRecord`](crate::source::DerivedRecord): what its content of that commit came from |
-//! | `A` | source ino, ino, revision | nothing: finds what was derived from an inode |
-//! | `y` | pattern | how much history is kept of the paths that match |
-//! | `P` | revision, holder | a revision that stays readable, and until when |
-//! | `wp` | part | [`PartRecord`](crate::forks::PartRecord): what the inodes of a fork are made from |
-//! | `wm` | fork, target directory ino | how far a fork has been merged into a directory |
-//! | `wb` | part of an inode, parent ino, name | as in `d`: a name in a directory of another part |
-//! | `wx` | ino | nothing: an inode of a fork has rows of its own for its metadata |
-//! | `wr` | ino, parent ino, name | nothing: what was a name of an inode beyond its first |
+//! | `G` | directory ino, number | the name of a snapshot of the directory; under 0, the last number used |
+//! | `a` | ino, revision | [`DerivedRecord`](crate::source::DerivedRecord): the sources of that commit's content |
+//! | `A` | source ino, ino, revision | empty; an index of the inodes derived from an inode |
+//! | `y` | pattern | the retention policy for matching paths |
+//! | `P` | revision, holder | a pin that keeps a revision readable, and its expiry |
+//! | `wp` | part | [`PartRecord`](crate::forks::PartRecord): the origin of a fork's inodes |
+//! | `wm` | fork, target directory ino | the last merge of a fork into a directory |
+//! | `wb` | part of an inode, parent ino, name | as in `d`, for a name whose directory is in another part |
+//! | `wx` | ino | empty; marks a fork's inode as having its own metadata rows |
+//! | `wr` | ino, parent ino, name | empty; a former additional name of an inode |
 //! | `wn` | directory ino | a registered workspace |
-//! | `wt` | directory ino | nothing: rewritten when names in a directory of a fork change |
+//! | `wt` | directory ino | empty; rewritten when the names in a fork's directory change |
 //!
-//! What has gone from a fork has an empty `i` or `d` row, so that what the origin has there does
-//! not show.
+//! An inode or name that was removed from a fork has an empty `i` or `d` row (a whiteout), which
+//! hides the origin's entry.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use nexus_kernel::{KeyRange, Revision, STAMP_LEN};
@@ -57,24 +58,24 @@ use crate::etag::Etag;
 
 pub const NEXT_INO: &[u8] = b"vnext-ino";
 pub const FORMAT: &[u8] = b"vformat";
-/// Rewritten by every change that moves or detaches a directory, so that a path resolved
-/// before it can be told from one resolved after.
+/// Rewritten by every change that moves or detaches a directory, so that a commit can detect that
+/// its paths were resolved before that change.
 pub const TOPOLOGY: &[u8] = b"vtopology";
 
-/// Rewritten by every change that gives a file a name in a directory of another part, so that a
-/// fork that is being made does not miss it. Directories that come void paths besides.
+/// Rewritten whenever a file gets a name in a directory of another part, so that a concurrent fork
+/// does not miss it. For a directory, `TOPOLOGY` is rewritten instead.
 pub const FILES_CROSSED: &[u8] = b"vfiles-crossed";
 
-/// The oldest readable revision, as 8 bytes; none while all are.
+/// The oldest readable revision, as 8 bytes. The row is absent while all revisions are readable.
 pub const COMPACTED: &[u8] = b"vcompacted";
-/// The next part of an inode number that a fork takes.
+/// The next part number to allocate to a fork.
 pub const NEXT_PART: &[u8] = b"vnext-part";
 
-/// How far the collection of history has come; rewritten by each step of it, and by each pin of a
-/// past revision, and both insist on it.
+/// The progress of history collection. Each collector step and each pin of a past revision
+/// compare-and-swaps this row.
 pub const COLLECTING: &[u8] = b"vcollecting";
-/// Nothing is ever here. Deleting it says that a commit makes room or takes rights away: of the room
-/// that a store keeps on a full disk, only commits may take that delete something.
+/// This row never exists. A commit that frees space or revokes rights deletes it, because only
+/// commits with a deletion may use a store's reserved space on a full disk.
 pub const ROOM: &[u8] = b"vroom";
 
 mod cursors;
@@ -138,7 +139,7 @@ pub fn inode(ino: u64) -> Bytes {
     Key::tag(b'i', 8).number(ino).done()
 }
 
-/// All rows.
+/// Returns the range of all rows.
 pub fn everything() -> KeyRange {
     KeyRange {
         start: Bytes::new(),
@@ -157,7 +158,7 @@ pub fn dentry(parent: u64, name: &str) -> Bytes {
         .done()
 }
 
-/// All names in a directory, or those after `after`.
+/// Returns the range of the names in a directory, optionally only those after `after`.
 pub fn dentries(parent: u64, after: Option<&str>) -> KeyRange {
     let mut range = KeyRange::prefix(Key::tag(b'd', 8).number(parent).done());
     if let Some(name) = after {
@@ -178,29 +179,29 @@ pub fn directory_time(ino: u64) -> Bytes {
     Key::tag(b't', 8).number(ino).done()
 }
 
-/// What a stamp makes into the key of an ended inode state.
+/// Returns the key prefix of an inode's superseded states.
 pub fn inode_history(ino: u64) -> Bytes {
     Key::tag(b'h', 8 + STAMP_LEN).number(ino).done()
 }
 
-/// The state of an inode that ended then.
+/// Returns the key of the inode state that was superseded at `end`.
 pub fn ended_inode(ino: u64, end: Revision) -> Bytes {
     Key::tag(b'h', 16).number(ino).number(end.0).done()
 }
 
-/// The states of an inode that ended after `after`.
+/// Returns the range of an inode's states that were superseded after `after`.
 pub fn inode_history_after(ino: u64, after: Revision) -> KeyRange {
     let mut range = KeyRange::prefix(inode_history(ino));
     range.start = just_after(&range.start, after);
     range
 }
 
-/// All states of an inode that ended.
+/// Returns the range of all superseded states of an inode.
 pub fn inode_history_of(ino: u64) -> KeyRange {
     KeyRange::prefix(inode_history(ino))
 }
 
-/// The states of an inode that ended before `before`.
+/// Returns the range of an inode's states that were superseded before `before`.
 pub fn inode_history_before(ino: u64, before: Revision) -> KeyRange {
     let mut range = KeyRange::prefix(inode_history(ino));
     range.end = Key::tag(b'h', 16).number(ino).number(before.0).done();
@@ -225,7 +226,7 @@ pub fn dentry_history_after(parent: u64, name: &str, after: Revision) -> KeyRang
     range
 }
 
-/// All ended names of a directory, or those after `after`.
+/// Returns the range of a directory's superseded dentries, optionally only those after `after`.
 pub fn dentries_history(parent: u64, after: Option<&str>) -> KeyRange {
     let mut range = KeyRange::prefix(Key::tag(b'e', 8).number(parent).done());
     if let Some(name) = after {
@@ -238,7 +239,7 @@ pub fn dentries_history(parent: u64, after: Option<&str>) -> KeyRange {
     range
 }
 
-/// The name and end revision in the key of an ended dentry.
+/// Extracts the name and end revision from the key of a superseded dentry.
 pub fn parse_dentry_history(key: &[u8]) -> Option<(&str, Revision)> {
     let (rest, end) = key.get(9..)?.split_last_chunk::<STAMP_LEN>()?;
     let name = std::str::from_utf8(rest.strip_suffix(&[0])?).ok()?;
@@ -249,12 +250,12 @@ pub fn log_prefix() -> Bytes {
     Bytes::from_static(b"l")
 }
 
-/// The operation record of a commit.
+/// Returns the key of a commit's operation record.
 pub fn log(revision: Revision) -> Bytes {
     Key::tag(LOG_TAG, STAMP_LEN).number(revision.0).done()
 }
 
-/// Operation records after one revision and up to another.
+/// Returns the range of the operation records after `after`, up to and including `until`.
 pub fn log_between(after: Revision, until: Revision) -> KeyRange {
     KeyRange {
         start: just_after(&[LOG_TAG], after),
@@ -262,26 +263,26 @@ pub fn log_between(after: Revision, until: Revision) -> KeyRange {
     }
 }
 
-/// What a stamp makes into the key of a further row of an operation record.
+/// Returns the key prefix of a continuation row of an operation record.
 pub fn log_more(row: u32) -> Bytes {
     let mut key = Key::tag(LOG_MORE_TAG, 4 + STAMP_LEN);
     key.0.put_u32(row);
     key.done()
 }
 
-/// A further row of the operation record of a commit.
+/// Returns the key of a continuation row of a commit's operation record.
 pub fn log_more_at(row: u32, revision: Revision) -> Bytes {
     Key(log_more(row).into()).number(revision.0).done()
 }
 
-/// The number and the revision in the key of a further row of an operation record.
+/// Extracts the row number and revision from the key of a continuation row.
 pub fn parse_log_more(key: &[u8]) -> Option<(u32, Revision)> {
     let (row, stamp) = key.get(1..)?.split_first_chunk::<4>()?;
     let stamp = u64::from_be_bytes(stamp.try_into().ok()?);
     Some((u32::from_be_bytes(*row), Revision(stamp)))
 }
 
-/// What a stamp makes into the key that finds an operation by the run it belongs to.
+/// Returns the key prefix of a session's entries in the session index.
 pub fn session_log(session: &str) -> Bytes {
     Key::tag(b'j', 1 + session.len() + STAMP_LEN)
         .text(session)
@@ -289,7 +290,7 @@ pub fn session_log(session: &str) -> Bytes {
         .done()
 }
 
-/// The operations of a run after one revision and up to another.
+/// Returns the range of a session's operations after `after`, up to and including `until`.
 pub fn session_log_between(session: &str, after: Revision, until: Revision) -> KeyRange {
     let prefix = session_log(session);
     KeyRange {
@@ -332,7 +333,7 @@ pub fn metadata_index(key: &str, ino: u64) -> Bytes {
         .done()
 }
 
-/// The inodes that carry a metadata key, or those after `after`.
+/// Returns the index range of the inodes after `after` that have a metadata key.
 pub fn metadata_index_after(key: &str, after: u64) -> KeyRange {
     let mut range = KeyRange::prefix(Key::tag(b'm', 1 + key.len()).text(key).zero().done());
     range.start = metadata_index(key, after.saturating_add(1));
@@ -351,7 +352,7 @@ pub fn extra_names(ino: u64) -> KeyRange {
     KeyRange::prefix(Key::tag(b'p', 8).number(ino).done())
 }
 
-/// The parent and name in the key of an extra name.
+/// Extracts the parent and name from the key of an additional name.
 pub fn parse_extra_name(key: &[u8]) -> Option<(u64, &str)> {
     let (parent, name) = key.get(9..)?.split_first_chunk::<8>()?;
     Some((u64::from_be_bytes(*parent), std::str::from_utf8(name).ok()?))
@@ -361,7 +362,7 @@ pub fn part(part: u64) -> Bytes {
     Key::tag(b'w', 9).text("p").number(part).done()
 }
 
-/// Holds on to what a fork is made from.
+/// Returns the key of the pin on a fork's base revision.
 pub fn fork_pin(base: Revision, fork: u64) -> Bytes {
     pin(base, &format!("fork {fork}"))
 }
@@ -383,23 +384,23 @@ pub fn merged(fork: u64, target: u64) -> Bytes {
     key.number(fork).number(target).done()
 }
 
-/// Into what a fork has been merged.
+/// Returns the range of a fork's merge records.
 pub fn merges_of(fork: u64) -> KeyRange {
     KeyRange::prefix(Key::tag(b'w', 9).text("m").number(fork).done())
 }
 
-/// Holds on to the state of a fork that was merged last.
+/// Returns the key of the pin on the revision of a fork that was last merged.
 pub fn merge_pin(merged: Revision, fork: u64, target: u64) -> Bytes {
     pin(merged, &format!("fork {fork} merged into {target}"))
 }
 
-/// A name in a directory of another part than the inode's.
+/// Returns the key of a name whose directory is in a different part from its inode.
 pub fn border(part: u64, parent: u64, name: &str) -> Bytes {
     let key = Key::tag(b'w', 17 + name.len()).text("b");
     key.number(part).number(parent).text(name).done()
 }
 
-/// The names that lead into a part from others.
+/// Returns the range of the names in other parts that point into `part`.
 pub fn borders_into(part: u64) -> KeyRange {
     KeyRange::prefix(Key::tag(b'w', 9).text("b").number(part).done())
 }
@@ -408,7 +409,7 @@ pub fn all_borders() -> KeyRange {
     KeyRange::prefix(&b"wb"[..])
 }
 
-/// The part of the inode, and the parent, in the key of a name that leads into another part.
+/// Extracts the inode's part and the parent from a key that `border` returned.
 pub fn parse_border(key: &[u8]) -> Option<(u64, u64)> {
     let (part, rest) = key.get(2..)?.split_first_chunk::<8>()?;
     let parent = rest.first_chunk::<8>()?;
@@ -432,7 +433,7 @@ pub fn former_names(ino: u64) -> KeyRange {
     KeyRange::prefix(Key::tag(b'w', 9).text("r").number(ino).done())
 }
 
-/// The inode, the parent and the name in the key of a former name.
+/// Extracts the inode, parent and name from the key of a former name.
 pub fn parse_former_name(key: &[u8]) -> Option<(u64, u64, &str)> {
     let (ino, rest) = key.get(2..)?.split_first_chunk::<8>()?;
     let (parent, name) = rest.split_first_chunk::<8>()?;
@@ -440,13 +441,13 @@ pub fn parse_former_name(key: &[u8]) -> Option<(u64, u64, &str)> {
     Some((u64::from_be_bytes(*ino), u64::from_be_bytes(*parent), name))
 }
 
-/// The reference count of a blob.
+/// Returns the key of a blob's reference count.
 pub fn references(etag: &Etag) -> Bytes {
     etag_key(b'c', etag, 0).done()
 }
 
-/// The reference count of a manifest. Not the same row: a content that is one chunk has
-/// the etag of its chunk.
+/// Returns the key of a manifest's reference count. It is separate from the blob's count, because a
+/// content with one chunk has the same etag as that chunk.
 pub fn manifest_references(etag: &Etag) -> Bytes {
     etag_key(MANIFEST_TAG, etag, 0).done()
 }
@@ -455,7 +456,7 @@ pub fn all_manifest_references() -> KeyRange {
     KeyRange::prefix(&b"f"[..])
 }
 
-/// The etag in the key of a reference count.
+/// Extracts the etag from the key of a reference count.
 pub fn parse_references(key: &[u8]) -> nexus_kernel::Result<Etag> {
     Etag::from_bytes(key.get(1..).unwrap_or_default())
 }
@@ -468,7 +469,7 @@ pub fn manifest_page(etag: &Etag, offset: u64) -> Bytes {
     etag_key(b'n', etag, 8).number(offset).done()
 }
 
-/// All pages of a chunk list.
+/// Returns the range of all pages of a manifest.
 pub fn manifest(etag: &Etag) -> KeyRange {
     KeyRange::prefix(etag_key(b'n', etag, 0).done())
 }
@@ -485,22 +486,22 @@ pub fn all_orphans() -> KeyRange {
     KeyRange::prefix(&b"o"[..])
 }
 
-/// What a stamp makes into the key of a detached tree.
+/// Returns the key prefix of a detached tree's entry in the purge queue.
 pub fn purge_entry(ino: u64) -> Bytes {
     Key::tag(PURGE_TAG, 8 + STAMP_LEN).number(ino).done()
 }
 
-/// The entries of one tree in the queue: one, if it is in it.
+/// Returns the range of a tree's entries in the purge queue. There is at most one.
 pub fn purges_of(ino: u64) -> KeyRange {
     KeyRange::prefix(purge_entry(ino))
 }
 
-/// Says that an operation is undone, and by which commit: that of the row, if it names none.
+/// Returns the key of the row that marks an operation as undone.
 pub fn undo_mark(revision: Revision) -> Bytes {
     Key::tag(b'u', 8).number(revision.0).done()
 }
 
-/// What says of operations that they are undone, from one revision up to another.
+/// Returns the range of the undo marks from `from` to `to`, inclusive.
 pub fn undo_marks(from: Revision, to: Revision) -> KeyRange {
     KeyRange {
         start: undo_mark(from),
@@ -508,7 +509,7 @@ pub fn undo_marks(from: Revision, to: Revision) -> KeyRange {
     }
 }
 
-/// The directory in the key of a detached tree.
+/// Extracts the directory from the key of a detached tree.
 pub fn purged(key: &[u8]) -> u64 {
     let top = key.get(1..).and_then(|key| key.first_chunk());
     top.map_or(0, |top| u64::from_be_bytes(*top))
@@ -518,25 +519,24 @@ pub fn purge_queue() -> KeyRange {
     KeyRange::prefix(&b"q"[..])
 }
 
-/// What a stamp makes into the key of what an inode was derived from.
+/// Returns the key prefix of an inode's lineage records.
 pub fn derivation(ino: u64) -> Bytes {
     Key::tag(b'a', 8 + STAMP_LEN).number(ino).done()
 }
 
-/// What an inode was derived from at one revision.
+/// Returns the key of an inode's lineage record at one revision.
 pub fn derivation_at(ino: u64, at: Revision) -> Bytes {
     Key(derivation(ino).into()).number(at.0).done()
 }
 
-/// What an inode was derived from up to a revision.
+/// Returns the range of an inode's lineage records up to a revision.
 pub fn derivations_until(ino: u64, until: Revision) -> KeyRange {
     let start = derivation(ino);
     let end = just_after(&start, until);
     KeyRange { start, end }
 }
 
-/// What a stamp makes into the key by which one inode is found from another that it was
-/// derived from.
+/// Returns the key prefix of the index entries that link `source` to a derived inode.
 pub fn descendant(source: u64, ino: u64) -> Bytes {
     Key::tag(b'A', 16 + STAMP_LEN)
         .number(source)
@@ -544,23 +544,23 @@ pub fn descendant(source: u64, ino: u64) -> Bytes {
         .done()
 }
 
-/// Finds what one inode was derived from another at a revision.
+/// Returns the key of the index entry for an inode derived from `source` at a revision.
 pub fn descendant_at(source: u64, ino: u64, at: Revision) -> Bytes {
     Key(descendant(source, ino).into()).number(at.0).done()
 }
 
-/// The derived inode, in the key of what it was derived from.
+/// Extracts the derived inode from the key of a lineage record.
 pub fn derived_inode(key: &[u8]) -> u64 {
     let ino = key.get(1..).and_then(|key| key.first_chunk());
     ino.map_or(0, |ino| u64::from_be_bytes(*ino))
 }
 
-/// What was derived from an inode.
+/// Returns the index range of the inodes derived from `source`.
 pub fn descendants(source: u64) -> KeyRange {
     KeyRange::prefix(Key::tag(b'A', 8).number(source).done())
 }
 
-/// The derived inode and when, in the key of a descendant.
+/// Extracts the derived inode and the revision from the key of a lineage index entry.
 pub fn parse_descendant(key: &[u8]) -> Option<(u64, Revision)> {
     let (ino, stamp) = key.get(9..)?.split_first_chunk::<8>()?;
     let stamp = stamp.first_chunk::<STAMP_LEN>()?;
@@ -572,18 +572,18 @@ pub fn setting(name: &str) -> Bytes {
     Key::tag(b's', name.len()).text(name).done()
 }
 
-/// The first key after a stamped one, whatever its revision.
+/// Returns the first key after `prefix` stamped with `stamp`, even for the maximum revision.
 fn just_after(prefix: &[u8], stamp: Revision) -> Bytes {
     Key(prefix.into()).number(stamp.0).zero().done()
 }
 
-/// The number in the last eight bytes of a key: its ino, offset or stamp.
+/// Returns the number in the last eight bytes of a key: its ino, offset or stamp.
 pub fn last_number(key: &[u8]) -> u64 {
     key.last_chunk::<8>()
         .map_or(0, |bytes| u64::from_be_bytes(*bytes))
 }
 
-/// The first key after `key`.
+/// Returns the first key after `key`.
 pub fn next_key(key: &[u8]) -> Bytes {
     let mut next = Vec::with_capacity(key.len() + 1);
     next.extend_from_slice(key);

@@ -1,15 +1,17 @@
-//! The tree of a zone over the kernel's stores: how files and directories lie in rows, and how a
-//! change of them becomes one commit. This crate is internal to Nexus.
+//! The file tree of a zone, built on the kernel's stores. This crate defines how files and
+//! directories are stored as rows, and how a change becomes one commit. This crate is internal to
+//! Nexus.
 //!
-//! A [`Tree`](tree::Tree) is what all work on a zone shares; a [`Caller`](caller::Caller) is who
-//! asks. Reading goes through a [`View`](view::View), a state of the tree; changing goes through a
-//! [`Tx`](tx::Tx), which gathers what was read and what is to be written and commits it as one
-//! transaction of the metastore. `keys` is the table of rows, `records` what they hold.
+//! A [`Tree`](tree::Tree) holds the state that all operations on a zone share, and a
+//! [`Caller`](caller::Caller) adds the caller's identity. Reads go through a [`View`](view::View),
+//! which is one state of the tree. Changes go through a [`Tx`](tx::Tx), which collects reads and
+//! writes and commits them as one metastore transaction. `keys` defines the row keys, and `records`
+//! defines their values.
 //!
-//! Nothing here knows the features that stand on it (undo, locks, the change feed and others, in
-//! `nexus-fs`). What a commit needs from them it asks through [`CommitHooks`](hooks::CommitHooks).
+//! The crate does not depend on the features that `nexus-fs` builds on it, such as undo, locks and
+//! the change feed. A commit calls them through [`CommitHooks`](hooks::CommitHooks).
 //!
-//! This crate is the inside of `nexus-fs`: programs use that one.
+//! Programs should use `nexus-fs` instead of this crate.
 
 pub mod cache;
 pub mod caller;
@@ -47,6 +49,7 @@ pub mod view;
 pub use nexus_api::time;
 pub use nexus_types::{self as types, etag};
 
-/// A boxed future, whose code is compiled only in the crate that makes it. New code uses `#[compile_once]` for that. This
-/// alias is needed where a released signature returns it, and where a function hands on another's boxed future as it is.
+/// A boxed future, whose code is compiled only in the crate that creates it. New code uses
+/// `#[compile_once]` instead. This alias is needed where a released signature returns it, and where
+/// a function forwards another function's boxed future.
 pub type Compiled<'a, T> = futures::future::BoxFuture<'a, nexus_kernel::Result<T>>;

@@ -1,5 +1,5 @@
-//! The operation log: one record for each commit, stamped with its revision. The change feed is
-//! made of it.
+//! The operation log, which has one record for each commit, keyed by its revision. The change feed
+//! reads these records.
 
 use nexus_api::convert;
 use nexus_kernel::{Freshness, KeyRange, Metastore, Result, Revision, Scan, Timestamp};
@@ -15,14 +15,14 @@ pub use nexus_api::{EndedLease, ServiceRow};
 pub use nexus_types::{Change, ChangeKind, Record};
 pub use rows::{HEADS_BYTES_MAX, Head, RECORD_ROWS_MAX, Whole, decode, keys_of_more, split};
 
-/// What an undo is called as a whole.
+/// The `operation` name of an undo commit.
 pub const UNDO: &str = "undo";
-/// What a restore is called.
+/// The `operation` name of a restore commit.
 pub const RESTORE: &str = "restore";
-/// What a merge is called.
+/// The `operation` name of a merge commit.
 pub const MERGE: &str = "merge";
 
-/// The newest record, without what further rows have of it.
+/// Returns the newest record, without its continuation rows.
 #[nexus_macros::declare_send]
 pub async fn newest(metastore: &dyn Metastore) -> Result<Option<LogRecord>> {
     let log = KeyRange::prefix(keys::log_prefix());

@@ -1,4 +1,4 @@
-//! Reading custom metadata: as it is, or as it was.
+//! Reads the current or historical custom metadata of an inode.
 
 use std::collections::BTreeMap;
 
@@ -9,16 +9,16 @@ use crate::keys;
 use crate::records::{self, Ended, unreadable};
 use crate::view::View;
 
-/// Most custom metadata keys of one file.
+/// The maximum number of custom metadata keys on one file.
 pub const KEYS_MAX: usize = 1_000;
-/// What the key of a tag begins with.
+/// The prefix of the metadata keys that represent tags.
 pub const TAG: &str = "tag:";
-/// Rows of history read at a time.
+/// The number of history rows to read at a time.
 const PAGE: usize = 500;
 
 #[nexus_macros::declare_send]
 impl View<'_> {
-    /// The custom metadata of an inode, tags included.
+    /// Returns the custom metadata of an inode, including its tags.
     pub async fn metadata_of(&self, ino: u64) -> Result<BTreeMap<String, Bytes>> {
         if let Some(shown) = self.shown_metadata(ino).await? {
             return Ok(shown);
@@ -37,7 +37,7 @@ impl View<'_> {
         Ok(all)
     }
 
-    /// One custom metadata value of an inode.
+    /// Returns one custom metadata value of an inode.
     pub async fn metadata_value(&self, ino: u64, key: &str) -> Result<Option<Bytes>> {
         if let Some(mut shown) = self.shown_metadata(ino).await? {
             return Ok(shown.remove(key));
@@ -52,7 +52,7 @@ impl View<'_> {
     }
 }
 
-/// Adds the values that held at `at` and have ended since.
+/// Adds the values that were current at `at` and have since been superseded.
 async fn add_ended(
     view: &View<'_>,
     ino: u64,

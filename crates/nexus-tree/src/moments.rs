@@ -1,9 +1,10 @@
-//! The time of changes: the clock's, as long as that goes forward.
+//! Assigns strictly increasing timestamps to changes, even if the system clock is set back.
 //!
-//! A time names a state because times rise along the log. So when the clock is set back, time goes
-//! on from where it was, at half speed, until the clock has caught up: what ends by itself, such as
-//! a lease, still ends. How long ago a change was is told by what the clock said and by how much it
-//! was set back since, both of which are noted with each change.
+//! A time can identify a state only if times increase along the log. When the clock is set back,
+//! timestamps therefore continue from their last value at half speed until the clock catches up.
+//! They keep advancing so that leases and similar items still expire. Each change also records the
+//! clock's reading and the total amount by which the clock has been set back, from which the true
+//! age of the change is computed.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -14,27 +15,27 @@ use tokio::time::Instant;
 
 use crate::records::LogRecord;
 
-/// Clocks are corrected by up to this, in nanoseconds, all the time, and nobody minds.
+/// Clock corrections up to this size, in nanoseconds, are routine and are ignored.
 const SLACK: i64 = 1_000_000_000;
 
-/// When a change is made.
+/// The timestamp of a change, and the state of the clock at that time.
 #[derive(Clone, Copy, Debug)]
 pub struct Moment {
-    /// Later than that of every change before.
+    /// The timestamp, which is later than that of every earlier change.
     pub time: Timestamp,
-    /// How far the clock was behind that, in nanoseconds; 0 for up to a second.
+    /// How far the clock was behind `time`, in nanoseconds. It is 0 for up to a second.
     pub behind: u64,
-    /// By how much the clock had been set back in all, in nanoseconds.
+    /// The total amount by which the clock had been set back, in nanoseconds.
     pub set_back: u64,
 }
 
-/// Gives changes their time.
+/// Generates the timestamps of changes.
 pub struct Moments {
     clock: Arc<dyn Clock>,
     last: Mutex<Last>,
 }
 
-/// The last look at the clock, and the last time that was given.
+/// The last clock reading and the last timestamp that was assigned.
 struct Last {
     time: i64,
     clock: i64,
@@ -43,7 +44,7 @@ struct Last {
 }
 
 impl Moments {
-    /// Goes on after the newest record of the log.
+    /// Creates a generator that continues after the newest record of the log.
     pub fn after(clock: Arc<dyn Clock>, newest: Option<&LogRecord>) -> Self {
         let last = Last {
             time: newest.map_or(0, |record| record.time),
@@ -75,19 +76,21 @@ impl Moments {
         }
     }
 
-    /// The newest time that was given; none where there was none.
+    /// Returns the newest timestamp that was assigned, if any.
     pub fn newest(&self) -> Option<Timestamp> {
         Some(Timestamp(self.last().time)).filter(|time| time.0 != 0)
     }
 
-    /// When it is by a clock that is never set back, as [`LogRecord::steady`] tells it of a change.
+    /// Returns the current time on a clock that is never set back, comparable with
+    /// [`LogRecord::steady`].
     pub fn steady(&self) -> i64 {
         let mut last = self.last();
         self.look(&mut last);
         ahead_by(last.clock, last.set_back)
     }
 
-    /// Looks at the clock, says so if it was set back, and answers how long ago the last look was.
+    /// Reads the clock, logs a warning if it was set back, and returns the nanoseconds since the
+    /// previous reading.
     fn look(&self, last: &mut Last) -> i64 {
         let (clock, looked) = (self.clock.now().0, Instant::now());
         let passed = looked.duration_since(last.looked).as_nanos();
@@ -99,8 +102,8 @@ impl Moments {
             tracing::warn!(
                 set_back = ?Duration::from_nanos(set_back.unsigned_abs()),
                 newest_change = crate::time::format_rfc3339(Timestamp(last.time)),
-                "the clock was set back; while it is behind the newest change, the times of changes \
-                 are ahead of it, so name revisions rather than times"
+                "the clock was set back; until it catches up, changes get timestamps \
+                 ahead of the clock, so refer to states by revision rather than by time"
             );
         }
         passed
@@ -112,20 +115,20 @@ impl Moments {
 }
 
 impl Last {
-    /// How far the clock is behind the last time that was given.
+    /// Returns how far the clock is behind the last assigned timestamp.
     fn behind(&self) -> Option<i64> {
         Some(self.time.saturating_sub(self.clock)).filter(|behind| *behind > SLACK)
     }
 }
 
 impl LogRecord {
-    /// What the clock said when the change was made.
+    /// Returns the clock's reading when the change was made.
     fn clock(&self) -> i64 {
         let behind = i64::try_from(self.behind).unwrap_or(i64::MAX);
         self.time.saturating_sub(behind)
     }
 
-    /// When it was made, by a clock that is never set back.
+    /// Returns the time of the change on a clock that is never set back.
     pub fn steady(&self) -> i64 {
         ahead_by(self.clock(), self.set_back)
     }

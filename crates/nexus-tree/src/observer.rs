@@ -1,4 +1,4 @@
-//! Keeps what a tree has in memory right while another process changes its rows.
+//! Keeps a tree's in-memory state up to date while another process changes its rows.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -13,14 +13,14 @@ use crate::{keys, records};
 
 struct Observer {
     tree: Weak<Tree>,
-    /// Rows that were read once, and that nobody reads again.
+    /// Ranges of rows that were loaded once and are never reloaded.
     settled: Vec<KeyRange>,
 }
 
 #[nexus_macros::declare_send]
 impl Tree {
-    /// From now on it follows the commits of others, up to the first that changes a row in `settled`. Nothing may have been
-    /// looked up in it yet.
+    /// Starts following the commits of other processes, up to the first commit that changes a row
+    /// in `settled`. Call this before any lookup in the tree.
     pub async fn follow(self: &Arc<Self>, settled: Vec<KeyRange>) -> Result<()> {
         let tree = Arc::downgrade(self);
         self.metastore

@@ -1,36 +1,36 @@
-//! Paths: absolute, `/`-separated, UTF-8.
+//! Validation and manipulation of zone paths, which are absolute, `/`-separated and UTF-8.
 
 pub use nexus_api::path::{is_within, join, shown};
 use nexus_kernel::{Error, Result};
 pub use nexus_types::NAME_BYTES_MAX;
 
-/// Most bytes in a path.
+/// The maximum length of a path in bytes.
 pub const PATH_BYTES_MAX: usize = 4096;
-/// Most components in a path.
+/// The maximum number of components in a path.
 pub const DEPTH_MAX: usize = 1000;
 
-/// Checks a path and takes a trailing slash off it; the root is `/`.
+/// Validates a path and removes a trailing slash. The root is `/`.
 ///
 /// # Errors
 ///
-/// `InvalidArgument` for a relative path, an empty name, `.` or `..`, a NUL; `LimitExceeded`
-/// for a name, a path or a depth beyond its limit.
+/// `InvalidArgument` for a relative path, an empty name, `.`, `..` or a NUL. `LimitExceeded` if a
+/// name, the path or its depth exceeds the limit.
 pub fn normalize(path: &str) -> Result<&str> {
     if path.len() > PATH_BYTES_MAX {
         return Err(Error::limit(
-            "a path has at most 4096 bytes; use shorter names or fewer levels",
+            "a path can have at most 4096 bytes; use shorter names or fewer levels",
         )
         .with("bytes", path.len()));
     }
     let Some(rest) = path.strip_prefix('/') else {
-        return Err(bad_path("a path begins with /", path));
+        return Err(bad_path("a path must begin with /", path));
     };
     let rest = rest.strip_suffix('/').unwrap_or(rest);
     if rest.is_empty() {
         return if path.len() <= 1 {
             Ok("/")
         } else {
-            Err(bad_path("a name is empty", path))
+            Err(bad_path("the path contains an empty name", path))
         };
     }
     let mut depth = 0;
@@ -39,27 +39,29 @@ pub fn normalize(path: &str) -> Result<&str> {
         depth += 1;
     }
     if depth > DEPTH_MAX {
-        return Err(Error::limit("a path has at most 1000 levels").with("levels", depth));
+        return Err(Error::limit("a path can have at most 1000 levels").with("levels", depth));
     }
     Ok(&path[..=rest.len()])
 }
 
-/// Checks one name.
+/// Validates one component of a path.
 ///
 /// # Errors
 ///
-/// As [`normalize`].
+/// The errors of [`normalize`].
 pub fn check_name(name: &str) -> Result<()> {
     if name.len() > NAME_BYTES_MAX {
-        return Err(Error::limit("a name has at most 255 bytes").with("bytes", name.len()));
+        return Err(Error::limit("a name can have at most 255 bytes").with("bytes", name.len()));
     }
     match name {
-        "" => Err(Error::invalid("a name is empty; write single slashes")),
+        "" => Err(Error::invalid(
+            "a name must not be empty; use single slashes in a path",
+        )),
         "." | ".." => Err(Error::invalid(
-            "the names . and .. are not allowed; give the path itself",
+            "the names . and .. are not allowed; give the full path without them",
         )),
         _ if name.as_bytes().contains(&b'/') || name.as_bytes().contains(&0) => {
-            Err(Error::invalid("a name contains a slash or NUL").with("name", shown(name)))
+            Err(Error::invalid("a name must not contain a slash or NUL").with("name", shown(name)))
         }
         _ => Ok(()),
     }
@@ -69,12 +71,13 @@ fn bad_path(why: &'static str, path: &str) -> Error {
     Error::invalid(why).with("path", shown(path))
 }
 
-/// The names of a normalised path, from the top.
+/// Returns the components of a normalised path, starting at the root.
 pub fn names(path: &str) -> impl Iterator<Item = &str> {
     path.split('/').filter(|name| !name.is_empty())
 }
 
-/// The parent directory and the last name of a normalised path; none for the root.
+/// Splits a normalised path into its parent directory and last component. Returns `None` for the
+/// root.
 pub fn split(path: &str) -> Option<(&str, &str)> {
     let (parent, name) = path.rsplit_once('/')?;
     if name.is_empty() {
@@ -83,8 +86,8 @@ pub fn split(path: &str) -> Option<(&str, &str)> {
     Some((if parent.is_empty() { "/" } else { parent }, name))
 }
 
-/// What a symbolic link at `dir`/… with this target means for the rest of a walk: an
-/// absolute path, `..` taken lexically.
+/// Returns the absolute path that results from following a symbolic link in `dir` to `target` and
+/// appending `rest`. `..` is resolved lexically.
 pub fn follow(dir: &str, target: &str, rest: &str) -> Result<String> {
     let mut parts: Vec<&str> = if target.starts_with('/') {
         vec![]

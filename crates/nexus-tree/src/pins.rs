@@ -1,4 +1,4 @@
-//! Revisions that stay readable for as long as something needs them.
+//! Pins, which protect past revisions from garbage collection.
 
 use bytes::Bytes;
 use nexus_kernel::{Guard, Op, Result, Revision, Value};
@@ -9,8 +9,8 @@ use crate::tx::Tx;
 
 #[nexus_macros::declare_send]
 impl Tx<'_> {
-    /// Holds on to a revision of the past, which must still be readable, by this pin. Pins of the
-    /// past and steps of the collector insist on the same row, so that neither misses the other.
+    /// Pins a past revision, which must still be readable, under the row key `pin`. Pinning and
+    /// garbage collection both compare-and-swap one row, so neither can miss the other.
     pub async fn hold_revision(&mut self, revision: Revision, pin: Bytes) -> Result<()> {
         let collecting = self.collecting().await?;
         self.tree().check_readable(revision).await?;
@@ -19,13 +19,14 @@ impl Tx<'_> {
         Ok(())
     }
 
-    /// How far the collector is, to be read before what it must not pass over.
+    /// Reads the collector's progress row. Read it before any data that the collector must not
+    /// remove.
     pub async fn collecting(&self) -> Result<Option<Value>> {
         self.view().get(keys::COLLECTING).await
     }
 
-    /// Commits only if the collector has taken no step since, and has it look anew before its
-    /// next one.
+    /// Makes the commit conditional on the collector not having advanced since `collecting` was
+    /// read, and forces the collector to reread its state before its next step.
     pub fn before_collection_goes_on(&mut self, collecting: Option<Value>) {
         let key = Bytes::from_static(keys::COLLECTING);
         let (guard, value) = match collecting {

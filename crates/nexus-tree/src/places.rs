@@ -1,4 +1,4 @@
-//! Where an inode is: from its number back to a path.
+//! Reverse lookup from an inode number to its path.
 
 use nexus_kernel::Result;
 
@@ -10,12 +10,13 @@ use crate::records::{InodeRecord, unreadable};
 use crate::types::Ino;
 use crate::view::View;
 
-/// Names of an inode read at a time.
+/// The number of an inode's names to read at a time.
 const PAGE: usize = 500;
 
 #[nexus_macros::declare_send]
 impl View<'_> {
-    /// The directory out of the tree that a directory is, or is below; none if it is in the tree.
+    /// Returns the root of the detached subtree that contains `dir`, or `None` if `dir` is in the
+    /// tree.
     pub async fn detached_top(self, dir: u64) -> Result<Option<u64>> {
         let mut here = dir;
         for _ in 0..path::DEPTH_MAX {
@@ -35,8 +36,8 @@ impl View<'_> {
         Ok(None)
     }
 
-    /// A path of an inode and the inodes on it: by its first name, or the first other one that
-    /// leads to it. None if it is not in the tree.
+    /// Returns a path of an inode and the inodes on it. It uses the inode's primary name, or else
+    /// the first other name that is in the tree. Returns `None` if the inode is not in the tree.
     pub async fn path_of(&self, ino: u64) -> Result<Option<(String, Vec<u64>)>> {
         let Some(inode) = self.inode(ino).await? else {
             return Ok(None);
@@ -51,7 +52,7 @@ impl View<'_> {
         if first.is_some() || *links < 2 {
             return Ok(first);
         }
-        // The first name lies in a deleted tree that is still to be cleared away.
+        // The primary name is in a deleted tree that has not been purged yet.
         if is_forked(ino) {
             for (parent, name) in self.names_of(ino, &inode.record).await? {
                 if let Some(found) = self.path_by(ino, parent, &name).await? {
@@ -71,7 +72,7 @@ impl View<'_> {
         Ok(None)
     }
 
-    /// The path of an inode by one of its names, if that is in the tree.
+    /// Returns the path of an inode through one of its names, if that name is in the tree.
     async fn path_by(
         &self,
         ino: u64,
@@ -98,8 +99,8 @@ impl View<'_> {
         }
         chain.reverse();
         names.reverse();
-        // That a directory is in a mounted store is learned on the way down, which nobody may have gone since
-        // the start.
+        // Directories are recognised as part of an attached store during lookups from the root, and
+        // this path may not have been looked up since the process started.
         if let Some(external) = unaware {
             for (dir, name) in chain.iter().zip(&names) {
                 if external.holds(*dir) {

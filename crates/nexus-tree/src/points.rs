@@ -1,4 +1,4 @@
-//! From a point in time to the revision that it names.
+//! Resolves a point in history ([`At`]) to a revision, and checks that the revision is readable.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::view::View;
 
 #[nexus_macros::declare_send]
 impl Tree {
-    /// The state that `at` names.
+    /// Returns a view of the state that `at` specifies.
     pub async fn view(&self, at: At) -> Result<View<'_>> {
         let at = match at {
             At::Latest => None,
@@ -49,26 +49,28 @@ impl Tree {
         if revision <= newest {
             return Ok(());
         }
-        Err(
-            Error::invalid("that revision is still to come; ask for one that a write has returned")
-                .with("revision", revision)
-                .with("newest", newest),
+        Err(Error::invalid(
+            "the revision does not exist yet; specify a revision that a write has returned",
         )
+        .with("revision", revision)
+        .with("newest", newest))
     }
 
-    /// Refuses a revision that is still to come, or that history does not reach back to.
+    /// Fails if a revision is in the future or has been removed from the history.
     pub async fn check_readable(&self, revision: Revision) -> Result<()> {
         self.check_reached(revision).await?;
         self.check_not_collected(revision).await
     }
 
-    /// Where history begins: what was before has been collected, but for what is pinned.
+    /// Returns the oldest readable revision. Earlier revisions have been collected unless they are
+    /// pinned.
     pub fn oldest_readable(&self) -> Revision {
         self.floor.get()
     }
 
-    /// Refuses a revision before the oldest readable one, unless it is pinned. Who reads rows as
-    /// of a revision asks after it has read them: what it needed was there if it still is.
+    /// Fails if a revision is older than the oldest readable one and is not pinned. A reader of
+    /// history calls this after reading its rows: if the revision is still readable, no row was
+    /// missing.
     pub async fn check_not_collected(&self, revision: Revision) -> Result<()> {
         let floor = self.floor.get();
         if revision >= floor || self.is_pinned(revision).await? {
@@ -77,19 +79,19 @@ impl Tree {
         Err(collected(floor).with("revision", revision))
     }
 
-    /// Whether something holds on to this very revision.
+    /// Returns whether exactly this revision is pinned.
     async fn is_pinned(&self, revision: Revision) -> Result<bool> {
         Ok(self.first_row(keys::pins_of(revision)).await?.is_some())
     }
 
-    /// The revision of an operation, which must be one.
+    /// Checks that an operation with this revision exists, and returns the revision.
     async fn operation(&self, revision: Revision) -> Result<Revision> {
         self.check_readable(revision).await?;
         let before = Revision(revision.0.saturating_sub(1));
         match self.first_record_after(before, revision).await? {
             Some((found, _)) if found == revision => Ok(revision),
             _ => Err(Error::not_found(
-                "there is no operation of this number; the log tells which there are",
+                "there is no operation with this number; `nexus log` lists the operations",
             )
             .with("operation", revision)),
         }
@@ -110,24 +112,26 @@ impl Tree {
         Ok(revision)
     }
 
-    /// The last revision so long before `now`.
+    /// Returns the last revision that is at least `age` older than `now`.
     pub async fn revision_before(&self, now: Timestamp, age: Duration) -> Result<Revision> {
         self.revision_at(now.plus_nanos(-nanos(age))).await
     }
 
-    /// The last revision at or before `time`: times rise along the log, but for changes that were
-    /// under way together.
+    /// Returns the last revision at or before `time`. Times increase along the log, except among
+    /// concurrent changes.
     async fn revision_at(&self, time: Timestamp) -> Result<Revision> {
         self.last_with(|record| record.time <= time.0).await
     }
 
-    /// The last revision so long ago, whatever the clock was set to since.
+    /// Returns the last revision that is at least `age` old, even if the clock has been set back
+    /// since.
     async fn revision_ago(&self, age: Duration) -> Result<Revision> {
         let then = self.moments.steady().saturating_sub(nanos(age));
         self.last_with(|record| record.steady() <= then).await
     }
 
-    /// A binary search for the last record of which something holds that holds for those before.
+    /// Finds the last record that satisfies `holds` by binary search. The predicate must also hold
+    /// for all earlier records.
     async fn last_with(&self, holds: impl Fn(&LogRecord) -> bool) -> Result<Revision> {
         let newest = self.revision().await?;
         let (mut low, mut high) = (Revision::ZERO, newest);

@@ -1,7 +1,8 @@
-//! How much a zone holds, and may hold.
+//! Tracks a zone's usage and enforces its quota.
 //!
-//! The rows of inodes are counted when the zone is opened. From then on a commit takes what it adds before
-//! it is sent, and gives back what it removes once it is applied: so no race ends above a limit.
+//! The inode rows are counted when the zone is opened. After that, a commit reserves what it adds
+//! before it is sent, and releases what it removes after it is applied, so concurrent commits
+//! cannot exceed a limit.
 
 use std::ops::{Add, Sub};
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use crate::forks::WHITEOUT;
 use crate::keys;
 use crate::records::{self, InodeRecord, place};
 
-/// What inodes count for, or a change of that.
+/// A number of files and bytes, or a change in them.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Load {
     files: i64,
@@ -23,7 +24,8 @@ pub(crate) struct Load {
 }
 
 impl Load {
-    /// What only a mounted store has counts for nothing: looking at that must not fail.
+    /// Returns the usage of one inode. Entries that exist only in an attached store count as zero,
+    /// so that browsing the store never exceeds the quota.
     pub(crate) fn of(record: Option<&InodeRecord>) -> Self {
         let is_elsewhere = |record: &InodeRecord| {
             record.place == place::EXTERNAL || record.is_dir() && record.external.is_some()
@@ -71,14 +73,14 @@ impl Sub for Load {
     }
 }
 
-/// Counts what a zone holds against its quota.
+/// Tracks a zone's usage against its quota.
 pub struct Meter(Mutex<(Quota, Load)>);
 
 #[nexus_macros::declare_send]
 impl Meter {
-    /// Counts a zone that nobody changes meanwhile.
+    /// Counts the usage of a zone. The zone must not change during the call.
     pub async fn count(metastore: &dyn Metastore, quota: Quota) -> Result<Self> {
-        // The root is nobody's.
+        // The root directory does not count.
         let mut held = Load {
             files: -1,
             bytes: 0,
@@ -93,36 +95,38 @@ impl Meter {
         Ok(Self(Mutex::new((quota, held))))
     }
 
-    /// Holds for the next commit. Its rate is for the doors to keep.
+    /// Sets the quota, which applies from the next commit. The front ends enforce its rate limit.
     pub fn set_quota(&self, quota: Quota) {
         self.0.lock().0 = quota;
     }
 
-    /// How many files and bytes count against the quota.
+    /// Returns the number of files and bytes that count against the quota.
     pub fn used(&self) -> (u64, u64) {
         let held = self.0.lock().1.growth();
         (held.files.cast_unsigned(), held.bytes.cast_unsigned())
     }
 
-    /// How many more bytes fit, if they are limited.
+    /// Returns the number of bytes that are still available, if there is a byte limit.
     pub fn room(&self) -> Option<u64> {
         let (quota, held) = &*self.0.lock();
         let used = held.growth().bytes.cast_unsigned();
         quota.bytes.map(|most| most.saturating_sub(used))
     }
 
-    /// Refuses a file that would not fit even into the empty zone, before it is sent.
+    /// Rejects a file that is larger than the whole quota, before it is uploaded.
     pub fn check_size(&self, bytes: u64) -> Result<()> {
         match self.0.lock().0.bytes.filter(|most| bytes > *most) {
             Some(most) => Err(Error::limit(
-                "the file is larger than the zone's quota; ask the node's administrator for more",
+                "the file is larger than the zone's quota; ask the node's administrator \
+                 to raise the quota",
             )
             .with("quota_bytes", most)),
             None => Ok(()),
         }
     }
 
-    /// Takes room for a commit that changes the rows by `stored`. It is refused only for what `judged` adds, too.
+    /// Reserves quota for a commit that changes the stored usage by `stored`. A limit rejects the
+    /// commit only if `judged` also increases that quantity.
     pub(crate) fn reserve(self: &Arc<Self>, stored: Load, judged: Load) -> Result<Reservation> {
         let (quota, held) = &mut *self.0.lock();
         for (name, most, used, stored, judged) in [
@@ -146,7 +150,8 @@ impl Meter {
                 && (used + stored).cast_unsigned() > most
             {
                 return Err(Error::limit(
-                    "the zone's quota has no room for this; remove files, or ask the node's administrator for more",
+                    "the change would exceed the zone's quota; remove files, or ask the \
+                     node's administrator to raise the quota",
                 )
                 .with(name, most)
                 .with("used", used)
@@ -162,7 +167,7 @@ impl Meter {
     }
 }
 
-/// Room for a commit. Dropped as it is, it is given back.
+/// The quota reserved for a commit. It is released on drop unless an outcome was recorded.
 pub(crate) struct Reservation {
     meter: Arc<Meter>,
     change: Load,
@@ -174,7 +179,7 @@ impl Reservation {
         self.back = self.back - self.change;
     }
 
-    /// The room stays taken until the zone is counted again.
+    /// Records an unknown outcome. The quota stays reserved until the zone is counted again.
     pub(crate) fn in_doubt(mut self) {
         self.back = Load::default();
     }

@@ -1,7 +1,8 @@
-//! Changes that are made once, however often they are asked for.
+//! Idempotency receipts, which ensure that a retried request is applied only once.
 //!
-//! The commit of such a change writes a receipt: which inodes its steps were about. Those as of that commit are its answer.
-//! Receipts are settings, named `receipts/PERIOD/WHO/KEY`, so that the old ones lie together.
+//! The commit of an idempotent request writes a receipt that lists the inodes of its steps. A retry
+//! is answered with the state of those inodes at that commit. Receipts are settings named
+//! `receipts/PERIOD/WHO/KEY`, so expired receipts form one key range.
 
 use std::time::Duration;
 
@@ -13,22 +14,23 @@ use crate::keys;
 use crate::tree::Tree;
 use crate::types::{At, Changed, Ino};
 
-/// For so long at least a change is recognised.
+/// The minimum time for which a retry is recognised.
 pub const RECEIPTS_LAST: Duration = Duration::from_mins(15);
-/// Of so many receipts one clears old receipts away, up to four times as many.
+/// About one receipt in this many triggers a purge of up to four times as many expired receipts.
 const SWEEP_EVERY: u64 = 64;
 
-/// Names one change of one caller.
+/// Identifies one idempotent request of one caller.
 pub struct Receipt {
-    /// Of the period before this one, of this one and, for a clock that was ahead, of the next.
+    /// The row keys for the previous, current and next period. The next period covers a clock that
+    /// was ahead.
     keys: [Bytes; 3],
     expired: KeyRange,
-    /// Tells the request from another with the same key.
+    /// A digest that distinguishes the request from a different one with the same idempotency key.
     request: u64,
     sweeps: bool,
 }
 
-/// The commit of a change that was made before.
+/// The commit of a request that has already been applied.
 pub struct Made {
     pub revision: Revision,
     work: u64,
@@ -61,7 +63,7 @@ impl Receipt {
 
     /// # Errors
     ///
-    /// `InvalidArgument` if the key has named another request.
+    /// `InvalidArgument` if the idempotency key was used for a different request.
     pub async fn find(&self, tree: &Tree) -> Result<Option<Made>> {
         let rows = tree
             .metastore
@@ -80,7 +82,7 @@ impl Receipt {
         }))
     }
 
-    /// What a commit needs to be the only one.
+    /// Returns the guards and the write that let only one commit store this receipt.
     pub(crate) fn written(&self, work: u64, inos: &[Option<u64>]) -> ([Guard; 3], Op) {
         let numbers = [self.request, work]
             .into_iter()
@@ -92,7 +94,8 @@ impl Receipt {
         )
     }
 
-    /// After a commit with it. What fails here is left to a later one.
+    /// Occasionally purges expired receipts after a commit. After a failure, a later call purges
+    /// them.
     pub(crate) async fn sweep(&self, tree: &Tree) {
         if !self.sweeps {
             return;
@@ -115,13 +118,17 @@ impl Receipt {
                 .map(drop)
         };
         if let Err(error) = sweeping.await {
-            tracing::debug!(?error, "old receipts stay for now");
+            tracing::debug!(
+                ?error,
+                "expired idempotency receipts could not be purged yet"
+            );
         }
     }
 }
 
 impl Made {
-    /// What its steps were answered. `work` is a digest of those that are asked for now.
+    /// Returns the original results of the steps. `work` is the digest of the steps in the retried
+    /// request.
     pub(crate) async fn answers(
         mut self,
         tree: &Tree,
@@ -136,7 +143,8 @@ impl Made {
         }
         let (revision, mut answers) = (self.revision, Vec::new());
         let view = tree.view(At::Revision(revision)).await.map_err(|why| {
-            let message = "this change was made, and the history that its answer was in is gone";
+            let message = "the change was already applied, but its result has since been removed from \
+                 the history";
             Error::conflict(message)
                 .with("revision", revision)
                 .because(why)
@@ -156,7 +164,7 @@ impl Made {
 
 fn reused() -> Error {
     Error::invalid(
-        "this idempotency key was used for another request; take a new one for each change",
+        "this idempotency key was used for another request; use a new key for each change",
     )
 }
 

@@ -1,5 +1,5 @@
-//! What is stored under the keys, as Protocol Buffers: fields may be added, numbers are
-//! never used for something else.
+//! The values of the metastore's rows, as Protocol Buffers messages. Fields may be added, but field
+//! numbers are never reused.
 
 use bytes::Bytes;
 use nexus_api::convert;
@@ -24,8 +24,8 @@ pub struct InodeRecord {
     pub etag: Bytes,
     #[prost(uint64, tag = "4")]
     pub version: u64,
-    /// Where the content lies: 0 in `inline`, 1 in a blob named by the etag, 2 in the chunks
-    /// that the manifest of the etag lists, 3 only in the store of `external`.
+    /// Where the content is stored: 0 in `inline`, 1 in the blob named by the etag, 2 in the chunks
+    /// that the etag's manifest lists, 3 only in the attached store that `external` refers to.
     #[prost(uint32, tag = "5")]
     pub place: u32,
     /// The content itself, or a symbolic link's target.
@@ -47,59 +47,60 @@ pub struct InodeRecord {
     pub modified: i64,
     #[prost(sfixed64, tag = "14")]
     pub changed: i64,
-    /// The directory of the first name, and that name.
+    /// The directory that contains the primary name, which is `name`.
     #[prost(uint64, tag = "15")]
     pub parent: u64,
     #[prost(string, tag = "16")]
     pub name: String,
-    /// Who made the present content, as `kind:id`, where that is not the owner.
+    /// The author of the current content, as `kind:id`. It is empty if the author is the owner.
     #[prost(string, tag = "17")]
     pub author: String,
-    /// 0 where none was set: then that of creation.
+    /// The access time. 0 means that none was set, and the creation time is used.
     #[prost(sfixed64, tag = "18")]
     pub accessed: i64,
-    /// The file whose place it took: its versions come before those that this one has had there.
+    /// The file that this file replaced. Its versions precede this file's versions at that path.
     #[prost(message, optional, tag = "19")]
     pub follows: Option<Replaced>,
-    /// As which version its content was written, where that has a later number since; else 0.
+    /// The version number under which the content was written, if it has been renumbered since.
+    /// Otherwise 0.
     #[prost(uint64, tag = "20")]
     pub written_as: u64,
-    /// What it is in the store that its directory is mounted from.
+    /// The corresponding object or folder, if the inode is in an attached store.
     #[prost(message, optional, tag = "21")]
     pub external: Option<ExternalRecord>,
 }
 
-/// An object of a store that is mounted, or a folder of it.
+/// An object or folder in an attached store.
 #[derive(Clone, PartialEq, Message)]
 pub struct ExternalRecord {
-    /// The number of the mount.
+    /// The number of the attached store.
     #[prost(uint64, tag = "1")]
     pub mount: u64,
-    /// Its key there; a folder's ends with a slash.
+    /// The object key. A folder's key ends with a slash.
     #[prost(string, tag = "2")]
     pub key: String,
-    /// Which content the store has, in the store's own words.
+    /// The store's own etag for the object.
     #[prost(string, tag = "3")]
     pub etag: String,
-    /// The etag that the file had before its content was read into the zone.
+    /// The etag that the file had before its content was imported into the zone.
     #[prost(bytes = "bytes", tag = "4")]
     pub shown_as: Bytes,
 }
 
-/// A file in the state in which another took its place.
+/// The state of a file at the moment when another file replaced it.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub struct Replaced {
     #[prost(uint64, tag = "1")]
     pub ino: u64,
-    /// The revision that the state began with.
+    /// The revision at which that state began.
     #[prost(uint64, tag = "2")]
     pub since: u64,
-    /// Its version.
+    /// The version of the replaced file.
     #[prost(uint64, tag = "3")]
     pub version: u64,
 }
 
-/// What a name points to.
+/// A directory entry: the inode that a name points to.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub struct DentryRecord {
     #[prost(uint64, tag = "1")]
@@ -108,15 +109,15 @@ pub struct DentryRecord {
     pub kind: u32,
 }
 
-/// A state that ended, and the revision it began with; or, in place of states that were collected,
-/// a marker of the span in which they held.
+/// A superseded state and the revision at which it began, or a marker that stands for a range of
+/// collected states.
 #[derive(Clone, PartialEq, Message)]
 pub struct Ended {
     #[prost(uint64, tag = "1")]
     pub since: u64,
     #[prost(bytes = "bytes", tag = "2")]
     record: Bytes,
-    /// Of a marker: the version of the newest state it covers.
+    /// In a marker, the version of the newest state that it covers.
     #[prost(uint64, optional, tag = "3")]
     covered: Option<u64>,
 }
@@ -130,8 +131,8 @@ impl Ended {
         }
     }
 
-    /// Covers states from `since` on, the newest of which had this version, and this much of it
-    /// is still known.
+    /// Creates a marker for the states from `since` on. `version` is that of the newest state, and
+    /// `known` is the part of that state that is retained.
     pub fn marker(since: Revision, version: u64, known: Bytes) -> Self {
         Self {
             since: since.0,
@@ -140,21 +141,21 @@ impl Ended {
         }
     }
 
-    /// Of a marker, the version of the newest state it covers.
+    /// Returns the version of the newest covered state if this is a marker.
     pub fn collected(&self) -> Option<u64> {
         self.covered
     }
 
-    /// What is known of the state, which a marker knows only in part.
+    /// Returns the stored state, which is incomplete in a marker.
     pub fn into_known(self) -> Bytes {
         self.record
     }
 
-    /// The state that ended at `end`.
+    /// Returns the state that was superseded at `end`.
     ///
     /// # Errors
     ///
-    /// `NotFound` with the oldest readable revision when it was collected.
+    /// `NotFound`, with the oldest readable revision, if the state was collected.
     pub fn into_state(self, end: Revision) -> Result<Bytes> {
         match self.covered {
             Some(_) => Err(collected(end)),
@@ -163,7 +164,7 @@ impl Ended {
     }
 }
 
-/// A run of the chunks of a large content.
+/// A sequence of consecutive chunks of a large content.
 #[derive(Clone, PartialEq, Message)]
 pub struct ManifestPage {
     #[prost(message, repeated, tag = "1")]
@@ -197,25 +198,25 @@ pub struct LogRecord {
     pub changes: Vec<ChangeRecord>,
     #[prost(string, optional, tag = "8")]
     pub program: Option<String>,
-    /// What it was as a whole, where that is more than its changes.
+    /// The name of the overall operation, such as an undo or a merge, if there is one.
     #[prost(string, optional, tag = "9")]
     pub operation: Option<String>,
-    /// The revisions that this is about.
+    /// The revisions that the operation refers to.
     #[prost(uint64, repeated, tag = "10")]
     pub about: Vec<u64>,
-    /// Of an undo: it left some of that as it was.
+    /// For an undo, whether some changes of those revisions were not undone.
     #[prost(bool, tag = "11")]
     pub partly: bool,
-    /// How many rows follow with more of the lists.
+    /// The number of continuation rows.
     #[prost(uint32, tag = "12")]
     pub more_rows: u32,
-    /// How far the clock was behind `time`, in nanoseconds; 0 for up to a second.
+    /// How far the clock was behind `time`, in nanoseconds. It is 0 for up to a second.
     #[prost(uint64, tag = "13")]
     pub behind: u64,
-    /// By how much the clock had been set back in all by then, in nanoseconds.
+    /// The total amount by which the clock had been set back, in nanoseconds.
     #[prost(uint64, tag = "14")]
     pub set_back: u64,
-    /// Of the commit of a service, which has no changes of files.
+    /// The rows that a service's commit changed. Such a commit changes no files.
     #[prost(message, repeated, tag = "15")]
     pub service_rows: Vec<ServiceRowRecord>,
 }
@@ -229,15 +230,16 @@ pub struct ServiceRowRecord {
     pub removed: bool,
 }
 
-/// Why a revision stays readable.
+/// A pin, which keeps a revision readable.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub struct Pin {
-    /// It may go when history before this revision does; 0: as long as its holder is there.
+    /// The pin can be removed once the history before this revision is collected. 0 means that it
+    /// lasts as long as its holder.
     #[prost(uint64, tag = "1")]
     pub until: u64,
 }
 
-/// One change within a commit, with what its undoing needs beyond the history rows.
+/// One change in a commit, with the details that an undo needs in addition to the history rows.
 #[derive(Clone, PartialEq, Message)]
 pub struct ChangeRecord {
     #[prost(uint32, tag = "1")]
@@ -262,8 +264,8 @@ pub struct ChangeRecord {
     pub old_parent: u64,
     #[prost(message, optional, tag = "15")]
     pub lease: Option<EndedLeaseRecord>,
-    /// What it is about besides the path: the name of a snapshot or workspace, the pattern of a
-    /// policy.
+    /// The name of the snapshot or workspace, or the pattern of the policy, that the change
+    /// concerns.
     #[prost(string, optional, tag = "16")]
     pub subject: Option<String>,
 }
@@ -301,7 +303,7 @@ pub fn kind_of(code: u32) -> Result<FileKind> {
     }
 }
 
-/// Reads a record.
+/// Decodes a record.
 pub fn decode<M: Message + Default>(bytes: Bytes) -> Result<M> {
     M::decode(bytes).map_err(|why| unreadable("record").because(why))
 }
@@ -321,7 +323,7 @@ impl Replaced {
 }
 
 impl InodeRecord {
-    /// The same state of a file, with nothing in it.
+    /// Returns a copy of this record with empty content.
     #[must_use]
     pub fn emptied(&self, algorithm: HashAlgorithm) -> Self {
         Self {
@@ -333,7 +335,7 @@ impl InodeRecord {
         }
     }
 
-    /// Lets it be the next version after that of another.
+    /// Makes this record the next version after that of the file that it replaces.
     pub fn follow(&mut self, replaced: Replaced) {
         self.renumber(self.version.max(replaced.version + 1));
         self.follows = Some(replaced);
@@ -347,13 +349,13 @@ impl InodeRecord {
         self.file_kind() == FileKind::Directory
     }
 
-    /// Begins a version with another content.
+    /// Starts a new version for new content.
     pub fn begin_version(&mut self, version: u64) {
         self.version = version;
         self.written_as = 0;
     }
 
-    /// Gives the content that it has a later number.
+    /// Gives the current content a later version number.
     pub fn renumber(&mut self, version: u64) {
         if version != self.version {
             self.written_as = self.written_version();
@@ -361,7 +363,7 @@ impl InodeRecord {
         }
     }
 
-    /// As which version its content was written.
+    /// Returns the version number under which the content was written.
     pub fn written_version(&self) -> u64 {
         match self.written_as {
             0 => self.version,
@@ -376,7 +378,8 @@ impl InodeRecord {
         Etag::from_bytes(&self.etag).map(Some)
     }
 
-    /// The blob or manifest the content needs, if it is not inline or in another store.
+    /// Returns the etag of the content's blob or manifest, or `None` if the content is inline or in
+    /// an attached store.
     pub fn stored_content(&self) -> Result<Option<Etag>> {
         match self.place {
             place::INLINE | place::EXTERNAL => Ok(None),
@@ -384,13 +387,14 @@ impl InodeRecord {
         }
     }
 
-    /// Whether its content had this etag while only another store had it.
+    /// Returns whether the content had this etag while it existed only in an attached store.
     pub fn was_shown_as(&self, etag: &Etag) -> bool {
         let external = self.external.as_ref();
         external.is_some_and(|object| object.shown_as == etag.to_bytes()[..])
     }
 
-    /// Takes the content from a later state of the same version, if only another store had it then.
+    /// Copies the content from a later state of the same version, if this state's content existed
+    /// only in an attached store.
     pub fn take_content_of(&mut self, later: &Self) {
         if self.place == place::EXTERNAL && later.place != place::EXTERNAL {
             (self.place, self.etag) = (later.place, later.etag.clone());
@@ -398,7 +402,7 @@ impl InodeRecord {
         }
     }
 
-    /// The object that alone has the content.
+    /// Returns the external object if it holds the only copy of the content.
     pub fn external_content(&self) -> Option<&ExternalRecord> {
         let external = self.external.as_ref();
         external.filter(|_| self.place == place::EXTERNAL)

@@ -1,4 +1,4 @@
-//! From a path to an inode.
+//! Resolves a path to an inode, following symbolic links.
 
 use std::borrow::Cow;
 use std::future::Future;
@@ -13,15 +13,16 @@ use crate::records::{DentryRecord, kind_code, kind_of, unreadable};
 use crate::types::{FileKind, Ino};
 use crate::view::View;
 
-/// How often a name without an inode is taken for a race; after that it is damage.
+/// The number of retries when a name has no inode, which a concurrent commit can cause. After that
+/// many, the inconsistency is treated as corruption.
 pub const TORN_MAX: usize = 16;
-/// Most symbolic links followed in one resolution, as Linux has it.
+/// The maximum number of symbolic links followed in one resolution, as on Linux.
 const LINKS_MAX: usize = 40;
 
-/// Where names are looked up.
+/// A source of dentries and link targets for path resolution.
 pub trait Names: Sync {
     fn dentry(&self, parent: u64, name: &str) -> impl Future<Output = Result<CachedDentry>> + Send;
-    /// Where a link leads; none if it is gone since its name was read.
+    /// Returns the target of a link, or `None` if the link was removed after its name was read.
     fn link_target(&self, ino: u64) -> impl Future<Output = Result<Option<String>>> + Send;
 }
 
@@ -41,7 +42,8 @@ impl Names for View<'_> {
     }
 }
 
-/// What somebody named who named no path: an inode, or a name in it.
+/// A target that the caller specified by inode number, or by a directory's inode number and a name,
+/// instead of by path.
 #[derive(Clone, Copy, Debug)]
 pub struct Asked<'n> {
     pub(crate) ino: u64,
@@ -60,8 +62,8 @@ impl<'n> Asked<'n> {
         }
     }
 
-    /// The error with what was asked in place of where it is, which may be out of the
-    /// caller's sight.
+    /// Replaces the path in an error with the inode number and name, because the path may not be
+    /// visible to the caller.
     pub fn without_path(self, error: &Error) -> Error {
         let facts = error
             .context()
@@ -77,46 +79,47 @@ impl<'n> Asked<'n> {
     }
 }
 
-/// Where a path leads.
+/// The result of resolving a path.
 #[derive(Debug)]
 pub struct ResolvedPath<'p> {
-    /// The path after following links: what authorization goes by.
+    /// The path after following links. Authorization uses this path.
     pub path: Cow<'p, str>,
-    /// Inode numbers from the root's to the target's, or to its nearest existing ancestor's.
+    /// The inode numbers from the root to the target, or to its nearest existing ancestor.
     pub chain: Chain,
-    /// The links that were followed. Who may not see one learns nothing of where it leads.
+    /// The links that were followed. A caller that cannot see a link must learn nothing about its
+    /// target.
     pub links: Vec<Link>,
     pub end: End,
-    /// What was asked for, if it was no path.
+    /// The original target, if the caller did not specify a path.
     pub asked: Option<Asked<'p>>,
 }
 
-/// Inode numbers from the root's on.
+/// The inode numbers on a path, starting at the root.
 pub type Chain = SmallVec<[u64; 16]>;
 
-/// A symbolic link on the way.
+/// A symbolic link that was followed during resolution.
 #[derive(Debug)]
 pub struct Link {
     pub path: String,
     pub chain: Chain,
-    /// The whole path that it was met on.
+    /// The full path that was being resolved when the link was found.
     pub on: String,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub enum End {
-    /// It exists.
+    /// The target exists.
     Found(DentryRecord),
-    /// It does not; so many names of the path are missing, at least 1.
+    /// The target does not exist. The value is the number of missing components, at least 1.
     Missing(usize),
-    /// A component on the way is not a directory.
+    /// An intermediate component is not a directory.
     Blocked,
-    /// Links lead in a circle, or through too many others.
+    /// The links form a loop, or there are too many of them.
     Circle,
 }
 
 impl ResolvedPath<'_> {
-    /// The target, or the error a reader gets.
+    /// Returns the target's dentry, or the error to report to a reader.
     pub fn found(&self) -> Result<DentryRecord> {
         match self.end {
             End::Found(dentry) => Ok(dentry),
@@ -125,7 +128,7 @@ impl ResolvedPath<'_> {
         }
     }
 
-    /// Why a path leads nowhere and nothing can be made there.
+    /// Returns the error for a path at which nothing exists or can be created.
     pub fn obstacle(&self) -> Error {
         match self.end {
             End::Circle => circle(&self.path),
@@ -142,7 +145,7 @@ impl ResolvedPath<'_> {
 }
 
 fn circle(path: &str) -> Error {
-    Error::limit("too many symbolic links; the path probably leads in a circle")
+    Error::limit("too many symbolic links; the path probably contains a loop")
         .with("loop", true)
         .with("path", path)
 }
@@ -152,7 +155,7 @@ pub const ROOT_DENTRY: DentryRecord = DentryRecord {
     kind: kind_code(FileKind::Directory),
 };
 
-/// Follows a path from the root; the last component too, if it is a link and `follow` is set.
+/// Resolves a path from the root. A link in the last component is followed only if `follow` is set.
 #[nexus_macros::declare_send]
 pub async fn resolve<'p>(
     names: &impl Names,
@@ -166,7 +169,7 @@ pub async fn resolve<'p>(
         let (chain, turn) = walk(names, &path, follow).await?;
         let end = match turn {
             Turn::End(end) => end,
-            // Another has taken its name, as a rule.
+            // Usually another file has replaced the link, so resolve the path again.
             Turn::Gone(_) if torn < TORN_MAX => {
                 torn += 1;
                 tokio::task::yield_now().await;
@@ -196,9 +199,9 @@ pub async fn resolve<'p>(
 
 enum Turn {
     End(End),
-    /// A link has gone since its name was read; so many names are missing then.
+    /// A link was removed after its name was read. The value is the number of missing components.
     Gone(usize),
-    /// The link's path, and the path to go on with.
+    /// The link's path, and the path to resolve next.
     Follow(String, String),
 }
 
@@ -231,7 +234,7 @@ async fn walk(names: &impl Names, path: &str, follow: bool) -> Result<(Chain, Tu
     Ok((chain, Turn::End(End::Found(here))))
 }
 
-/// The directory so far, the next name, and what comes after it.
+/// Splits a path into the directory resolved so far, the next name, and the remainder.
 fn next_name<'p>(path: &'p str, rest: &'p str) -> Option<(&'p str, &'p str, &'p str)> {
     let before = &path[..path.len() - rest.len()];
     let rest = rest.strip_prefix('/').filter(|rest| !rest.is_empty())?;

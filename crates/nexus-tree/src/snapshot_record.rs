@@ -1,4 +1,4 @@
-//! What is stored of a snapshot.
+//! The stored record of a snapshot.
 
 use nexus_kernel::{Error, Result, Revision, Timestamp, Value};
 use prost::Message;
@@ -9,7 +9,7 @@ use crate::records;
 /// A named revision of a directory.
 #[derive(Clone, PartialEq, Message)]
 pub struct SnapshotRecord {
-    /// 0 for that of the commit that wrote this row.
+    /// The revision of the snapshot. 0 means the revision of the commit that wrote this row.
     #[prost(uint64, tag = "1")]
     pub revision: u64,
     #[prost(uint64, tag = "2")]
@@ -33,14 +33,15 @@ pub struct SnapshotRecord {
 }
 
 impl SnapshotRecord {
-    /// Reads a row; the revision is known then.
+    /// Decodes a row and fills in the revision.
     pub fn decode_row(row: Value) -> Result<Self> {
         let mut record: Self = records::decode(row.bytes)?;
         record.made_by(row.revision);
         Ok(record)
     }
 
-    /// The state that it names, once it was read or committed.
+    /// Returns the revision of the snapshot. It is valid once the record has been read or
+    /// committed.
     pub fn revision(&self) -> Revision {
         Revision(self.revision)
     }
@@ -49,7 +50,7 @@ impl SnapshotRecord {
         !self.pinned && self.expires.is_some_and(|time| time <= now.0)
     }
 
-    /// Tells a record that was just written the commit that did.
+    /// Fills in the revision of a record that `commit` has just written.
     pub fn made_by(&mut self, commit: Revision) {
         if self.revision == 0 {
             self.revision = commit.0;
@@ -58,6 +59,6 @@ impl SnapshotRecord {
 }
 
 pub fn no_such_snapshot(name: &str) -> Error {
-    Error::not_found("there is no snapshot of this name; list the snapshots")
+    Error::not_found("there is no snapshot with this name; `nexus snapshots` lists them")
         .with("snapshot", path::shown(name))
 }

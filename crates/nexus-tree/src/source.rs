@@ -1,4 +1,4 @@
-//! Where a content came from.
+//! Lineage records, which describe where a file's content came from.
 
 use nexus_kernel::{Error, Result, Revision};
 use prost::Message;
@@ -6,12 +6,12 @@ use prost::Message;
 use crate::path::shown;
 use crate::records::unreadable;
 
-/// Longest name of a source outside of the zone.
+/// The maximum length in bytes of the name of a source outside the zone.
 pub const SOURCE_BYTES_MAX: usize = 4_096;
 
 macro_rules! source_kinds {
     ($($(#[$doc:meta])* $name:ident = $code:literal $text:literal),* $(,)?) => {
-        /// How one content came from another.
+        /// How a content was derived from its source.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         pub enum SourceKind { $($(#[$doc])* $name),* }
 
@@ -23,7 +23,7 @@ macro_rules! source_kinds {
                 match self { $(Self::$name => $code),* }
             }
 
-            /// The name as doors print it.
+            /// Returns the name of the kind as it appears in the API.
             #[must_use]
             pub const fn as_str(self) -> &'static str {
                 match self { $(Self::$name => $text),* }
@@ -33,21 +33,21 @@ macro_rules! source_kinds {
 }
 
 source_kinds! {
-    /// It was copied.
+    /// The content was copied.
     Copy = 1 "copy",
-    /// It was edited in place.
+    /// The content was edited in place.
     Edit = 2 "edit",
-    /// An earlier version of the same file was made its newest again.
+    /// The file was rolled back to an earlier version.
     Rollback = 3 "rollback",
-    /// It was brought back from a past state of the zone.
+    /// The content was restored from a past state of the zone.
     Restore = 4 "restore",
-    /// It was merged from this, perhaps among others.
+    /// The content was merged from this source, and possibly from others.
     Merge = 5 "merge",
-    /// It came from outside of the zone.
+    /// The content was imported from outside the zone.
     Import = 6 "import",
-    /// It was forked together with its directory.
+    /// The content was forked together with its directory.
     Fork = 7 "fork",
-    /// A change was undone, and it is what it was before.
+    /// An undo restored the previous content.
     Undo = 8 "undo",
 }
 
@@ -62,7 +62,7 @@ impl std::str::FromStr for SourceKind {
     }
 }
 
-/// What a content comes from.
+/// The source of a content.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Source {
     pub kind: SourceKind,
@@ -71,30 +71,30 @@ pub struct Source {
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Origin {
-    /// An inode of this zone, in the state that began with a revision; none for the commit that
+    /// An inode of this zone, in the state that began at `since`. `None` means the commit that
     /// derives from it.
     Inode {
         ino: u64,
         version: u64,
         since: Option<Revision>,
-        /// A path that it had then.
+        /// A path that the inode had at that time.
         path: String,
     },
-    /// Something outside of the zone, as whoever brought it in names it.
+    /// A source outside the zone, under the name that the importer gave.
     External(String),
 }
 
-/// What an inode was derived from in one commit.
+/// The sources from which one commit derived an inode's content.
 #[derive(Clone, PartialEq, Message)]
 pub struct DerivedRecord {
     #[prost(sfixed64, tag = "1")]
     pub time: i64,
     #[prost(string, tag = "2")]
     pub actor: String,
-    /// A path that it had then.
+    /// A path that the inode had at that time.
     #[prost(string, tag = "3")]
     pub path: String,
-    /// Its version after the commit.
+    /// The version of the inode after the commit.
     #[prost(uint64, tag = "4")]
     pub version: u64,
     #[prost(message, repeated, tag = "5")]
@@ -105,15 +105,15 @@ pub struct DerivedRecord {
 pub struct SourceRecord {
     #[prost(uint32, tag = "1")]
     pub kind: u32,
-    /// 0 for what is outside of the zone.
+    /// The source inode, or 0 for a source outside the zone.
     #[prost(uint64, tag = "2")]
     pub ino: u64,
     #[prost(uint64, tag = "3")]
     pub version: u64,
-    /// The revision that its state began with; 0 for that of this very commit.
+    /// The revision at which the source's state began, or 0 for this commit.
     #[prost(uint64, tag = "4")]
     pub since: u64,
-    /// A path that it had then, or what names it outside of the zone.
+    /// A path that the source had at that time, or the name of a source outside the zone.
     #[prost(string, tag = "5")]
     pub path: String,
 }
@@ -151,17 +151,19 @@ impl SourceRecord {
     }
 }
 
-/// Checks what names a source outside of the zone.
+/// Validates the name of a source outside the zone.
 pub fn check_external(source: &str) -> Result<()> {
     if source.is_empty() || source.contains(char::is_control) {
         return Err(Error::invalid(
-            "a source is named by a text without control characters, such as file:///home/me/notes.txt",
+            "the name of a source must be non-empty text without control characters, such \
+             as file:///home/me/notes.txt",
         )
         .with("source", shown(source)));
     }
     if source.len() > SOURCE_BYTES_MAX {
         return Err(
-            Error::limit("the name of a source has at most 4096 bytes").with("bytes", source.len())
+            Error::limit("the name of a source can have at most 4096 bytes")
+                .with("bytes", source.len()),
         );
     }
     Ok(())

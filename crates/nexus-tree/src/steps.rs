@@ -1,5 +1,5 @@
-//! Changes: each kind is a step that runs against a transaction in the making; one or many
-//! steps make one commit.
+//! The changes that can be made to a tree. Each kind of change is a step that is applied to an open
+//! transaction, and one or more steps form one commit.
 
 use crate::Compiled;
 use std::sync::Arc;
@@ -38,10 +38,10 @@ pub use making::{Slot, set_author};
 pub use remove::{clear_metadata, is_empty, stays_empty, unlink};
 pub use write::replace_content;
 
-/// How often a change that keeps losing races is tried. Each round some other change won,
-/// so this many writers of the same row all get through.
+/// The maximum number of attempts for a change that keeps conflicting. Each conflict means that
+/// another change succeeded, so this many concurrent writers of one row all succeed.
 pub const ATTEMPTS_MAX: usize = 128;
-/// Most steps in one commit.
+/// The maximum number of steps in one commit.
 pub const BATCH_STEPS_MAX: usize = 10_000;
 
 pub enum Step {
@@ -49,7 +49,7 @@ pub enum Step {
         path: String,
         content: Arc<Stored>,
         options: WriteOptions,
-        /// What in the zone the content comes from.
+        /// The file in the zone from which the content is derived.
         source: Option<Source>,
     },
     Mkdir {
@@ -89,25 +89,25 @@ pub enum Step {
     },
     /// A change of names and attributes by inode number.
     ByInode(ByInode),
-    /// A change that only the feature knows which makes it.
+    /// A change that a feature outside this crate implements.
     Custom(Box<dyn CustomStep>),
 }
 
-/// A step that a feature brings along.
+/// A step that is implemented outside this crate.
 #[async_trait]
 pub trait CustomStep: Send + Sync {
-    /// As [`Step::apply`].
+    /// See [`Step::apply`].
     async fn apply(&self, tx: &mut Tx<'_>) -> Result<Option<u64>>;
 }
 
 #[nexus_macros::declare_send]
 impl Step {
-    /// Whether it brings content that lies in the object store.
+    /// Returns whether the step writes content that is stored as a single blob.
     pub fn brings_a_blob(&self) -> bool {
         matches!(self, Self::Write { content, .. } if matches!(content.placement, Placement::Blob))
     }
 
-    /// Runs against `tx`; answers the inode the step is about, if it still exists after it.
+    /// Applies the step to `tx`. Returns the affected inode if it still exists afterwards.
     pub async fn apply(&self, tx: &mut Tx<'_>) -> Result<Option<u64>> {
         tx.depends_on_path();
         match self {
@@ -155,7 +155,7 @@ impl Caller {
         Ok(changed.pop().expect("one step has one result"))
     }
 
-    /// Runs steps in order as one commit, all or none.
+    /// Runs steps in order as one atomic commit.
     pub fn run_all<'a>(
         &'a self,
         steps: &'a [Step],
@@ -164,7 +164,8 @@ impl Caller {
         self.run_once(steps, durability, None, None)
     }
 
-    /// The same, with the note in its commit; but if a commit has that receipt, it answers as that did.
+    /// Works like [`run_all`](Self::run_all), and writes `note` in the same commit. If an earlier
+    /// commit has stored `receipt`, returns that commit's results instead.
     pub fn run_once<'a>(
         &'a self,
         steps: &'a [Step],
@@ -174,8 +175,10 @@ impl Caller {
     ) -> Compiled<'a, Vec<Changed>> {
         Box::pin(async move {
             if steps.len() > BATCH_STEPS_MAX {
-                return Err(Error::limit("a batch has at most 10000 steps; split it")
-                    .with("steps", steps.len()));
+                return Err(
+                    Error::limit("a batch can have at most 10000 steps; split it")
+                        .with("steps", steps.len()),
+                );
             }
             for attempt in 0..ATTEMPTS_MAX {
                 let mut tx = Tx::begin(self, attempt);
@@ -183,7 +186,8 @@ impl Caller {
                 let applied = apply_all(steps, &mut tx, &mut inos).await;
                 if let Some(receipt) = receipt {
                     let work = digest_of(steps);
-                    // After the steps, which may have failed by what an earlier try did just now.
+                    // Look for the receipt after applying the steps, because they may have failed
+                    // only because an earlier attempt just succeeded.
                     if let Some(made) = receipt.find(&self.tree).await? {
                         return made.answers(&self.tree, work, durability).await;
                     }
@@ -209,15 +213,16 @@ impl Caller {
                 }
                 tokio::task::yield_now().await;
             }
-            Err(
-                Error::conflict("others kept changing the same files first; try again")
-                    .with("attempts", ATTEMPTS_MAX),
+            Err(Error::conflict(
+                "the change kept conflicting with concurrent changes to the same files; \
+                     try again",
             )
+            .with("attempts", ATTEMPTS_MAX))
         })
     }
 
-    /// Runs steps as things are now and drops what they would do: an error tells that they would
-    /// be refused.
+    /// Performs a dry run of the steps against the current state. An error means that they would be
+    /// rejected.
     pub async fn rehearse(&self, steps: &[Step]) -> Result<()> {
         let mut tx = Tx::begin(self, 0);
         match apply_all(steps, &mut tx, &mut Vec::new()).await {
@@ -228,7 +233,7 @@ impl Caller {
     }
 }
 
-/// Returns the warnings of each step.
+/// Applies the steps in order, and returns the warnings of each step.
 async fn apply_all(
     steps: &[Step],
     tx: &mut Tx<'_>,
@@ -246,7 +251,8 @@ async fn apply_all(
     Ok(warnings)
 }
 
-/// Of how many they are, and of what they write where: a request that streams its content cannot say that beforehand.
+/// Returns a digest of the number of steps and of the path and etag of each write. A request that
+/// streams its content cannot supply these in advance.
 fn digest_of(steps: &[Step]) -> u64 {
     let line = |step: &Step| match step {
         Step::Write { path, content, .. } => format!("{} {path}\0", content.etag),

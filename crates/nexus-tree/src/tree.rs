@@ -1,4 +1,4 @@
-//! What all work on a zone's tree shares: its stores, what is kept of them in memory, its clock.
+//! [`Tree`], the state that all operations on a zone share: its stores, caches and clock.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -27,26 +27,26 @@ use crate::quota::Meter;
 use crate::records::{self, InodeRecord};
 use crate::types::{FileKind, Ino};
 
-/// What a zone is kept in.
+/// The stores that hold a zone.
 #[derive(Clone)]
 pub struct Stores {
-    /// Names, attributes, history, small contents.
+    /// The store for names, attributes, history and small contents.
     pub metastore: Arc<dyn Metastore>,
-    /// Larger contents.
+    /// The store for larger contents.
     pub objects: Arc<dyn ObjectStore>,
 }
 
-/// How a tree is kept.
+/// The settings of a [`Tree`].
 pub struct TreeConfig {
-    /// Tells the time of changes.
+    /// The clock for the timestamps of changes.
     pub clock: Arc<dyn Clock>,
-    /// Memory for inodes and dentries, in bytes.
+    /// The size of the inode and dentry cache in bytes.
     pub metadata_cache_bytes: u64,
-    /// How contents are kept; their hash takes effect when the zone is created.
+    /// The settings for contents. The hash algorithm applies only when the zone is created.
     pub content: ContentConfig,
 }
 
-/// A tree of files on its stores.
+/// The file tree of a zone, with its stores.
 #[derive(nexus_macros::SendSync)]
 pub struct Tree {
     pub metastore: Arc<dyn Metastore>,
@@ -57,7 +57,7 @@ pub struct Tree {
     pub cache: MetaCache,
     pub content: Arc<ContentStore>,
     pub inos: InoAllocator,
-    /// The parts of forks that were asked for: they never change.
+    /// A cache of fork parts, which never change.
     pub parts: quick_cache::sync::Cache<u64, Arc<Part>>,
     /// See [`Tree::has_run_forks`].
     pub(crate) run_forks: AtomicBool,
@@ -66,10 +66,10 @@ pub struct Tree {
     pub moments: Moments,
     /// The oldest readable revision.
     pub floor: Floor,
-    /// Tells that a tree was detached, and is to be cleared away.
+    /// Signals that a tree was detached and needs to be purged.
     pub detached: Notify,
     pub counters: Counters,
-    /// Of a zone that can have a quota.
+    /// The usage meter, if the zone can have a quota.
     pub meter: Option<Arc<Meter>>,
 }
 
@@ -79,17 +79,19 @@ pub struct Counters {
     pub misses: AtomicU64,
     pub commits: AtomicU64,
     pub retries: AtomicU64,
-    /// Commits after which an inode may lie where it did not, other than a new one.
+    /// The number of commits that may have moved an existing inode.
     pub moves: AtomicU64,
 }
 
-/// The stored layout that a new zone has.
+/// The storage format of a new zone.
 const FORMAT_VERSION: u32 = 1;
-/// That of a zone with forks, or with records of the log in several rows: who does not know them
-/// would take a directory of one for empty, and the first row of the other for all of it. Or of one with
-/// files whose content only another store has, which 4 does not know; or with rows of services, where 5
-/// would find no keys. In 3 each part of a fork has all
-/// that is known of the fork, and 2 was that of zones with forks alone.
+/// The storage format of a zone that uses a feature that older versions would misread:
+///
+/// - Format 2 added forks, whose directories older versions would see as empty.
+/// - In format 3, each part of a fork holds the fork's full description.
+/// - Older versions would take the first row of a multi-row log record for the whole record.
+/// - Format 4 lacks files whose content exists only in an attached store.
+/// - Format 5 lacks service rows, so its readers would find no API keys.
 const FORMAT_VERSION_NEWEST: u32 = 6;
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -107,7 +109,7 @@ impl Tree {
     ///
     /// # Errors
     ///
-    /// `Unsupported` when the stored format is newer than this build; whatever the stores answer.
+    /// `Unsupported` if the stored format is newer than this build, and the errors of the stores.
     pub async fn open(
         stores: Stores,
         authorizer: Arc<dyn Authorizer>,
@@ -150,7 +152,7 @@ impl Tree {
         Ok(tree)
     }
 
-    /// Who knows the stores that are mounted, if there are any.
+    /// Returns the interface to the attached stores, if there are any.
     pub fn external(&self) -> Option<&Arc<dyn External>> {
         self.content
             .external
@@ -158,32 +160,34 @@ impl Tree {
             .filter(|stores| stores.has_any())
     }
 
-    /// Who knows the store that a directory is in, if it is in one.
+    /// Returns the interface to the attached stores if `dir` is in one of them.
     pub(crate) fn external_of(&self, dir: u64) -> Option<&Arc<dyn External>> {
         self.external().filter(|external| external.holds(dir))
     }
 
-    /// The time of the next change: the clock's, but always after that of earlier ones.
+    /// Returns the timestamp for the next change. It follows the clock, but is always later than
+    /// earlier timestamps.
     pub fn now(&self) -> Timestamp {
         self.moments.next().time
     }
 
-    /// One page of the newest rows.
+    /// Returns one page of the current rows.
     pub async fn scan(&self, scan: Scan) -> Result<Page> {
         self.metastore.scan(scan, Freshness::Linearizable).await
     }
 
-    /// The first row of a range.
+    /// Returns the first row of a range.
     pub async fn first_row(&self, range: KeyRange) -> Result<Option<Entry>> {
         Ok(self.scan(Scan::forward(range, 1)).await?.entries.pop())
     }
 
-    /// The last row of a range.
+    /// Returns the last row of a range.
     pub async fn last_row(&self, range: KeyRange) -> Result<Option<Entry>> {
         Ok(self.scan(Scan::backward(range, 1)).await?.entries.pop())
     }
 
-    /// Commits rows that have no history and no record in the log. Returns the revision, or none if a guard failed.
+    /// Commits rows that have no history and no record in the log. Returns the revision, or `None`
+    /// if a guard failed.
     pub async fn commit_rows(
         &self,
         guards: Vec<Guard>,
@@ -202,12 +206,12 @@ impl Tree {
         })
     }
 
-    /// Reads the newest rows of a range to its end.
+    /// Returns a scanner that reads the current rows of a range to its end.
     pub fn scanner(&self, scan: Scan) -> Scanner<'_> {
         Scanner::new(&*self.metastore, scan, Freshness::Linearizable)
     }
 
-    /// Counts a lookup that the cache answered, or did not.
+    /// Counts a cache hit or miss.
     pub(crate) fn count(&self, hit: bool) {
         let counters = &self.counters;
         let counter = if hit {
@@ -218,19 +222,19 @@ impl Tree {
         counter.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// The newest revision.
+    /// Returns the newest revision.
     pub async fn revision(&self) -> Result<Revision> {
         self.metastore.changed(Revision::ZERO).await
     }
 }
 
-/// Reads the zone's format, or lays out an empty zone; answers its hash.
+/// Reads the zone's format, or initialises an empty zone. Returns the zone's hash algorithm.
 async fn format(metastore: &dyn Metastore, config: &TreeConfig) -> Result<HashAlgorithm> {
     loop {
         if let Some(value) = metastore.get(keys::FORMAT, Freshness::Linearizable).await? {
             return records::decode::<FormatRecord>(value.bytes)?.check();
         }
-        // Lost to another creator: read what it wrote.
+        // If another process creates the zone first, loop and read its format.
         if let Commit::Applied(_) = metastore.commit(empty_zone(config)).await? {
             return Ok(config.content.hash);
         }
@@ -238,13 +242,14 @@ async fn format(metastore: &dyn Metastore, config: &TreeConfig) -> Result<HashAl
 }
 
 impl FormatRecord {
-    /// The zone's hash, if this build reads its layout.
+    /// Checks that this build supports the format, and returns the zone's hash algorithm.
     pub fn check(&self) -> Result<HashAlgorithm> {
         match (self.version, self.hash) {
             (FORMAT_VERSION..=FORMAT_VERSION_NEWEST, 1) => Ok(HashAlgorithm::Blake3),
             (FORMAT_VERSION..=FORMAT_VERSION_NEWEST, 2) => Ok(HashAlgorithm::Sha256),
             _ => Err(Error::unsupported(
-                "the data was written by a newer Nexus; run that version, or point this one at other data",
+                "the data was written by a newer version of Nexus; run that version, or \
+                 use a different data folder",
             )
             .with("format", self.version)
             .with("supported", FORMAT_VERSION_NEWEST)),
@@ -252,8 +257,8 @@ impl FormatRecord {
     }
 }
 
-/// Notes that a zone has what not every version reads: forks, records of the log in several rows, files
-/// of other stores, rows of services.
+/// Returns the operation that upgrades a zone to the newest format. Forks, multi-row log records,
+/// files in attached stores and service rows all require it.
 pub fn newest_format(hash: HashAlgorithm) -> Op {
     let format = FormatRecord {
         version: FORMAT_VERSION_NEWEST,

@@ -1,9 +1,9 @@
-//! One transaction in the making: what it read, what it will write, and on what it insists.
+//! [`Tx`], an open transaction on the tree, which tracks its reads, writes and guards.
 //!
-//! Steps read and change inodes, dentries and metadata through a [`Tx`]; it keeps each
-//! row's state before and after. Committing turns that into guards (what was read still
-//! holds), operations, history rows for what ends, and one operation record: one atomic
-//! transaction of the metastore. A lost race changes nothing and the steps run again.
+//! Steps read and change inodes, dentries and metadata through a [`Tx`], which keeps each row's old
+//! and new state. Committing builds one atomic metastore transaction: guards that the rows read are
+//! unchanged, the writes, history rows for superseded states, and one operation record. After a
+//! conflict nothing has changed, and the steps run again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -48,11 +48,11 @@ use erasing::Erased;
 use forked::Forked;
 use lineage::Derived;
 
-/// A row as it was and as it will be.
+/// The state of a row before and after the transaction.
 struct Slot<T> {
     base: Option<(T, Revision)>,
-    /// The commit that wrote the row, if there is one. In a fork there can be something without a
-    /// row, which the origin has, and a row without anything.
+    /// The revision of the stored row, if any. In a fork, an inherited value has no row, and a
+    /// whiteout is a row without a value.
     row: Option<Revision>,
     now: Option<T>,
 }
@@ -75,7 +75,7 @@ impl<T: Clone + PartialEq> Slot<T> {
         }
     }
 
-    /// What it was, if a fork showed it without a row.
+    /// Returns the old value if it was inherited from a fork's origin.
     fn shown(&self) -> Option<&T> {
         let base = self.base.as_ref().filter(|_| self.row.is_none());
         base.map(|(record, _)| record)
@@ -91,11 +91,11 @@ impl<T: Clone + PartialEq> Slot<T> {
 }
 
 impl Slot<InodeRecord> {
-    /// The states of the inode that get rows with a content of which no row was before: the new
-    /// one, and the one that a fork showed and that becomes history.
+    /// Returns the states whose content needs a new reference: the new state, and an inherited
+    /// state that now becomes a history row.
     fn new_contents(&self) -> impl Iterator<Item = &InodeRecord> {
         let before = self.base.as_ref().map(|(record, _)| record);
-        // Nothing counted one that another store had alone.
+        // Content that existed only in an attached store had no reference count.
         let counted = before.filter(|record| record.place != place::EXTERNAL);
         let counted = counted.map(|record| record.version);
         let now = self.now.as_ref();
@@ -105,11 +105,11 @@ impl Slot<InodeRecord> {
     }
 }
 
-/// The list of chunks of a content that a step has placed.
+/// The chunk list of a content that a step has written.
 enum Manifest {
-    /// The store has it already.
+    /// The store already has the manifest.
     Stored,
-    /// Each page with the offset of its first byte.
+    /// The new pages, each with the offset of its first byte.
     New(Vec<(u64, ManifestPage)>),
 }
 
@@ -117,69 +117,70 @@ enum Manifest {
 pub struct Tx<'a> {
     pub caller: &'a Caller,
     pub now: Timestamp,
-    /// For the answer of the step that is being applied.
+    /// The warnings of the step that is being applied.
     pub warnings: Vec<String>,
     moment: Moment,
     view: View<'a>,
     topology: Revision,
-    /// A directory changes its place: paths resolved before are void.
+    /// Whether a directory moves, which invalidates paths that were resolved earlier.
     moves_directory: bool,
-    /// A tree is detached, to be cleared away after the commit.
+    /// Whether a tree is detached and must be purged after the commit.
     detaches: bool,
-    /// A name was read whose inode then was not there: another commit came in between.
+    /// Whether a name was read whose inode was missing, because of a concurrent commit.
     torn: bool,
-    /// The namespace is changed by path, so the path must still mean the same.
+    /// Whether the change was requested by path, so that the path must still resolve in the same
+    /// way.
     by_path: bool,
-    /// Names as they were first looked up. One that is then changed is insisted on as it was
-    /// when its path was resolved, which is what the change was decided on.
+    /// The first lookup of each name. A changed name is guarded by this state, because the step's
+    /// decisions were based on it.
     looked_up: Mutex<BTreeMap<(u64, String), CachedDentry>>,
     inodes: BTreeMap<u64, Slot<InodeRecord>>,
     dentries: BTreeMap<(u64, String), Slot<DentryRecord>>,
     metadata: BTreeMap<(u64, String), Slot<Bytes>>,
-    /// The metadata keys of inodes, as this transaction leaves them, once they were asked for.
+    /// The metadata keys of inodes after this transaction, loaded on demand.
     metadata_keys: BTreeMap<u64, BTreeSet<String>>,
     touched: BTreeSet<u64>,
-    /// Directories that are given a time: when they were touched before counts no more.
+    /// Directories whose modification time is set explicitly, overriding earlier entry changes.
     timed: BTreeSet<u64>,
     present: BTreeSet<u64>,
     empty: BTreeSet<u64>,
-    /// Names of inodes beyond their first, by inode, directory and name: added or removed.
+    /// Added (true) or removed (false) additional names, by inode, directory and name.
     other_names: BTreeMap<(u64, u64, String), bool>,
-    /// By etag.
+    /// The manifests of written contents, by etag.
     manifests: BTreeMap<Bytes, Manifest>,
     pinned: Vec<Arc<Pinned>>,
     removals: Vec<Removal>,
-    /// Inodes that lose their last name and are open.
+    /// Open inodes that lose their last name.
     orphans: Vec<u64>,
     erased: Erased,
-    /// What contents come from, by inode.
+    /// The sources of contents, by inode.
     derived: BTreeMap<u64, Derived>,
     ops: Vec<Op>,
-    /// What is insisted on besides the rows that were read.
+    /// Guards in addition to those for the rows that were read.
     guards: Vec<Guard>,
-    /// Goes with it, if it changes anything.
+    /// The idempotency receipt, which is written only if the transaction changes something.
     pub(crate) receipt: Option<([Guard; 3], Op)>,
     forked: Forked,
     changes: Vec<ChangeRecord>,
     service_rows: Vec<ServiceRowRecord>,
-    /// It may be committed although what the request stands on does not hold.
+    /// Whether to commit even if the request's leases are no longer held.
     unconditional: bool,
-    /// Whether its writes are of whole files that nobody has open for them.
+    /// Whether a hook may rewrite the writes, which requires whole-file writes without a handle.
     pub(crate) may_be_rewritten: bool,
-    /// It may be committed on a full disk.
+    /// Whether the transaction may be committed on a full disk.
     makes_room: bool,
-    /// What the commit is as a whole, and the revisions it is about.
+    /// The name of the overall operation, and the revisions that it refers to.
     operation: Option<(&'static str, Vec<u64>)>,
     partly: bool,
-    /// A content stays in another store.
+    /// Whether a content stays in an attached store.
     has_external: bool,
-    /// What to say when it is more than one commit holds.
+    /// The error message for a transaction that exceeds the size of one commit.
     too_large: &'static str,
 }
 
 #[nexus_macros::declare_send]
 impl<'a> Tx<'a> {
-    /// `attempt` counts from 0; later ones read past the cache.
+    /// Starts a transaction. `attempt` counts from 0, and retries bypass the cache.
     pub fn begin(caller: &'a Caller, attempt: usize) -> Self {
         let tree: &Tree = &caller.tree;
         let moment = tree.moments.next();
@@ -227,7 +228,7 @@ impl<'a> Tx<'a> {
             operation: None,
             partly: false,
             has_external: false,
-            too_large: "this is too much for one commit, which is atomic; do it in parts",
+            too_large: "the change is too large for one atomic commit; split it into smaller changes",
         }
     }
 
@@ -235,7 +236,7 @@ impl<'a> Tx<'a> {
         &self.caller.tree
     }
 
-    /// Shows deleted trees as they were; nothing is to be committed.
+    /// Overlays deleted trees on the view, for a dry run that must not be committed.
     pub fn show(&mut self, overlay: &'a dyn Overlay) {
         self.view.overlay = Some(overlay);
     }
@@ -244,33 +245,33 @@ impl<'a> Tx<'a> {
         self.view
     }
 
-    /// Whether what was read does not fit together, so that a second attempt may go better.
+    /// Returns whether the reads were inconsistent, so that a retry may succeed.
     pub fn is_torn(&self) -> bool {
         self.torn
     }
 
-    /// Notes that what was read does not fit together.
+    /// Marks the reads as inconsistent.
     pub fn tear(&mut self) {
         self.torn = true;
     }
 
-    /// Insists that paths mean at the commit what they meant when they were resolved.
+    /// Requires that paths still resolve in the same way at commit time.
     pub fn depends_on_path(&mut self) {
         self.by_path = true;
     }
 
-    /// Marks that a directory moves or goes, which voids paths resolved before.
+    /// Notes that a directory is moved or removed, which invalidates previously resolved paths.
     pub fn moves_directory(&mut self) {
         self.moves_directory = true;
     }
 
-    /// An inode, insisting that it does not change until the commit.
+    /// Returns an inode, and guards it against changes until the commit.
     pub async fn inode(&mut self, ino: u64) -> Result<Option<&InodeRecord>> {
         self.load_inode(ino).await?;
         Ok(self.inodes[&ino].now.as_ref())
     }
 
-    /// An inode that must exist, to change it.
+    /// Returns an inode for modification. The inode must exist.
     pub async fn inode_mut(&mut self, ino: u64) -> Result<&mut InodeRecord> {
         self.load_inode(ino).await?;
         let slot = self.inodes.get_mut(&ino).expect("just loaded");
@@ -279,7 +280,7 @@ impl<'a> Tx<'a> {
             .ok_or_else(|| unreadable("inode of a name"))
     }
 
-    /// The inode as this transaction leaves it, if it was read or made here.
+    /// Returns the new state of an inode that this transaction has read or created.
     pub fn loaded_inode(&self, ino: u64) -> Option<&InodeRecord> {
         self.inodes.get(&ino)?.now.as_ref()
     }
@@ -295,7 +296,7 @@ impl<'a> Tx<'a> {
         Ok(())
     }
 
-    /// Makes an inode under a fresh number.
+    /// Creates an inode with an unused number.
     pub fn create_inode(&mut self, ino: u64, record: InodeRecord) {
         let slot = self.inodes.entry(ino).or_insert(Slot::read(None));
         slot.now = Some(record);
@@ -307,7 +308,7 @@ impl<'a> Tx<'a> {
         Ok(())
     }
 
-    /// What a name points to, insisting that it does not change until the commit.
+    /// Returns the dentry of a name, and guards it against changes until the commit.
     pub async fn name(&mut self, parent: u64, name: &str) -> Result<Option<DentryRecord>> {
         let key = (parent, name.to_owned());
         if !self.dentries.contains_key(&key) {
@@ -318,7 +319,7 @@ impl<'a> Tx<'a> {
         Ok(self.dentries[&key].now)
     }
 
-    /// A name as the store has it; the same each time.
+    /// Returns the stored dentry of a name. Repeated lookups return the same result.
     async fn look_up(&self, key: &(u64, String)) -> Result<CachedDentry> {
         if let Some(found) = self.looked_up.lock().get(key) {
             return Ok(*found);
@@ -327,7 +328,7 @@ impl<'a> Tx<'a> {
         Ok(*self.looked_up.lock().entry(key.clone()).or_insert(found))
     }
 
-    /// Points a name at an inode, or removes it; the directory must exist at the commit.
+    /// Points a name at an inode, or removes it. The directory must exist at the commit.
     pub async fn set_name(
         &mut self,
         parent: u64,
@@ -341,7 +342,7 @@ impl<'a> Tx<'a> {
             .now = dentry;
         self.touched.insert(parent);
         if is_forked(parent) {
-            // It may have no row, or one that says that it has gone.
+            // The parent may have no row, or a whiteout.
             self.load_inode(parent).await?;
         }
         if !self.is_made_here(parent) {
@@ -353,26 +354,26 @@ impl<'a> Tx<'a> {
         Ok(())
     }
 
-    /// Lets the time in a directory's inode be the one that counts, until it is touched again.
+    /// Makes the modification time in a directory's inode apply until its entries change again.
     pub fn set_directory_time(&mut self, dir: u64) {
         self.touched.remove(&dir);
         self.timed.insert(dir);
     }
 
-    /// Whether an inode is made by this transaction, and so far not removed again.
+    /// Returns whether this transaction created an inode and has not removed it.
     fn is_made_here(&self, ino: u64) -> bool {
         let slot = self.inodes.get(&ino);
         slot.is_some_and(|slot| slot.base.is_none() && slot.now.is_some())
     }
 
-    /// Whether an inode is made by this transaction.
+    /// Returns whether this transaction created an inode.
     fn is_new(&self, ino: u64) -> bool {
         self.inodes
             .get(&ino)
             .is_some_and(|slot| slot.base.is_none())
     }
 
-    /// A custom metadata value.
+    /// Sets or removes a custom metadata value.
     pub async fn set_metadata(&mut self, ino: u64, key: &str, value: Option<Bytes>) -> Result<()> {
         let there = value.is_some();
         self.metadata_slot(ino, key).await?.now = value;
@@ -384,7 +385,7 @@ impl<'a> Tx<'a> {
         Ok(())
     }
 
-    /// A custom metadata value, insisting that it does not change until the commit.
+    /// Returns a custom metadata value, and guards it against changes until the commit.
     pub async fn metadata(&mut self, ino: u64, key: &str) -> Result<Option<&Bytes>> {
         Ok(self.metadata_slot(ino, key).await?.now.as_ref())
     }
@@ -406,13 +407,13 @@ impl<'a> Tx<'a> {
         Ok(self.metadata.get_mut(&slot).expect("just loaded"))
     }
 
-    /// Insists that a directory outside of forks has no entries.
+    /// Requires that a directory outside any fork has no entries at the commit.
     pub fn must_be_empty(&mut self, dir: u64) {
         debug_assert!(!is_forked(dir), "a fork may show names without rows");
         self.empty.insert(dir);
     }
 
-    /// Names in a directory that this transaction itself has added or removed.
+    /// Returns the names in a directory that this transaction tracks, and whether each exists.
     pub fn pending_names(&self, dir: u64) -> impl Iterator<Item = (&str, bool)> {
         let range = (dir, String::new())..(dir + 1, String::new());
         self.dentries
@@ -420,13 +421,13 @@ impl<'a> Tx<'a> {
             .map(|((_, name), slot)| (name.as_str(), slot.now.is_some()))
     }
 
-    /// Adds or removes a name of an inode beyond its first.
+    /// Adds or removes an additional name of an inode.
     pub fn set_other_name(&mut self, ino: u64, parent: u64, name: &str, there: bool) {
         let key = (ino, parent, name.to_owned());
         self.other_names.insert(key, there);
     }
 
-    /// The first of the names that an inode has beyond its first.
+    /// Returns the first additional name of an inode.
     pub async fn other_name(&self, ino: u64) -> Result<Option<(u64, String)>> {
         let range = (ino, 0, String::new())..(ino + 1, 0, String::new());
         let mut names: BTreeMap<_, _> = self
@@ -439,7 +440,7 @@ impl<'a> Tx<'a> {
                 names.entry(name.clone()).or_insert(true);
             }
         } else {
-            // One of so many is not removed here, if there are so many.
+            // Read one more row than this transaction can have removed.
             let range = keys::extra_names(ino);
             for entry in &self.view.scan(range, names.len() + 1).await?.entries {
                 let name = keys::parse_extra_name(&entry.key);
@@ -451,8 +452,8 @@ impl<'a> Tx<'a> {
         Ok(names.next().map(|(name, _)| name))
     }
 
-    /// Up to `limit` stored names of a directory after `after`, as this transaction leaves
-    /// them, with those it adds between; and the name to go on after, if there may be more.
+    /// Returns up to `limit` stored names of a directory after `after`, with this transaction's
+    /// changes applied. Also returns the name to resume after, if there may be more.
     pub async fn children(
         &self,
         dir: u64,
@@ -481,7 +482,7 @@ impl<'a> Tx<'a> {
         Ok((children.collect(), last))
     }
 
-    /// The custom metadata keys that an inode will have.
+    /// Returns the custom metadata keys that an inode will have.
     pub async fn metadata_keys(&mut self, ino: u64) -> Result<&BTreeSet<String>> {
         if !self.metadata_keys.contains_key(&ino) {
             let keys = self.read_metadata_keys(ino).await?;
@@ -512,7 +513,7 @@ impl<'a> Tx<'a> {
         Ok(names)
     }
 
-    /// Queues a directory that has left the namespace, with all below it, to be cleared away.
+    /// Queues a directory that has left the namespace, and everything below it, for purging.
     pub fn detach(&mut self, dir: u64) {
         self.moves_directory = true;
         self.detaches = true;
@@ -520,7 +521,7 @@ impl<'a> Tx<'a> {
             .push(Op::PutStamped(keys::purge_entry(dir), Bytes::new()));
     }
 
-    /// Notes that a content is placed whose chunks are listed by these pages.
+    /// Registers the manifest pages of a content that is being written.
     pub async fn place_manifest(
         &mut self,
         etag: &Bytes,
@@ -537,19 +538,19 @@ impl<'a> Tx<'a> {
         Ok(())
     }
 
-    /// Whether the commit adds the list of chunks of a content that was placed; if not, the
-    /// store has one, in which the content may be cut otherwise.
+    /// Returns whether the commit adds a content's manifest. Otherwise the store already has one,
+    /// possibly with different chunk boundaries.
     pub fn adds_manifest(&self, etag: &Bytes) -> bool {
         matches!(self.manifests.get(etag), Some(Manifest::New(_)))
     }
 
-    /// Keeps content from being collected until the commit is over.
+    /// Protects content from collection until the commit has finished.
     pub fn pin(&mut self, pinned: &[Arc<Pinned>]) {
         self.pinned.extend_from_slice(pinned);
     }
 
-    /// Keeps an inode that is to be removed from being opened until the commit is over; says
-    /// whether it can be removed, which it cannot while it is open.
+    /// Prevents an inode from being opened until the commit has finished. Returns false if the
+    /// inode is open and so cannot be removed.
     pub fn begin_removal(&mut self, ino: u64) -> bool {
         let removal = self.tree().hooks.begin_removal(ino);
         let begun = removal.is_some();
@@ -557,7 +558,7 @@ impl<'a> Tx<'a> {
         begun
     }
 
-    /// Leaves an inode without a name for as long as it is open.
+    /// Keeps an unlinked inode for as long as it is open.
     pub async fn leave_orphan(&mut self, ino: u64) -> Result<()> {
         self.outlives_fork(ino).await?;
         self.ops.push(Op::Put(keys::orphan(ino), Bytes::new()));

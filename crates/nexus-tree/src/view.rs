@@ -1,4 +1,5 @@
-//! Reading names and inodes: as they are, through the cache, or as they were at a revision.
+//! [`View`], which reads names and inodes, either in their current state through the cache or as
+//! they were at a revision.
 
 use crate::Compiled;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,35 +17,35 @@ pub use crate::keys::next_key;
 use crate::records::{self, DentryRecord, Ended};
 use crate::tree::Tree;
 
-/// Fewest ended names that a listing of the past reads at a time.
+/// The minimum number of superseded dentries that a historical listing reads at a time.
 const PAST_ROWS_MIN: usize = 100;
 
 /// A state of the zone.
 #[derive(Clone, Copy, nexus_macros::SendSync)]
 pub struct View<'a> {
     pub tree: &'a Tree,
-    /// The revision read as of; none for the latest.
+    /// The revision to read, or `None` for the latest.
     pub at: Option<Revision>,
-    /// Reads past the cache: for a second attempt after a lost race.
+    /// Whether to bypass the cache, for a retry after a conflict.
     pub fresh: bool,
-    /// What is shown though it has no rows.
+    /// Additional entries to show that have no current rows.
     pub overlay: Option<&'a dyn Overlay>,
 }
 
-/// Deleted trees that a view shows as if they were there, for who only looks what would be.
+/// Deleted trees that a view shows as if they still existed, for dry runs.
 #[async_trait]
 pub trait Overlay: Send + Sync {
-    /// What a name leads to that has no row.
+    /// Returns the overlaid dentry for a name that has no row.
     async fn dentry(&self, view: View<'_>, parent: u64, name: &str) -> Result<CachedDentry>;
 
-    /// An inode that has no row, and the revision that it is shown as of.
+    /// Returns an overlaid inode that has no row, and the revision from which it is taken.
     async fn inode(&self, view: View<'_>, ino: u64)
     -> Result<Option<(Arc<CachedInode>, Revision)>>;
 
-    /// Names that are shown of an inode which has a row, beside those that it has.
+    /// Returns the names that the overlay adds to an inode that has a row.
     fn names_of(&self, ino: u64) -> &[(u64, String)];
 
-    /// The past revision that a directory is shown as of, if it is in one of the trees.
+    /// Returns the past revision from which a directory is taken, if it is in an overlaid tree.
     async fn shown_as_of(&self, view: View<'_>, dir: u64) -> Result<Option<Revision>>;
 }
 
@@ -55,13 +56,13 @@ pub struct Child {
     pub dentry: DentryRecord,
 }
 
-/// A state that a history row holds.
+/// The state of a row at a past revision.
 pub struct Past {
     pub since: Revision,
     pub record: Bytes,
 }
 
-/// What rows tell of a moment.
+/// The result of looking up a row at a past revision.
 enum RowAt {
     Was(Past),
     WasNot,
@@ -70,7 +71,7 @@ enum RowAt {
 
 #[nexus_macros::declare_send]
 impl<'a> View<'a> {
-    /// The rows as of a revision, which must be readable.
+    /// Returns a view of a past revision, which must be readable.
     #[must_use]
     pub fn as_of(self, revision: Revision) -> Self {
         Self {
@@ -80,7 +81,7 @@ impl<'a> View<'a> {
         }
     }
 
-    /// What a name points to.
+    /// Returns the dentry of a name.
     pub async fn dentry(&self, parent: u64, name: &str) -> Result<CachedDentry> {
         let Some(at) = self.at else {
             let found = self.latest_dentry(parent, name).await?;
@@ -119,7 +120,7 @@ impl<'a> View<'a> {
         Ok(found)
     }
 
-    /// An inode.
+    /// Returns an inode.
     pub async fn inode(&self, ino: u64) -> Result<Option<Arc<CachedInode>>> {
         let Some(at) = self.at else {
             let found = self.latest_inode(ino).await?;
@@ -156,7 +157,7 @@ impl<'a> View<'a> {
         self.take_in(&ticket, ino, row).await
     }
 
-    /// An inode by the row that was just read, which goes into the cache.
+    /// Decodes an inode from the row that was just read, and caches it.
     async fn take_in(
         &self,
         ticket: &Ticket,
@@ -173,7 +174,7 @@ impl<'a> View<'a> {
         Ok(found)
     }
 
-    /// Many inodes, in order; the latest ones in one call to the metastore.
+    /// Returns several inodes, in order. A view of the latest state needs at most one batch read.
     pub async fn inodes(&self, inos: &[u64]) -> Result<Vec<Option<Arc<CachedInode>>>> {
         if self.at.is_some() {
             let mut found = Vec::with_capacity(inos.len());
@@ -204,8 +205,8 @@ impl<'a> View<'a> {
         Ok(found)
     }
 
-    /// When a directory's entries last changed. Its own history is not kept: a view of the
-    /// past does not know, and answers the epoch.
+    /// Returns the time at which a directory's entries last changed. This time has no history, so a
+    /// historical view returns the epoch.
     pub async fn directory_time(&self, ino: u64) -> Result<i64> {
         if self.at.is_some() {
             return Ok(0);
@@ -223,7 +224,7 @@ impl<'a> View<'a> {
         Ok(time)
     }
 
-    /// All names of a directory, `limit` at a time.
+    /// Returns a pager over all names in a directory, `limit` at a time.
     pub fn child_pages(self, dir: u64, limit: usize) -> ChildPages<'a> {
         ChildPages {
             view: self,
@@ -234,8 +235,9 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Up to `limit` names of a directory after `after`, and the name to go on after, if there
-    /// may be more. Of the past none may be found on the way, so that no call is a long one.
+    /// Returns up to `limit` names in a directory after `after`, and the name to resume after if
+    /// there may be more. To bound the work of one call, a historical view may return an empty page
+    /// although more names follow.
     pub fn children<'f>(
         &'f self,
         dir: u64,
@@ -265,7 +267,8 @@ impl<'a> View<'a> {
         limit: usize,
     ) -> Result<(Vec<Child>, Option<String>)> {
         if let Some(external) = self.tree.external_of(dir) {
-            // Before the rows are read, which would be read once more after a look at the store.
+            // Synchronise with the attached store first, because the rows would otherwise have to
+            // be read twice.
             let from = Some(after.unwrap_or_default());
             external.reaches(dir, from, false).await?;
         }
@@ -278,7 +281,7 @@ impl<'a> View<'a> {
             let Some(external) = self.tree.external_of(dir) else {
                 return Ok((children, last.filter(|_| page.more)));
             };
-            // A full page tells nothing of what comes after it.
+            // A full page says nothing about the names after it.
             let full = page.more || children.len() == limit;
             let upto = last.as_deref().filter(|_| full);
             if external.reaches(dir, upto, true).await? {
@@ -287,8 +290,8 @@ impl<'a> View<'a> {
         }
     }
 
-    /// The names at `at` among a page of today's and a page of the ended ones, as far as both
-    /// reach.
+    /// Lists the names at `at` by merging a page of current dentries with a page of superseded
+    /// ones, up to the last name that both pages cover.
     async fn past_children(
         &self,
         dir: u64,
@@ -313,8 +316,8 @@ impl<'a> View<'a> {
         Ok(page_up_to(names, last, limit))
     }
 
-    /// Adds the names that a page of ended ones tells were there at `at`; and answers the last
-    /// name that it tells of, if there are more.
+    /// Adds the names that existed at `at` from one page of superseded dentries. Returns the page's
+    /// last name if more pages follow.
     async fn merge_past(
         &self,
         dir: u64,
@@ -338,7 +341,7 @@ impl<'a> View<'a> {
         let Some(last) = last.filter(|_| page.more) else {
             return Ok(None);
         };
-        // What else ended under the last name may be on the next page.
+        // Further superseded dentries with the last name may be on the next page.
         let range = keys::dentry_history_after(dir, &last, at);
         if let Some(past) = self.state_at(at, None, range).await? {
             merged.insert(last.clone(), records::decode(past.record)?);
@@ -346,8 +349,8 @@ impl<'a> View<'a> {
         Ok(Some(last))
     }
 
-    /// As [`children`](Self::children), in a fork: what has a row is as the row says, and the
-    /// rest as the origin shows it. Today some are found on the way, if there are any.
+    /// Works like [`children`](Self::children) in a fork. Rows take precedence, and other names are
+    /// inherited from the origin. A view of the latest state skips empty pages.
     async fn forked_children(
         &self,
         dir: u64,
@@ -389,7 +392,7 @@ impl<'a> View<'a> {
             Some(at) => self.merge_past(dir, after, rows, at, &mut of_rows).await?,
             None => None,
         };
-        // What ever had a row has one still: it hides what the origin has.
+        // In a fork, a name that ever had a row still has one, which hides the origin's entry.
         let unwritten = shown
             .into_iter()
             .filter(|child| !written.contains(&child.name));
@@ -398,7 +401,8 @@ impl<'a> View<'a> {
         Ok(page_up_to(of_rows, last, limit))
     }
 
-    /// Which of a live value and the ended ones in `after_at` held at `at`.
+    /// Returns the value that was current at `at`: either `live` or a superseded value in
+    /// `after_at`.
     pub async fn state_at(
         &self,
         at: Revision,
@@ -411,8 +415,9 @@ impl<'a> View<'a> {
         }
     }
 
-    /// As [`state_at`](Self::state_at), with the difference between what was not and what never
-    /// was written. In a fork no row goes again, so without a live row there are no ended ones.
+    /// Works like [`state_at`](Self::state_at), but distinguishes a value that was absent at `at`
+    /// from a row that was never written. Rows in a fork are never deleted, so a key without a live
+    /// row has no superseded values.
     async fn row_at(&self, at: Revision, live: Option<Value>, after_at: KeyRange) -> Result<RowAt> {
         let written = live.is_some();
         if let Some(live) = live
@@ -446,7 +451,7 @@ impl<'a> View<'a> {
         self.tree.scan(Scan::forward(range, limit)).await
     }
 
-    /// As [`scan`](Self::scan), to the end of the range, `page` rows at a time.
+    /// Works like [`scan`](Self::scan), but reads to the end of the range, `page` rows at a time.
     pub fn scanner(&self, range: KeyRange, page: usize) -> Scanner<'a> {
         self.tree.scanner(Scan::forward(range, page))
     }
@@ -463,7 +468,7 @@ fn with_more_names(found: Arc<CachedInode>, names: usize) -> Arc<CachedInode> {
     Arc::new(CachedInode { record, revision })
 }
 
-/// What a row that may be a whiteout says of a name.
+/// Decodes a dentry row, which may be a whiteout.
 fn named(row: Bytes, since: Revision) -> Result<CachedDentry> {
     if row.is_empty() {
         return Ok(None);
@@ -471,7 +476,7 @@ fn named(row: Bytes, since: Revision) -> Result<CachedDentry> {
     Ok(Some((records::decode(row)?, since)))
 }
 
-/// What a row that may be a whiteout says of an inode.
+/// Decodes an inode row, which may be a whiteout.
 fn stored_inode(row: Bytes, revision: Revision) -> Result<Option<Arc<CachedInode>>> {
     if row.is_empty() {
         return Ok(None);
@@ -490,7 +495,7 @@ pub struct ChildPages<'a> {
 }
 
 impl ChildPages<'_> {
-    /// The next page, which may be empty although more follow.
+    /// Returns the next page, which may be empty although more follow.
     pub async fn next_page(&mut self) -> Result<Option<Vec<Child>>> {
         if self.is_done {
             return Ok(None);
@@ -515,7 +520,8 @@ fn child(key: &[u8], value: Bytes) -> Result<Child> {
     })
 }
 
-/// At most `limit` of the names up to `last`, and the last name that the page covers if there are more.
+/// Returns at most `limit` of the names up to `last`, and the last name that the page covers if
+/// there are more.
 fn page_up_to(
     names: BTreeMap<String, DentryRecord>,
     mut last: Option<String>,

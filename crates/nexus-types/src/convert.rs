@@ -51,7 +51,7 @@ conversions! {
 }
 
 impl From<ChangeKind> for api::ChangeKind {
-    /// Both have the same names.
+    /// Converts by name, because both types use the same names.
     fn from(kind: ChangeKind) -> Self {
         kind.as_str().parse().unwrap_or(Self::Unknown)
     }
@@ -112,7 +112,7 @@ impl TryFrom<api::Record> for Record {
 
 fn change(change: api::Change) -> Result<Change> {
     Ok(convert!(Change {
-        // A kind that only a newer node knows may have changed everything, as a copy does.
+        // Treat an unknown kind from a newer node as a copy, which may have changed everything.
         kind: change.kind.as_str().parse().unwrap_or(ChangeKind::FileCopy),
         ino: Ino(change.ino),
         etag: change.etag.as_deref().map(etag).transpose()?,
@@ -125,7 +125,9 @@ fn change(change: api::Change) -> Result<Change> {
 /// Parses an etag that a node has sent.
 fn etag(text: &str) -> Result<Etag> {
     text.parse().map_err(|_| {
-        Error::unsupported("the node speaks of something this program does not know; upgrade it")
-            .with("reason", "an etag")
+        Error::unsupported(
+            "the node sent a value that this program does not recognise; upgrade this program",
+        )
+        .with("reason", "unknown etag format")
     })
 }

@@ -1,4 +1,4 @@
-//! Content hashes.
+//! Etags, which identify file contents by their hash.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,13 +8,13 @@ use sha2::Digest as _;
 
 use crate::unreadable;
 
-/// Which hash names content.
+/// The hash algorithm that identifies contents.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum HashAlgorithm {
-    /// BLAKE3, 256 bits: the default, several GiB/s on one core.
+    /// BLAKE3 with 256 bits. This is the default, and hashes several GiB/s on one core.
     #[default]
     Blake3,
-    /// SHA-256, for zones whose rules ask for it.
+    /// SHA-256, for zones whose policies require it.
     Sha256,
 }
 
@@ -27,19 +27,19 @@ impl HashAlgorithm {
     }
 }
 
-/// The hash of a content, and which hash it is. Equal contents of a zone have equal etags.
+/// The hash of a content, together with its algorithm. Equal contents in a zone have equal etags.
 ///
-/// Written `b3-<64 hex digits>` or `sha256-<64 hex digits>`.
+/// The text form is `b3-<64 hex digits>` or `sha256-<64 hex digits>`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Etag {
-    /// Which hash.
+    /// The hash algorithm.
     pub algorithm: HashAlgorithm,
-    /// Its 256 bits.
+    /// The 256-bit hash.
     pub hash: [u8; 32],
 }
 
 impl Etag {
-    /// The etag of `bytes`.
+    /// Computes the etag of `bytes`.
     #[must_use]
     pub fn of(algorithm: HashAlgorithm, bytes: &[u8]) -> Self {
         let hash = match algorithm {
@@ -49,7 +49,7 @@ impl Etag {
         Self { algorithm, hash }
     }
 
-    /// The stored form: a byte for the algorithm, then the hash.
+    /// Returns the stored form: one byte for the algorithm, then the hash.
     #[must_use]
     pub fn to_bytes(self) -> [u8; 33] {
         let mut bytes = [0; 33];
@@ -61,11 +61,11 @@ impl Etag {
         bytes
     }
 
-    /// Reads the stored form.
+    /// Parses the stored form.
     ///
     /// # Errors
     ///
-    /// `Corrupt` for anything else.
+    /// `Corrupt` if the bytes are not a stored etag.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self> {
         let (tag, hash) = bytes.split_first().ok_or_else(|| unreadable("etag"))?;
         let algorithm = match tag {
@@ -107,7 +107,8 @@ impl FromStr for Etag {
             }
         }
         Err(Error::invalid(
-            "an etag is b3- or sha256- followed by 64 hex digits; take it from a read or stat",
+            "invalid etag; expected b3- or sha256- followed by 64 hex digits, as returned \
+             by a read or stat",
         )
         .with(
             "etag",
@@ -126,7 +127,7 @@ pub enum Hasher {
 }
 
 impl Hasher {
-    /// An empty content.
+    /// Creates a hasher that has no input yet.
     #[must_use]
     pub fn new(algorithm: HashAlgorithm) -> Self {
         match algorithm {
@@ -145,7 +146,7 @@ impl Hasher {
         }
     }
 
-    /// The etag of everything added.
+    /// Returns the etag of all the input.
     #[must_use]
     pub fn finish(self) -> Etag {
         match self {

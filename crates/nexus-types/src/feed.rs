@@ -1,4 +1,4 @@
-//! Commits that were read and decoded once, and are told to many.
+//! Batches of the change feed. Commits are read and decoded once, and shared by all subscribers.
 
 use std::any::Any;
 use std::fmt;
@@ -9,37 +9,37 @@ use nexus_kernel::Revision;
 
 use crate::Record;
 
-/// What the change feed tells at a time: the changes of some commits, in order.
+/// One batch of the change feed: the changes of one or more commits, in order.
 #[derive(Clone, Debug)]
 pub struct FeedBatch {
     segment: Arc<Segment>,
-    /// What this caller is told, if that is not all of the segment.
+    /// The records that this subscriber receives, if they are not the whole segment.
     part: Option<Vec<Record>>,
 }
 
 impl FeedBatch {
-    /// All of a segment, or that part of it.
+    /// Creates a batch of a whole segment, or of only the records in `part`.
     #[doc(hidden)]
     #[must_use]
     pub fn new(segment: Arc<Segment>, part: Option<Vec<Record>>) -> Self {
         Self { segment, part }
     }
 
-    /// The commits, each with what the caller is told of it.
+    /// Returns the commits, each with the changes that this subscriber receives.
     #[must_use]
     pub fn records(&self) -> &[Record] {
         self.part.as_deref().unwrap_or(&self.segment.records)
     }
 
-    /// Where to go on after it.
+    /// Returns the position from which to resume after this batch.
     #[must_use]
     pub fn position(&self) -> FeedPosition {
         self.segment.until.into()
     }
 
-    /// The value that `make` makes of the commits. Where callers are told the same, it is made
-    /// once for all of them: so `make` must go by nothing but the commits, and be the only one
-    /// for its type.
+    /// Returns the value that `make` computes from the commits. Subscribers that receive the whole
+    /// segment share one cached value for each type. `make` must therefore depend only on the
+    /// commits, and must be the only function used for its result type.
     pub fn derived<T: Send + Sync + 'static>(&self, make: impl FnOnce(&[Record]) -> T) -> Arc<T> {
         match &self.part {
             Some(part) => Arc::new(make(part)),
@@ -47,7 +47,7 @@ impl FeedBatch {
         }
     }
 
-    /// The commits, which are copied if they are all of the segment.
+    /// Returns the commits, cloning them if the batch is the whole segment.
     #[doc(hidden)]
     #[must_use]
     pub fn into_records(self) -> Vec<Record> {
@@ -55,22 +55,22 @@ impl FeedBatch {
     }
 }
 
-/// Every commit of the log after one revision and up to another.
+/// All commits in a range of the operation log.
 pub struct Segment {
-    /// Exclusive.
+    /// The start of the range, exclusive.
     pub after: Revision,
-    /// Inclusive.
+    /// The end of the range, inclusive.
     pub until: Revision,
     /// The commits, in order.
     pub records: Vec<Record>,
-    /// About what it takes in memory.
+    /// The approximate size in memory.
     pub weight: usize,
-    /// What doors have made of it: one value for each type.
+    /// Values that front ends have computed from the commits, one for each type.
     derived: Mutex<Vec<Arc<dyn Any + Send + Sync>>>,
 }
 
 impl Segment {
-    /// A segment whose weight is not counted yet.
+    /// Creates a segment whose weight has not been computed yet.
     #[must_use]
     pub fn new(after: Revision, until: Revision, records: Vec<Record>) -> Self {
         Self {
@@ -82,9 +82,9 @@ impl Segment {
         }
     }
 
-    /// The value that `make` makes of the commits, made once for everybody.
+    /// Returns the value that `make` computes from the commits, computing it only once.
     fn derived<T: Send + Sync + 'static>(&self, make: impl FnOnce(&[Record]) -> T) -> Arc<T> {
-        // Held while it is made: all who wait for the lock want the same.
+        // Hold the lock while computing, because the waiting callers want the same value.
         let mut derived = self.derived.lock().unwrap_or_else(PoisonError::into_inner);
         let made = derived.iter().cloned();
         if let Some(found) = made.filter_map(|value| value.downcast().ok()).next() {

@@ -16,15 +16,16 @@ pub use nexus_api::{
     MkdirOptions, MoveOptions, Replace, Usage,
 };
 
-/// Most bytes in one name.
+/// The maximum length of a file name in bytes.
 pub const NAME_BYTES_MAX: usize = 255;
-/// The largest content.
+/// The maximum size of a file in bytes.
 pub const CONTENT_BYTES_MAX: u64 = 64 << 30;
-/// The prefix of reserved metadata keys, under which a mount shows what the zone knows of a file.
+/// The prefix of the reserved metadata keys, under which a mount exposes the zone's own information
+/// about a file.
 pub const FACT_KEYS: &str = "nexus.";
 
-/// An inode number: names a file, directory or link for as long as it exists, whatever it
-/// is called. Never used twice.
+/// An inode number. It identifies a file, directory or link for as long as it exists, even across
+/// renames, and is never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ino(pub u64);
 
@@ -42,29 +43,30 @@ impl fmt::Display for Ino {
 /// Which state of the zone a read sees.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum At {
-    /// Everything acknowledged before the call.
+    /// The latest state, including every change acknowledged before the call.
     #[default]
     Latest,
-    /// The same, and at least this revision (read your writes on another node).
+    /// The latest state, which must include this revision. Use it to read your own writes on
+    /// another node.
     AtLeast(Revision),
-    /// Exactly as of this revision.
+    /// The state at exactly this revision.
     Revision(Revision),
-    /// Exactly as of the last revision at or before this time.
+    /// The state at the last revision at or before this time.
     Time(Timestamp),
-    /// Exactly as of so long ago.
+    /// The state as it was this long ago.
     Ago(Duration),
-    /// Exactly as this operation left it: there must be one with this revision.
+    /// The state just after the operation with this revision, which must exist.
     Operation(Revision),
-    /// Exactly as the snapshot of this name has it.
+    /// The state of the snapshot with this name.
     Snapshot(Arc<str>),
 }
 
 impl At {
-    /// Longest name of a snapshot, in bytes.
+    /// The maximum length of a snapshot name in bytes.
     pub const SNAPSHOT_NAME_BYTES_MAX: usize = 128;
 
-    /// Whether this can be the name of a snapshot: it begins with a letter, names no other point,
-    /// and can stand in `path@{name}`.
+    /// Returns whether `text` is a valid snapshot name. A name begins with a letter, cannot be read
+    /// as another kind of point, and can appear in `path@{name}`.
     #[must_use]
     pub fn is_snapshot_name(text: &str) -> bool {
         let begins = text.chars().next().is_some_and(char::is_alphabetic);
@@ -77,7 +79,7 @@ impl At {
     }
 }
 
-/// `latest`, a revision or the version of a file.
+/// Returns whether `text` is `latest`, a revision or a file version.
 fn names_another_point(text: &str) -> bool {
     let number = text.strip_prefix(['r', 'v']);
     let digits = |number: &str| !number.is_empty() && number.bytes().all(|b| b.is_ascii_digit());
@@ -87,15 +89,16 @@ fn names_another_point(text: &str) -> bool {
 /// The attributes of an inode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stat {
-    /// Its number.
+    /// The inode number.
     pub ino: Ino,
-    /// What it is.
+    /// The file type.
     pub kind: FileKind,
-    /// Bytes of content; of a link, of its target; 0 for a directory.
+    /// The size of the content in bytes. For a link it is the length of the target, and for a
+    /// directory it is 0.
     pub size: u64,
-    /// Hash of the content; none for directories.
+    /// The hash of the content, or `None` for a directory.
     pub etag: Option<Etag>,
-    /// Counts the contents this file has had, from 1; 0 for directories.
+    /// The version number of the content, starting at 1. It is 0 for a directory.
     pub version: u64,
     /// The commit that last changed the inode.
     pub revision: Revision,
@@ -107,7 +110,7 @@ pub struct Stat {
     pub gid: u32,
     /// The principal that created it, as `kind:id`.
     pub owner: String,
-    /// How many names it has.
+    /// The number of hard links.
     pub links: u32,
     /// When it was created.
     pub created: Timestamp,
@@ -119,29 +122,30 @@ pub struct Stat {
     pub changed: Timestamp,
     /// Where a symbolic link points.
     pub target: Option<String>,
-    /// Only a mounted store has the content, and the etag is no hash of it.
+    /// Whether the content exists only in an attached store. If so, the etag is not a hash of the
+    /// content.
     pub external: bool,
 }
 
 impl Stat {
-    /// Whether this is a directory.
+    /// Returns whether this is a directory.
     #[must_use]
     pub fn is_dir(&self) -> bool {
         self.kind == FileKind::Directory
     }
 }
 
-/// An open file: its attributes, and the bytes asked for.
+/// An open file: its attributes and a stream of the requested bytes.
 pub struct Content {
     /// The attributes the bytes belong to.
     pub stat: Stat,
-    /// Which bytes `body` carries.
+    /// The byte range that `body` contains.
     pub range: Range<u64>,
     /// The bytes.
     pub body: ByteStream,
 }
 
-/// A file read whole, or a range of it.
+/// The content of a file, or a range of it, in memory.
 #[derive(Clone, Debug)]
 pub struct FileBytes {
     /// The attributes the bytes belong to.
@@ -150,34 +154,35 @@ pub struct FileBytes {
     pub bytes: Bytes,
 }
 
-/// What a mutation answers.
+/// The result of a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Changed {
-    /// The commit.
+    /// The revision of the commit.
     pub revision: Revision,
-    /// The attributes after it, of the file that was written, made, moved or changed; none
+    /// The new attributes of the file that was written, created, moved or changed. It is `None`
     /// after a removal.
     pub stat: Option<Stat>,
-    /// For people to read: who can newly read files after a move, a copy, a fork or a hard link.
+    /// Human-readable warnings about who gained read access through a move, copy, fork or hard
+    /// link.
     pub warnings: Vec<String>,
 }
 
 impl Changed {
-    /// The attributes after a change that leaves the file in place.
+    /// Returns the attributes after a change that leaves the file in place.
     ///
     /// # Panics
     ///
-    /// After a removal.
+    /// Panics if the change was a removal.
     #[must_use]
     pub fn into_stat(self) -> Stat {
         self.stat.expect("the operation leaves a file in place")
     }
 }
 
-/// What must hold of the target for a write to happen.
+/// The condition that the target must meet for a write to succeed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Precondition {
-    /// Nothing: create or replace.
+    /// There is no condition. The write creates or replaces the file.
     #[default]
     None,
     /// The file exists with this etag (`If-Match`).
@@ -188,37 +193,36 @@ pub enum Precondition {
     Absent,
 }
 
-/// How a write is done.
+/// The options of a write.
 #[derive(Clone, Debug, Default)]
 pub struct WriteOptions {
-    /// What must hold.
+    /// The condition that the target must meet.
     pub precondition: Precondition,
-    /// When it is acknowledged.
+    /// Whether the write must be durable before it is acknowledged.
     pub durability: Durability,
-    /// Make missing parent directories.
+    /// Whether to create missing parent directories.
     pub parents: bool,
-    /// Permission bits of a file this creates; `0o644` if not given.
+    /// The permission bits of a newly created file. The default is `0o644`.
     pub mode: Option<u32>,
     /// Custom metadata to set in the same commit.
     pub metadata: Vec<(String, Bytes)>,
-    /// Where outside of the zone the content comes from, such as `file:///home/me/notes.txt`;
-    /// at most `SOURCE_BYTES_MAX` bytes. It is told by
-    /// `Session::lineage`.
+    /// The origin of the content outside the zone, such as `file:///home/me/notes.txt`, in at most
+    /// `SOURCE_BYTES_MAX` bytes. `Session::lineage` reports it.
     pub source: Option<String>,
 }
 
-/// How something is removed.
+/// The options of a removal.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RemoveOptions {
-    /// A directory with all below it; without, a directory must be empty.
+    /// Whether to remove a directory with everything below it. Otherwise a directory must be empty.
     pub recursive: bool,
-    /// The etag the file must have; a directory has none.
+    /// The etag that the file must have. Directories have no etag.
     pub if_match: Option<Etag>,
-    /// When it is acknowledged.
+    /// Whether the removal must be durable before it is acknowledged.
     pub durability: Durability,
 }
 
-/// What a handle may do.
+/// The access mode of a file handle.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum OpenMode {
     /// Read.
@@ -226,25 +230,25 @@ pub enum OpenMode {
     Read,
     /// Read and write.
     ReadWrite,
-    /// Read, and write at the end wherever it is.
+    /// Read, and write at the current end of the file.
     Append,
 }
 
-/// What a new inode is to be.
+/// The type of a new inode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NewKind {
     /// An empty regular file.
     File,
     /// A directory.
     Directory,
-    /// A symbolic link that points there.
+    /// A symbolic link with this target.
     Symlink(String),
 }
 
-/// How a new inode is to be made.
+/// The parameters for creating an inode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewInode {
-    /// What it is.
+    /// The file type.
     pub kind: NewKind,
     /// Permission bits.
     pub mode: u32,
@@ -254,44 +258,45 @@ pub struct NewInode {
     pub gid: u32,
 }
 
-/// A name in a listing.
+/// An entry in a listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DirEntry {
     /// The absolute path.
     pub path: String,
-    /// The inode it names.
+    /// The inode number.
     pub ino: Ino,
-    /// What that is.
+    /// The file type.
     pub kind: FileKind,
-    /// Its attributes, if details were asked for.
+    /// The attributes, if details were requested.
     pub stat: Option<Stat>,
 }
 
 impl DirEntry {
-    /// The last component of the path.
+    /// Returns the last component of the path.
     #[must_use]
     pub fn name(&self) -> &str {
         self.path.rsplit('/').next().unwrap_or_default()
     }
 }
 
-/// What to list.
+/// The options of a listing.
 #[derive(Clone, Debug)]
 pub struct ListOptions {
-    /// Which state.
+    /// The state of the zone to list.
     pub at: At,
-    /// All below, parents before children, else just the directory's own entries.
+    /// Whether to list all descendants, parents before children, instead of only the directory's
+    /// own entries.
     pub recursive: bool,
-    /// With attributes.
+    /// Whether to include attributes.
     pub details: bool,
-    /// Most entries in the page, 1 to [`ListOptions::LIMIT_MAX`].
+    /// The maximum number of entries in the page, from 1 to [`ListOptions::LIMIT_MAX`].
     pub limit: usize,
-    /// Continue after the page that gave this cursor.
+    /// The cursor from the previous page.
     pub cursor: Option<String>,
 }
 
 impl ListOptions {
-    /// Largest page.
+    /// The maximum page size.
     pub const LIMIT_MAX: usize = 10_000;
 }
 
@@ -310,33 +315,33 @@ impl Default for ListOptions {
 /// One page of a listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListPage {
-    /// The entries: by name in byte order, depth first if recursive.
+    /// The entries, sorted by name in byte order, and depth first in a recursive listing.
     pub entries: Vec<DirEntry>,
-    /// Where the next page begins; none after the last.
+    /// The cursor for the next page, or `None` on the last page.
     pub next: Option<String>,
 }
 
-/// A past or present content of a file.
+/// A past or current version of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Version {
-    /// Its number, from 1.
+    /// The version number, starting at 1.
     pub version: u64,
-    /// Hash of the content.
+    /// The hash of the content.
     pub etag: Etag,
-    /// Bytes of content.
+    /// The size of the content in bytes.
     pub size: u64,
-    /// The commit that made it.
+    /// The revision that created this version.
     pub revision: Revision,
-    /// When.
+    /// The time at which this version was created.
     pub created: Timestamp,
-    /// Who, as `kind:id`.
+    /// The author, as `kind:id`.
     pub author: String,
-    /// Whether it is today's.
+    /// Whether this is the current version.
     pub current: bool,
 }
 
 impl fmt::Display for At {
-    /// As [`FromStr`] reads it.
+    /// Formats the point in the syntax that [`FromStr`] accepts.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Latest => f.write_str("latest"),
@@ -353,15 +358,21 @@ impl fmt::Display for At {
 impl FromStr for At {
     type Err = Error;
 
-    /// `latest`, a revision (`42`, `r42`), `>=42`, the state just before one (`r42^`), an RFC 3339
-    /// time (`2026-01-31T12:00:00Z`, with or without fractions), how long ago (`30s`, `90m`, `2h`,
-    /// `3d`, `1w`), an operation (`op:42`, and `op:42^` just before it), or the name of a snapshot.
-    /// `yesterday` is a day ago, unless a snapshot is called so.
+    /// Parses one of these forms:
+    ///
+    /// - `latest`.
+    /// - A revision (`42`, `r42`), the state just before it (`r42^`), or a minimum revision
+    ///   (`>=42`).
+    /// - An RFC 3339 time (`2026-01-31T12:00:00Z`), with or without fractions of a second.
+    /// - An age (`30s`, `90m`, `2h`, `3d`, `1w`).
+    /// - An operation (`op:42`), or the state just before it (`op:42^`).
+    /// - A snapshot name. `yesterday` means one day ago, unless a snapshot has that name.
     fn from_str(text: &str) -> Result<Self> {
         parse_point(text).ok_or_else(|| {
             Error::invalid(
-                "name a point as latest, a revision like r42, r42^ just before it, >=42, op:42, a \
-                 time like 2026-01-31T12:00:00Z, how long ago, like 90m, 2h or 3d, or a snapshot",
+                "invalid point in history; use latest, a revision (r42, r42^ for just \
+                 before it, >=42, op:42), a time (2026-01-31T12:00:00Z), an age (90m, 2h, \
+                 3d) or a snapshot name",
             )
             .with("at", text.escape_debug())
         })
@@ -391,7 +402,7 @@ fn revision(digits: &str) -> Option<Revision> {
     digits.parse().ok().filter(|_| plain).map(Revision)
 }
 
-/// `42^`: the state that revision 42 found.
+/// Parses `42^`, the state just before revision 42.
 fn before(text: &str) -> Option<At> {
     let Revision(number) = revision(text.strip_suffix('^')?)?;
     number

@@ -3,8 +3,9 @@
 //!
 //! This crate is internal: programs use the re-exports in `nexus-fs` and `nexus-fuse`.
 //!
-//! Several types have a namesake in `nexus-api`. Those hold what travels on the wire (`u64`,
-//! `String`); these hold checked values ([`Ino`], [`Etag`], [`At`]). `convert` translates.
+//! Several types have a counterpart with the same name in `nexus-api`. The `nexus-api` types hold
+//! raw wire values (`u64`, `String`), and the types here hold validated values ([`Ino`], [`Etag`],
+//! [`At`]). The `convert` module converts between them.
 #![deny(missing_docs)]
 
 use nexus_kernel::Error;
@@ -23,7 +24,7 @@ pub use log::{Change, ChangeKind, Record};
 pub use mounts::{PastContent, SystemFiles};
 pub use nexus_api::time;
 
-/// The error for stored data that cannot be decoded.
+/// Returns the error for stored data that cannot be decoded.
 pub fn unreadable(what: &'static str) -> Error {
     Error::corrupt("stored metadata cannot be read; run `nexus verify` and restore from a backup")
         .with("what", what)

@@ -5,39 +5,39 @@ use nexus_kernel::{Error, Result, Revision, Timestamp};
 
 use crate::{Etag, FileKind, Ino};
 
-/// One commit.
+/// The record of one commit.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Record {
-    /// The commit's revision: unique and ordered.
+    /// The commit's revision, which is unique and orders the records.
     pub revision: Revision,
-    /// When.
+    /// The time of the commit.
     pub time: Timestamp,
-    /// Who, as `kind:id`.
+    /// The caller, as `kind:id`.
     pub actor: String,
-    /// For whom.
+    /// The actor on whose behalf the caller acted.
     pub on_behalf_of: Option<String>,
-    /// With which key.
+    /// The id of the caller's API key.
     pub key_id: Option<String>,
-    /// In which run of an agent.
+    /// The name of the session that the commit belongs to.
     pub session: Option<String>,
-    /// By which program, where it is known.
+    /// The name of the calling program, if known.
     pub program: Option<String>,
-    /// In which request.
+    /// The id of the request.
     pub request_id: Option<String>,
-    /// What it was as a whole, where that is more than its changes: `undo`, `restore`, `merge`.
+    /// The name of the overall operation, such as `undo`, `restore` or `merge`, if there is one.
     pub operation: Option<String>,
-    /// The revisions that such an operation is about.
+    /// The revisions that the operation refers to.
     pub about: Vec<Revision>,
-    /// Of an undo: it left some of that as it was.
+    /// For an undo, whether some changes of those revisions were not undone.
     pub partly: bool,
-    /// What it changed, in order.
+    /// The changes, in order.
     pub changes: Vec<Change>,
-    /// What it changed beside files, for the service that `operation` names.
+    /// The changed rows of the service that `operation` names.
     pub service_rows: Vec<ServiceRow>,
 }
 
 impl Record {
-    /// The same commit with other changes, or fewer.
+    /// Returns a copy of this record with a different list of changes.
     #[must_use]
     pub fn with_changes(&self, changes: Vec<Change>) -> Self {
         Self {
@@ -62,32 +62,32 @@ impl Record {
 /// tree.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Change {
-    /// Its place in the commit, from 0.
+    /// The position of the change in the commit, starting at 0.
     pub sequence: u32,
     /// What happened.
     pub kind: ChangeKind,
-    /// To what; of a move, the new path.
+    /// The affected path. For a move, it is the new path.
     pub path: String,
-    /// Of a move, copy or hard link, where it comes from, if the reader may know.
+    /// The source path of a move, copy or hard link, if the reader may see it.
     pub old_path: Option<String>,
-    /// The directory of `path`.
+    /// The directory that contains `path`.
     pub parent: Ino,
-    /// Of a move, the directory it comes from.
+    /// For a move, the source directory.
     pub old_parent: Option<Ino>,
     /// The inode.
     pub ino: Ino,
-    /// What it is.
+    /// The file type.
     pub file_kind: FileKind,
-    /// Its version after the change.
+    /// The version after the change.
     pub version: u64,
-    /// Its content after the change.
+    /// The etag after the change.
     pub etag: Option<Etag>,
-    /// Its size after the change.
+    /// The size after the change.
     pub size: u64,
-    /// The lease that somebody lost by it.
+    /// The lease that the change took from its holder.
     pub lease: Option<EndedLease>,
-    /// What it is about besides the path: the name of the snapshot, the name of the workspace if
-    /// it has one, the pattern of the policy.
+    /// The name of the snapshot, the name of the workspace (if it has one), or the pattern of the
+    /// policy that the change concerns.
     pub subject: Option<String>,
 }
 
@@ -101,12 +101,12 @@ macro_rules! change_kinds {
             /// All kinds.
             pub const ALL: &[Self] = &[$(Self::$name),*];
 
-            /// The number that the log stores.
+            /// Returns the number under which the log stores this kind.
             pub const fn code(self) -> u32 {
                 match self { $(Self::$name => $code),* }
             }
 
-            /// The name as doors print it.
+            /// Returns the name of the kind as it appears in the API.
             #[must_use]
             pub const fn as_str(self) -> &'static str {
                 match self { $(Self::$name => $text),* }
@@ -126,11 +126,11 @@ change_kinds! {
     FileCopy = 4 "file_copy",
     /// A directory was created.
     DirCreate = 5 "dir_create",
-    /// A directory was removed, with all below it.
+    /// A directory was removed, with everything below it.
     DirDelete = 6 "dir_delete",
-    /// A directory was moved, with all below it.
+    /// A directory was moved, with everything below it.
     DirRename = 7 "dir_rename",
-    /// A file got another name.
+    /// A hard link to a file was created.
     LinkCreate = 8 "link_create",
     /// A symbolic link was created.
     SymlinkCreate = 9 "symlink_create",
@@ -138,39 +138,38 @@ change_kinds! {
     MetadataChange = 10 "metadata_change",
     /// Mode, owner or times changed.
     AttributeChange = 11 "attribute_change",
-    /// A directory was copied to here, with all below it.
+    /// A directory was copied to here, with everything below it.
     DirCopy = 12 "dir_copy",
-    /// A snapshot of a directory was made.
+    /// A snapshot of a directory was created.
     SnapshotCreate = 13 "snapshot_create",
     /// A snapshot of a directory was deleted.
     SnapshotDelete = 14 "snapshot_delete",
-    /// Something else about a snapshot was changed: what is said of it, whether it is pinned, when
-    /// it expires.
+    /// A snapshot's descriptive fields, pinning or expiry time changed.
     SnapshotUpdate = 16 "snapshot_update",
     /// A directory was registered as a workspace.
     WorkspaceRegister = 17 "workspace_register",
-    /// The registration of a workspace was ended.
+    /// A workspace was unregistered.
     WorkspaceUnregister = 18 "workspace_unregister",
-    /// A policy of retention was set; the path is that of the root.
+    /// A retention policy was set. The path is `/`.
     RetentionSet = 22 "retention_set",
-    /// A policy of retention was removed; the path is that of the root.
+    /// A retention policy was removed. The path is `/`.
     RetentionRemove = 23 "retention_remove",
-    /// Somebody's lease was ended by force; of a free name, the path is `name:` and it.
+    /// A lease was released by force. For a lock on a free-form name, the path is `name:NAME`.
     LockForce = 20 "lock_force",
-    /// A lease had expired and its lock was granted to another.
+    /// A lease expired, and its lock was granted to another caller.
     LockExpire = 21 "lock_expire",
-    /// A directory came back that had been removed, with all that it held.
+    /// A removed directory was restored with all its contents.
     DirRestore = 15 "dir_restore",
 }
 
 impl ChangeKind {
-    /// The kind that the log stores under this number.
+    /// Returns the kind that the log stores under this number.
     pub fn of_code(code: u32) -> Option<Self> {
         Self::ALL.iter().copied().find(|kind| kind.code() == code)
     }
 
-    /// Whether it leaves the files and directories as they are: it is about a lock, a snapshot, a
-    /// workspace or retention.
+    /// Returns whether the change leaves files and directories untouched, because it concerns a
+    /// lock, a snapshot, a workspace or retention.
     #[must_use]
     pub const fn leaves_files(self) -> bool {
         match self {
@@ -199,7 +198,7 @@ impl ChangeKind {
         }
     }
 
-    /// Whether it is about a directory with all below it.
+    /// Returns whether the change applies to a directory and everything below it.
     pub const fn is_of_a_tree(self) -> bool {
         matches!(
             self,

@@ -1,4 +1,4 @@
-//! Traits that a mount calls and that crates below it implement.
+//! Traits that a mount calls and that lower-level crates implement.
 
 use std::fs::File;
 
@@ -8,32 +8,33 @@ use nexus_kernel::Result;
 
 use crate::{DirEntry, FileBytes, Ino, Stat};
 
-/// A file of a past state. Each call answers as that of `VolumeFile` by the same name.
+/// A file in a past state of the zone. Each method behaves like the `VolumeFile` method with the
+/// same name.
 #[async_trait]
 pub trait PastContent: Send + Sync + 'static {
-    /// The inode.
+    /// Returns the inode number.
     fn ino(&self) -> Ino;
 
-    /// The version that it has.
+    /// Returns the file's version.
     fn version(&self) -> u64;
 
-    /// Up to `length` bytes from `offset`.
+    /// Reads up to `length` bytes from `offset`.
     async fn read(&self, offset: u64, length: usize) -> Result<Bytes>;
 
-    /// The file that the kernel may read instead.
+    /// Returns a local file with the same content, which the kernel may read directly.
     async fn backing(&self) -> Result<Option<File>>;
 }
 
-/// Reads `/__sys__` by absolute path, with the rights of whoever mounts the zone. Each call fails
-/// with `NotFound` if the subtree is not shown to them.
+/// Reads `/__sys__` by absolute path, with the rights of the principal that mounted the zone. Each
+/// call fails with `NotFound` if the subtree is not visible to that principal.
 #[async_trait]
 pub trait SystemFiles: Send + Sync + 'static {
-    /// The attributes of a path.
+    /// Returns the attributes of a path.
     async fn stat(&self, path: &str) -> Result<Stat>;
 
-    /// The entries of a directory with their attributes, by name in byte order.
+    /// Returns the entries of a directory with their attributes, sorted by name in byte order.
     async fn list(&self, path: &str) -> Result<Vec<DirEntry>>;
 
-    /// A whole file.
+    /// Reads a whole file.
     async fn read(&self, path: &str) -> Result<FileBytes>;
 }

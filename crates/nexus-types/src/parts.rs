@@ -1,11 +1,13 @@
-//! How large records are in a message, and those that are too large for one.
+//! Estimates the size of log records in messages, and splits records that are too large for one
+//! message.
 
 use super::{Change, Record};
 
-/// Most bytes of a page of the log, and of a part of a record. A client of gRPC takes 4 MiB unless it is told otherwise.
+/// The maximum size in bytes of a page of the log, and of one part of a record. A gRPC client
+/// accepts 4 MiB by default.
 pub const PAGE_BYTES_MAX: usize = 3 << 20;
 
-/// No less than the numbers, the etag and the framing of a change take, or those of a record.
+/// An upper bound on the encoded size of the numbers, etag and framing of a change or a record.
 const FIXED_BYTES: usize = 192;
 
 fn text_bytes<'a>(texts: impl IntoIterator<Item = &'a Option<String>>) -> usize {
@@ -30,12 +32,13 @@ fn head_bytes(record: &Record) -> usize {
     FIXED_BYTES + record.actor.len() + texts + 10 * record.about.len() + rows.sum::<usize>()
 }
 
-/// No less than a record takes in a message of Protocol Buffers.
+/// Returns an upper bound on the size of a record in a Protocol Buffers message.
 pub fn bytes(record: &Record) -> usize {
     head_bytes(record) + record.changes.iter().map(change_bytes).sum::<usize>()
 }
 
-/// Takes the changes out of a record that do not fit a page. One always stays.
+/// Removes and returns the changes of a record that do not fit in one page. At least one change
+/// stays.
 pub fn split_off(record: &mut Record) -> Vec<Change> {
     let mut bytes = head_bytes(record);
     let fitting = record.changes.iter().take_while(|change| {
@@ -46,7 +49,8 @@ pub fn split_off(record: &mut Record) -> Vec<Change> {
     record.changes.split_off(staying)
 }
 
-/// A commit as one record or several, each of which fits a message of 4 MiB. They differ in their changes alone.
+/// Splits a record into one or more records that each fit in a 4 MiB message. They differ only in
+/// their changes.
 pub fn record_in_parts(record: Record) -> impl Iterator<Item = Record> {
     let mut rest = Some(record);
     std::iter::from_fn(move || {

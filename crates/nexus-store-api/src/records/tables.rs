@@ -1,40 +1,40 @@
-//! What can be asked about.
+//! The schema of the SQL tables that describe a zone.
 
-/// A table, or a view of one.
+/// A table or a view.
 #[derive(Debug)]
 pub struct Table {
-    /// What questions call it.
+    /// The name of the table in SQL.
     pub name: &'static str,
-    /// What its rows are.
+    /// A description of the table's rows.
     pub about: &'static str,
-    /// In order.
+    /// The columns, in order.
     pub columns: &'static [Column],
 }
 
 /// A column of a table.
 #[derive(Debug)]
 pub struct Column {
-    /// What questions call it.
+    /// The name of the column in SQL.
     pub name: &'static str,
-    /// What it holds.
+    /// The data type.
     pub kind: ColumnKind,
-    /// What it means.
+    /// A description of the column.
     pub about: &'static str,
 }
 
-/// What a column holds.
+/// The data type of a column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ColumnKind {
     /// Text.
     Text,
-    /// Whole numbers.
+    /// Integers.
     Integer,
-    /// Times, to the microsecond.
+    /// Timestamps with microsecond precision.
     Time,
 }
 
 impl ColumnKind {
-    /// The name as people read it.
+    /// Returns the name of the type for display.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -60,113 +60,115 @@ macro_rules! tables {
             };
         )+
 
-        /// All of them.
+        /// All tables.
         pub const ALL: &[&Table] = &[$($id),+];
     };
 }
 
 tables! {
-    /// Every path there is: files, directories and symbolic links.
+    /// Every current path: files, directories and symbolic links.
     FILES "files" {
-        path: Text "absolute; indexed",
-        directory: Text "the path without its last name",
-        name: Text "the last name; indexed",
-        extension: Text "of a file: what follows the last dot, in lower case",
+        path: Text "the absolute path; indexed",
+        directory: Text "the path of the parent directory",
+        name: Text "the last component of the path; indexed",
+        extension: Text "the part of a file's name after the last dot, in lower case",
         kind: Text "file, directory or symlink",
-        size: Integer "in bytes; indexed",
+        size: Integer "the size in bytes; indexed",
         etag: Text "the hash of the content",
-        version: Integer "counts its contents, from 1",
-        owner: Text "who made it, like user:ada or agent:coder; indexed",
-        author: Text "who wrote the present content",
+        version: Integer "the version number of the content, starting at 1",
+        owner: Text "the creator, such as user:ada or agent:coder; indexed",
+        author: Text "the author of the current content",
         mode: Text "permission bits, like 0644",
-        created: Time "when it was made",
+        created: Time "the creation time",
         modified: Time "when the content changed; null for a directory; indexed",
-        inode: Integer "stays the same through renames",
+        inode: Integer "the inode number, which a rename does not change",
         target: Text "where a symbolic link points",
     }
     /// Custom metadata.
     METADATA "metadata" {
-        path: Text "of what; indexed",
-        key: Text "its name; indexed",
-        value: Text "null if it is no text",
-        value_hex: Text "the bytes of a value that is no text",
+        path: Text "the file or directory; indexed",
+        key: Text "the metadata key; indexed",
+        value: Text "the value; null if it is not text",
+        value_hex: Text "the value in hexadecimal, if it is not text",
     }
     /// Tags.
     TAGS "tags" {
-        path: Text "of what; indexed",
-        tag: Text "its name; indexed",
+        path: Text "the file or directory; indexed",
+        tag: Text "the name of the tag; indexed",
     }
-    /// Every change in the log. Removing, moving or copying a directory is one.
+    /// Every change in the operation log. Removing, moving or copying a directory is one change.
     OPERATIONS "operations" {
-        revision: Integer "the commit; indexed",
-        sequence: Integer "its place in the commit, from 0",
-        time: Time "when; indexed. Write times as '2026-01-31 12:00', in UTC and without a T",
-        actor: Text "who, like user:ada or agent:coder",
-        on_behalf_of: Text "for whom",
-        key_id: Text "with which key",
-        session: Text "in which run of an agent; indexed",
-        program: Text "by which program",
-        operation: Text "undo, restore or merge, if the commit was one; keys for a change of keys",
+        revision: Integer "the revision of the commit; indexed",
+        sequence: Integer "the position of the change in the commit, starting at 0",
+        time: Time "the time of the commit; indexed. Write times as '2026-01-31 12:00', in UTC and \
+             without a T",
+        actor: Text "the caller, such as user:ada or agent:coder",
+        on_behalf_of: Text "the actor on whose behalf the caller acted",
+        key_id: Text "the id of the caller's API key",
+        session: Text "the name of the session; indexed",
+        program: Text "the name of the calling program",
+        operation: Text "undo, restore or merge if the commit was such an operation; keys for a change to \
+             API keys",
         kind: Text "file_write, file_delete, file_rename, dir_create, service_write and so on",
-        path: Text "where, at that time; indexed",
-        old_path: Text "of a move or copy: from where",
-        inode: Integer "as in files; indexed",
-        version: Integer "of the file afterwards",
-        size: Integer "of the file afterwards",
-        etag: Text "of the file afterwards",
-        subject: Text "the snapshot, workspace, policy or key that it is about",
+        path: Text "the path at the time of the change; indexed",
+        old_path: Text "the source path of a move or copy",
+        inode: Integer "the inode number, as in files; indexed",
+        version: Integer "the version of the file after the change",
+        size: Integer "the size of the file after the change",
+        etag: Text "the etag of the file after the change",
+        subject: Text "the snapshot, workspace, policy or key that the change concerns",
     }
-    /// Every content that a path got by a write, copy or move of a file: a view of operations.
+    /// Every content that a file write, copy or move put at a path. This is a view of operations.
     VERSIONS "versions" {
-        path: Text "where the file was at that time; indexed",
-        inode: Integer "as in files; indexed",
-        version: Integer "its number at that time",
-        size: Integer "in bytes",
+        path: Text "the path of the file at that time; indexed",
+        inode: Integer "the inode number, as in files; indexed",
+        version: Integer "the version number at that time",
+        size: Integer "the size in bytes",
         etag: Text "the hash of the content",
-        author: Text "who put it there",
-        session: Text "in which run of an agent; indexed",
-        time: Time "when; indexed",
-        revision: Integer "the commit, to read it by; indexed",
+        author: Text "the actor that wrote, copied or moved the file",
+        session: Text "the name of the session; indexed",
+        time: Time "the time of the commit; indexed",
+        revision: Integer "the revision at which this version can be read; indexed",
         kind: Text "file_write, file_copy or file_rename",
     }
     /// Snapshots.
     SNAPSHOTS "snapshots" {
-        name: Text "its name; indexed",
-        path: Text "where the directory was",
-        number: Integer "counts the snapshots of the directory",
-        revision: Integer "the state that it names",
-        description: Text "what it is for",
-        tags: Text "as an array of JSON",
-        actor: Text "who made it",
+        name: Text "the name of the snapshot; indexed",
+        path: Text "the path of the directory when the snapshot was created",
+        number: Integer "the sequence number among the snapshots of the directory",
+        revision: Integer "the revision that the snapshot refers to",
+        description: Text "the description of the snapshot",
+        tags: Text "the tags, as a JSON array",
+        actor: Text "the creator",
         time: Time "when",
-        pinned: Integer "1 if it can neither be deleted nor expire, else 0",
-        expires: Time "when it may go by itself",
+        pinned: Integer "1 if the snapshot cannot be deleted and does not expire, otherwise 0",
+        expires: Time "the expiry time",
     }
-    /// Relationships as they were written, also those that have expired.
+    /// Relationships as they were written, including expired ones.
     RELATIONSHIPS "relationships" {
         relationship: Text "object#relation@subject; indexed",
         object_type: Text "file, group, or one of the zone's own types",
-        object_id: Text "indexed with its type",
-        inode: Integer "of a file; indexed",
-        relation: Text "its name",
+        object_id: Text "the id of the object; indexed together with object_type",
+        inode: Integer "the inode number, if the object is a file; indexed",
+        relation: Text "the name of the relation",
         subject: Text "type:id; indexed",
-        subject_relation: Text "member, if the members of a group are meant",
-        caveat: Text "the name of the condition under which it counts",
-        expires: Time "when it ends",
-        revision: Integer "the commit that wrote it",
+        subject_relation: Text "member, if the subject is the members of a group",
+        caveat: Text "the name of the condition under which the relationship applies",
+        expires: Time "the expiry time",
+        revision: Integer "the revision that wrote the relationship",
     }
-    /// Who is in which group, directly.
+    /// The direct members of each group.
     MEMBERSHIPS "memberships" {
         group_name: Text "the group",
         member: Text "user:ID, agent:ID or group:ID",
-        expires: Time "when it ends",
+        expires: Time "the expiry time",
     }
-    /// Roles, where they were given; each holds below, too.
+    /// Roles, at the paths where they were granted. Each also applies below its path.
     GRANTS "grants" {
-        path: Text "where the file or directory is now",
+        path: Text "the current path of the file or directory",
         role: Text "viewer, editor, owner or denied; restricted for a restriction",
         subject: Text "user:ID, agent:ID or group:ID; user:* and agent:* are everyone",
-        expires: Time "when it ends",
-        revision: Integer "the commit that gave it",
+        expires: Time "the expiry time",
+        revision: Integer "the revision that granted the role",
     }
 }

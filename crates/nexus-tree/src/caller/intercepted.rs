@@ -1,4 +1,4 @@
-//! What a caller's reads and changes are to the zone's interceptor.
+//! Passes a caller's reads to the zone's interceptor, and describes operations for it.
 
 use std::sync::Arc;
 
@@ -10,13 +10,14 @@ use crate::intercept::{Intent, Interceptor};
 
 #[nexus_macros::declare_send]
 impl Caller {
-    /// Who has a say in what this caller does; nobody in the node's own upkeep.
+    /// Returns the interceptor for this caller's operations. The node's own maintenance is not
+    /// intercepted.
     pub fn interceptor(&self, for_reads: bool) -> Option<&Arc<dyn Interceptor>> {
         let interceptor = self.tree.interceptor.get()?;
         (interceptor.is_listening(for_reads) && !is_upkeep(&self.context)).then_some(interceptor)
     }
 
-    /// Asks and tells of a read that is permitted.
+    /// Calls the interceptor's `before` and `after` methods for an authorised read.
     pub async fn intercept_read(&self, path: &str, size: u64) -> Result<()> {
         let Some(interceptor) = self.interceptor(true) else {
             return Ok(());
@@ -45,7 +46,8 @@ impl Caller {
     }
 }
 
-/// A mount that the node makes itself is the system too, but has a session.
+/// Returns whether a request is the node's own maintenance. A mount that the node creates also uses
+/// the system principal, but has a session.
 fn is_upkeep(context: &Context) -> bool {
     context.principal.kind == PrincipalKind::System && context.session.is_none()
 }

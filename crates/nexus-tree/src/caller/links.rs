@@ -1,6 +1,7 @@
-//! The symbolic links that a caller may follow who acts on paths that others control.
+//! Rules for following symbolic links when the caller acts on paths that other users control.
 //!
-//! Anybody can make a link to anywhere. Followed with a workflow's rights, it would lend those rights to whoever made it.
+//! Any user can create a link to any path. If a workflow followed it with the workflow's rights,
+//! the link's creator would in effect gain those rights.
 
 use nexus_kernel::{Error, Result};
 
@@ -10,8 +11,9 @@ use crate::types::{At, FileKind, Stat};
 
 #[nexus_macros::declare_send]
 impl Caller {
-    /// Refuses a path that went through a link, unless that is its last name and leads to a file in the same directory with
-    /// the same owner and roles. It judges the resolution that the operation then uses, so no link can be swapped in afterwards.
+    /// Rejects a path that passes through a link, unless the link is the last component and points
+    /// to a file in the same directory with the same owner and roles. The operation uses the same
+    /// resolution that is checked here, so a link cannot be swapped in afterwards.
     pub(super) async fn check_links(&self, place: &ResolvedPath<'_>) -> Result<()> {
         let Some(link) = place.links.first() else {
             return Ok(());
@@ -34,8 +36,8 @@ impl Caller {
         .with("link", &link.path))
     }
 
-    /// On a mount the kernel follows links, by the targets that it reads here. So this leaves out the target of a link that
-    /// the caller must not follow.
+    /// Removes the target from the attributes of a link that the caller must not follow. On a
+    /// mount, the kernel follows links itself, using the targets that it reads here.
     pub async fn without_unsafe_target(&self, path: &str, mut stat: Stat) -> Result<Stat> {
         if let Some(target) = stat.target.as_ref().filter(|_| self.distrusts_links)
             && !Box::pin(self.may_read_link(path, stat.ino.0, target)).await?
@@ -45,15 +47,16 @@ impl Caller {
         Ok(stat)
     }
 
-    /// It may if it made the link itself, or if the link is relative, has the owner of what it leads to, and crosses no
-    /// restriction. The owner alone proves nothing: whoever created a file may have no role on it today.
+    /// Returns true if the caller created the link, or if the link is relative, has the same owner
+    /// as its target, and crosses no restriction. A matching owner alone is not enough, because a
+    /// file's creator may no longer have a role on it.
     async fn may_read_link(&self, path: &str, ino: u64, target: &str) -> Result<bool> {
         let view = self.tree.view(At::Latest).await?;
         let link = view.inode(ino).await?;
         if link.is_some_and(|link| link.record.owner == self.actor()) {
             return Ok(true);
         }
-        // The kernel takes `..` after another link differently than `resolve` does.
+        // The kernel resolves `..` after another link differently from `resolve`.
         let mut names = target.split('/').skip_while(|name| *name == "..");
         if target.starts_with('/') || names.any(|name| name == "..") {
             return Ok(false);

@@ -1,4 +1,4 @@
-//! Blobs that are not durable yet, and the commits that must not be before them.
+//! The flush barrier that makes blobs durable before the commits that reference them.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use async_trait::async_trait;
 use nexus_kernel::{FlushBarrier, ObjectStore, Result};
 
-/// Counts relaxed puts, so that the metastore can ask whether commits refer to blobs that are
-/// not durable, and have them made durable first.
+/// Counts relaxed puts, so that the metastore can detect blobs that are not yet durable and flush
+/// them before its commits.
 pub(crate) struct RelaxedPuts {
     objects: Arc<dyn ObjectStore>,
     answered: AtomicU64,
-    /// So many of those answered are durable.
+    /// The number of completed puts that are durable.
     durable: AtomicU64,
 }
 
@@ -24,7 +24,8 @@ impl RelaxedPuts {
         }
     }
 
-    /// Notes a put, after its answer: what is flushed while it is under way may not cover it.
+    /// Counts a put. Call this after the put has returned, because a flush during the put may not
+    /// include it.
     pub(super) fn note(&self) {
         self.answered.fetch_add(1, Ordering::AcqRel);
     }

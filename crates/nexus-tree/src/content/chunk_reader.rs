@@ -1,5 +1,5 @@
-//! Reading on in a large content: where its chunks lie is looked up once, each is fetched and
-//! checked once, and the next ones while the present one is served.
+//! Sequential reading of chunked contents. The reader looks up each manifest page once, fetches and
+//! verifies each chunk once, and prefetches the following chunks.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -14,13 +14,13 @@ use super::reader::Located;
 use crate::etag::Etag;
 use crate::records::{InodeRecord, place, unreadable};
 
-/// Chunks fetched ahead of who reads on.
+/// The number of chunks to prefetch for a sequential reader.
 const AHEAD: usize = 2;
-/// So far from where the last read ended, the next one reads on: those of a kernel come a
-/// little out of order.
+/// A read counts as sequential if it starts within this distance of the end of the previous read.
+/// The kernel sends reads slightly out of order.
 const NEAR_BYTES: u64 = 2 << 20;
 
-/// Where somebody reads.
+/// A reader of chunked content that remembers its position.
 #[derive(Default)]
 pub struct ChunkReader(Arc<Mutex<Position>>);
 
@@ -29,9 +29,10 @@ struct Position {
     page: Option<Arc<Page>>,
     /// Where the last read ended.
     end: u64,
-    /// Chunks that begin before here have been asked for.
+    /// Chunks that begin before this offset have already been requested.
     asked: u64,
-    /// The present chunk and those after it, of who reads on: a cache may drop them early.
+    /// The current and prefetched chunks of a sequential reader. They are held here because the
+    /// cache may evict them too early.
     kept: VecDeque<(Etag, Bytes)>,
 }
 
@@ -52,7 +53,7 @@ impl Position {
     }
 }
 
-/// Where a run of the chunks of a content lies.
+/// The offsets of the chunks in one manifest page.
 pub(super) struct Page {
     pub content: Etag,
     pub chunks: Vec<Located>,
@@ -68,7 +69,7 @@ impl Page {
 
 #[nexus_macros::declare_send]
 impl ChunkReader {
-    /// A range of a record's content, which must lie within it.
+    /// Reads a range of an inode's content. The range must be within the content.
     pub async fn read(
         &self,
         store: &Arc<ContentStore>,
@@ -81,7 +82,7 @@ impl ChunkReader {
         let content = record.content_etag()?.ok_or_else(|| unreadable("chunks"))?;
         let bytes = self.gather(store, content, range.clone()).await;
         if range.end == record.size {
-            // Who has come to the end needs no more of it.
+            // A reader that has reached the end no longer needs the chunks.
             self.0.lock().kept.clear();
         }
         bytes
@@ -124,7 +125,7 @@ impl ChunkReader {
         Ok(page)
     }
 
-    /// Asks for the chunks that come next, if this read goes on from the last one.
+    /// Prefetches the next chunks if this read is sequential.
     fn read_ahead(&self, store: &Arc<ContentStore>, page: &Page, index: usize, range: Range<u64>) {
         let mut position = self.0.lock();
         let goes_on = position.end > 0 && position.end.abs_diff(range.start) <= NEAR_BYTES;
@@ -141,7 +142,8 @@ impl ChunkReader {
             position.asked = chunk.end();
             let (reader, store, chunk) = (Self(Arc::clone(&self.0)), Arc::clone(store), *chunk);
             tokio::spawn(async move {
-                // It may come too late. If it fails, who reads the chunk is told.
+                // Skip the chunk if the reader has already passed it. A failure is reported when
+                // the chunk is actually read.
                 if reader.0.lock().end < chunk.end() {
                     _ = reader.chunk(&store, &chunk).await;
                 }
@@ -149,7 +151,7 @@ impl ChunkReader {
         }
     }
 
-    /// A whole chunk.
+    /// Returns a whole chunk.
     async fn chunk(&self, store: &ContentStore, chunk: &Located) -> Result<Bytes> {
         let kept = self.0.lock().find(&chunk.etag);
         if let Some(kept) = kept {

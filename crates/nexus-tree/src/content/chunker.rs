@@ -1,26 +1,26 @@
-//! Cuts a content into chunks at places that depend on it, and hashes them.
+//! Splits a content into content-defined chunks and hashes them.
 
 use bytes::Bytes;
 use fastcdc::v2020::FastCDC;
 
 use crate::etag::{Etag, HashAlgorithm, Hasher};
 
-/// Where contents are cut. Other sizes than the default are for tests: nothing that is stored
-/// depends on them, but contents that were cut otherwise share no chunks.
+/// The sizes that control chunking. Values other than the default are for tests. The stored format
+/// does not depend on them, but contents chunked with different sizes share no chunks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ChunkSizes {
-    /// A content up to this many bytes is one blob.
+    /// The size of the largest content that is stored as a single blob.
     pub whole_bytes_max: usize,
-    /// Chunks are never smaller, the last one excepted.
+    /// The minimum size of every chunk except the last.
     pub bytes_min: usize,
-    /// What chunks of noise have on average.
+    /// The average chunk size for random data.
     pub bytes_average: usize,
-    /// Chunks are never larger.
+    /// The maximum chunk size.
     pub bytes_max: usize,
 }
 
 impl ChunkSizes {
-    /// What a zone has unless it is told otherwise.
+    /// The default sizes.
     pub const DEFAULT: Self = Self {
         whole_bytes_max: super::WHOLE_BYTES_MAX,
         bytes_min: 256 << 10,
@@ -28,7 +28,8 @@ impl ChunkSizes {
         bytes_max: 4 << 20,
     };
 
-    /// How much is gathered before it is cut: enough that most of it is whole chunks.
+    /// Returns the number of bytes to buffer before chunking, which is enough for most of the
+    /// buffer to form complete chunks.
     pub fn window(&self) -> usize {
         2 * self.bytes_max
     }
@@ -46,8 +47,8 @@ pub struct Chunk {
     pub bytes: Bytes,
 }
 
-/// Cuts chunks off the beginning of a window and adds them to the hash of the `whole`: those
-/// that later bytes cannot change, or at the `end` all there is.
+/// Splits chunks off the start of `window` and adds them to the hash `whole`. Returns only the
+/// chunks whose boundaries later bytes cannot change, or all chunks if `end` is true.
 pub(crate) fn cut(
     sizes: ChunkSizes,
     algorithm: HashAlgorithm,
@@ -63,7 +64,7 @@ pub(crate) fn cut(
     );
     let mut lengths: Vec<usize> = cutter.map(|chunk| chunk.length).collect();
     if !end {
-        // The last cut may only be where the bytes ran out.
+        // The last boundary may only be the end of the buffer.
         lengths.pop();
     }
     let chunks = lengths.into_iter().map(|length| {

@@ -1,4 +1,4 @@
-//! Contents that only another store has.
+//! Reads contents that exist only in an attached store.
 
 use std::ops::Range;
 
@@ -9,11 +9,12 @@ use super::{ContentStore, Placement, Stored, collect};
 use crate::etag::Etag;
 use crate::records::{ExternalRecord, InodeRecord};
 
-/// What is read at a time and kept in memory.
+/// The size of the blocks that are read and cached.
 const BLOCK_BYTES: u64 = 4 << 20;
 
 impl ContentStore {
-    /// A content that stays where it is. Its etag stands for what the store calls it: nobody has read it.
+    /// Describes a content that stays in an attached store. The content has not been read, so its
+    /// etag is derived from the store's own identifiers.
     pub fn stored_elsewhere(&self, object: ExternalRecord, size: u64) -> Stored {
         let name = format!("{}\0{}\0{}", object.mount, object.key, object.etag);
         Stored {
@@ -25,7 +26,7 @@ impl ContentStore {
         }
     }
 
-    /// A range of a content that another store has, in memory.
+    /// Reads a range of a content in an attached store into memory.
     pub(super) async fn bytes_from_elsewhere(
         &self,
         record: &InodeRecord,
@@ -64,7 +65,8 @@ impl ContentStore {
         let object = record.external_content().ok_or_else(|| cut_short(record))?;
         let external = self.external.get().ok_or_else(|| {
             Error::unsupported(
-                "this file is in a store that is mounted, and this program knows no such stores",
+                "the file is in an attached store, but this program does not support \
+                 attached stores",
             )
             .with("key", object.key.escape_debug())
         })?;
@@ -73,6 +75,6 @@ impl ContentStore {
 }
 
 fn cut_short(record: &InodeRecord) -> Error {
-    Error::unavailable("the store gave less of the file than it has; read it again")
+    Error::unavailable("the attached store returned only part of the file; read it again")
         .with("size", record.size)
 }

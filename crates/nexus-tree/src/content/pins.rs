@@ -1,9 +1,9 @@
-//! Keeps content that is on its way into a commit from being collected.
+//! Protects content from garbage collection until the commit that references it has finished.
 //!
-//! Between the moment a writer stores (or finds) a blob and the commit that refers to it,
-//! the blob looks unused. Writers therefore hold the shard of its hash shared from before
-//! they look until after they commit; the collector takes the shard exclusively, without
-//! waiting, and leaves alone what it cannot get.
+//! A blob looks unused from the moment a writer stores or finds it until the commit that references
+//! it. A writer therefore holds a shared lock on the shard of the blob's hash, from before the
+//! lookup until after the commit. The collector tries to lock the shard exclusively, without
+//! waiting, and skips the blob if that fails.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -23,14 +23,14 @@ impl Default for Pins {
     }
 }
 
-/// The shards a writer holds; released on drop.
+/// The shard locks that a writer holds. They are released on drop.
 #[derive(Default)]
 pub struct Pinned(HashMap<usize, OwnedRwLockReadGuard<()>>);
 
 #[nexus_macros::declare_send]
 impl Pins {
-    /// Adds the shard of `etag` to those held. Waits only while the collector removes
-    /// something of that shard.
+    /// Adds the shard of `etag` to `held`. It waits only while the collector is deleting from that
+    /// shard.
     pub async fn pin(&self, held: &mut Pinned, etag: &Etag) {
         let shard = shard(etag);
         if let Entry::Vacant(place) = held.0.entry(shard) {
@@ -38,7 +38,7 @@ impl Pins {
         }
     }
 
-    /// Holds everything, so that nothing is collected.
+    /// Locks every shard, so that nothing is collected.
     pub async fn pin_all(&self) -> Pinned {
         let mut held = Pinned::default();
         for (shard, lock) in self.0.iter().enumerate() {
@@ -47,7 +47,7 @@ impl Pins {
         held
     }
 
-    /// Locks writers of this content out, unless one is at work.
+    /// Tries to lock the shard of this content exclusively. Returns `None` if a writer holds it.
     pub fn lock(&self, etag: &Etag) -> Option<OwnedRwLockWriteGuard<()>> {
         Arc::clone(&self.0[shard(etag)]).try_write_owned().ok()
     }

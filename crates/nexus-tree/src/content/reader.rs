@@ -1,4 +1,4 @@
-//! Reading content, whole or in part.
+//! Reads whole contents and byte ranges of them.
 
 use crate::Compiled;
 use std::fs::File;
@@ -16,10 +16,10 @@ use crate::floor::Floor;
 use crate::keys;
 use crate::records::{self, InodeRecord, ManifestPage, place, unreadable};
 
-/// Chunks fetched ahead of the reader.
+/// The number of chunks to prefetch.
 const READ_AHEAD: usize = 3;
 
-/// A chunk and where it begins in its content.
+/// A chunk and its offset in the content.
 #[derive(Clone, Copy)]
 pub(super) struct Located {
     pub offset: u64,
@@ -32,7 +32,7 @@ impl Located {
         self.offset + u64::from(self.size)
     }
 
-    /// What the chunk, which holds these bytes, has of a range of the content.
+    /// Returns the part of this chunk's `bytes` that overlaps a range of the content.
     pub(super) fn part(&self, bytes: &Bytes, range: Range<u64>) -> Result<Bytes> {
         if bytes.len() as u64 != u64::from(self.size) {
             return Err(unreadable("chunk size").with("etag", self.etag));
@@ -45,7 +45,7 @@ impl Located {
 
 #[nexus_macros::declare_send]
 impl ContentStore {
-    /// A range of a record's content, which must lie within it, held in memory.
+    /// Reads a range of an inode's content into memory. The range must be within the content.
     pub async fn bytes(self: &Arc<Self>, record: &InodeRecord, range: Range<u64>) -> Result<Bytes> {
         if record.place != place::CHUNKS {
             return self.small(record, &range).await;
@@ -54,7 +54,7 @@ impl ContentStore {
         collect(self.stream(record, range).await?, size).await
     }
 
-    /// A range of a record's content, which must lie within it, as it is read.
+    /// Streams a range of an inode's content. The range must be within the content.
     pub async fn stream(
         self: &Arc<Self>,
         record: &InodeRecord,
@@ -71,7 +71,7 @@ impl ContentStore {
         Ok(self.stream_chunks(self.pages(etag, range.clone()), range))
     }
 
-    /// The whole content that these pages list, which need not be committed.
+    /// Streams the whole content that these manifest pages list. The pages need not be committed.
     pub fn stream_listed(self: &Arc<Self>, pages: &[(u64, ManifestPage)]) -> ByteStream {
         let chunks = pages
             .iter()
@@ -86,7 +86,7 @@ impl ContentStore {
         let chunks = pages.try_filter(move |chunk| {
             std::future::ready(chunk.offset < wanted.end && chunk.end() > wanted.start)
         });
-        // Each chunk on a task of its own, so that hashing it overlaps with reading others.
+        // Each chunk has its own task, so that hashing one chunk overlaps with reading others.
         let bytes = chunks
             .map_ok(move |chunk| {
                 let (store, range) = (Arc::clone(&store), range.clone());
@@ -98,7 +98,7 @@ impl ContentStore {
     }
 }
 
-/// The chunks of a page that begins at this offset.
+/// Returns the chunks of a manifest page that begins at this offset.
 fn locate(mut offset: u64, page: &ManifestPage) -> impl Iterator<Item = Result<Located>> {
     page.chunks.iter().map(move |chunk| {
         let located = Located {
@@ -121,7 +121,7 @@ async fn fetch(store: &ContentStore, chunk: Located, range: Range<u64>) -> Resul
 
 #[nexus_macros::declare_send]
 impl ContentStore {
-    /// A range of a content that is not in chunks.
+    /// Reads a range of a content that is not chunked.
     fn small<'a>(&'a self, record: &'a InodeRecord, range: &'a Range<u64>) -> Compiled<'a, Bytes> {
         Box::pin(async move {
             if record.place == place::INLINE {
@@ -135,7 +135,7 @@ impl ContentStore {
         })
     }
 
-    /// The file of this machine that has a content of one blob, if there is one.
+    /// Opens the local file that holds a single-blob content, if there is one.
     pub async fn local_file(&self, record: &InodeRecord) -> Result<Option<File>> {
         if record.place != place::BLOB {
             return Ok(None);
@@ -144,7 +144,7 @@ impl ContentStore {
         self.objects.local_file(&blob_key(&etag)).await
     }
 
-    /// The manifest page of a content that covers an offset.
+    /// Returns the manifest page that covers an offset in a content.
     pub(super) async fn page(&self, content: &Etag, at: u64) -> Result<Page> {
         let mut upto = keys::manifest(content);
         upto.end = keys::manifest_page(content, at.saturating_add(1));
@@ -162,7 +162,8 @@ impl ContentStore {
         })
     }
 
-    /// The chunks of a content from the manifest page that covers the start of `range`.
+    /// Streams the chunk list of a content, starting at the manifest page that covers the start of
+    /// `range`.
     fn pages(&self, etag: Etag, range: Range<u64>) -> ChunkList {
         let (metastore, floor) = (Arc::clone(&self.metastore), self.floor.clone());
         Box::pin(async_stream::try_stream! {
@@ -195,7 +196,7 @@ impl ContentStore {
     }
 }
 
-/// Why a content has no list of chunks.
+/// Returns the error for a missing manifest, which was either collected or is damaged.
 async fn no_manifest(metastore: &dyn Metastore, floor: &Floor, content: &Etag) -> Error {
     let count = keys::manifest_references(content);
     match floor.check_in_use(metastore, &count).await {
@@ -206,7 +207,7 @@ async fn no_manifest(metastore: &dyn Metastore, floor: &Floor, content: &Etag) -
 
 type ChunkList = std::pin::Pin<Box<dyn futures::Stream<Item = Result<Located>> + Send>>;
 
-/// A body as one piece; `size` is a hint.
+/// Collects a stream into one buffer. `size` is a hint.
 #[nexus_macros::declare_send]
 pub async fn collect(mut body: ByteStream, size: usize) -> Result<Bytes> {
     let Some(first) = body.try_next().await? else {

@@ -1,4 +1,4 @@
-//! Storing content, ahead of the commit that names it.
+//! Stores content before the commit that references it.
 
 use crate::Compiled;
 use std::sync::Arc;
@@ -16,40 +16,41 @@ use crate::etag::{Etag, Hasher};
 use crate::keys;
 use crate::records::{self, ChunkRecord, ExternalRecord, InodeRecord, ManifestPage, place};
 
-/// Chunks stored at the same time by one upload.
+/// The number of chunks that one upload stores concurrently.
 const UPLOADS_MAX: usize = 4;
-/// Chunks in one page of a manifest.
+/// The number of chunks in one manifest page.
 const PAGE_CHUNKS: usize = 4096;
 
-/// A content that is stored and waits for the commit that names it.
+/// A content that has been stored and is waiting for the commit that references it.
 pub struct Stored {
     pub etag: Etag,
     pub size: u64,
     pub placement: Placement,
     pub(crate) pinned: Vec<Arc<Pinned>>,
-    /// The count of its uses, where nothing else keeps it until the commit.
+    /// The row key of the content's reference count, if nothing else protects the content from
+    /// collection until the commit.
     pub(crate) counted: Option<Bytes>,
 }
 
 pub enum Placement {
     Inline(Bytes),
     Blob,
-    /// Each page with the offset of its first byte.
+    /// The manifest pages, each with the offset of its first byte.
     Chunks(Vec<(u64, ManifestPage)>),
-    /// The content of an inode that shares it.
+    /// The content is shared with an existing inode, whose `place` code this is.
     Shared(u32),
-    /// Only another store has it.
+    /// The content exists only in an attached store.
     Elsewhere(ExternalRecord),
 }
 
 #[nexus_macros::declare_send]
 impl ContentStore {
-    /// Whether a content of so many bytes is kept in the metastore.
+    /// Returns whether a content of this size is stored inline in the metastore.
     pub fn is_inline(&self, size: usize) -> bool {
         size <= self.inline_bytes_max
     }
 
-    /// No content.
+    /// Returns the empty content.
     pub fn nothing(&self) -> Stored {
         Stored {
             etag: Etag::of(self.algorithm, b""),
@@ -75,7 +76,8 @@ impl ContentStore {
             return Ok(Stored {
                 etag,
                 size,
-                // It stays in memory with its inode, and must not keep a larger buffer there.
+                // The bytes are cached with the inode, so copy them to avoid keeping a larger
+                // buffer alive.
                 placement: Placement::Inline(Bytes::copy_from_slice(&bytes)),
                 pinned: Vec::new(),
                 counted: None,
@@ -93,8 +95,8 @@ impl ContentStore {
         })
     }
 
-    /// Stores a content as it arrives, for a commit of this durability, holding a few chunks
-    /// of it in memory at a time.
+    /// Stores a content as it arrives, for a commit of this durability. Only a few chunks are in
+    /// memory at a time.
     pub fn store_stream<'a>(
         &'a self,
         mut body: ByteStream,
@@ -123,7 +125,7 @@ impl ContentStore {
             if puts.len() >= UPLOADS_MAX {
                 puts.try_next().await?;
             }
-            // One flush for all of them comes at the end, or before the commit is durable.
+            // All chunks are flushed together, at the end or before the commit becomes durable.
             puts.push(self.put_blob(etag, bytes.clone(), Durability::Relaxed));
         }
         while let Some(done) = puts.next().await {
@@ -133,11 +135,11 @@ impl ContentStore {
     }
 }
 
-/// The beginning of a large content, in the store chunk by chunk. It can be gone on with also
-/// after it was [finished](Self::finish): what is added then costs what it costs, not what is
-/// there already.
+/// An upload of a large content, chunk by chunk. It can be continued after
+/// [`finish`](Self::finish), so the cost of an append does not depend on the size of the existing
+/// content.
 pub struct Upload {
-    /// The hash of what is stored.
+    /// The running hash of the stored bytes.
     whole: Hasher,
     chunks: Vec<ChunkRecord>,
     size: u64,
@@ -155,27 +157,27 @@ impl Upload {
         }
     }
 
-    /// How much of the content is stored.
+    /// Returns the number of bytes stored so far.
     pub fn size(&self) -> u64 {
         self.size
     }
 
-    /// Keeps from being collected what was taken in last.
+    /// Returns the pin that protects the most recently stored chunks from collection.
     pub fn pinned_last(&self) -> Option<&Arc<Pinned>> {
         self.pinned.last()
     }
 
-    /// Lets go of what was taken in, for a commit refers to it now.
+    /// Releases the pins on the stored chunks, because a commit now references them.
     pub fn committed(&mut self) {
         self.pinned.clear();
     }
 
-    /// Takes in what follows: stores the chunks at the beginning of a window, and answers
-    /// them. The rest belongs into the next window.
+    /// Stores and returns the complete chunks at the start of `window`. The caller must include the
+    /// remaining bytes in the next window.
     ///
     /// # Cancel safety
     ///
-    /// Dropped, it has taken in nothing.
+    /// If the future is dropped, the upload is unchanged.
     pub async fn push(&mut self, store: &ContentStore, window: Bytes) -> Result<Vec<Chunk>> {
         let (whole, chunks, pinned) = self.put_chunks(store, window, false).await?;
         self.whole = whole;
@@ -191,7 +193,7 @@ impl Upload {
         Ok(chunks)
     }
 
-    /// The content: what was taken in, and `rest` at the end of it.
+    /// Returns the content that consists of the stored chunks followed by `rest`.
     pub async fn finish(
         &mut self,
         store: &ContentStore,
@@ -207,7 +209,7 @@ impl Upload {
         check_size(size)?;
         let (whole, last, mut pinned) = self.put_chunks(store, rest, true).await?;
         if let Some(Chunk { etag, bytes }) = last.last() {
-            // Who adds to the content needs it again.
+            // An append needs the last chunk again, so cache it.
             store.cache.insert(*etag, Bytes::copy_from_slice(bytes));
         }
         if durability == Durability::Sync {
@@ -251,7 +253,7 @@ fn check_size(size: u64) -> Result<()> {
     if size <= CONTENT_BYTES_MAX {
         return Ok(());
     }
-    Err(Error::limit("a file has at most 64 GiB; split it").with("bytes_max", CONTENT_BYTES_MAX))
+    Err(Error::limit("a file can be at most 64 GiB; split it").with("bytes_max", CONTENT_BYTES_MAX))
 }
 
 fn record(chunk: &Chunk) -> ChunkRecord {
@@ -280,7 +282,7 @@ fn pages(chunks: &[ChunkRecord]) -> Vec<(u64, ManifestPage)> {
 }
 
 impl Stored {
-    /// The content of `record`, to be shared with another inode.
+    /// Returns the content of `record`, for sharing with another inode.
     pub fn shared(record: &InodeRecord) -> Result<Self> {
         let etag = record
             .content_etag()?
@@ -302,7 +304,7 @@ impl Stored {
         })
     }
 
-    /// The content of a past state, which may be collected before the commit.
+    /// Returns the content of a historical state, which may be collected before the commit.
     pub fn of_the_past(record: &InodeRecord) -> Result<Self> {
         let mut stored = Self::shared(record)?;
         stored.counted = match stored.placement {

@@ -1,4 +1,4 @@
-//! Looking up forks: they never change, so each is read once.
+//! Cached lookup of fork records. They never change, so a cached record is always valid.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::tree::Tree;
 
 #[nexus_macros::declare_send]
 impl Tree {
-    /// A part of a fork; none if there is no such part.
+    /// Returns the fork part with this number, or `None` if there is no such part.
     pub async fn part(&self, number: u64) -> Result<Option<Arc<Part>>> {
         if let Some(part) = self.parts.get(&number) {
             return Ok(Some(part));
@@ -34,8 +34,8 @@ impl Tree {
         Ok(Some(part))
     }
 
-    /// The revisions that a fork shows something of: that of its origin, and where that was a fork
-    /// itself, those of what it showed.
+    /// Returns the revisions from which a fork inherits: its own base revision and, if the origin's
+    /// tree contains forks, their base revisions.
     pub async fn bases_of(&self, part: &Part) -> Result<BTreeSet<u64>> {
         let mut bases = BTreeSet::new();
         let mut seen = BTreeSet::new();

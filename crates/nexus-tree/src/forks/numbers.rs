@@ -1,34 +1,34 @@
-//! The numbers of inodes in forks.
+//! The scheme for inode numbers in forks.
 //!
-//! An inode number has a part in its high bits. What is made outside of forks has part 0. A
-//! fork takes a part of its own for each part that inodes of its origin's tree can have, and
-//! an inode of the origin keeps its low bits in the fork: so the two numbers tell each other,
-//! without a row for either. What is made in a fork gets a number of the fork's part. Low bits
-//! are handed out once in a zone, so none of these numbers meets another.
+//! The high bits of an inode number are called its part. Inodes created outside forks have part 0.
+//! A fork allocates one new part for each part that can occur in its origin's tree, and an
+//! inherited inode keeps the low bits of its original. Each number can therefore be computed from
+//! the other without a stored row. An inode created in a fork gets one of the fork's parts. Low
+//! bits are allocated only once in a zone, so numbers never collide.
 
 use bytes::Bytes;
 
-/// How many bits of an inode number are below its part.
+/// The number of bits in an inode number below its part.
 pub const PART_SHIFT: u32 = 40;
-/// Parts are below this, so that inode numbers are positive as signed numbers.
+/// The exclusive upper bound on parts, which keeps inode numbers positive as signed integers.
 pub const PARTS_END: u64 = 1 << 23;
-/// How many parts are kept in memory.
+/// The number of parts that are cached in memory.
 pub const PARTS_KEPT: usize = 4096;
 
-/// What an inode or a name that has gone from a fork has for a row, so that what the origin
-/// has there does not show.
+/// The row value of an inode or name that was removed from a fork. It hides the origin's entry.
 pub const WHITEOUT: Bytes = Bytes::new();
 
 pub const fn part_of(ino: u64) -> u64 {
     ino >> PART_SHIFT
 }
 
-/// Whether an inode, or what is in a directory, can be there without a row.
+/// Returns whether an inode belongs to a fork, in which case it or its entries can exist without
+/// rows.
 pub const fn is_forked(ino: u64) -> bool {
     part_of(ino) != 0
 }
 
-/// The inode of another part with the same low bits.
+/// Returns the inode number with the low bits of `ino` and the given part.
 pub const fn in_part(part: u64, ino: u64) -> u64 {
     part << PART_SHIFT | ino & ((1 << PART_SHIFT) - 1)
 }

@@ -1,4 +1,5 @@
-//! What a fork is made from, and how its inodes and those of its origin tell each other.
+//! The records that describe a fork, and the mapping between its inode numbers and those of its
+//! origin.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -8,20 +9,21 @@ use prost::Message;
 
 use super::numbers::{in_part, part_of};
 
-/// What a fork is made from, under its number. Its further parts refer to that; each has all of it
-/// in zones of format 3. Written with the fork, and never again.
+/// The description of a fork, stored under the fork's number. The records of its further parts
+/// refer to it, except in zones of format 3, where each holds a full copy. The record is written
+/// once, when the fork is created.
 #[derive(Clone, PartialEq, Message)]
 pub struct PartRecord {
-    /// The origin is as of this revision.
+    /// The base revision, at which the origin was forked.
     #[prost(uint64, tag = "1")]
     pub base: u64,
     /// The directory that was forked.
     #[prost(uint64, tag = "2")]
     pub origin: u64,
-    /// The parts of the fork; the first one, that of its root, is the number of the fork.
+    /// The parts of the fork. The first is the part of its root and serves as the fork's number.
     #[prost(message, repeated, tag = "3")]
     pub pairs: Vec<PartPair>,
-    /// Where the root of the fork was put.
+    /// The directory in which the root of the fork was created.
     #[prost(uint64, tag = "4")]
     pub parent: u64,
     #[prost(string, tag = "5")]
@@ -30,16 +32,17 @@ pub struct PartRecord {
     pub time: i64,
     #[prost(string, tag = "7")]
     pub owner: String,
-    /// How many forks lie on each other here: 1 for one whose origin is none.
+    /// The nesting depth, which is 1 for a fork whose origin is not a fork.
     #[prost(uint32, tag = "8")]
     pub depth: u32,
-    /// Of a further part, and then all that is told: the number of the fork.
+    /// The number of the fork. It is set only in the record of a further part, which has no other
+    /// fields.
     #[prost(uint64, tag = "9")]
     pub of: u64,
 }
 
 impl PartRecord {
-    /// That of a further part of a fork.
+    /// Creates the record of a further part of a fork.
     pub fn further(fork: u64) -> Self {
         Self {
             of: fork,
@@ -47,7 +50,7 @@ impl PartRecord {
         }
     }
 
-    /// The number of the fork.
+    /// Returns the number of the fork.
     pub fn fork(&self) -> u64 {
         match self.pairs.first() {
             Some(first) => first.part,
@@ -55,13 +58,13 @@ impl PartRecord {
         }
     }
 
-    /// The directory at the top of the fork.
+    /// Returns the inode of the fork's root directory.
     pub fn root(&self) -> u64 {
         in_part(self.fork(), self.origin)
     }
 }
 
-/// A part of the origin's tree, and the fork's part for it.
+/// A part of the origin's tree, and the corresponding part of the fork.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub struct PartPair {
     #[prost(uint64, tag = "1")]
@@ -73,13 +76,13 @@ pub struct PartPair {
 /// A part of a fork.
 #[derive(Debug)]
 pub struct Part {
-    /// The commit that made the fork. Nothing that is stored under the part has this revision.
+    /// The revision that created the fork. No row stored under the part has this revision.
     pub since: Revision,
-    /// The part of the origin's tree that this one shows.
+    /// The part of the origin's tree from which this part inherits.
     source: u64,
-    /// The same for all parts of the fork, and so are the next two.
+    /// The description of the fork. All its parts share this field and the next two.
     pub record: Arc<PartRecord>,
-    /// The parts of the fork by those of the origin's tree.
+    /// Maps the parts of the origin's tree to the parts of the fork.
     by_source: Arc<HashMap<u64, u64>>,
     own: Arc<HashSet<u64>>,
 }
@@ -89,27 +92,28 @@ impl Part {
         Revision(self.record.base)
     }
 
-    /// The directory at the top of the fork.
+    /// Returns the inode of the fork's root directory.
     pub fn root(&self) -> u64 {
         self.record.root()
     }
 
-    /// The number of the fork.
+    /// Returns the number of the fork.
     pub fn fork(&self) -> u64 {
         self.record.fork()
     }
 
-    /// Whether another part is of the same fork.
+    /// Returns whether another part belongs to the same fork.
     pub fn is_with(&self, part: u64) -> bool {
         self.own.contains(&part)
     }
 
-    /// The inode of the origin that an inode of this part shows.
+    /// Returns the origin's inode from which an inode of this part inherits.
     pub fn source_of(&self, ino: u64) -> u64 {
         in_part(self.source, ino)
     }
 
-    /// The inode of the fork that shows one of the origin's; none if that is not in its tree.
+    /// Returns the fork's inode for an inode of the origin, or `None` if its part is not in the
+    /// origin's tree.
     pub fn shown(&self, source: u64) -> Option<u64> {
         let part = self.by_source.get(&part_of(source))?;
         Some(in_part(*part, source))
@@ -126,7 +130,7 @@ impl Part {
         }
     }
 
-    /// A further part of the same fork, if that is one.
+    /// Returns another part of the same fork, or `None` if the fork has no part with this number.
     pub(super) fn further(&self, number: u64) -> Option<Self> {
         let pairs = &self.record.pairs;
         let pair = pairs.iter().find(|pair| pair.part == number)?;

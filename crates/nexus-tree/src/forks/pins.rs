@@ -1,4 +1,5 @@
-//! What a fork holds on to, and whether anything still leads into it.
+//! The revisions that a fork pins, and the check whether any name outside a fork still points into
+//! it.
 
 use bytes::Bytes;
 use nexus_kernel::{Result, Revision, Scan};
@@ -10,21 +11,21 @@ use crate::keys;
 use crate::records::{self, DentryRecord};
 use crate::tree::Tree;
 
-/// Rows read at a time.
+/// The number of rows to read at a time.
 const PAGE: usize = 100;
 
-/// How far a fork has been merged into a directory.
+/// Records the last merge of a fork into a directory.
 #[derive(Clone, PartialEq, Message)]
 pub struct MergedRecord {
-    /// The state of the fork that was.
+    /// The revision of the fork that was merged.
     #[prost(uint64, tag = "1")]
     pub revision: u64,
 }
 
 #[nexus_macros::declare_send]
 impl Tree {
-    /// The pins that a fork has: of what it is made from, of itself as it was made, and of what
-    /// was merged of it last.
+    /// Returns the pins of a fork: its base revisions, the revision that created it, and the
+    /// revision last merged into each target.
     pub async fn pins_of_fork(&self, part: &Part) -> Result<Vec<(Revision, Bytes)>> {
         let fork = part.fork();
         let bases = self.bases_of(part).await?.into_iter().map(Revision);
@@ -40,7 +41,8 @@ impl Tree {
         Ok(pins)
     }
 
-    /// Whether a name that counts, by its row, leads into a fork from outside it.
+    /// Returns whether a name outside a fork points into it, considering only the rows that
+    /// `counts` accepts.
     pub async fn leads_into(
         &self,
         part: &Part,

@@ -1,6 +1,8 @@
-//! Run forks: the forks that Nexus makes for itself, recognised by [their names](nexus_api::run_forks).
+//! Run forks: the forks that Nexus creates for its own use, recognised by [their
+//! names](nexus_api::run_forks).
 //!
-//! A fork of a directory shows the run forks inside it under new inode numbers. Those are run forks too.
+//! A fork of a directory inherits the run forks inside it under new inode numbers. The inherited
+//! directories are run forks too.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -15,11 +17,13 @@ use crate::records;
 use crate::tree::Tree;
 use crate::types::At;
 
-/// Rows read at a time.
+/// The number of rows to read at a time.
 const PAGE: usize = 500;
-/// How many origins are looked up for one path. Beyond that its originals count as unknown.
+/// The maximum number of origins to look up for one path. Beyond this limit, the path's originals
+/// are treated as unknown.
 const ORIGINS_MAX: usize = 64;
-/// Stands for the maker of a run fork whose originals are unknown, so that only administrators see it.
+/// The placeholder creator of a run fork whose originals are unknown, so that only administrators
+/// can see it.
 const NOBODY: &str = "(unknown)";
 
 impl PartRecord {
@@ -30,18 +34,18 @@ impl PartRecord {
 
 #[nexus_macros::declare_send]
 impl Tree {
-    /// Whether the zone may have a run fork, now or in its history.
+    /// Returns whether the zone may have a run fork, now or in its history.
     pub fn has_run_forks(&self) -> bool {
         self.run_forks.load(Ordering::Acquire)
     }
 
-    /// To be called before the commit that makes a fork becomes visible.
+    /// Notes a new fork. Call this before the commit that creates the fork becomes visible.
     pub fn expect_fork(&self, record: &PartRecord) {
         self.run_forks
             .fetch_or(record.is_run_fork(), Ordering::AcqRel);
     }
 
-    /// Finds out whether a run fork is stored. To be called before the zone serves anybody.
+    /// Checks whether the store contains a run fork. Call this before the zone serves any request.
     pub async fn look_for_run_forks(&self) -> Result<()> {
         let view = self.view(At::Latest).await?;
         let mut parts = view.scanner(keys::all_parts(), PAGE);
@@ -55,7 +59,7 @@ impl Tree {
         Ok(())
     }
 
-    /// The run fork that has this inode as its top directory, if there is one.
+    /// Returns the run fork whose top directory is this inode, if there is one.
     pub async fn run_fork_at(&self, mut ino: u64) -> Result<Option<Arc<Part>>> {
         while is_forked(ino)
             && self.has_run_forks()
@@ -69,13 +73,14 @@ impl Tree {
         Ok(None)
     }
 
-    /// The run forks on a path, given by its inodes.
+    /// Returns the run forks on a path, which is given by its inodes.
     ///
-    /// The origin of a run fork may itself be a directory in a run fork, which need not be on the path. The search then
-    /// goes on from the root along the path that the origin had when it was forked.
+    /// The origin of a run fork may itself be a directory in another run fork, which need not be on
+    /// the path. The search then restarts from the root, along the path that the origin had when it
+    /// was forked.
     pub async fn run_forks_on(&self, inodes: &[u64]) -> Result<Option<RunForkPath>> {
         let (mut originals, mut forks) = (Vec::with_capacity(inodes.len()), Vec::new());
-        // It always ends with the inodes that `originals` still lacks.
+        // `way` always ends with the inodes that `originals` still lacks.
         let mut way = inodes.to_vec();
         let (mut next, mut origins) = (0, 0);
         while let Some(&ino) = way.get(next) {
@@ -105,7 +110,8 @@ impl Tree {
         Ok((!forks.is_empty()).then_some(RunForkPath { originals, forks }))
     }
 
-    /// Whether an inode comes from a run fork, directly or through other forks, and is not its top.
+    /// Returns whether an inode is inherited from a run fork, directly or through other forks, and
+    /// is not its top directory.
     async fn may_be_below_run_fork(&self, mut ino: u64) -> Result<bool> {
         if self.run_fork_at(ino).await?.is_some() {
             return Ok(false);
@@ -121,7 +127,8 @@ impl Tree {
         Ok(false)
     }
 
-    /// The inodes from the root's to that of a fork's origin, when it was forked; none if that is no longer known.
+    /// Returns the inodes from the root to a fork's origin at the time of the fork, or `None` if
+    /// they are no longer known.
     async fn way_to_origin(&self, fork: &Part) -> Result<Option<Vec<u64>>> {
         let view = self.view(At::Latest).await?;
         match view.as_of(fork.base()).path_of(fork.record.origin).await {
@@ -131,7 +138,8 @@ impl Tree {
         }
     }
 
-    /// Replaces the inodes that are in the same fork as the first one by those of that fork's origin.
+    /// Replaces each inode that is in the same fork as the first inode with its counterpart in the
+    /// fork's origin.
     async fn unfork(&self, inodes: &mut [u64]) -> Result<()> {
         let top = part_of(inodes[0]);
         for ino in inodes.iter_mut().filter(|ino| is_forked(**ino)) {

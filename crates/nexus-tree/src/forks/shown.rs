@@ -1,7 +1,8 @@
-//! What a fork shows of its origin: names and inodes that have no rows of their own.
+//! Reads the names and inodes that a fork inherits from its origin, which have no rows of their
+//! own. The code calls them "shown".
 //!
-//! The state of the origin as of a revision never changes, so what is derived from it here
-//! needs no guard but that there still is no row, and may be cached for good.
+//! The origin's state at the base revision never changes. An inherited value can therefore be
+//! cached indefinitely, and the only guard that it needs is that the fork still has no row for it.
 
 use crate::Compiled;
 use std::collections::BTreeMap;
@@ -20,12 +21,12 @@ use crate::tree::Tree;
 use crate::types::Ino;
 use crate::view::{Child, View};
 
-/// Further names of an inode that are read at a time.
+/// The number of an inode's additional names to read at a time.
 const NAMES_PAGE: usize = 500;
 
 #[nexus_macros::declare_send]
 impl<'a> View<'a> {
-    /// The part of a fork that an inode belongs to, if this view reaches back to the fork's time.
+    /// Returns the fork part that an inode belongs to, if the fork exists at this view's revision.
     pub async fn part(&self, ino: u64) -> Result<Option<Arc<Part>>> {
         if !is_forked(ino) {
             return Ok(None);
@@ -34,7 +35,7 @@ impl<'a> View<'a> {
         Ok(part.filter(|part| self.at.is_none_or(|at| at >= part.since)))
     }
 
-    /// The state that a fork shows.
+    /// Returns a view of the fork's base revision.
     fn origin(&self, part: &Part) -> Self {
         Self {
             tree: self.tree,
@@ -44,7 +45,7 @@ impl<'a> View<'a> {
         }
     }
 
-    /// An inode of a fork that has no row.
+    /// Returns an inherited inode of a fork.
     pub async fn shown_inode(&self, ino: u64) -> Result<Option<Arc<CachedInode>>> {
         let Some(part) = self.part(ino).await? else {
             return Ok(None);
@@ -74,7 +75,7 @@ impl<'a> View<'a> {
         Ok(Some(Arc::new(CachedInode { record, revision })))
     }
 
-    /// What a name in a directory of a fork leads to that has no row.
+    /// Returns an inherited dentry of a fork.
     pub async fn shown_dentry(&self, parent: u64, name: &str) -> Result<CachedDentry> {
         let Some(part) = self.part(parent).await? else {
             return Ok(None);
@@ -85,7 +86,7 @@ impl<'a> View<'a> {
         Ok(shown.map(|dentry| (dentry, part.since)))
     }
 
-    /// Up to `limit` names of a directory after `after` that a fork shows.
+    /// Returns up to `limit` inherited entries of a directory, starting after `after`.
     pub async fn shown_children(
         &self,
         dir: u64,
@@ -108,8 +109,8 @@ impl<'a> View<'a> {
         Ok((children, last))
     }
 
-    /// The metadata that a fork shows of an inode while it has no rows of its own for it; none if
-    /// it has, or is of no fork.
+    /// Returns the metadata that an inode inherits from its origin. Returns `None` if the inode has
+    /// its own metadata rows or is not in a fork.
     pub async fn shown_metadata(&self, ino: u64) -> Result<Option<BTreeMap<String, Bytes>>> {
         let Some(part) = self.part(ino).await? else {
             return Ok(None);
@@ -124,7 +125,8 @@ impl<'a> View<'a> {
             .map(Some)
     }
 
-    /// Every name of a file with several in this state, the one in its record first.
+    /// Returns every name that a hard-linked file has in this view, starting with the name in its
+    /// record.
     pub fn names_of<'f>(
         &'f self,
         ino: u64,
@@ -154,8 +156,8 @@ impl<'a> View<'a> {
         })
     }
 
-    /// The names of a file of the origin, which this is a state of, that lie below what a fork
-    /// is of, as the fork has them.
+    /// Returns the names of an origin's file that are below the forked directory, translated into
+    /// the fork. `self` must be a view of the origin.
     async fn names_below(
         &self,
         part: &Part,
@@ -173,7 +175,7 @@ impl<'a> View<'a> {
         Ok(names)
     }
 
-    /// Whether a directory is another one, or in the tree below it.
+    /// Returns whether `dir` is `top` or one of its descendants.
     pub async fn is_below(&self, dir: u64, top: u64) -> Result<bool> {
         let mut here = dir;
         for _ in 0..=crate::path::DEPTH_MAX {
@@ -188,8 +190,8 @@ impl<'a> View<'a> {
         Ok(false)
     }
 
-    /// The directory that a directory is in; none for the root, and for one that was deleted and is
-    /// still to be cleared away.
+    /// Returns the parent of a directory. Returns `None` for the root and for a deleted directory
+    /// that has not been purged yet.
     pub async fn directory_above(&self, dir: u64) -> Result<Option<u64>> {
         if dir == Ino::ROOT.0 {
             return Ok(None);
@@ -203,7 +205,7 @@ impl<'a> View<'a> {
         Ok(leads_here.then_some(*parent))
     }
 
-    /// Where names of an inode beyond its first are, or have been.
+    /// Returns the current and former additional names of an inode.
     async fn names_on_record(&self, ino: u64) -> Result<Vec<(u64, String)>> {
         let mut names = Vec::new();
         for (range, parse) in [
@@ -225,19 +227,21 @@ impl<'a> View<'a> {
         Ok(names)
     }
 
-    /// Where the history of an inode of a fork goes on: the inode of the origin, and its state
-    /// when it was forked.
+    /// Returns where the history of a fork's inode continues: the origin's inode and its state at
+    /// the time of the fork.
     pub async fn history_before_fork(&self, ino: u64) -> Result<Option<(u64, Arc<CachedInode>)>> {
         let Some(part) = self.part(ino).await? else {
             return Ok(None);
         };
         let source = part.source_of(ino);
-        // When the fork has gone, and this file left it before, its past may have gone too.
+        // If the file left the fork and the fork was then removed, the origin's history may have
+        // been collected.
         let found = none_if(Kind::NotFound, self.origin(&part).inode(source).await)?;
         Ok(found.flatten().map(|inode| (source, inode)))
     }
 
-    /// Whether a revision of an inode or name of a fork is that of the fork itself: it has no row.
+    /// Returns whether an inode or name with this revision is inherited and so has no row.
+    /// Inherited entries carry the revision that created the fork.
     pub async fn is_shown(&self, ino: u64, revision: Revision) -> Result<bool> {
         let part = self.part(ino).await?;
         Ok(part.is_some_and(|part| part.since == revision))
@@ -246,17 +250,17 @@ impl<'a> View<'a> {
 
 #[nexus_macros::declare_send]
 impl Tree {
-    /// A guard that an inode, which was found, has not gone.
+    /// Returns a guard that an inode that was just read still exists at the commit.
     pub async fn still_there(&self, ino: u64) -> Result<Guard> {
         let key = keys::inode(ino);
         if !is_forked(ino) {
             return Ok(Guard::Present(key));
         }
-        // Gone, it would have a row all the same.
+        // In a fork, a removed inode also has a row: its whiteout.
         let row = self.metastore.get(&key, Freshness::Linearizable).await?;
         Ok(match row {
             Some(row) if row.bytes != WHITEOUT => Guard::RevisionIs(key, row.revision),
-            // With a whiteout this does not hold, and shall not.
+            // If the row is a whiteout, this guard fails, as intended.
             _ => Guard::Absent(key),
         })
     }
@@ -267,7 +271,7 @@ fn shown(part: &Part, dentry: DentryRecord) -> Option<DentryRecord> {
     Some(DentryRecord { ino, ..dentry })
 }
 
-/// What the top of a fork has of its own: its place, whose it is, and since when.
+/// Sets the fields that a fork's root does not inherit: its location, owner and change time.
 fn root_record(record: &mut InodeRecord, part: &Part) {
     let made = &part.record;
     (record.parent, record.name) = (made.parent, made.name.clone());

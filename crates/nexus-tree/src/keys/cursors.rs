@@ -1,11 +1,11 @@
-//! The keys of cursors of the change feed.
+//! The row keys of change feed cursors.
 
 use bytes::Bytes;
 use nexus_kernel::KeyRange;
 
 use super::Key;
 
-/// The row of a principal that has cursors.
+/// Returns the key of the row that counts a principal's cursors.
 pub fn cursor_owner(owner: &str) -> Bytes {
     Key::tag(b'b', 1 + owner.len()).text(owner).zero().done()
 }
@@ -18,7 +18,7 @@ pub fn cursor(owner: &str, name: &str) -> Bytes {
         .done()
 }
 
-/// The cursors of a principal, after its own row.
+/// Returns the range of a principal's cursors, excluding the row that counts them.
 pub fn cursors(owner: &str) -> KeyRange {
     let mut range = KeyRange::prefix(cursor_owner(owner));
     range.start = Key::tag(b'b', 2 + owner.len())
@@ -33,7 +33,7 @@ pub fn all_cursors() -> Bytes {
     Bytes::from_static(b"b")
 }
 
-/// The owner and name in the key of a cursor; none for the row of an owner.
+/// Extracts the owner and name from the key of a cursor. Returns `None` for an owner's count row.
 pub fn parse_cursor(key: &[u8]) -> Option<(&str, &str)> {
     let text = std::str::from_utf8(key.get(1..)?).ok()?;
     text.split_once('\0').filter(|(_, name)| !name.is_empty())

@@ -1,4 +1,5 @@
-//! Keys of what decides how long history is kept: snapshots, pins and policies.
+//! The row keys of snapshots, pins and retention policies, which determine how long history is
+//! kept.
 
 use bytes::Bytes;
 use nexus_kernel::{KeyRange, Revision};
@@ -9,7 +10,7 @@ pub fn snapshot(name: &str) -> Bytes {
     Key::tag(b'g', name.len()).text(name).done()
 }
 
-/// All snapshots, or those with names after `after`.
+/// Returns the range of all snapshots, optionally only those with names after `after`.
 pub fn all_snapshots(after: Option<&str>) -> KeyRange {
     let mut range = KeyRange::prefix(snapshot(""));
     if let Some(name) = after {
@@ -18,7 +19,7 @@ pub fn all_snapshots(after: Option<&str>) -> KeyRange {
     range
 }
 
-/// The name in the key of a snapshot.
+/// Extracts the name from the key of a snapshot.
 pub fn parse_snapshot(key: &[u8]) -> nexus_kernel::Result<&str> {
     let name = key.get(1..).and_then(|name| std::str::from_utf8(name).ok());
     name.ok_or_else(|| crate::errors::unreadable("name of a snapshot"))
@@ -28,12 +29,12 @@ pub fn numbered_snapshot(directory: u64, number: u64) -> Bytes {
     Key::tag(b'G', 16).number(directory).number(number).done()
 }
 
-/// What a stamp makes into the key of the pin of a commit's own revision.
+/// Returns the key prefix with which a commit pins its own revision.
 pub fn own_pin() -> Bytes {
     Bytes::from_static(b"P")
 }
 
-/// Holds on to a revision for somebody.
+/// Returns the key of the pin that `holder` has on a revision.
 pub fn pin(revision: Revision, holder: &str) -> Bytes {
     Key::tag(b'P', 8 + holder.len())
         .number(revision.0)
@@ -41,7 +42,7 @@ pub fn pin(revision: Revision, holder: &str) -> Bytes {
         .done()
 }
 
-/// The pins from one revision on and before another.
+/// Returns the range of the pins from `since` up to, but excluding, `end`.
 pub fn pins_between(since: Revision, end: Revision) -> KeyRange {
     KeyRange {
         start: pin(since, ""),
@@ -49,7 +50,7 @@ pub fn pins_between(since: Revision, end: Revision) -> KeyRange {
     }
 }
 
-/// The revision in the key of a pin.
+/// Extracts the revision from the key of a pin.
 pub fn pinned_revision(key: &[u8]) -> Revision {
     let revision = key.get(1..).and_then(|key| key.first_chunk());
     Revision(revision.map_or(0, |revision| u64::from_be_bytes(*revision)))

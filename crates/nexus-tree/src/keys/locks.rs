@@ -1,37 +1,37 @@
-//! The keys of locks.
+//! The row keys of locks, their leases and their wait queues.
 
 use bytes::Bytes;
 use nexus_kernel::{KeyRange, Revision, STAMP_LEN};
 
 use super::{Key, just_after};
 
-/// The lock on an inode: what the keys of its rows begin with.
+/// Returns the key prefix of the rows of the lock on an inode.
 pub fn lock_of_inode(ino: u64) -> Bytes {
     Key::tag(b'k', 9).bytes(b"i").number(ino).done()
 }
 
-/// The lock on a free name: what the keys of its rows begin with.
+/// Returns the key prefix of the rows of the lock on a free-form name.
 pub fn lock_of_name(name: &str) -> Bytes {
     let key = Key::tag(b'k', 2 + name.len());
     key.bytes(b"n").text(name).zero().done()
 }
 
-/// What a stamp makes into the key of a lease.
+/// Returns the key prefix of a lock's leases. The stamp completes the key.
 pub fn lock_leases(lock: &[u8]) -> Bytes {
     Key(lock.into()).bytes(b"h").done()
 }
 
-/// What a stamp makes into the key of a place in the queue.
+/// Returns the key prefix of a lock's waiters. The stamp completes the key.
 pub fn lock_queue(lock: &[u8]) -> Bytes {
     Key(lock.into()).bytes(b"w").done()
 }
 
-/// The row that a commit stamped.
+/// Returns the key that a commit wrote by stamping `prefix`.
 pub fn stamped(prefix: &[u8], stamp: Revision) -> Bytes {
     Key(prefix.into()).number(stamp.0).done()
 }
 
-/// The rows that later commits than `after` stamped.
+/// Returns the range of the rows that were stamped by commits after `after`.
 pub fn stamped_after(prefix: &[u8], after: Revision) -> KeyRange {
     let mut range = KeyRange::prefix(Bytes::copy_from_slice(prefix));
     range.start = just_after(prefix, after);
@@ -42,18 +42,18 @@ pub fn all_locks() -> KeyRange {
     KeyRange::prefix(&b"k"[..])
 }
 
-/// Those on files and directories, which come before those on names.
+/// Returns the range of the locks on files and directories, which sort before the locks on names.
 pub fn locks_of_inodes() -> KeyRange {
     KeyRange::prefix(&b"ki"[..])
 }
 
-/// Whose row of a lock this is.
+/// The parsed key of a lock's row.
 #[derive(Debug, PartialEq, Eq)]
 pub struct LockRow<'k> {
-    /// The lock: what the keys of its rows begin with.
+    /// The key prefix of the lock's rows.
     pub lock: &'k [u8],
     pub on: LockOn<'k>,
-    /// A lease, not a place in the queue.
+    /// True for a lease, and false for a waiter.
     pub is_lease: bool,
 }
 
@@ -63,7 +63,7 @@ pub enum LockOn<'k> {
     Name(&'k str),
 }
 
-/// What the key of a lock's row says.
+/// Parses the key of a lock's row.
 pub fn parse_lock(key: &[u8]) -> Option<LockRow<'_>> {
     let (rest, _) = key.split_last_chunk::<STAMP_LEN>()?;
     let (tag, lock) = rest.split_last()?;

@@ -1,4 +1,4 @@
-//! Keys of the rows that services keep beside the tree's own.
+//! The row keys of the data that services store in a zone.
 
 use bytes::Bytes;
 use nexus_kernel::{KeyRange, Revision};
@@ -22,7 +22,7 @@ pub fn all_service_rows() -> KeyRange {
     KeyRange::prefix(&b"r"[..])
 }
 
-/// What a stamp makes into the key of what a row was until then.
+/// Returns the key prefix of a service row's superseded values. The stamp completes the key.
 pub fn service_history(service: Service, name: &str) -> Bytes {
     of(b'R', service, name).zero().done()
 }
@@ -33,7 +33,7 @@ pub fn service_history_after(service: Service, name: &str, after: Revision) -> K
     range
 }
 
-/// Whether a row is a setting, or of a service that keeps secrets.
+/// Returns whether a row is a setting or belongs to a service that stores secrets.
 pub fn is_secret(key: &[u8]) -> bool {
     matches!(key, [b's', ..] | [b'r' | b'R', 1, ..])
 }

@@ -1,14 +1,14 @@
-//! How the record of a commit lies in the store.
+//! Splits operation records into metastore rows, and reassembles them.
 //!
-//! Mostly it is one row. A value of the store is bounded and what a commit changes is much: the
-//! undo of a run, a batch, a merge. Such a record goes on in further rows that the same commit
-//! writes, so that it is there as a whole or not at all: the feed, the log and the state say the
-//! same after any crash, without anything to be taken up again. (Commits that count as one step
-//! only together would need all that.) Each row is a message of the same kind, and one after the
-//! other they make the record as Protocol Buffers have it: lists go on where the row before ended.
+//! Most records fit in one row. Values have a size limit, however, and a batch, a merge or the undo
+//! of a session can change many files. Such a record has continuation rows, which the same commit
+//! writes. The record is therefore atomic: after any crash the feed, the log and the state agree,
+//! and no recovery is needed. (Splitting the change over several commits would need recovery.)
+//! Every row is a message of the same type, and the rows combine by the merge rule of Protocol
+//! Buffers, which concatenates repeated fields.
 //!
-//! Only the first row is in the range of the log. It says how many follow; they are found by
-//! their keys, and whoever needs no more than who and when does not read them.
+//! Only the first row is in the key range of the log, and it holds the number of continuation rows.
+//! Those are fetched by key, and a reader that needs only the actor and the time skips them.
 
 use bytes::Bytes;
 use nexus_kernel::{Freshness, Metastore, Result, Revision};
@@ -22,32 +22,33 @@ use crate::records::{self, LogRecord, unreadable};
 #[cfg(test)]
 mod tests;
 
-/// Most rows of one record: with values of 1 MiB, 16 MiB, which doors still send whole.
+/// The maximum number of rows in one record. With 1 MiB values a record has at most 16 MiB, which
+/// front ends can still send in full.
 pub const RECORD_ROWS_MAX: usize = 16;
 
-/// Most bytes of first rows that are read at a time, but for the last of them. A row can have a
-/// megabyte.
+/// The maximum number of bytes of first rows to read at a time, not counting the last row read. One
+/// row can be a megabyte long.
 pub const HEADS_BYTES_MAX: usize = 1 << 20;
 
 /// The first row of a record.
 #[derive(Clone, Debug)]
 pub struct Head {
-    /// With the changes that are in the first row.
+    /// The record, with only the changes in the first row.
     pub record: Record,
-    /// How many rows follow.
+    /// The number of continuation rows.
     more: u32,
-    /// How large it is, as stored.
+    /// The stored size of the row in bytes.
     bytes: usize,
 }
 
-/// A record, and how large it is as stored.
+/// A complete record and its stored size.
 #[derive(Clone, Debug)]
 pub struct Whole {
     pub record: Record,
     pub bytes: usize,
 }
 
-/// Reads a row of the log.
+/// Decodes the first row of a record.
 pub fn decode(key: &[u8], value: Bytes) -> Result<Head> {
     let bytes = value.len();
     let record: LogRecord = records::decode(value)?;
@@ -60,11 +61,12 @@ pub fn decode(key: &[u8], value: Bytes) -> Result<Head> {
 
 #[nexus_macros::declare_send]
 impl Head {
-    /// The record with all its rows; none if it has been collected since this one was read.
+    /// Reads the continuation rows and returns the complete record. Returns `None` if the record
+    /// has been collected since its first row was read.
     ///
     /// # Errors
     ///
-    /// `Corrupt` if rows are missing; whatever the store answers.
+    /// `Corrupt` if rows are missing, and the errors of the store.
     pub async fn whole(self, metastore: &dyn Metastore) -> Result<Option<Whole>> {
         let Self {
             mut record,
@@ -92,42 +94,42 @@ impl Head {
     }
 }
 
-/// All rows of a record go in one commit, so with the first one the rest has gone too.
+/// Handles a missing continuation row. One commit deletes all rows of a record, so the record is
+/// damaged if its first row still exists.
 async fn gone(metastore: &dyn Metastore, revision: Revision) -> Result<Option<Whole>> {
     let key = keys::log(revision);
     match metastore.get(&key, Freshness::Linearizable).await? {
         None => Ok(None),
-        Some(_) => Err(unreadable("further rows of a record of the log")),
+        Some(_) => Err(unreadable("continuation rows of a log record")),
     }
 }
 
-/// The keys of the rows that follow the first.
+/// Returns the keys of a record's continuation rows.
 ///
 /// # Errors
 ///
-/// `Corrupt` for more than a record can have.
+/// `Corrupt` if `more` exceeds the limit for a record.
 pub fn keys_of_more(revision: Revision, more: u32) -> Result<Vec<Bytes>> {
     if more as usize >= RECORD_ROWS_MAX {
-        return Err(unreadable("number of rows of a record of the log"));
+        return Err(unreadable("row count of a log record"));
     }
     Ok((1..=more)
         .map(|row| keys::log_more_at(row, revision))
         .collect())
 }
 
-/// A record is larger than the log tells of one commit.
+/// The error for a record that exceeds the size limit of the log.
 #[derive(Clone, Copy, Debug)]
 pub struct TooLong {
     pub bytes: usize,
     pub bytes_max: usize,
 }
 
-/// What the rows of a record hold, none of them more than `row_bytes_max`: one, but for a record
-/// that is larger.
+/// Encodes a record as rows of at most `row_bytes_max` bytes each.
 ///
 /// # Errors
 ///
-/// For one that needs more than [`RECORD_ROWS_MAX`] rows.
+/// Fails if the record needs more than [`RECORD_ROWS_MAX`] rows.
 pub fn split(record: LogRecord, row_bytes_max: usize) -> Result<Vec<Bytes>, TooLong> {
     let bytes = record.encoded_len();
     if bytes <= row_bytes_max {
@@ -145,12 +147,12 @@ pub fn split(record: LogRecord, row_bytes_max: usize) -> Result<Vec<Bytes>, TooL
     Ok(rows.iter().map(records::encode).collect())
 }
 
-/// A record that is laid out in rows.
+/// The state of splitting a record into rows.
 struct Rows {
     rest: LogRecord,
     done: Vec<LogRecord>,
     bytes_max: usize,
-    /// What the last row still has room for.
+    /// The number of bytes that are still free in the last row.
     room: usize,
 }
 
@@ -161,7 +163,7 @@ impl Rows {
             about: std::mem::take(&mut record.about),
             ..LogRecord::default()
         };
-        // As long as any number of rows.
+        // Reserve space for the longest possible encoding of the row count.
         record.more_rows = u32::MAX;
         let mut rows = Self {
             rest,

@@ -1,4 +1,4 @@
-//! Changing attributes and custom metadata.
+//! The steps that change attributes and custom metadata.
 
 use bytes::Bytes;
 use nexus_kernel::{Error, Result};
@@ -12,9 +12,9 @@ use crate::resolve::ResolvedPath;
 use crate::tx::Tx;
 use crate::types::SetAttributes;
 
-/// Longest custom metadata key, in bytes.
+/// The maximum length of a custom metadata key in bytes.
 pub const KEY_BYTES_MAX: usize = 255;
-/// Longest custom metadata value, in bytes.
+/// The maximum length of a custom metadata value in bytes.
 pub const VALUE_BYTES_MAX: usize = 64 << 10;
 
 pub(super) async fn set_attributes(
@@ -87,23 +87,26 @@ pub async fn put_metadata(
 ) -> Result<()> {
     if key.is_empty() || key.contains('\0') {
         return Err(
-            Error::invalid("a metadata key is not empty and has no NUL").with("key", shown(key))
+            Error::invalid("a metadata key must not be empty or contain NUL")
+                .with("key", shown(key)),
         );
     }
     if key.starts_with(FACT_KEYS) && value.is_some() {
         return Err(Error::invalid(
-            "keys that begin with nexus. name what the zone itself knows of a file; choose another",
+            "metadata keys that begin with \"nexus.\" are reserved; choose another key",
         )
         .with("key", shown(key)));
     }
     if key.len() > KEY_BYTES_MAX {
-        return Err(Error::limit("a metadata key has at most 255 bytes").with("bytes", key.len()));
+        return Err(
+            Error::limit("a metadata key can have at most 255 bytes").with("bytes", key.len())
+        );
     }
     if let Some(value) = &value
         && value.len() > VALUE_BYTES_MAX
     {
         return Err(Error::limit(
-            "a metadata value has at most 64 KiB; put larger data into a file",
+            "a metadata value can have at most 64 KiB; put larger data into a file",
         )
         .with("bytes", value.len()));
     }
@@ -111,7 +114,8 @@ pub async fn put_metadata(
     tx.set_metadata(ino, key, value).await?;
     if adds && tx.metadata_keys(ino).await?.len() > KEYS_MAX {
         return Err(Error::limit(
-            "a file has at most 1000 metadata keys; remove some, or put more into one value",
+            "a file can have at most 1000 metadata keys; remove some, or combine several \
+             into one value",
         ));
     }
     Ok(())

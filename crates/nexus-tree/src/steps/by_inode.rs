@@ -1,6 +1,6 @@
-//! Changes of names and attributes by inode number, as a mount asks for them. The commit
-//! insists that the inode still is where it was found, so that who may change it is decided
-//! by the path it has then.
+//! The steps that change names and attributes by inode number, as a mount requests them. The commit
+//! is guarded by the inode's location, so authorization uses the path that the inode has at commit
+//! time.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -41,7 +41,7 @@ pub enum ByInode {
     Make {
         at: Child,
         new: NewInode,
-        /// What a new file holds.
+        /// The content of a new file.
         empty: Arc<Stored>,
     },
     Remove {
@@ -119,7 +119,7 @@ async fn make(tx: &mut Tx<'_>, at: &Child, new: &NewInode, empty: &Stored) -> Re
     match &new.kind {
         NewKind::File => drop(tx.note(ChangeKind::FileWrite, &place.path, ino, parent)),
         NewKind::Symlink(_) => drop(tx.note(ChangeKind::SymlinkCreate, &place.path, ino, parent)),
-        // Noted where it was made.
+        // `make_directory` has already logged the change.
         NewKind::Directory => {}
     }
     Ok(ino)
@@ -149,7 +149,7 @@ async fn check_presence(tx: &mut Tx<'_>, ino: u64, key: &str, must: KeyPresence)
     let there = tx.metadata(ino, key).await?.is_some();
     match must {
         KeyPresence::Absent if there => Err(Error::already_exists(
-            "the metadata key has a value already",
+            "the metadata key already has a value",
         )
         .with("key", path::shown(key))),
         KeyPresence::Present if !there => Err(no_such_key(key)),
@@ -161,7 +161,7 @@ pub fn no_such_key(key: &str) -> Error {
     Error::not_found("no such metadata key").with("key", path::shown(key))
 }
 
-/// Where a name in a directory leads, a link not followed.
+/// Resolves a name in a directory, without following a symbolic link.
 async fn child<'c>(tx: &mut Tx<'_>, at: &'c Child) -> Result<ResolvedPath<'c>> {
     path::check_name(&at.name)?;
     let asked = Asked::child(at.parent, &at.name);
@@ -182,7 +182,7 @@ async fn child<'c>(tx: &mut Tx<'_>, at: &'c Child) -> Result<ResolvedPath<'c>> {
     Ok(place(asked, path, chain, end))
 }
 
-/// The place of an inode: of one without a name that is still open, where it was.
+/// Resolves an inode to its path. An unlinked open inode resolves to its former path.
 async fn place_of(tx: &mut Tx<'_>, ino: u64) -> Result<ResolvedPath<'static>> {
     let (path, kind, chain) = located(tx, ino).await?;
     let dentry = DentryRecord { ino, kind };
@@ -200,7 +200,7 @@ fn place(asked: Asked<'_>, path: String, chain: Vec<u64>, end: End) -> ResolvedP
     }
 }
 
-/// The path of an inode, its kind, and the inodes on the path.
+/// Returns the path of an inode, its kind, and the inodes on the path.
 async fn located(tx: &mut Tx<'_>, ino: u64) -> Result<(String, u32, Vec<u64>)> {
     let view = tx.view();
     let found = tx.caller.place_in(&view, ino).await;
@@ -208,7 +208,7 @@ async fn located(tx: &mut Tx<'_>, ino: u64) -> Result<(String, u32, Vec<u64>)> {
         .as_ref()
         .is_err_and(|error| error.kind() == Kind::NotFound)
     {
-        // Perhaps it was on the move.
+        // A concurrent move may be in progress, so allow a retry.
         tx.tear();
     }
     let (path, chain) = found?;

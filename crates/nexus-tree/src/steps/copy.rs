@@ -1,4 +1,4 @@
-//! Copying files and trees; content is shared, not copied.
+//! The step that copies files and directory trees. A copy shares the stored content of its source.
 
 use nexus_kernel::{Error, Result};
 use nexus_service_api::Action;
@@ -17,9 +17,9 @@ use crate::tx::Tx;
 use crate::types::{FileKind, MoveOptions, Replace};
 use crate::view::Child;
 
-/// Names read at a time.
+/// The number of names to read at a time.
 const PAGE: usize = 1_000;
-/// Most guards and operations that copying one entry takes.
+/// The maximum number of guards and operations needed to copy one entry.
 const ROWS_PER_ENTRY: usize = 9;
 
 pub(super) async fn copy(
@@ -37,7 +37,9 @@ pub(super) async fn copy(
     let dentry = source.found()?;
     tx.permit_below(Action::Read, &source).await?;
     if options.replace == Replace::Exchange {
-        return Err(Error::invalid("exchange is for rename, not for copy"));
+        return Err(Error::invalid(
+            "the exchange option applies only to a rename, not to a copy",
+        ));
     }
     let directory = source.kind() == Some(FileKind::Directory);
     if directory && path::is_within(&target.path, &source.path) {
@@ -63,7 +65,7 @@ pub(super) async fn copy(
     copy_tree(tx, dentry, slot, from, to).await
 }
 
-/// Gives an existing file the content of another.
+/// Replaces the content of an existing file with that of another file.
 async fn copy_over(tx: &mut Tx<'_>, from: u64, to: u64, old: &str, new: &str) -> Result<u64> {
     let source = read(tx, from).await?;
     if source.is_dir() {
@@ -141,7 +143,8 @@ async fn add_children(
         tx.caller.check_goes_on()?;
         let (children, last) = tx.children(dir.dentry.ino, after.as_deref(), PAGE).await?;
         for Child { name, dentry } in children {
-            // A copy of a run fork would be open to everybody who can read the new place.
+            // Skip run forks, because a copy would be readable by everyone who can read the
+            // destination.
             if tx.tree().run_fork_at(dentry.ino).await?.is_none() {
                 work.push(Work {
                     dentry,

@@ -1,4 +1,4 @@
-//! Symbolic and hard links.
+//! The steps that create symbolic links and hard links.
 
 use bytes::Bytes;
 use nexus_kernel::{Error, Result};
@@ -13,7 +13,7 @@ use crate::resolve::{End, ResolvedPath, not_found};
 use crate::tx::Tx;
 use crate::types::FileKind;
 
-/// As many names as ext4 allows one file.
+/// The maximum number of hard links to one file, as on ext4.
 pub const LINKS_MAX: u32 = 65_000;
 
 pub(super) async fn symlink(tx: &mut Tx<'_>, target: &str, path: &str) -> Result<u64> {
@@ -26,7 +26,7 @@ pub(super) async fn symlink(tx: &mut Tx<'_>, target: &str, path: &str) -> Result
     Ok(ino)
 }
 
-/// Makes a link under a name that must be free.
+/// Creates a symbolic link. The name must be unused.
 pub(super) async fn make_symlink(
     tx: &mut Tx<'_>,
     target: &str,
@@ -49,11 +49,14 @@ fn etag_of(tx: &Tx<'_>, target: &str) -> Bytes {
 
 pub(super) fn check_target(target: &str) -> Result<()> {
     if target.is_empty() || target.contains('\0') {
-        return Err(Error::invalid("a link's target is a path without NUL"));
+        return Err(Error::invalid(
+            "the target of a symbolic link must not be empty or contain NUL",
+        ));
     }
     if target.len() > PATH_BYTES_MAX {
         return Err(
-            Error::limit("a link's target has at most 4096 bytes").with("bytes", target.len())
+            Error::limit("the target of a symbolic link can have at most 4096 bytes")
+                .with("bytes", target.len()),
         );
     }
     Ok(())
@@ -81,11 +84,11 @@ pub(super) async fn hard_link_of(
     let now = tx.now.0;
     let record = tx.inode_mut(dentry.ino).await?;
     if record.links == 0 {
-        // Only a handle holds it: a file that is gone does not come back.
+        // The file is unlinked and only an open handle keeps it, so it cannot get a new name.
         return Err(not_found(&source.path));
     }
     if record.links >= LINKS_MAX {
-        return Err(Error::limit("a file has at most 65000 names")
+        return Err(Error::limit("a file can have at most 65000 hard links")
             .with("names_max", LINKS_MAX)
             .with("path", source.path));
     }

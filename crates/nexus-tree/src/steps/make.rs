@@ -1,4 +1,4 @@
-//! Making directories.
+//! The step that creates directories.
 
 use nexus_kernel::Result;
 use nexus_service_api::Action;
@@ -39,7 +39,7 @@ pub(super) async fn mkdir(tx: &mut Tx<'_>, path: &str, options: &MkdirOptions) -
     }
 }
 
-/// Makes one directory under a name that must be free.
+/// Creates one directory and logs the change. The name must be unused.
 pub(crate) async fn make_directory(
     tx: &mut Tx<'_>,
     parent: u64,
@@ -52,7 +52,7 @@ pub(crate) async fn make_directory(
     Ok(ino)
 }
 
-/// As [`make_directory`]; what the log is told is up to the caller.
+/// Works like [`make_directory`], but leaves logging the change to the caller.
 pub(super) async fn create_directory(
     tx: &mut Tx<'_>,
     parent: u64,

@@ -1,4 +1,5 @@
-//! What all steps need: where a name can be made, a new inode for it, and a note in the log.
+//! Helpers that all steps share: checking permissions, finding the parent of a new name, creating
+//! an inode, and logging a change.
 
 use nexus_kernel::{Result, Timestamp};
 use nexus_service_api::Action;
@@ -13,7 +14,7 @@ use crate::resolve::{End, ResolvedPath, resolve};
 use crate::tx::Tx;
 use crate::types::FileKind;
 
-/// A place whose parent exists, where a name can be made.
+/// An existing parent directory and a name to create in it.
 pub struct Slot {
     pub parent: u64,
     pub name: String,
@@ -25,12 +26,12 @@ impl Tx<'_> {
         resolve(self, path, follow).await
     }
 
-    /// Asks the authorizer about a place.
+    /// Checks that the caller may perform `action` on a resolved path.
     pub async fn permit(&self, action: Action, place: &ResolvedPath<'_>) -> Result<()> {
         self.caller.permit_at(action, place).await
     }
 
-    /// And about all below it, if it is a directory.
+    /// Checks `action` on everything below a resolved path, if it is a directory.
     pub async fn permit_below(&self, action: Action, place: &ResolvedPath<'_>) -> Result<()> {
         if place.kind() != Some(FileKind::Directory) {
             return Ok(());
@@ -40,8 +41,8 @@ impl Tx<'_> {
             .await
     }
 
-    /// The directory and name that a missing place would have, making the directories
-    /// before it if `parents` is set.
+    /// Returns the parent directory and name for a path that does not exist yet. If `parents` is
+    /// set, it creates missing ancestors.
     pub async fn slot(&mut self, place: &ResolvedPath<'_>, parents: bool) -> Result<Slot> {
         let End::Missing(missing) = place.end else {
             return Err(place.obstacle());
@@ -50,8 +51,10 @@ impl Tx<'_> {
         let depth = path::names(&place.path).count() - missing;
         if missing > 1 && !parents {
             let (directory, _) = path::split(&place.path).expect("a missing place has a name");
-            return Err(not_found(directory)
-                .with("hint", "create the parent directory, or ask for parents"));
+            return Err(not_found(directory).with(
+                "hint",
+                "create the parent directory first, or use the parents option",
+            ));
         }
         let mut names = path::names(&place.path).skip(depth);
         let mut so_far = format!(
@@ -75,20 +78,20 @@ impl Tx<'_> {
         Ok(Slot { parent, name })
     }
 
-    /// The directory and name of a place that exists; none for the root.
+    /// Returns the parent directory and name of an existing path, or `None` for the root.
     pub fn name_of<'s>(place: &'s ResolvedPath<'_>) -> Option<(u64, &'s str)> {
         let (_, name) = path::split(&place.path)?;
         let parent = place.chain.len().checked_sub(2)?;
         Some((place.chain[parent], name))
     }
 
-    /// A number for an inode that is made in a directory.
+    /// Allocates a number for a new inode in the directory `parent`.
     pub async fn new_ino(&self, parent: u64) -> Result<u64> {
         let fresh = self.tree().inos.next(&*self.tree().metastore).await?;
         Ok(in_part(part_of(parent), fresh))
     }
 
-    /// A record for a new inode of this caller.
+    /// Returns the record for a new inode that this caller owns.
     pub fn blank(&self, kind: FileKind, mode: u32, parent: u64, name: &str) -> InodeRecord {
         InodeRecord {
             kind: kind_code(kind),
@@ -104,7 +107,8 @@ impl Tx<'_> {
         }
     }
 
-    /// Makes an inode from a [`blank`](Self::blank) record, and gives it the name that the record has.
+    /// Creates an inode from a [`blank`](Self::blank) record, and links it under the name in the
+    /// record.
     pub async fn create_named(&mut self, ino: u64, record: InodeRecord) -> Result<u64> {
         let (parent, name, kind) = (record.parent, record.name.clone(), record.kind);
         self.create_inode(ino, record);
@@ -113,7 +117,8 @@ impl Tx<'_> {
         Ok(ino)
     }
 
-    /// The real path and the inode of a directory that the caller may write. The commit requires that it is still there.
+    /// Returns the resolved path and the inode of a directory that the caller may write to. The
+    /// commit requires that the directory still exists.
     pub async fn writable_directory(&mut self, path: &str) -> Result<(String, u64)> {
         self.depends_on_path();
         let place = self.resolve(path, true).await?;
@@ -126,7 +131,7 @@ impl Tx<'_> {
         Ok((place.path.into_owned(), directory))
     }
 
-    /// Notes a change of an inode for the operation log.
+    /// Records a change of an inode for the operation log.
     pub fn note(
         &mut self,
         kind: ChangeKind,
@@ -151,7 +156,7 @@ impl Tx<'_> {
     }
 }
 
-/// Stamps an inode whose content changed.
+/// Updates the version, times and author of an inode whose content changed.
 pub(crate) fn touch_content(record: &mut InodeRecord, now: Timestamp, author: String) {
     record.begin_version(record.version + 1);
     record.modified = now.0;
@@ -159,7 +164,7 @@ pub(crate) fn touch_content(record: &mut InodeRecord, now: Timestamp, author: St
     set_author(record, author);
 }
 
-/// Says who made the newest version; nothing stands for the owner.
+/// Sets the author of the newest version. The owner is stored as an empty string.
 pub fn set_author(record: &mut InodeRecord, author: String) {
     record.author = if author == record.owner {
         String::new()

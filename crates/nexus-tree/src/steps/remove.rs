@@ -1,4 +1,4 @@
-//! Removing names, and what they named.
+//! The step that removes files, links and directories.
 
 use nexus_kernel::{Error, Result};
 use nexus_service_api::Action;
@@ -13,7 +13,7 @@ use crate::tx::Tx;
 use crate::types::{FileKind, Precondition, RemoveOptions};
 use crate::view::Child;
 
-/// Names of a directory of a fork read at a time, to see whether there are any.
+/// The number of names to read at a time when checking whether a fork's directory is empty.
 const FORKED_PAGE: usize = 256;
 
 pub(super) async fn remove(
@@ -36,7 +36,7 @@ pub(super) async fn remove_place(
     let dentry = place.found()?;
     let Some((parent, name)) = Tx::name_of(place) else {
         return Err(Error::invalid(
-            "the root cannot be removed; remove what is in it",
+            "the root directory cannot be removed; remove its contents instead",
         ));
     };
     tx.name(parent, name).await?;
@@ -56,17 +56,17 @@ pub(super) async fn remove_place(
     remove_empty(tx, parent, name, dentry.ino, &place.path).await
 }
 
-/// Loads the inode, and checks its content where the caller named one.
+/// Loads the inode, and checks its etag if the caller supplied one.
 async fn check_etag(tx: &mut Tx<'_>, ino: u64, options: &RemoveOptions, path: &str) -> Result<()> {
     match (options.if_match, tx.inode(ino).await?) {
         (Some(etag), Some(record)) => check_present(&Precondition::Etag(etag), record, path),
-        // If the inode is gone already, what removes it finds that out.
+        // If the inode is already gone, the removal itself detects that.
         _ => Ok(()),
     }
 }
 
-/// Takes a whole tree out of the namespace in one step; a background task clears it away
-/// afterwards (see `purge`).
+/// Removes a whole tree from the namespace in one step. A background task purges its rows later
+/// (see `purge`).
 pub(super) async fn detach(
     tx: &mut Tx<'_>,
     parent: u64,
@@ -94,14 +94,15 @@ pub(super) async fn remove_empty(
     }
     tx.set_name(parent, name, None).await?;
     if part_of(parent) != part_of(dir) {
-        // The last way into a fork may have gone, which then needs its origin no more.
+        // This may have been the last name that pointed into a fork, whose origin can then be
+        // unpinned.
         tx.detach(dir);
     }
     clear_metadata(tx, dir).await?;
     tx.remove_inode(dir).await
 }
 
-/// As [`is_empty`], and insists on it: nothing comes into it before the commit.
+/// Works like [`is_empty`], and adds guards so that the commit fails if an entry is added first.
 #[nexus_macros::declare_send]
 pub async fn stays_empty(tx: &mut Tx<'_>, dir: u64) -> Result<bool> {
     if is_forked(dir) {
@@ -115,7 +116,7 @@ pub async fn stays_empty(tx: &mut Tx<'_>, dir: u64) -> Result<bool> {
     Ok(empty)
 }
 
-/// Whether a directory has no entries, as this transaction leaves it.
+/// Returns whether a directory is empty, including the effects of this transaction.
 #[nexus_macros::declare_send]
 pub async fn is_empty(tx: &Tx<'_>, dir: u64) -> Result<bool> {
     let (gone, made): (Vec<_>, Vec<_>) = tx.pending_names(dir).partition(|(_, exists)| !exists);
@@ -123,7 +124,7 @@ pub async fn is_empty(tx: &Tx<'_>, dir: u64) -> Result<bool> {
         return Ok(false);
     }
     let view = tx.view();
-    // What has gone from a fork is passed over, and there may be much of it.
+    // A listing skips whiteouts, and a fork's directory can have many.
     let more = if is_forked(dir) { FORKED_PAGE } else { 1 };
     let mut after: Option<String> = None;
     loop {
@@ -142,7 +143,7 @@ pub async fn is_empty(tx: &Tx<'_>, dir: u64) -> Result<bool> {
     }
 }
 
-/// Removes one name of a file or symbolic link, and the inode with its last name.
+/// Removes one name of a file or symbolic link. Removing the last name also removes the inode.
 #[nexus_macros::declare_send]
 pub async fn unlink(tx: &mut Tx<'_>, parent: u64, name: &str, dentry: DentryRecord) -> Result<()> {
     debug_assert_ne!(kind_of(dentry.kind).ok(), Some(FileKind::Directory));
@@ -155,7 +156,7 @@ pub async fn unlink(tx: &mut Tx<'_>, parent: u64, name: &str, dentry: DentryReco
         return drop_name(tx, dentry.ino, parent, name).await;
     }
     if !tx.begin_removal(dentry.ino) {
-        // The last close removes it; see `handles`.
+        // The inode is open, so closing its last handle removes it; see `handles`.
         tx.leave_orphan(dentry.ino).await?;
         return Ok(());
     }
@@ -163,14 +164,14 @@ pub async fn unlink(tx: &mut Tx<'_>, parent: u64, name: &str, dentry: DentryReco
     tx.remove_inode(dentry.ino).await
 }
 
-/// Keeps an inode's record of its names true when one of several goes.
+/// Updates an inode's record of its names after one of several names is removed.
 pub(super) async fn drop_name(tx: &mut Tx<'_>, ino: u64, parent: u64, name: &str) -> Result<()> {
     let record = tx.inode_mut(ino).await?;
     if record.parent != parent || record.name != name {
         tx.set_other_name(ino, parent, name, false);
         return Ok(());
     }
-    // If it is gone already, so is the inode as it was read here, and the commit will fail.
+    // If there is no other name, the inode has changed since it was read, and the commit will fail.
     if let Some((parent, name)) = tx.other_name(ino).await? {
         tx.set_other_name(ino, parent, &name, false);
         let record = tx.inode_mut(ino).await?;
@@ -179,7 +180,7 @@ pub(super) async fn drop_name(tx: &mut Tx<'_>, ino: u64, parent: u64, name: &str
     Ok(())
 }
 
-/// Ends all custom metadata of an inode that goes.
+/// Removes all custom metadata of an inode that is being removed.
 #[nexus_macros::declare_send]
 pub async fn clear_metadata(tx: &mut Tx<'_>, ino: u64) -> Result<()> {
     for key in tx.metadata_keys(ino).await?.clone() {

@@ -1,4 +1,4 @@
-//! Moving names, by the rules of POSIX `rename` and Linux `renameat2`.
+//! The step that renames files and directories, following POSIX `rename` and Linux `renameat2`.
 
 use nexus_kernel::{Error, Result};
 use nexus_service_api::Action;
@@ -62,7 +62,7 @@ pub(super) async fn rename_place(
     match taken {
         Some(other) if options.replace == Replace::Refuse => return Err(exists(&other.path)),
         Some(other) if other.dentry.ino == moved.dentry.ino => {
-            // Two names of one file: POSIX leaves both.
+            // Both names refer to the same file, so POSIX requires that both remain.
             tx.inode(moved.dentry.ino).await?;
         }
         Some(other) if options.replace == Replace::Exchange => {
@@ -98,7 +98,7 @@ fn named(place: &ResolvedPath<'_>) -> Result<Named> {
     })
 }
 
-/// A directory cannot become its own descendant.
+/// Rejects moving a directory into itself or one of its descendants.
 fn check_not_within(moved: &Named, target: &ResolvedPath<'_>) -> Result<()> {
     let above = match target.end {
         End::Found(_) => &target.chain[..target.chain.len() - 1],
@@ -148,7 +148,7 @@ async fn exchange(tx: &mut Tx<'_>, one: &Named, other: &Named) -> Result<()> {
     Ok(())
 }
 
-/// Moves a name to one that is free.
+/// Moves an entry to an unused name.
 async fn put(tx: &mut Tx<'_>, moved: &Named, parent: u64, name: &str, path: &str) -> Result<()> {
     tx.set_name(moved.parent, &moved.name, None).await?;
     tx.set_name(parent, name, Some(moved.dentry)).await?;

@@ -1,4 +1,4 @@
-//! Warnings of the steps that can make files readable by more people.
+//! Warnings for steps that can make files readable by more people.
 
 use nexus_service_api::Target;
 
@@ -8,18 +8,19 @@ use crate::types::FileKind;
 
 #[nexus_macros::declare_send]
 impl Tx<'_> {
-    /// For a copy or a fork, which has the roles of its new place.
+    /// Adds the warnings for a copy or a fork, which takes the roles of its new location.
     pub async fn warn_of_copy(&mut self, from: &ResolvedPath<'_>, to: &ResolvedPath<'_>) {
         self.warn(from, &to.path, &to.chain).await;
     }
 
-    /// For a move or a hard link: the inode keeps the roles that were given on it.
+    /// Adds the warnings for a move or a hard link, where the inode keeps the roles that were
+    /// granted on it.
     pub(super) async fn warn_of_new_name(
         &mut self,
         from: &ResolvedPath<'_>,
         to: &ResolvedPath<'_>,
     ) {
-        // A mount asks by inode, and cannot show a warning.
+        // Requests by inode come from a mount, which cannot display a warning.
         if to.asked.is_some() {
             return;
         }

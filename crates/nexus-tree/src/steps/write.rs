@@ -1,4 +1,4 @@
-//! Writing a whole content.
+//! The step that writes the whole content of a file.
 
 use nexus_kernel::{Error, Result};
 use nexus_service_api::Action;
@@ -36,8 +36,8 @@ pub(super) async fn write(
             let Some((parent, name)) = Tx::name_of(&place) else {
                 return Err(is_a_directory("/"));
             };
-            // The name is read again to insist on it: replaced by another file meanwhile, the
-            // write must not land in the one that went.
+            // Read the name again to guard it. If another file has replaced this one, the write
+            // must not go to the removed file.
             tx.name(parent, name).await?;
             overwrite(tx, dentry.ino, &place.path, content, options).await?;
             (dentry.ino, parent)
@@ -83,7 +83,7 @@ async fn overwrite(
     Ok(())
 }
 
-/// Gives a record its next version.
+/// Sets new content on a record and increments its version.
 #[nexus_macros::declare_send]
 pub async fn replace_content(
     tx: &mut Tx<'_>,
@@ -95,7 +95,7 @@ pub async fn replace_content(
     Ok(())
 }
 
-/// Makes a file with this content under a name that must be free.
+/// Creates a file with this content. The name must be unused.
 pub(crate) async fn create(
     tx: &mut Tx<'_>,
     parent: u64,
@@ -115,7 +115,7 @@ fn check_absent(precondition: &Precondition, path: &str) -> Result<()> {
         Precondition::None | Precondition::Absent => Ok(()),
         Precondition::Exists => Err(stale("the file does not exist", path)),
         Precondition::Etag(etag) => Err(stale(
-            "the file does not exist any more; read again before writing",
+            "the file does not exist any more; check its current state before writing",
             path,
         )
         .with("expected_etag", etag)),

@@ -1,4 +1,5 @@
-//! Shows the authorizer a commit's changes before it is sent, whichever operation made them.
+//! Passes a commit's changes to the authorizer before the commit is sent, whichever operation made
+//! them.
 
 use nexus_kernel::Result;
 use nexus_service_api::{Effect, PendingChange};
@@ -25,7 +26,8 @@ impl Tx<'_> {
         authorizer.admit(&self.caller.context, &guarded).await
     }
 
-    /// Other programs change a mounted store directly, so no rule about its names could hold.
+    /// Returns whether a change is in an attached store. Other programs change such a store
+    /// directly, so rules about its names cannot be enforced.
     fn is_in_store(&self, change: &ChangeRecord) -> bool {
         let record = self.loaded_inode(change.ino);
         record.is_some_and(|record| record.external.is_some())

@@ -1,4 +1,4 @@
-//! What a transaction read and wrote, as guards and operations of the metastore.
+//! Converts a transaction's reads and writes into metastore guards and operations.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use crate::records::{self, Ended, InodeRecord, LogRecord, place};
 use crate::tree::newest_format;
 
 impl Tx<'_> {
-    /// The transaction, without operations if there is nothing to change.
+    /// Builds the metastore transaction. It has no operations if nothing changes.
     pub(super) fn assemble(&mut self, durability: Durability) -> Result<Txn> {
         let mut txn = Txn {
             durability,
@@ -56,7 +56,7 @@ impl Tx<'_> {
         Ok(txn)
     }
 
-    /// Whether something is removed that leaves a row behind.
+    /// Returns whether the transaction removes something from a fork, which writes a whiteout.
     fn leaves_whiteouts(&self) -> bool {
         let inodes = self
             .inodes
@@ -155,7 +155,7 @@ impl Tx<'_> {
         for dir in &self.timed {
             let key = keys::directory_time(*dir);
             txn.ops.push(match is_forked(*dir) {
-                // Without a row, it would be that of the fork.
+                // Without a row, the time would default to the fork's creation time.
                 true => Op::Put(key, Bytes::copy_from_slice(&0_i64.to_be_bytes())),
                 false => Op::Delete(key),
             });
@@ -166,13 +166,15 @@ impl Tx<'_> {
         }
     }
 
-    /// Insists on a directory in which names are changed, where its own row does not do that.
+    /// Returns a guard that a directory whose names change still exists, unless its own row is
+    /// already guarded.
     fn directory_guard(&self, dir: u64) -> Option<Guard> {
         let key = keys::inode(dir);
         match self.inodes.get(&dir) {
             None => Some(Guard::Present(key)),
             Some(slot) if slot.base.is_some() || slot.now.is_some() => None,
-            // It has just gone. In a fork a whiteout is left of it.
+            // The directory has just been removed. In a fork it has a whiteout, so require absence
+            // to make the commit fail.
             Some(_) if is_forked(dir) => Some(Guard::Absent(key)),
             Some(_) => Some(Guard::Present(key)),
         }
@@ -216,8 +218,8 @@ impl Tx<'_> {
         }
     }
 
-    /// Counts each content that this transaction leaves in a file once, and adds the
-    /// manifests of those that have none yet.
+    /// Adds one reference for each content that this transaction leaves in a file, and writes the
+    /// manifests that do not exist yet.
     fn assemble_contents(&self, txn: &mut Txn) -> Result<()> {
         let mut counts: BTreeMap<Bytes, i64> = BTreeMap::new();
         let mut manifests: BTreeSet<&Bytes> = BTreeSet::new();
@@ -269,7 +271,8 @@ impl Tx<'_> {
     }
 }
 
-/// What takes a row away; in a fork a whiteout, for what the origin has does not come back.
+/// Returns the operation that removes a row. In a fork it writes a whiteout, so that the origin's
+/// entry does not reappear.
 fn removed(ino: u64, key: Bytes) -> Op {
     match is_forked(ino) {
         true => Op::Put(key, WHITEOUT),

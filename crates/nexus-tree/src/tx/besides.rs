@@ -1,21 +1,21 @@
-//! What a feature adds to a transaction, besides inodes and names.
+//! Methods with which a feature adds its own guards, operations and options to a transaction.
 
 use nexus_kernel::{Guard, Op};
 
 use super::Tx;
 
 impl Tx<'_> {
-    /// What a caller is told when it is more than one commit holds.
+    /// Sets the error message for a transaction that exceeds the size of one commit.
     pub fn explain_too_large(&mut self, message: &'static str) {
         self.too_large = message;
     }
 
-    /// Insists on something besides the rows that were read.
+    /// Adds a guard to those for the rows that were read.
     pub fn insist(&mut self, guard: Guard) {
         self.guards.push(guard);
     }
 
-    /// Lets it be committed although what the request stands on does not hold.
+    /// Allows the commit even if the request's leases are no longer held.
     pub fn is_unconditional(&mut self) {
         self.unconditional = true;
     }
@@ -24,7 +24,7 @@ impl Tx<'_> {
         self.ops.push(op);
     }
 
-    /// Lets it be committed on a full disk, because it makes room or takes rights away.
+    /// Allows the commit on a full disk, because it frees space or revokes rights.
     pub fn makes_room(&mut self) {
         self.makes_room = true;
     }

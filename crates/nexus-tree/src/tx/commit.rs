@@ -1,4 +1,5 @@
-//! Sending a transaction, and what follows from its answer.
+//! Sends a transaction to the metastore, and updates the caches and the quota according to the
+//! result.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,11 +21,12 @@ use crate::view::View;
 
 #[nexus_macros::declare_send]
 impl Tx<'_> {
-    /// Commits, if the leases hold that the request stands on; `None` after a lost race.
+    /// Commits the transaction, provided that the request's leases are still held. Returns `None`
+    /// after a conflict, in which case the caller should retry.
     ///
     /// # Cancel safety
     ///
-    /// Dropped, the commit goes on in the background.
+    /// If the future is dropped after the commit was sent, the commit continues in the background.
     pub async fn commit(mut self, durability: Durability) -> Result<Option<Committed>> {
         if !self.unconditional {
             self.check_conditions().await?;
@@ -43,7 +45,8 @@ impl Tx<'_> {
         let tree = Arc::clone(&self.caller.tree);
         if txn.ops.is_empty() {
             let revision = match durability {
-                // What it found done may not be durable yet.
+                // There is nothing to write, but the state that the transaction found may not be
+                // durable yet.
                 Durability::Sync => tree.metastore.sync().await?,
                 Durability::Relaxed => tree.revision().await?,
             };
@@ -66,7 +69,7 @@ impl Tx<'_> {
             }
             Commit::Conflict { guard } => {
                 tree.counters.retries.fetch_add(1, Ordering::Relaxed);
-                tracing::debug!(guard = ?guards.get(guard), "lost a race, trying again");
+                tracing::debug!(guard = ?guards.get(guard), "the commit conflicted with another commit; retrying");
                 refresh_topology(&view).await?;
                 Ok(None)
             }
@@ -82,14 +85,14 @@ impl Tx<'_> {
         for slot in self.inodes.values().filter(|slot| slot.is_changed()) {
             let before = slot.base.as_ref().map(|(record, _)| record);
             let change = Load::of(slot.now.as_ref()) - Load::of(before);
-            // What a mounted store has is read in before it is removed or replaced.
+            // Content in an attached store is imported before it is removed or replaced.
             if before.is_some_and(|record| record.place == place::EXTERNAL) {
                 fetched = fetched + change;
             }
             shown = shown + change;
             stored = stored + change + Load::of(slot.shown());
         }
-        // In a fork a removal writes rows, and must pass all the same.
+        // In a fork a removal writes rows, but it must succeed even if the quota is full.
         let removes = shown.is_fewer_files() || self.detaches || !self.orphans.is_empty();
         meter
             .reserve(stored, if removes { shown } else { stored - fetched })
@@ -111,12 +114,12 @@ impl Tx<'_> {
         Ok(())
     }
 
-    /// That one commit cannot hold it, and how to go on.
+    /// Returns the error for a transaction that exceeds the size of one commit.
     pub(super) fn too_large(&self) -> Error {
         Error::limit(self.too_large)
     }
 
-    /// Insists on what the request stands on.
+    /// Checks the leases that the request is fenced by, and adds guards for them.
     pub async fn check_conditions(&mut self) -> Result<()> {
         let caller = self.caller;
         let conditions = { &caller.tree.hooks }
@@ -126,8 +129,8 @@ impl Tx<'_> {
         Ok(())
     }
 
-    /// Whether an inode that was there before, or once, may come to lie elsewhere. An undo makes inodes
-    /// under their old numbers.
+    /// Returns whether the commit may change the location of a current or former inode. An undo
+    /// recreates inodes under their old numbers.
     fn moves(&self) -> bool {
         let mut named = self.dentries.values().filter(|slot| slot.is_changed());
         let mut parents = self
@@ -159,8 +162,8 @@ impl Tx<'_> {
     }
 }
 
-/// Takes note that directories have moved. The caches know it already: what a commit on its
-/// way moves is not in them.
+/// Reloads the topology revision after directories have moved. The caches need no update, because
+/// the entries that an in-flight commit moves are already evicted.
 async fn refresh_topology(view: &View<'_>) -> Result<()> {
     let found = view.get(keys::TOPOLOGY).await?;
     let found = found.ok_or_else(|| unreadable("topology"))?;
@@ -169,12 +172,12 @@ async fn refresh_topology(view: &View<'_>) -> Result<()> {
     Ok(())
 }
 
-/// A transaction on its way. Dropped before the answer, it goes on in the background: the
-/// store may apply it all the same, and then the caches must hear of it.
+/// A transaction that has been sent. If it is dropped before the result arrives, it continues in
+/// the background, because the store may still apply it and the caches must then be updated.
 struct Sent {
     tree: Arc<Tree>,
     commit: BoxFuture<'static, Result<Commit>>,
-    /// What is to be done with the answer, until it has been.
+    /// The work to do when the result arrives. It is `None` once that work is done.
     todo: Option<(Effect, Changing)>,
 }
 
@@ -202,7 +205,7 @@ impl Drop for Sent {
         let Some((mut effect, changing)) = self.todo.take() else {
             return;
         };
-        // Without a runtime the process is about to end, and the caches with it.
+        // Without a runtime the process is about to exit, so the caches no longer matter.
         let Ok(runtime) = Handle::try_current() else {
             return;
         };
@@ -212,7 +215,7 @@ impl Drop for Sent {
     }
 }
 
-/// What a transaction does besides changing the store.
+/// The in-memory effects of a transaction.
 struct Effect {
     inodes: BTreeMap<u64, Slot<InodeRecord>>,
     dentries: BTreeMap<(u64, String), Slot<DentryRecord>>,
@@ -221,17 +224,17 @@ struct Effect {
     moves_directory: bool,
     detaches: bool,
     room: Option<Reservation>,
-    /// Holds the collector off until the outcome is known.
+    /// Protects content from the collector until the outcome is known.
     pinned: Vec<Arc<Pinned>>,
-    /// Inodes that lose their last name and were open when this was decided.
+    /// Inodes that lose their last name and were open when the step was applied.
     orphans: Vec<u64>,
     erased: BTreeSet<u64>,
-    /// Keep those that are removed from being opened until there is an answer.
+    /// Guards that prevent removed inodes from being opened until the result arrives.
     _removals: Vec<Removal>,
 }
 
 impl Effect {
-    /// Drops from the cache what is about to change.
+    /// Evicts the entries that are about to change from the cache.
     fn begin(&self, cache: &MetaCache) -> Changing {
         let mut changing = Changing::default();
         for (parent, name) in changed(&self.dentries) {
@@ -258,8 +261,8 @@ impl Effect {
                 room.for_each(Reservation::applied);
                 self.applied(tree, *revision);
             }
-            // It may be applied at any time from now on. What it changes stays out of the
-            // cache, and what it refers to is not collected, until a restart.
+            // The commit may still be applied at any time. Until a restart, its entries stay out of
+            // the cache and its contents are not collected.
             Err(error) if error.outcome() == Outcome::Unknown => {
                 room.for_each(Reservation::in_doubt);
                 std::mem::forget(std::mem::take(&mut self.pinned));
@@ -281,7 +284,8 @@ impl Effect {
             tree.cache.changed_dentry(revision, *parent, name, now);
         }
         for ino in self.changed_inodes() {
-            // What a fork shows is worked out again, with the revision of the fork.
+            // An erased inode is not cached. If it is inherited, the next read recomputes it with
+            // the fork's revision.
             let now = self.inodes[ino]
                 .now
                 .clone()
@@ -305,7 +309,7 @@ fn changed<K, T: Clone + PartialEq>(slots: &BTreeMap<K, Slot<T>>) -> impl Iterat
     changed.map(|(key, _)| key)
 }
 
-/// What a commit left behind.
+/// The result of a successful commit.
 pub struct Committed {
     pub revision: Revision,
     inodes: BTreeMap<u64, (InodeRecord, Revision)>,
@@ -324,7 +328,7 @@ impl Committed {
         }
     }
 
-    /// An inode as the commit left it, with the revision that wrote it.
+    /// Returns an inode's state after the commit, with the revision that wrote it.
     pub fn inode(&self, ino: u64) -> Option<&(InodeRecord, Revision)> {
         self.inodes.get(&ino)
     }

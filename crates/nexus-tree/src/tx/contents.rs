@@ -1,4 +1,4 @@
-//! Giving a file a content that is stored.
+//! Assigns stored content to a file in a transaction.
 
 use bytes::Bytes;
 use nexus_kernel::{Guard, Result};
@@ -11,11 +11,11 @@ use crate::records::{InodeRecord, place};
 
 #[nexus_macros::declare_send]
 impl Tx<'_> {
-    /// Makes `stored` the content of a record; the commit counts the reference.
+    /// Sets `stored` as the content of a record. The commit increments its reference count.
     ///
     /// # Errors
     ///
-    /// `NotFound` for a content of the past that has been collected meanwhile.
+    /// `NotFound` if the content is from a past state and has since been collected.
     pub async fn place_content(&mut self, stored: &Stored, record: &mut InodeRecord) -> Result<()> {
         if let Some(count) = &stored.counted {
             if self.view().get(count).await?.is_none() {

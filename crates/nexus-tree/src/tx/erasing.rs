@@ -1,4 +1,4 @@
-//! Taking the content out of the state that an inode has now, without keeping it in history.
+//! Erases the content of an inode's current state without keeping it in the history.
 
 use std::collections::BTreeSet;
 
@@ -11,16 +11,17 @@ use crate::records::InodeRecord;
 
 #[derive(Default)]
 pub(super) struct Erased {
-    /// No state of these keeps its content.
+    /// The inodes whose content is erased from every state.
     pub inodes: BTreeSet<u64>,
-    /// What that takes off the quota.
+    /// The usage that the erasure removes from the quota.
     pub load: Load,
 }
 
 #[nexus_macros::declare_send]
 impl Tx<'_> {
-    /// Empties an inode as if it had been empty since its last change, and answers that state if it has a row. Whoever
-    /// calls this does the same to its history, and lowers the counts of the contents.
+    /// Empties an inode as if it had been empty since its last change. Returns the previous state
+    /// if it has a row. The caller must also erase the inode's history and decrement the reference
+    /// counts of the contents.
     pub async fn erase(&mut self, ino: u64) -> Result<Option<(InodeRecord, Revision)>> {
         let algorithm = self.tree().content.algorithm();
         self.load_inode(ino).await?;
@@ -37,7 +38,8 @@ impl Tx<'_> {
             return Ok(Some((before, *since)));
         }
         if !slot.is_changed() {
-            // A fork shows the origin's history and needs no row, but a follower's cache goes by the keys of a commit.
+            // A fork inherits the origin's history and needs no row, but a follower invalidates its
+            // cache by the row keys in a commit.
             self.guards.push(Guard::Absent(keys::inode(ino)));
             self.ops.push(Op::Delete(keys::inode(ino)));
         }

@@ -1,4 +1,4 @@
-//! What a transaction changes in directories that another store has, too.
+//! Applies a transaction's changes to the attached stores that back the affected directories.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,8 @@ use crate::records::{DentryRecord, ManifestPage};
 type Holding = Option<Box<dyn Held>>;
 
 impl Tx<'_> {
-    /// Does in mounted stores what this is about to commit; `None` if it has to begin anew.
+    /// Applies the pending changes to the attached stores. Returns `None` if the transaction must
+    /// restart.
     pub(super) async fn carry_out(&mut self) -> Result<Option<Holding>> {
         let Some(external) = self.tree().external() else {
             return Ok(Some(None));
@@ -39,7 +40,7 @@ impl Tx<'_> {
                 changes.insert((*parent, name.clone()), (before, now));
             }
         }
-        // A new content under an old name.
+        // Add the existing names whose content changed.
         for (ino, slot) in &self.inodes {
             let (Some((before, _)), Some(now)) = (&slot.base, &slot.now) else {
                 continue;

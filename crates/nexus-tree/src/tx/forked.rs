@@ -1,5 +1,5 @@
-//! What a transaction has to know of forks: what is there without a row, and what has to be
-//! written with the first change of it.
+//! Copy-on-write handling of forks in a transaction: tracking inherited entries, and writing the
+//! rows that their first change requires.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,20 +15,20 @@ use crate::types::FileKind;
 
 #[derive(Default)]
 pub(super) struct Forked {
-    /// The names beyond the first of files that a fork shows with several.
+    /// The additional names of inherited files that have hard links.
     pub names: BTreeMap<u64, Vec<(u64, String)>>,
-    /// What a fork shows of the metadata of inodes; none of one that has rows of its own for it.
+    /// The inherited metadata of inodes. It is `None` for an inode that has its own metadata rows.
     metadata: BTreeMap<u64, Option<BTreeMap<String, Bytes>>>,
-    /// Of the forks into which names of this transaction lead.
+    /// The pins of the forks that this transaction's names point into.
     pins: BTreeSet<Bytes>,
-    /// Files that may outlive what their fork is made from, so they get rows of their own for all
-    /// that it shows of them.
+    /// Files that may outlive their fork's base revision, and so get their own rows for everything
+    /// that they inherit.
     leaving: BTreeSet<u64>,
 }
 
 #[nexus_macros::declare_send]
 impl Tx<'_> {
-    /// An inode as it was read, and whether it has a row.
+    /// Creates the slot for an inode that was read, noting whether it has a row.
     pub(super) async fn inode_slot(
         &mut self,
         ino: u64,
@@ -64,7 +64,8 @@ impl Tx<'_> {
         Ok(Slot::forked(base, row))
     }
 
-    /// The commit that wrote the row of what was read, or its whiteout.
+    /// Returns the revision of the row or whiteout behind a value that was read, or `None` if there
+    /// is no row.
     async fn row_of(
         &self,
         ino: u64,
@@ -75,13 +76,14 @@ impl Tx<'_> {
             let shown = self.view.is_shown(ino, since).await?;
             return Ok(Some(since).filter(|_| !shown));
         }
-        // What came in between is no whiteout: then the guard that there is none will fail.
+        // A row that is not a whiteout was written concurrently. Returning `None` makes the absence
+        // guard fail.
         let row = self.view.get(key).await?;
         let whiteout = row.filter(|row| row.bytes == WHITEOUT);
         Ok(whiteout.map(|row| row.revision))
     }
 
-    /// What a fork shows of the metadata of an inode that has no rows of its own for it.
+    /// Returns the inherited metadata of an inode that has no metadata rows of its own.
     pub(super) async fn shown_metadata(
         &mut self,
         ino: u64,
@@ -96,8 +98,7 @@ impl Tx<'_> {
         Ok(self.forked.metadata[&ino].as_ref())
     }
 
-    /// Notes that a name leads into a fork from outside it: what the fork is made from has to
-    /// stay readable.
+    /// Pins a fork's base revisions if a name outside the fork points into it.
     pub(super) async fn lead_into_fork(&mut self, parent: u64, dentry: DentryRecord) -> Result<()> {
         let ino = dentry.ino;
         if part_of(parent) == part_of(ino) || !is_forked(ino) {
@@ -117,8 +118,8 @@ impl Tx<'_> {
         Ok(())
     }
 
-    /// Notes that a file may be there when its fork and what that is made from have gone: it has a
-    /// name outside, or none and is open.
+    /// Notes that a file may outlive its fork and the fork's base revision, because it has a name
+    /// outside the fork or is unlinked and open.
     pub(super) async fn outlives_fork(&mut self, ino: u64) -> Result<()> {
         if self.shown_metadata(ino).await?.is_some() {
             self.forked.leaving.insert(ino);
@@ -126,8 +127,8 @@ impl Tx<'_> {
         Ok(())
     }
 
-    /// Insists that no other changes names in a directory of a fork from here on. Of a directory
-    /// there may be more whiteouts than one commit can insist on.
+    /// Requires that no other commit changes the names in a fork's directory from now on. It guards
+    /// a single row, because a directory can have more whiteouts than one commit can guard.
     pub async fn watch_names(&mut self, dir: u64) -> Result<()> {
         let key = keys::names_of_fork(dir);
         let row = self.view.get(&key).await?;
@@ -138,12 +139,12 @@ impl Tx<'_> {
         Ok(())
     }
 
-    /// Guards that a directory outside of forks holds nothing but the names that this transaction
-    /// has in hand.
+    /// Returns guards that a directory outside any fork contains only the names that this
+    /// transaction tracks.
     pub(super) fn empty_around_known(&self, dir: u64) -> Vec<Guard> {
         let mut rest = keys::dentries(dir, None);
         let mut guards = Vec::new();
-        // Those have guards of their own.
+        // The tracked names have their own guards.
         for (name, _) in self.pending_names(dir) {
             let gap = KeyRange {
                 start: rest.start,
@@ -156,7 +157,7 @@ impl Tx<'_> {
         guards
     }
 
-    /// Tells those who watch names that some change here.
+    /// Rewrites the row that `watch_names` guards, for each fork directory whose names change.
     fn assemble_watched_names(&self, txn: &mut Txn) {
         let changed = self.dentries.iter().filter(|(_, slot)| slot.is_changed());
         let mut last = None;
@@ -170,8 +171,8 @@ impl Tx<'_> {
         }
     }
 
-    /// Adds what the first change of what a fork shows brings with it, and keeps the names that
-    /// lead from one part into another.
+    /// Adds the rows that the first change of an inherited entry requires, and maintains the index
+    /// of names that cross between parts.
     pub(super) fn assemble_forked(&mut self, txn: &mut Txn) {
         self.assemble_shown_names(txn);
         self.assemble_shown_metadata(txn);
@@ -184,7 +185,7 @@ impl Tx<'_> {
             if before.is_none() && now.is_none() {
                 continue;
             }
-            // A fork that is being made must know of all of them.
+            // A concurrent fork must not miss any name that crosses between parts.
             if let Some(dentry) = now {
                 let is_dir = dentry.kind == kind_code(FileKind::Directory);
                 self.moves_directory |= is_dir;
@@ -201,7 +202,7 @@ impl Tx<'_> {
         }
     }
 
-    /// A file that gets a row gets rows for its further names.
+    /// Writes rows for the additional names of an inherited file that gets its own row.
     fn assemble_shown_names(&self, txn: &mut Txn) {
         for (ino, names) in &self.forked.names {
             let changed = self.inodes.get(ino).filter(|slot| slot.is_changed());
@@ -216,7 +217,7 @@ impl Tx<'_> {
         }
     }
 
-    /// An inode that gets a row for its metadata gets rows for all of it.
+    /// Writes rows for all inherited metadata of an inode that gets its first metadata row.
     fn assemble_shown_metadata(&self, txn: &mut Txn) {
         for (ino, shown) in &self.forked.metadata {
             let Some(shown) = shown else { continue };

@@ -1,4 +1,5 @@
-//! What a transaction asks the zone's interceptor. Here all changes pass, by whichever door and path they came.
+//! Passes a transaction's changes to the zone's interceptor. Changes from every front end pass
+//! through here.
 
 use std::collections::HashSet;
 
@@ -12,14 +13,15 @@ use crate::path;
 use crate::records::{ChangeRecord, place};
 
 impl Tx<'_> {
-    /// Answers what is to be told once it is committed.
+    /// Calls the interceptor before the commit. Returns the operations to report to it after the
+    /// commit.
     pub(super) async fn intercept(
         &mut self,
         interceptor: &dyn Interceptor,
         durability: Durability,
     ) -> Result<Vec<Intent>> {
         let mut intents = Vec::new();
-        // Made only where something is replaced.
+        // The set of logged inodes is built only if a file is replaced.
         let mut on_record = None;
         for at in 0..self.changes.len() {
             let Some(mut intent) = self.intent_of(&self.changes[at]) else {
@@ -61,7 +63,8 @@ impl Tx<'_> {
         Some(intent)
     }
 
-    /// The log has no change for a file that another is moved or copied over.
+    /// Returns a delete operation for a file that a move or copy overwrites. The log has no change
+    /// for that file.
     fn removal_by(
         &self,
         change: &ChangeRecord,
@@ -78,7 +81,8 @@ impl Tx<'_> {
         (!on_record.contains(&replaced)).then(|| self.caller.intent("delete", &change.path, size))
     }
 
-    /// None of what is in chunks, whose list is not stored yet, or is replaced in the same commit.
+    /// Returns the content of a write. Returns `None` for chunked content, whose manifest is not
+    /// stored yet, and for content that the same commit replaces.
     async fn content_of(&self, at: usize) -> Result<Option<Bytes>> {
         let change = &self.changes[at];
         let record = self.loaded_inode(change.ino).filter(|record| {
@@ -104,7 +108,8 @@ impl Tx<'_> {
         let is_copied =
             |other: &ChangeRecord| other.kind == ChangeKind::FileCopy.code() && other.etag == etag;
         if !self.may_be_rewritten || self.changes.iter().any(is_copied) {
-            let message = "a hook would rewrite this, which it cannot in a mount, a merge, an undo, or a batch that copies it; write the file by its path";
+            let message = "a hook tried to rewrite the content, which is not possible in a mount, a \
+                 merge, an undo, or a batch that copies the file; write the file by its path";
             return Err(Error::denied(message).with("path", path));
         }
         let stored = self.tree().content.store(content, durability).await?;

@@ -1,4 +1,4 @@
-//! Writing down where contents come from, in the commit that makes them.
+//! Records the sources of contents in the commit that writes them.
 
 use bytes::Bytes;
 use nexus_kernel::{Op, Txn};
@@ -8,17 +8,17 @@ use crate::keys;
 use crate::records::{self, InodeRecord};
 use crate::source::{DerivedRecord, Origin, Source, SourceKind, SourceRecord};
 
-/// What an inode is derived from.
+/// The sources of one inode.
 #[derive(Default)]
 pub(super) struct Derived {
     path: String,
-    /// Each with the version that came from it.
+    /// Each source, with the version that was derived from it.
     sources: Vec<(u64, SourceRecord)>,
 }
 
 impl Tx<'_> {
-    /// Notes that the content that an inode now has comes from elsewhere. It may come from
-    /// several sources; what it came from before it was replaced in this commit is forgotten.
+    /// Records a source of an inode's current content. A content can have several sources. The
+    /// sources of a content that this commit later replaces are discarded.
     pub fn derived(&mut self, ino: u64, path: &str, source: Source) {
         let version = self
             .loaded_inode(ino)
@@ -28,7 +28,7 @@ impl Tx<'_> {
         derived.sources.push((version, source.into()));
     }
 
-    /// An inode as a source, in the state that this transaction has of it, which must have been
+    /// Describes an inode as a source, in its state in this transaction. The inode must have been
     /// read.
     pub fn as_source(&self, kind: SourceKind, ino: u64, path: &str) -> Source {
         let slot = self.inodes.get(&ino);
@@ -43,10 +43,10 @@ impl Tx<'_> {
         Source { kind, origin }
     }
 
-    /// A row for each derived inode, and one at each inode that it is derived from.
+    /// Writes a lineage record for each derived inode, and an index entry for each of its sources.
     pub(super) fn assemble_lineage(&self, txn: &mut Txn) {
         for (ino, derived) in &self.derived {
-            // The root of a fork has no row: it is what its origin is.
+            // The root of a fork has no row, because it is inherited from the origin.
             let version = match self.inodes.get(ino).map(|slot| &slot.now) {
                 Some(Some(record)) => record.written_version(),
                 Some(None) => continue,
@@ -59,7 +59,8 @@ impl Tx<'_> {
                 continue;
             }
             for source in sources.iter().filter(|source| source.ino != 0) {
-                // A file's own earlier contents are found by its own rows.
+                // A file's own earlier contents are found through its own rows, so they need no
+                // index entry.
                 if source.ino != *ino {
                     let key = keys::descendant(source.ino, *ino);
                     txn.ops.push(Op::PutStamped(key, Bytes::new()));

@@ -1,15 +1,15 @@
-//! What the log is to say of a transaction.
+//! Methods that fill in a transaction's record in the operation log.
 
 use super::Tx;
 use crate::records::{ChangeRecord, ServiceRowRecord};
 
 impl Tx<'_> {
-    /// Says in the log what the commit is as a whole, and which revisions it is about.
+    /// Sets the name of the overall operation, and the revisions that it refers to.
     pub fn as_operation(&mut self, name: &'static str, about: Vec<u64>) {
         self.operation = Some((name, about));
     }
 
-    /// Says in the log that some of what the commit is about stays as it is.
+    /// Marks the operation as partial: it leaves some changes of those revisions in place.
     pub fn leaves_some(&mut self) {
         self.partly = true;
     }

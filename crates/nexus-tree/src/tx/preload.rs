@@ -1,4 +1,4 @@
-//! Reading many rows at once, past the caches, for changes that go by rows and not by paths.
+//! Bulk reads that bypass the caches, for changes that work on rows instead of paths.
 
 use bytes::Bytes;
 use nexus_kernel::{Freshness, Result, Revision, Value};
@@ -10,7 +10,7 @@ use crate::records::{self, DentryRecord, InodeRecord};
 
 #[nexus_macros::declare_send]
 impl Tx<'_> {
-    /// Reads inodes and names; the commit insists on each as it was found.
+    /// Reads inodes and names. The commit is guarded by the state in which each was found.
     pub async fn preload(
         &mut self,
         inos: impl IntoIterator<Item = u64>,
@@ -23,7 +23,7 @@ impl Tx<'_> {
         let one_by_one = |ino: u64| is_forked(ino) || !by_rows;
         let (forked, inos): (Vec<u64>, Vec<u64>) = inos.partition(|ino| one_by_one(*ino));
         for ino in forked {
-            // It may be there without a row.
+            // The inode may exist without a row.
             let found = self.view.inode(ino).await?;
             let base = found.map(|inode| (inode.record.clone(), inode.revision));
             let slot = self.inode_slot(ino, base).await?;
@@ -51,7 +51,7 @@ impl Tx<'_> {
         Ok(())
     }
 
-    /// Values of the store, in order, whatever their number.
+    /// Returns the stored values of any number of keys, in order.
     pub async fn get_many(&self, keys: &[Bytes]) -> Result<Vec<Option<Value>>> {
         let metastore = &self.tree().metastore;
         let mut values = Vec::with_capacity(keys.len());
@@ -61,12 +61,12 @@ impl Tx<'_> {
         Ok(values)
     }
 
-    /// An inode that was preloaded, as the store has it.
+    /// Returns the stored state of a preloaded inode.
     pub fn stored_inode(&self, ino: u64) -> Option<&(InodeRecord, Revision)> {
         self.inodes.get(&ino)?.base.as_ref()
     }
 
-    /// A name that was preloaded, as the store has it.
+    /// Returns the stored state of a preloaded name.
     pub fn stored_name(&self, name: &(u64, String)) -> Option<&(DentryRecord, Revision)> {
         self.dentries.get(name)?.base.as_ref()
     }

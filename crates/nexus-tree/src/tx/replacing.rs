@@ -1,5 +1,6 @@
-//! Files that take the place of others. Most programs save by writing a new file and renaming it over
-//! the old one: to who goes by names, that is the old file's next version.
+//! Continues a file's history when another file replaces it. Most programs save by writing a new
+//! file and renaming it over the old one, and users regard the result as the old file's next
+//! version.
 
 use nexus_kernel::Result;
 
@@ -8,8 +9,8 @@ use crate::records::Replaced;
 
 #[nexus_macros::declare_send]
 impl Tx<'_> {
-    /// Lets a file go on the history of another whose name it gets, as its next version. It takes over
-    /// the custom metadata too, if it has none.
+    /// Makes `ino` the next version of the file `of`, whose name it takes. If `ino` has no custom
+    /// metadata, it also takes over that file's metadata.
     pub async fn take_place(&mut self, ino: u64, of: u64) -> Result<()> {
         self.inode(of).await?;
         if let Some(replaced) = self.as_replaced(of) {
@@ -18,13 +19,14 @@ impl Tx<'_> {
         self.take_metadata(ino, of).await
     }
 
-    /// A file as one to follow, which must have been read; none if it has been nothing before this
-    /// transaction.
+    /// Describes a file as a predecessor. The file must have been read. Returns `None` if it has no
+    /// history before this transaction.
     fn as_replaced(&self, ino: u64) -> Option<Replaced> {
         let slot = self.inodes.get(&ino)?;
         let now = slot.now.as_ref()?;
         match &slot.base {
-            // What takes a place only to lose it leaves no version there.
+            // A file that takes a name and loses it again in the same transaction leaves no version
+            // there.
             Some((was, since)) if was.follows == now.follows => {
                 Some(Replaced::new(ino, was, *since))
             }
