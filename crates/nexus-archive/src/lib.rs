@@ -22,18 +22,18 @@
 
 mod blob;
 mod chain;
+mod consistency;
 mod messages;
 mod reader;
-mod tally;
 #[cfg(test)]
 mod tests;
 mod writer;
 
 pub use blob::{BLOB_NAME_LEN, BlobName, blob_named_by};
 pub use chain::{BLOCK_ITEMS_MAX, ChainHash, PAYLOAD_BYTES_MAX};
+pub use consistency::Progress;
 pub use messages::{DamagedFile, HashAlgorithm, Header, Rows, Trailer};
 pub use reader::{Block, Reader};
-pub use tally::Progress;
 pub use writer::Writer;
 
 /// The format version that this build writes. It is also the only version that this build reads.

@@ -11,8 +11,8 @@ use crate::chain::{
     self, ChainHash, HASH_LEN, HEAD_LEN, Kind, PAYLOAD_BYTES_MAX, PREAMBLE_LEN, check_items,
     too_large,
 };
+use crate::consistency::{ConsistencyChecker, Progress, damaged};
 use crate::messages::{BlobsBlock, DamagedFile, HashAlgorithm, Header, Rows, RowsBlock, Trailer};
-use crate::tally::{Progress, Tally, damaged};
 
 /// Reads an archive one block at a time. Before it returns a block, the reader verifies the hash
 /// chain, the order of the rows and the name of each blob. At the end it verifies that nothing is
@@ -24,7 +24,7 @@ pub struct Reader<R> {
     input: R,
     header: Header,
     progress: Progress,
-    tally: Tally,
+    checker: ConsistencyChecker,
     ended: bool,
     missing: Vec<BlobName>,
     damaged_files: Vec<DamagedFile>,
@@ -79,7 +79,7 @@ impl<R: AsyncRead + Unpin> Reader<R> {
             input,
             header,
             progress: before,
-            tally: Tally::new(),
+            checker: ConsistencyChecker::new(),
             ended: false,
             missing: Vec::new(),
             damaged_files: Vec::new(),
@@ -140,13 +140,13 @@ impl<R: AsyncRead + Unpin> Reader<R> {
             (Kind::Rows, false) => self.rows(decode_items(payload)?, progress),
             (Kind::RowsEnd, false) => {
                 let end: Rows = decode(payload)?;
-                self.tally.rows_end(&end, progress)?;
+                self.checker.rows_end(&end, progress)?;
                 Ok(Block::RowsEnd(end))
             }
             (Kind::Blobs, true) => self.blobs(decode_items(payload)?, progress),
             (Kind::Trailer, true) => {
                 let trailer: Trailer = decode(payload)?;
-                self.tally.trailer(&trailer, progress)?;
+                self.checker.trailer(&trailer, progress)?;
                 Ok(Block::End(trailer))
             }
             _ => Err(damaged("the blocks are out of order")),
@@ -156,7 +156,7 @@ impl<R: AsyncRead + Unpin> Reader<R> {
     fn rows(&mut self, block: RowsBlock, progress: &mut Progress) -> Result<Block> {
         let rows: Vec<Entry> = block.rows.into_iter().map(Into::into).collect();
         for row in &rows {
-            self.tally.row(row, progress)?;
+            self.checker.row(row, progress)?;
         }
         Ok(Block::Rows(rows))
     }
@@ -165,12 +165,12 @@ impl<R: AsyncRead + Unpin> Reader<R> {
         let mut blobs = Vec::with_capacity(block.blobs.len());
         for blob in block.blobs {
             let name = BlobName::new(&blob.name)?;
-            self.tally.blob(name, &blob.bytes, progress)?;
+            self.checker.blob(name, &blob.bytes, progress)?;
             blobs.push((name, blob.bytes));
         }
         for name in block.missing {
             let name = BlobName::new(&name)?;
-            self.tally.name(name, progress)?;
+            self.checker.name(name, progress)?;
             self.missing.push(name);
         }
         self.damaged_files = block.damaged_files;

@@ -6,8 +6,8 @@ use prost::Message;
 
 use crate::blob::{BlobName, blob_named_by};
 use crate::chain::{self, ChainHash, Kind, check_items, frame};
+use crate::consistency::Progress;
 use crate::messages::{Blob, BlobsBlock, DamagedFile, Header, Rows, RowsBlock, Trailer};
-use crate::tally::Progress;
 
 /// Encodes the blocks of an archive in sequence. Write the rows in key order, call
 /// [`rows_end`](Self::rows_end), write the referenced blobs in name order, and call

@@ -51,7 +51,9 @@ pub use outbound::{Brokers, HttpAnswer, HttpClient, HttpRequest, Message, Topic}
 pub use places::{Place, Places, RunForkPath};
 pub use plugins::{HookCall, Plugin, PluginEngine, PluginFiles, Verdict};
 pub use prefixes::{join_prefixes, split_prefixes};
-pub use provider::{IdentityProvider, SignInAttempt, Vouched};
+#[doc(hidden)]
+pub use provider::VerifiedIdentity as Vouched;
+pub use provider::{IdentityProvider, SignInAttempt, VerifiedIdentity};
 pub use rows::{ROW_CHANGES_MAX, ROW_NAME_BYTES_MAX, RowChange, Service, ServiceRows};
 pub use settings::{Expect, Setting, Settings};
 

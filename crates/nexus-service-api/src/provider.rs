@@ -15,10 +15,10 @@ pub trait IdentityProvider: Send + Sync + 'static {
     async fn sign_in_address(&self, attempt: &SignInAttempt) -> Result<String>;
 
     /// Exchanges the authorization code that the browser received for the user's identity.
-    async fn redeem(&self, attempt: &SignInAttempt, code: &str) -> Result<Vouched>;
+    async fn redeem(&self, attempt: &SignInAttempt, code: &str) -> Result<VerifiedIdentity>;
 
     /// Verifies a token that a program sent, and returns the identity in it.
-    async fn verify(&self, token: &str) -> Result<Vouched>;
+    async fn verify(&self, token: &str) -> Result<VerifiedIdentity>;
 
     /// Returns the login name from a valid token whose `sub` claim is a login name rather than the
     /// permanent subject that [`verify`](Self::verify) returns. An account that has this login name
@@ -44,7 +44,7 @@ pub struct SignInAttempt {
 
 /// An identity that a provider has verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Vouched {
+pub struct VerifiedIdentity {
     /// The provider's issuer identifier.
     pub issuer: String,
     /// The provider's permanent identifier for the user.

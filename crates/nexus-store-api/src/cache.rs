@@ -12,7 +12,7 @@ pub const CACHE_KEY_BYTES_MAX: usize = 512;
 pub const CACHE_VALUE_BYTES_MAX: usize = 1 << 20;
 
 /// The stream of messages from a channel. It ends only when the store is dropped.
-pub type Heard = BoxStream<'static, Bytes>;
+pub type MessageStream = BoxStream<'static, Bytes>;
 
 /// A store of expiring entries and notification channels. Nodes use it for shared counters and for
 /// copies of data that is stored elsewhere.
@@ -69,7 +69,7 @@ pub trait CacheStore: Send + Sync + 'static {
 
     /// Subscribes to the messages that are published on `channel` after this call returns. A slow
     /// subscriber misses messages.
-    async fn subscribe(&self, channel: &str) -> Heard;
+    async fn subscribe(&self, channel: &str) -> MessageStream;
 }
 
 /// Returns whether a key and a value are within the size limits of a cache store.

@@ -17,27 +17,35 @@ mod buckets;
 mod cache;
 mod derived;
 mod external;
+mod key_locks;
 mod listeners;
 mod managed;
 mod progress;
 mod records;
-mod turns;
 
 pub use buckets::{check_blob_prefix, folder_prefix, is_loopback, list_blobs};
 pub use cache::{
-    CACHE_KEY_BYTES_MAX, CACHE_VALUE_BYTES_MAX, CacheStore, Heard, cache_fits, lifetime_ms,
+    CACHE_KEY_BYTES_MAX, CACHE_VALUE_BYTES_MAX, CacheStore, MessageStream, cache_fits, lifetime_ms,
 };
 pub use derived::DerivedStore;
 pub use external::{
     Changed, Condition, ExternalBlob, ExternalCapabilities, ExternalObject, ExternalStore,
     KEY_BYTES_MAX, ListRequest, Listing, OpenExternal, check_key,
 };
+pub use key_locks::{KeyGuard, KeyLocks};
 pub use listeners::Listeners;
 #[doc(hidden)]
 pub use managed::{Managed, Metric, MetricValue};
-pub use progress::{Attempts, Progress, to_its_end};
+pub use progress::{Attempts, Progress, run_to_completion};
 pub use records::{
     CLAIM_EVERY, Cell, Claim, Edit, Fit, Mark, QueryLimits, RecordSource, RecordStore, Rows,
     ServiceTable, Update, tables,
 };
-pub use turns::{Turn, Turns};
+
+// Former names, which remain for compatibility.
+#[doc(hidden)]
+pub use {
+    cache::MessageStream as Heard,
+    key_locks::{KeyGuard as Turn, KeyLocks as Turns},
+    progress::run_to_completion as to_its_end,
+};

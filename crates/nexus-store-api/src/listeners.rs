@@ -7,7 +7,7 @@ use futures::stream::{self, StreamExt};
 use parking_lot::Mutex;
 use tokio::sync::broadcast::{self, error::RecvError};
 
-use crate::Heard;
+use crate::MessageStream;
 
 /// The number of messages that a slow subscriber can fall behind before it misses some.
 const BEHIND_MAX: usize = 256;
@@ -19,7 +19,7 @@ pub struct Listeners(Mutex<HashMap<String, broadcast::Sender<Bytes>>>);
 
 impl Listeners {
     /// Adds a subscriber, which receives the messages that are sent to `channel` from now on.
-    pub fn add(&self, channel: &str) -> Heard {
+    pub fn add(&self, channel: &str) -> MessageStream {
         let mut channels = self.0.lock();
         channels.retain(|_, listeners| listeners.receiver_count() > 0);
         let new = || broadcast::channel(BEHIND_MAX).0;

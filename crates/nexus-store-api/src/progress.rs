@@ -159,7 +159,9 @@ impl Attempts {
 }
 
 /// Finishes `work` even if the caller is cancelled. The caller's [`Progress`] still records it.
-pub async fn to_its_end<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> T {
+pub async fn run_to_completion<T: Send + 'static>(
+    work: impl Future<Output = T> + Send + 'static,
+) -> T {
     match tokio::spawn(Progress::current().watch(work)).await {
         Ok(made) => made,
         Err(ended) => match ended.try_into_panic() {

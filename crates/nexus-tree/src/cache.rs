@@ -165,7 +165,7 @@ impl MetaCache {
     /// Releases the entries of a commit that was not applied and never will be.
     pub fn unchanged(&self, changing: Changing) {
         for key in changing.0 {
-            self.shard(key).lock().settle(key);
+            self.shard(key).lock().end_change(key);
         }
     }
 
@@ -256,7 +256,7 @@ impl MetaCache {
         // An older commit's value must not replace that of a newer commit that was reported first.
         let newest = revision >= shard.floor;
         shard.floor = revision.max(shard.floor);
-        if shard.settle(key) && newest {
+        if shard.end_change(key) && newest {
             insert();
         }
     }
@@ -264,7 +264,7 @@ impl MetaCache {
 
 impl Shard {
     /// Ends one commit's change to an entry. Returns true if no other in-flight commit changes it.
-    fn settle(&mut self, key: u64) -> bool {
+    fn end_change(&mut self, key: u64) -> bool {
         let left = self.changing.get_mut(&key).map_or(0, |count| {
             *count -= 1;
             *count

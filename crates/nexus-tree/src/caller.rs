@@ -101,9 +101,9 @@ impl Caller {
             };
             if refused.kind() == Kind::PermissionDenied {
                 let permitted = self.permit(action, &link.on, &link.chain).await;
-                permitted.map_err(|refusal| as_told(refusal, &link.on))?;
+                permitted.map_err(|refusal| hide_denial(refusal, &link.on))?;
             }
-            return Err(as_told(refused, &link.on));
+            return Err(hide_denial(refused, &link.on));
         }
         if self.distrusts_links && !place.links.is_empty() {
             Box::pin(self.check_links(place)).await?;
@@ -115,7 +115,7 @@ impl Caller {
             }
             None => {
                 let permitted = self.permit(action, &place.path, &place.chain).await;
-                permitted.map_err(|refusal| as_told(refusal, &place.path))
+                permitted.map_err(|refusal| hide_denial(refusal, &place.path))
             }
         }
     }
@@ -239,7 +239,7 @@ impl Caller {
 
 /// Reports a hidden path as not found. The denial is kept as the cause for the audit log, and front
 /// ends never return it.
-fn as_told(refusal: Error, path: &str) -> Error {
+fn hide_denial(refusal: Error, path: &str) -> Error {
     match refusal.fact(HIDDEN) {
         Some(_) => not_found(path).because(refusal),
         None => refusal,

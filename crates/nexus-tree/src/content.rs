@@ -27,10 +27,10 @@ use crate::external::External;
 use crate::floor::Floor;
 use crate::keys;
 
+mod attached;
 mod barrier;
 mod chunk_reader;
 mod chunker;
-mod elsewhere;
 mod pins;
 mod reader;
 mod upload;
@@ -154,7 +154,7 @@ impl ContentStore {
         }
         let other = self.objects.get_uncached(&blob_key(etag)).await.transpose();
         let bytes = self.checked(etag, other.ok_or(damage)?).await?;
-        if let Err(error) = self.mend(etag, bytes.clone(), Durability::Relaxed).await {
+        if let Err(error) = self.repair(etag, bytes.clone(), Durability::Relaxed).await {
             tracing::warn!(%error, %etag, "the damaged copy of a content could not be repaired yet");
         }
         Ok(bytes)
@@ -170,14 +170,14 @@ impl ContentStore {
         let bytes = self.read_blob(etag).await?;
         match behind {
             Err(damage) if damage.kind() == Kind::Corrupt => {
-                self.mend(etag, bytes.clone(), Durability::Sync).await?;
+                self.repair(etag, bytes.clone(), Durability::Sync).await?;
             }
             behind => behind?,
         }
         Ok(bytes)
     }
 
-    async fn mend(&self, etag: &Etag, whole: Bytes, durability: Durability) -> Result<()> {
+    async fn repair(&self, etag: &Etag, whole: Bytes, durability: Durability) -> Result<()> {
         tracing::warn!(%etag, "one copy of a content was missing or damaged; repairing it from the other copy");
         self.damaged.lock().insert(*etag);
         self.put_blob(etag, whole, durability).await
@@ -217,9 +217,9 @@ impl ContentStore {
 
     async fn put_blob(&self, etag: &Etag, bytes: Bytes, durability: Durability) -> Result<()> {
         let body = Box::pin(futures::stream::once(async move { Ok(bytes) }));
-        let mends = self.damaged.lock().contains(etag);
+        let repairs = self.damaged.lock().contains(etag);
         let options = PutOptions {
-            mode: if mends {
+            mode: if repairs {
                 PutMode::Overwrite
             } else {
                 PutMode::IfAbsent
@@ -227,7 +227,7 @@ impl ContentStore {
             durability,
         };
         self.objects.put(&blob_key(etag), body, options).await?;
-        if mends {
+        if repairs {
             self.damaged.lock().remove(etag);
         }
         if durability == Durability::Relaxed {

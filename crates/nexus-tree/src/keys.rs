@@ -79,12 +79,12 @@ pub const COLLECTING: &[u8] = b"vcollecting";
 pub const ROOM: &[u8] = b"vroom";
 
 mod cursors;
-mod keeping;
+mod history;
 mod locks;
 mod services;
 
 pub use cursors::{all_cursors, cursor, cursor_owner, cursors, parse_cursor};
-pub use keeping::{
+pub use history::{
     all_retention, all_snapshots, numbered_snapshot, own_pin, parse_snapshot, pin, pinned_revision,
     pins_between, pins_of, retention, snapshot,
 };

@@ -32,11 +32,11 @@ pub struct Moment {
 /// Generates the timestamps of changes.
 pub struct Moments {
     clock: Arc<dyn Clock>,
-    last: Mutex<Last>,
+    last: Mutex<ClockState>,
 }
 
 /// The last clock reading and the last timestamp that was assigned.
-struct Last {
+struct ClockState {
     time: i64,
     clock: i64,
     looked: Instant,
@@ -46,7 +46,7 @@ struct Last {
 impl Moments {
     /// Creates a generator that continues after the newest record of the log.
     pub fn after(clock: Arc<dyn Clock>, newest: Option<&LogRecord>) -> Self {
-        let last = Last {
+        let last = ClockState {
             time: newest.map_or(0, |record| record.time),
             clock: newest.map_or(0, LogRecord::clock),
             looked: Instant::now(),
@@ -56,14 +56,14 @@ impl Moments {
             clock,
             last: Mutex::new(last),
         };
-        moments.look(&mut moments.last());
+        moments.read_clock(&mut moments.last());
         moments
     }
 
     pub fn next(&self) -> Moment {
         let mut last = self.last();
         let was_behind = last.behind();
-        let passed = self.look(&mut last);
+        let passed = self.read_clock(&mut last);
         let step = match was_behind.or(last.behind()) {
             Some(_) => passed / 2,
             None => 0,
@@ -85,13 +85,13 @@ impl Moments {
     /// [`LogRecord::steady`].
     pub fn steady(&self) -> i64 {
         let mut last = self.last();
-        self.look(&mut last);
+        self.read_clock(&mut last);
         ahead_by(last.clock, last.set_back)
     }
 
     /// Reads the clock, logs a warning if it was set back, and returns the nanoseconds since the
     /// previous reading.
-    fn look(&self, last: &mut Last) -> i64 {
+    fn read_clock(&self, last: &mut ClockState) -> i64 {
         let (clock, looked) = (self.clock.now().0, Instant::now());
         let passed = looked.duration_since(last.looked).as_nanos();
         let passed = i64::try_from(passed).unwrap_or(i64::MAX);
@@ -109,12 +109,12 @@ impl Moments {
         passed
     }
 
-    fn last(&self) -> MutexGuard<'_, Last> {
+    fn last(&self) -> MutexGuard<'_, ClockState> {
         self.last.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Last {
+impl ClockState {
     /// Returns how far the clock is behind the last assigned timestamp.
     fn behind(&self) -> Option<i64> {
         Some(self.time.saturating_sub(self.clock)).filter(|behind| *behind > SLACK)

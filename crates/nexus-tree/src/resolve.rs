@@ -166,18 +166,18 @@ pub async fn resolve<'p>(
     let mut links = Vec::new();
     let mut torn = 0;
     loop {
-        let (chain, turn) = walk(names, &path, follow).await?;
-        let end = match turn {
-            Turn::End(end) => end,
+        let (chain, result) = walk(names, &path, follow).await?;
+        let end = match result {
+            WalkResult::End(end) => end,
             // Usually another file has replaced the link, so resolve the path again.
-            Turn::Gone(_) if torn < TORN_MAX => {
+            WalkResult::Gone(_) if torn < TORN_MAX => {
                 torn += 1;
                 tokio::task::yield_now().await;
                 continue;
             }
-            Turn::Gone(missing) => End::Missing(missing),
-            Turn::Follow(..) if links.len() == LINKS_MAX => End::Circle,
-            Turn::Follow(link, target) => {
+            WalkResult::Gone(missing) => End::Missing(missing),
+            WalkResult::Follow(..) if links.len() == LINKS_MAX => End::Circle,
+            WalkResult::Follow(link, target) => {
                 let on = std::mem::replace(&mut path, Cow::Owned(target)).into_owned();
                 links.push(Link {
                     path: link,
@@ -197,7 +197,7 @@ pub async fn resolve<'p>(
     }
 }
 
-enum Turn {
+enum WalkResult {
     End(End),
     /// A link was removed after its name was read. The value is the number of missing components.
     Gone(usize),
@@ -205,33 +205,33 @@ enum Turn {
     Follow(String, String),
 }
 
-async fn walk(names: &impl Names, path: &str, follow: bool) -> Result<(Chain, Turn)> {
+async fn walk(names: &impl Names, path: &str, follow: bool) -> Result<(Chain, WalkResult)> {
     let mut chain = Chain::new();
     let mut here = ROOT_DENTRY;
     let mut rest = path;
     chain.push(here.ino);
     while let Some((before, name, after)) = next_name(path, rest) {
         if kind_of(here.kind)? != FileKind::Directory {
-            return Ok((chain, Turn::End(End::Blocked)));
+            return Ok((chain, WalkResult::End(End::Blocked)));
         }
         let missing = || 1 + path::names(after).count();
         let Some((dentry, _)) = names.dentry(here.ino, name).await? else {
-            return Ok((chain, Turn::End(End::Missing(missing()))));
+            return Ok((chain, WalkResult::End(End::Missing(missing()))));
         };
         if kind_of(dentry.kind)? == FileKind::Symlink && (follow || !after.is_empty()) {
             let Some(target) = names.link_target(dentry.ino).await? else {
-                return Ok((chain, Turn::Gone(missing())));
+                return Ok((chain, WalkResult::Gone(missing())));
             };
             chain.push(dentry.ino);
             let link = path[..path.len() - after.len()].to_owned();
-            let turn = Turn::Follow(link, path::follow(before, &target, after)?);
-            return Ok((chain, turn));
+            let result = WalkResult::Follow(link, path::follow(before, &target, after)?);
+            return Ok((chain, result));
         }
         chain.push(dentry.ino);
         here = dentry;
         rest = after;
     }
-    Ok((chain, Turn::End(End::Found(here))))
+    Ok((chain, WalkResult::End(End::Found(here))))
 }
 
 /// Splits a path into the directory resolved so far, the next name, and the remainder.

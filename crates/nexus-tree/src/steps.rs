@@ -22,9 +22,9 @@ use crate::types::{
 mod attributes;
 mod by_inode;
 mod copy;
+mod helpers;
 mod link;
 mod make;
-mod making;
 mod remove;
 mod rename;
 mod warnings;
@@ -33,8 +33,8 @@ mod write;
 pub use attributes::{FACT_KEYS, KEY_BYTES_MAX, KEYS_MAX, VALUE_BYTES_MAX};
 pub use attributes::{put_metadata, set_attributes_of, set_metadata_of};
 pub use by_inode::{ByInode, Child, no_such_key};
+pub use helpers::{Slot, set_author};
 pub use link::LINKS_MAX;
-pub use making::{Slot, set_author};
 pub use remove::{clear_metadata, is_empty, stays_empty, unlink};
 pub use write::replace_content;
 

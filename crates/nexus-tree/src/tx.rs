@@ -31,15 +31,15 @@ use crate::view::{Child, Overlay, View};
 
 mod admission;
 mod assemble;
-mod besides;
 mod commit;
 mod contents;
 mod erasing;
+mod extensions;
 mod external;
 mod forked;
 mod intercepted;
 mod lineage;
-mod logged;
+mod log_record;
 mod preload;
 mod replacing;
 

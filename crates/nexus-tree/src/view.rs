@@ -154,11 +154,11 @@ impl<'a> View<'a> {
         self.tree.count(false);
         let ticket = self.tree.cache.inode_ticket(ino);
         let row = self.get(&keys::inode(ino)).await?;
-        self.take_in(&ticket, ino, row).await
+        self.cache_inode(&ticket, ino, row).await
     }
 
     /// Decodes an inode from the row that was just read, and caches it.
-    async fn take_in(
+    async fn cache_inode(
         &self,
         ticket: &Ticket,
         ino: u64,
@@ -200,7 +200,7 @@ impl<'a> View<'a> {
             .get_many(&keys, Freshness::Linearizable)
             .await?;
         for ((i, ticket), value) in missing.into_iter().zip(tickets).zip(values) {
-            found[i] = self.take_in(&ticket, inos[i], value).await?;
+            found[i] = self.cache_inode(&ticket, inos[i], value).await?;
         }
         Ok(found)
     }

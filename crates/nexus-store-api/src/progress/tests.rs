@@ -37,7 +37,7 @@ async fn a_moving_request_outlasts_its_deadline_and_so_does_the_wait_for_it() {
         };
         attempts().run(slow).await
     };
-    let waited = waiter.timeout(60 * SECOND, waiter.watch(to_its_end(request)));
+    let waited = waiter.timeout(60 * SECOND, waiter.watch(run_to_completion(request)));
     assert_eq!(waited.await, Some(Some(())));
     assert_eq!(waiter.timeout(60 * SECOND, pending::<()>()).await, None);
 }

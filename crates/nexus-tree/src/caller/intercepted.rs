@@ -14,7 +14,8 @@ impl Caller {
     /// intercepted.
     pub fn interceptor(&self, for_reads: bool) -> Option<&Arc<dyn Interceptor>> {
         let interceptor = self.tree.interceptor.get()?;
-        (interceptor.is_listening(for_reads) && !is_upkeep(&self.context)).then_some(interceptor)
+        (interceptor.is_listening(for_reads) && !is_maintenance(&self.context))
+            .then_some(interceptor)
     }
 
     /// Calls the interceptor's `before` and `after` methods for an authorised read.
@@ -48,6 +49,6 @@ impl Caller {
 
 /// Returns whether a request is the node's own maintenance. A mount that the node creates also uses
 /// the system principal, but has a session.
-fn is_upkeep(context: &Context) -> bool {
+fn is_maintenance(context: &Context) -> bool {
     context.principal.kind == PrincipalKind::System && context.session.is_none()
 }

@@ -11,9 +11,9 @@ use nexus_service_api::Action;
 use smallvec::SmallVec;
 
 use super::attributes;
+use super::helpers::Slot;
 use super::link::{check_target, free_slot, hard_link_of, make_symlink};
 use super::make::make_directory;
-use super::making::Slot;
 use super::remove::remove_place;
 use super::rename::rename_place;
 use super::write::create;

@@ -3,8 +3,8 @@
 use nexus_kernel::{Error, Result};
 use nexus_service_api::Action;
 
+use super::helpers::Slot;
 use super::make::create_directory;
-use super::making::Slot;
 use super::write;
 use crate::content::Stored;
 use crate::errors::{exists, is_a_directory, not_a_directory};

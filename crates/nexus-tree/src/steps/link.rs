@@ -4,7 +4,7 @@ use bytes::Bytes;
 use nexus_kernel::{Error, Result};
 use nexus_service_api::Action;
 
-use super::making::Slot;
+use super::helpers::Slot;
 use crate::errors::{exists, is_a_directory};
 use crate::etag::Etag;
 use crate::log::ChangeKind;

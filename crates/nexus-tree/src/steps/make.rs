@@ -3,7 +3,7 @@
 use nexus_kernel::Result;
 use nexus_service_api::Action;
 
-use super::making::Slot;
+use super::helpers::Slot;
 use crate::errors::exists;
 use crate::log::ChangeKind;
 use crate::resolve::End;

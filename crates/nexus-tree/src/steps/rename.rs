@@ -3,7 +3,7 @@
 use nexus_kernel::{Error, Result};
 use nexus_service_api::Action;
 
-use super::making::Slot;
+use super::helpers::Slot;
 use super::remove::{is_empty, remove_empty, unlink};
 use crate::errors::{exists, is_a_directory, not_a_directory};
 use crate::log::ChangeKind;

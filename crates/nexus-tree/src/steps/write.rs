@@ -3,7 +3,7 @@
 use nexus_kernel::{Error, Result};
 use nexus_service_api::Action;
 
-use super::making::{Slot, touch_content};
+use super::helpers::{Slot, touch_content};
 use crate::content::Stored;
 use crate::errors::{exists, is_a_directory};
 use crate::log::ChangeKind;

@@ -56,7 +56,9 @@ impl Tx<'_> {
         let debug = tracing::enabled!(tracing::Level::DEBUG);
         let guards = if debug { txn.guards.clone() } else { vec![] };
         let view = self.view;
-        let (answer, effect) = Sent::new(&tree, txn, self.into_effect(room)).answer().await;
+        let (answer, effect) = InFlightCommit::new(&tree, txn, self.into_effect(room))
+            .answer()
+            .await;
         match answer? {
             Commit::Applied(revision) => {
                 if let Some(held) = held {
@@ -145,8 +147,8 @@ impl Tx<'_> {
             || parents.any(|(before, now)| before != now)
     }
 
-    fn into_effect(self, room: Option<Reservation>) -> Effect {
-        Effect {
+    fn into_effect(self, room: Option<Reservation>) -> CommitEffects {
+        CommitEffects {
             moves: self.moves(),
             room,
             inodes: self.inodes,
@@ -174,15 +176,15 @@ async fn refresh_topology(view: &View<'_>) -> Result<()> {
 
 /// A transaction that has been sent. If it is dropped before the result arrives, it continues in
 /// the background, because the store may still apply it and the caches must then be updated.
-struct Sent {
+struct InFlightCommit {
     tree: Arc<Tree>,
     commit: BoxFuture<'static, Result<Commit>>,
     /// The work to do when the result arrives. It is `None` once that work is done.
-    todo: Option<(Effect, Changing)>,
+    todo: Option<(CommitEffects, Changing)>,
 }
 
-impl Sent {
-    fn new(tree: &Arc<Tree>, txn: Txn, effect: Effect) -> Self {
+impl InFlightCommit {
+    fn new(tree: &Arc<Tree>, txn: Txn, effect: CommitEffects) -> Self {
         let changing = effect.begin(&tree.cache);
         let metastore = Arc::clone(&tree.metastore);
         Self {
@@ -192,15 +194,15 @@ impl Sent {
         }
     }
 
-    async fn answer(mut self) -> (Result<Commit>, Effect) {
+    async fn answer(mut self) -> (Result<Commit>, CommitEffects) {
         let answer = self.commit.as_mut().await;
         let (mut effect, changing) = self.todo.take().expect("an answer comes once");
-        effect.settle(&self.tree, changing, &answer);
+        effect.finalise(&self.tree, changing, &answer);
         (answer, effect)
     }
 }
 
-impl Drop for Sent {
+impl Drop for InFlightCommit {
     fn drop(&mut self) {
         let Some((mut effect, changing)) = self.todo.take() else {
             return;
@@ -211,12 +213,12 @@ impl Drop for Sent {
         };
         let tree = Arc::clone(&self.tree);
         let commit = std::mem::replace(&mut self.commit, Box::pin(std::future::pending()));
-        runtime.spawn(async move { effect.settle(&tree, changing, &commit.await) });
+        runtime.spawn(async move { effect.finalise(&tree, changing, &commit.await) });
     }
 }
 
 /// The in-memory effects of a transaction.
-struct Effect {
+struct CommitEffects {
     inodes: BTreeMap<u64, Slot<InodeRecord>>,
     dentries: BTreeMap<(u64, String), Slot<DentryRecord>>,
     touched: BTreeSet<u64>,
@@ -233,7 +235,7 @@ struct Effect {
     _removals: Vec<Removal>,
 }
 
-impl Effect {
+impl CommitEffects {
     /// Evicts the entries that are about to change from the cache.
     fn begin(&self, cache: &MetaCache) -> Changing {
         let mut changing = Changing::default();
@@ -254,7 +256,7 @@ impl Effect {
         others.chain(&self.erased)
     }
 
-    fn settle(&mut self, tree: &Arc<Tree>, changing: Changing, answer: &Result<Commit>) {
+    fn finalise(&mut self, tree: &Arc<Tree>, changing: Changing, answer: &Result<Commit>) {
         let room = self.room.take().into_iter();
         match answer {
             Ok(Commit::Applied(revision)) => {

@@ -8,12 +8,12 @@ use super::{Manifest, Tx};
 use crate::external::{Held, NameChange, Named};
 use crate::records::{DentryRecord, ManifestPage};
 
-type Holding = Option<Box<dyn Held>>;
+type StoreGuard = Option<Box<dyn Held>>;
 
 impl Tx<'_> {
     /// Applies the pending changes to the attached stores. Returns `None` if the transaction must
     /// restart.
-    pub(super) async fn carry_out(&mut self) -> Result<Option<Holding>> {
+    pub(super) async fn carry_out(&mut self) -> Result<Option<StoreGuard>> {
         let Some(external) = self.tree().external() else {
             return Ok(Some(None));
         };

@@ -33,14 +33,14 @@ pub struct Progress {
 
 /// Checks that the rows are sorted, and that the blobs are exactly those that the rows reference,
 /// in the same order.
-pub(crate) struct Tally {
+pub(crate) struct ConsistencyChecker {
     pub(crate) last_key: Option<Bytes>,
     last_blob: Option<BlobName>,
     named: blake3::Hasher,
     found: blake3::Hasher,
 }
 
-impl Tally {
+impl ConsistencyChecker {
     pub(crate) fn new() -> Self {
         Self {
             last_key: None,

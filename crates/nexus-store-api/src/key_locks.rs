@@ -13,52 +13,52 @@ use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
 /// A set of exclusive locks, one for each object key.
 #[derive(Clone, Default)]
-pub struct Turns(Arc<Mutex<HashMap<String, Arc<AsyncMutex<()>>>>>);
+pub struct KeyLocks(Arc<Mutex<HashMap<String, Arc<AsyncMutex<()>>>>>);
 
 /// Exclusive access to one object key, which is released on drop.
-pub struct Turn {
-    turns: Turns,
+pub struct KeyGuard {
+    locks: KeyLocks,
     name: String,
     held: Option<OwnedMutexGuard<()>>,
 }
 
-impl Turns {
+impl KeyLocks {
     /// Waits for exclusive access to `name`.
-    pub async fn take(&self, name: &str) -> Turn {
+    pub async fn take(&self, name: &str) -> KeyGuard {
         let lock = self.0.lock().entry(name.to_owned()).or_default().clone();
-        let mut turn = Turn {
-            turns: self.clone(),
+        let mut guard = KeyGuard {
+            locks: self.clone(),
             name: name.to_owned(),
             held: None,
         };
-        turn.held = Some(lock.lock_owned().await);
-        turn
+        guard.held = Some(lock.lock_owned().await);
+        guard
     }
 
     /// Runs a change while holding the lock for `name`. Once started, the change finishes even if
     /// the caller is cancelled.
     #[doc(hidden)]
     pub async fn run<T: Send + 'static>(&self, name: &str, change: BoxFuture<'static, T>) -> T {
-        let turn = self.take(name).await;
-        crate::to_its_end(async move {
+        let guard = self.take(name).await;
+        crate::run_to_completion(async move {
             let made = change.await;
-            drop(turn);
+            drop(guard);
             made
         })
         .await
     }
 }
 
-impl Drop for Turn {
+impl Drop for KeyGuard {
     fn drop(&mut self) {
         self.held = None;
-        let mut turns = self.turns.0.lock();
+        let mut locks = self.locks.0.lock();
         // References to a lock are cloned only under the map's mutex, so a count of 1 means that
         // the lock is unused.
-        if let Some(lock) = turns.get(&self.name)
+        if let Some(lock) = locks.get(&self.name)
             && Arc::strong_count(lock) == 1
         {
-            turns.remove(&self.name);
+            locks.remove(&self.name);
         }
     }
 }
