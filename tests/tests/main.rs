@@ -19,6 +19,7 @@ mod finding;
 mod generated;
 mod habits;
 mod harness;
+mod instinct;
 mod keeping;
 mod knowledge;
 mod locks;

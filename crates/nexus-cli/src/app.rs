@@ -137,6 +137,12 @@ impl App {
         &self.connection.url
     }
 
+    /// The session that the command's operations belong to.
+    pub(crate) fn session(&self) -> Option<&str> {
+        let session = self.connection.session.as_deref();
+        session.filter(|name| !name.is_empty())
+    }
+
     /// For whom the command acts.
     pub(crate) fn on_behalf_of(&self) -> Option<&str> {
         self.connection.on_behalf_of.as_deref()

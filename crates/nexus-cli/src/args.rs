@@ -8,18 +8,16 @@ use crate::commands::{
     agents, archive, care, cluster, completions, context, copy, credentials, cursors, delegate,
     diff, edit, grep, history, hooks, keys, lineage, links, list, lock, log, mcp, memories,
     metadata, mount, mount_store, names, passages, playbooks, profile, read, records, refusals,
-    relations, retention, runs, search, sharing, skills, snapshot, sql, subscriptions,
+    relations, retention, runs, search, sessions, sharing, skills, snapshot, sql, subscriptions,
     trajectories, undo, users, watch, workflow, workspace, write, zone,
 };
 use crate::connection::Connection;
-use crate::exit::Exit;
 
-/// Files that keep their history: on a node, from the command line.
+/// A filesystem for AI agents that keeps the history of every change.
 #[derive(Debug, Parser)]
 #[command(
     name = "nexus",
     version,
-    after_help = after_help(),
     subcommand_required = true,
     arg_required_else_help = true,
     max_term_width = 100
@@ -34,29 +32,6 @@ pub struct Cli {
     /// What to do.
     #[command(subcommand)]
     pub command: Command,
-}
-
-fn after_help() -> String {
-    format!(
-        "\
-Paths are those of the node; only `cp` knows both sides and marks the node's with `nx:`.
-
-Examples:
-  nexus run -- make package                     Try a command on this folder; needs no node
-  nexus write /notes/todo.txt 'call Ada' -p     Write a file, and the directory it is in
-  nexus cp -r ./project nx:/project             Copy a folder to the node; again to resume
-  nexus ls -l /project                          List it
-  nexus grep -i 'fixme' /project --include '*.rs'
-  nexus edit /notes/todo.txt --old Ada --new Bob
-  nexus versions /notes/todo.txt                What the file has been
-  nexus cat /notes/todo.txt --at '5m ago'       ... and was five minutes ago
-  nexus rollback /notes/todo.txt v1             Bring it back
-  nexus log --path /notes                       Who did what
-  nexus mount work                              Use it all as a directory
-
-{}",
-        Exit::HELP
-    )
 }
 
 macro_rules! commands {
@@ -78,192 +53,211 @@ macro_rules! commands {
 }
 
 commands! {
-    /// Run a command on a private view of this folder, then keep or drop what it did
+    /// Run a command on a private view of this folder, then keep or drop its changes
     Run(runs::RunCommand),
     /// List a directory
     Ls(list::Ls),
-    /// Draw a directory as a tree
+    /// Show a directory as a tree
     Tree(list::Tree),
-    /// How much a file or directory holds
+    /// Show the total size of a file or directory
     Du(list::Du),
-    /// Print files
+    /// Print the contents of files
     Cat(read::Cat),
-    /// Show all attributes of a path
+    /// Show all attributes of a file or directory
     Stat(read::Stat),
-    /// Write a file from an argument or standard input
+    /// Write a file from an argument or from standard input
     Write(write::Write),
-    /// Replace passages of a file
+    /// Replace text in a file
     Edit(edit::Edit),
-    /// Copy files and folders, on the node or between it and this computer
+    /// Copy files within the node, or between the node and this machine
     Cp(copy::Cp),
-    /// Move or rename
+    /// Move or rename a file or directory
     Mv(names::Mv),
     /// Remove files and directories
     Rm(names::Rm),
-    /// Make directories
+    /// Create directories
     Mkdir(names::Mkdir),
-    /// Make a link
+    /// Create a hard link or a symbolic link
     Ln(names::Ln),
-    /// Change permission bits
+    /// Change the permission bits of files and directories
     Chmod(names::Chmod),
-    /// Find paths by pattern
+    /// Find paths that match a glob pattern
     Glob(search::Glob),
-    /// Find lines by regular expression
+    /// Find lines that match a regular expression
     Grep(grep::Grep),
-    /// Find the passages that answer a question, in texts and documents
+    /// Search text files and documents by keywords or by meaning
     Search(passages::Search),
-    /// Keep something for later tasks
+    /// Store a memory for later tasks
     Remember(memories::RememberCommand),
-    /// Find the memories that bear on a question
+    /// Find the memories that are relevant to a question
     Recall(memories::RecallCommand),
-    /// Erase memories, with their history
+    /// Erase memories and their history permanently
     Forget(memories::ForgetCommand),
-    /// Memories: approve, hold, pin, unpin, weigh, graph, register, unregister, directories
+    /// List, approve and organise memories
     #[command(alias = "memory")]
     Memories(memories::Memories),
-    /// What agents did: start, step, end, feedback, relearn, reflect, show, list
+    /// Record and review the steps that agents took in their tasks
     #[command(alias = "trajectory")]
     Trajectories(trajectories::Trajectories),
-    /// Advice by entries: list, show, add, update, merge, delete, helpful, harmful
+    /// Manage playbooks, which are lists of advice for agents
     #[command(alias = "playbook")]
     Playbooks(playbooks::Playbooks),
-    /// Skills: list, search, validate, install, import, export, publish, proposals, approve, reject
+    /// Find, install and publish skills for agents
     #[command(alias = "skill")]
     Skills(skills::Skills),
-    /// Put together what a model is to read, within a budget: build
+    /// Assemble the context for a model within a token budget
     Context(context::Context),
-    /// Find paths by name, tag or metadata
+    /// Find paths by name, type, tag or metadata
     Find(search::Find),
-    /// Find files with the same content
+    /// Find files that have the same content
     FindDuplicates(search::FindDuplicates),
-    /// Ask about files and their history in SQL
+    /// Query files and their history with SQL
     Sql(sql::Sql),
-    /// Custom metadata: get, set, rm
+    /// Read and change the custom metadata of a file or directory
     Meta(metadata::Meta),
-    /// Tags: ls, add, rm
+    /// List, add and remove the tags of a file or directory
+    #[command(name = "tags", alias = "tag")]
     Tag(metadata::Tag),
-    /// List what a file has been
+    /// List the versions of a file
+    #[command(alias = "version")]
     Versions(history::Versions),
-    /// Compare two versions of a file, or a file or directory at two points
+    /// Show the versions of a file, or the log of a directory
+    History(history::History),
+    /// Compare two versions of a file, or a directory at two points in time
     Diff(diff::Diff),
-    /// Show where a file comes from and what was made of it
+    /// Show the sources of a file and the files that were derived from it
     Lineage(lineage::Lineage),
-    /// Make an earlier version the newest
+    /// Make an earlier version of a file the current version
     Rollback(history::Rollback),
-    /// Take operations back
+    /// Revert one operation, a range of operations or a whole session
     Undo(undo::Undo),
-    /// Make a directory or file what it was at a point
+    /// Restore a file or directory to its state at an earlier point
     Restore(undo::Restore),
-    /// Who did what, and when
+    /// Show the operation log: who changed what, and when
     Log(log::Log),
+    /// List sessions: who worked when, and how much they changed
+    #[command(alias = "session")]
+    Sessions(sessions::Sessions),
     /// Print changes as they happen
     Watch(watch::Watch),
-    /// Steps that files and times start: list, enable, disable, run, runs, show, logs, cancel, retry, test, commands
-    #[command(alias = "workflows")]
+    /// Manage workflows, which run steps when files change or on a schedule
+    #[command(name = "workflows", alias = "workflow")]
     Workflow(workflow::Workflow),
-    /// Changes sent to an address: add, list, remove, rotate, replay, deliveries
+    /// Manage webhooks, which send changes to a URL
     #[command(alias = "webhook")]
     Webhooks(subscriptions::Webhooks),
-    /// Changes published to a message broker: add, list, remove
+    /// Manage exporters, which publish changes to a message broker
     #[command(alias = "exporter")]
     Exporters(subscriptions::Exporters),
-    /// Calls before and after operations: add, list, remove
+    /// Manage hooks, which are called before or after operations
     #[command(alias = "hook")]
     Hooks(hooks::Hooks),
-    /// WebAssembly components with hooks and commands: enable, list, disable, run
+    /// Manage WebAssembly plugins, which provide hooks and commands
     #[command(alias = "plugin")]
     Plugins(hooks::Plugins),
-    /// Remember how far a consumer of the changes has come
+    /// Manage cursors, which store a consumer's position in the change feed
+    #[command(alias = "cursor")]
     Cursors(cursors::Cursors),
-    /// Locks: acquire, extend, release, inspect, list, force-unlock, run
+    /// Acquire, release and inspect locks
+    #[command(name = "locks", alias = "lock")]
     Lock(lock::Lock),
-    /// Snapshots: create, list, show, diff, update, pin, unpin, delete
+    /// Create, compare and restore snapshots of a directory
+    #[command(name = "snapshots", alias = "snapshot")]
     Snapshot(snapshot::Snapshot),
-    /// How much history is kept: set, list, remove, run
+    /// Set how much history is kept
     Retention(retention::Retention),
-    /// Workspaces: register, list, info, unregister, forks
+    /// Register directories as workspaces, and list forks
+    #[command(name = "workspaces", alias = "workspace")]
     Workspace(workspace::WorkspaceCommand),
-    /// Make another of a directory, to be changed by itself
+    /// Create a copy of a directory that can be changed and merged back
     Fork(workspace::Fork),
-    /// Bring what changed in a fork back
+    /// Merge the changes of a fork back into its source
     Merge(workspace::Merge),
-    /// Write a tree into an archive file
+    /// Write a directory to an archive file
     Export(archive::Export),
-    /// Bring an archive file or a folder into the node
+    /// Import an archive file or a local folder into the node
     Import(archive::Import),
-    /// Back up all zones to a folder or bucket; list, check, prune, status
+    /// Back up all zones to a folder or bucket, and manage the backups
     #[command(alias = "backups")]
     Backup(crate::commands::backup::Backup),
-    /// Zones: create, list, show, set, destroy, export, verify, restore
-    #[command(alias = "zones")]
+    /// Manage zones, which are independent trees with their own history and keys
+    #[command(name = "zones", alias = "zone")]
     Zone(zone::Zone),
-    /// The cluster of a data folder: init, invite, join, status, remove, transfer, drain, check, recover
+    /// Create a cluster and manage its members
     Cluster(cluster::Cluster),
-    /// Mount the zone as a directory
+    /// Mount a zone as a directory of this machine
     Mount(mount::Mount),
     /// Unmount a zone
     Umount(mount::Umount),
-    /// Show a bucket or a folder of others in the tree: mount, list, sync, remove
+    /// Attach external buckets and folders to the tree
+    #[command(name = "stores", aliases = ["store", "mount-store"])]
     MountStore(mount_store::MountStore),
-    /// The tables that SQL asks: status, wait, rebuild
+    /// Inspect or rebuild the tables that `nexus sql` queries
+    #[command(alias = "record")]
     Records(records::Records),
-    /// Make a directory private to those it is shared with
+    /// Make a directory private to the people that it is shared with
     Restrict(sharing::Restrict),
-    /// Give somebody a role on a file or directory
+    /// Give a user, agent or group a role on a file or directory
     Share(sharing::Share),
-    /// Take a role away
+    /// Remove a role on a file or directory
     Unshare(sharing::Unshare),
-    /// Show who may use a file or directory
+    /// Show who has access to a file or directory
     Who(sharing::Who),
-    /// Explain why somebody may use it, or why not
+    /// Explain why a user or agent is allowed or denied an action on a path
     Why(sharing::Why),
-    /// Groups to share with: add, remove, list
+    /// Manage the groups that files can be shared with
+    #[command(name = "groups", alias = "group")]
     Group(sharing::Group),
-    /// Give an agent a part of your rights for a time
+    /// Give an agent some of your rights for a limited time
     Delegate(delegate::Delegate),
-    /// Permissions on a program's own things: schema, write, delete, list, check, lookup, expand, watch
+    /// Store and check permissions on an application's own objects
+    #[command(alias = "relation")]
     Relations(relations::Relations),
-    /// Addresses for people without a key: create, list, revoke
+    /// Manage share links, which give access without an API key
     #[command(alias = "link")]
     Links(links::Links),
-    /// Show who was refused what
+    /// Show the requests that the node denied
+    #[command(alias = "refusal")]
     Refusals(refusals::Refusals),
-    /// Accounts: add, list, set, password, disable, enable, delete
+    /// Manage user accounts
     #[command(alias = "user")]
     Users(users::Users),
-    /// Sign in by a password, and print a key for 12 hours
+    /// Log in with a password and print an API key that is valid for 12 hours
     Login(users::Login),
-    /// Your agents: register, list, suspend, resume, remove, heartbeat
+    /// Register and manage your agents
     #[command(alias = "agent")]
     Agents(agents::Agents),
-    /// Credentials of buckets and workflows, kept encrypted: set, list, remove
+    /// Manage the encrypted credentials that buckets and workflows use
+    #[command(alias = "credential")]
     Credentials(credentials::Credentials),
-    /// Manage API keys
+    /// Create, list and revoke API keys
+    #[command(alias = "key")]
     Keys(keys::Keys),
-    /// Keep a node's URL and a key, so that no command needs them again: save, remove
+    /// Save a node's URL and an API key as the defaults for later commands
     Profile(profile::ProfileCommand),
-    /// Show which node is used, how, and as whom
+    /// Show which node and key are in use, and check the connection
     Status(profile::Status),
-    /// Show who the key says you are
+    /// Show the identity and the rights of your API key
     Whoami(care::Whoami),
-    /// Ask whether the node answers
+    /// Check that the node responds
     Health(care::Health),
-    /// Make everything acknowledged so far durable
+    /// Make all acknowledged changes durable
     Sync(care::Sync),
-    /// Remove content that nothing refers to any more
+    /// Delete stored content that is no longer referenced
     Gc(care::Gc),
-    /// Erase a file or directory with every version, for good
+    /// Erase a file or directory and all its versions permanently
     Erase(crate::commands::erase::Erase),
-    /// Read everything back and compare it with its hashes
+    /// Check all stored data against its hashes
     Verify(care::Verify),
-    /// Report risky states, each with the command that mends it
+    /// Report risks and problems, each with the command that fixes it
     Doctor(crate::commands::doctor::Doctor),
-    /// Long work of the node: start, list, show, pause, resume, cancel
+    /// Manage the node's long-running background jobs
     #[command(alias = "job")]
     Jobs(crate::commands::jobs::Jobs),
-    /// Serve the node's tools to an agent's program (MCP)
+    /// Serve the node's tools to an agent over the Model Context Protocol (MCP)
     Mcp(mcp::Mcp),
-    /// Print the completions of a shell
+    /// Print the completion script for a shell
+    #[command(alias = "completion")]
     Completions(completions::Completions),
 }
 

@@ -41,6 +41,7 @@ pub(crate) mod relations;
 pub(crate) mod retention;
 pub(crate) mod runs;
 pub(crate) mod search;
+pub(crate) mod sessions;
 pub(crate) mod sharing;
 pub(crate) mod skills;
 pub(crate) mod snapshot;

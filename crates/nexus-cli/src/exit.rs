@@ -31,12 +31,20 @@ pub enum Exit {
 }
 
 impl Exit {
-    /// The table for people.
+    /// The text of `nexus help exit-status`.
     pub(crate) const HELP: &str = "\
 Exit status:
-  0 done · 1 failure (grep: no match) · 2 wrong usage · 3 not found · 4 conflict (stale etag,
-  name taken, not empty) · 5 no key or not allowed · 6 limit or full disk · 7 node unreachable
-  · 8 corrupt data";
+  0  The command succeeded.
+  1  The command failed for another reason, or `grep`, `search` or `recall` found nothing.
+  2  The command line or an argument is invalid, or the operation is not supported.
+  3  A file or another named object does not exist.
+  4  There is a conflict, such as a stale etag, a name in use or a directory that is not empty.
+  5  The API key is missing or invalid, or it does not allow the operation.
+  6  A limit was reached, or the disk is full.
+  7  The node is unreachable or unavailable.
+  8  Stored data is corrupt.
+
+`nexus run` and `nexus locks run` exit with the status of the program that they started.";
 }
 
 impl From<Kind> for Exit {

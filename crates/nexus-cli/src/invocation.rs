@@ -10,13 +10,16 @@ use crate::args::Cli;
 use crate::connection::Extras;
 use crate::profile::Profile;
 use crate::report::{self, Voice};
-use crate::{habits, zones};
+use crate::{habits, help, synonyms, zones};
 
 const GLOBAL: &str = "Global options";
-/// The commands that take `-q` and `-v` after their name, too. To others, such as `grep`, they
-/// mean something else.
-const WITH_VOICE: [&str; 11] = [
-    "chmod", "cp", "edit", "import", "ln", "mkdir", "mv", "rm", "rollback", "write", "zone",
+/// The id of `-q`. It differs from the id of the `-q` that `grep` and `run` define themselves.
+const QUIET: &str = "global-quiet";
+const VERBOSE: &str = "verbose";
+/// The commands that also accept `-v` after their name. People expect it to mean something else
+/// after other commands, such as `grep`.
+const WITH_VERBOSE: [&str; 11] = [
+    "chmod", "cp", "edit", "import", "ln", "mkdir", "mv", "rm", "rollback", "write", "zones",
 ];
 
 impl Cli {
@@ -24,6 +27,7 @@ impl Cli {
     #[must_use]
     pub fn parse_whole(mut words: Vec<OsString>) -> (Self, Extras) {
         let mut command = command();
+        help::exit_if_requested(&mut command, &words);
         habits::translate(&mut command, &mut words);
         let (matches, zone) = zones::read(&mut command, words);
         let mut cli = Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
@@ -49,7 +53,8 @@ impl Cli {
     }
 }
 
-fn command() -> Command {
+/// The complete argument parser.
+pub(crate) fn command() -> Command {
     let fingerprint = Arg::new("fingerprint")
         .long("fingerprint")
         .value_name("SHA256")
@@ -62,34 +67,48 @@ fn command() -> Command {
             "The certificate that an https:// node must show, as it printed it; it is remembered",
         );
     let global = [zones::flag(), fingerprint].map(|flag| flag.global(true).help_heading(GLOBAL));
-    let switch = |name: &'static str, short, help: &'static str| {
-        let flag = Arg::new(name).long(name).short(short).help(help);
+    let switch = |id: &'static str, long: &'static str, short: char| {
+        let flag = Arg::new(id).long(long).short(short);
         flag.action(ArgAction::SetTrue).help_heading(GLOBAL)
     };
-    let voices = [
-        switch(
-            "quiet",
-            'q',
-            "Print no notes, no progress, and nothing of a change that has worked",
-        ),
-        switch(
-            "verbose",
-            'v',
-            "Tell of every change, and which node and key are used",
-        ),
-    ];
-    let command = Cli::command().args(global).args(&voices);
-    command.mut_subcommands(|own| match WITH_VOICE.contains(&own.get_name()) {
-        true => own.args(voices.clone().map(|flag| flag.global(true))),
-        false => own,
-    })
+    let quiet = switch(QUIET, "quiet", 'q')
+        .help("Print no notes, no progress, and nothing of a change that has worked");
+    let verbose = switch(VERBOSE, "verbose", 'v')
+        .help("Tell of every change, and which node and key are used");
+    let command = with_switch(Cli::command().args(global), &quiet)
+        .arg(&verbose)
+        .mut_subcommands(synonyms::add)
+        .mut_subcommands(|own| match WITH_VERBOSE.contains(&own.get_name()) {
+            true => with_switch(own, &verbose),
+            false => own,
+        });
+    let overview = help::overview(&command);
+    command.override_help(overview)
+}
+
+/// Adds a switch to a command and to all of its subcommands. A command is left out if it has its
+/// own option with that letter, or if it passes options on to a program, as `plugins run` does.
+fn with_switch(command: Command, switch: &Arg) -> Command {
+    let is_taken = command.get_arguments().any(|own| {
+        let passes_options_on = own.is_trailing_var_arg_set() && own.is_allow_hyphen_values_set();
+        passes_options_on || own.get_short() == switch.get_short()
+    });
+    let command = command.mut_subcommands(|inner| with_switch(inner, switch));
+    match is_taken {
+        true => command,
+        false => command.arg(switch),
+    }
+}
+
+/// Whether a switch was given to the command or to any of its subcommands.
+fn is_given(matches: &ArgMatches, id: &str) -> bool {
+    let inner = matches.subcommand();
+    matches!(matches.try_get_one::<bool>(id), Ok(Some(true)))
+        || inner.is_some_and(|(_, inner)| is_given(inner, id))
 }
 
 fn voice(matches: &ArgMatches) -> Voice {
-    let own = matches.subcommand();
-    let own = own.filter(|(name, _)| WITH_VOICE.contains(name));
-    let says = |flag| matches.get_flag(flag) || own.is_some_and(|(_, own)| own.get_flag(flag));
-    match (says("quiet"), says("verbose")) {
+    match (is_given(matches, QUIET), is_given(matches, VERBOSE)) {
         (true, _) => Voice::Quiet,
         (_, true) => Voice::Verbose,
         _ => Voice::Usual,

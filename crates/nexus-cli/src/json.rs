@@ -1,8 +1,12 @@
 //! The shapes of `--json`: those of the REST interface.
+//!
+//! Times are RFC 3339. A field `NAME` that was released with times in another format keeps that
+//! format, and the field `NAME_rfc3339` beside it holds the same times as RFC 3339.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use nexus_client::{Change, Record};
+use nexus_api::time::parse_rfc3339;
+use nexus_client::{Change, Record, Timestamp};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
@@ -18,6 +22,43 @@ pub(crate) fn at_path(path: &str, noun: &impl Serialize) -> Value {
     let mut value = of(noun);
     value["path"] = path.into();
     value
+}
+
+/// Serialises a value whose `field` counts nanoseconds since 1970, and adds that time as RFC 3339.
+pub(crate) fn with_rfc3339(noun: &impl Serialize, field: &str) -> Value {
+    let mut value = of(noun);
+    if let Some(nanoseconds) = value[field].as_i64() {
+        value[format!("{field}_rfc3339")] = rfc3339(Timestamp(nanoseconds)).into();
+    }
+    value
+}
+
+/// Serialises the result of an SQL query. If its rows contain times, `rows_rfc3339` repeats the rows
+/// with those times as RFC 3339. A result has no column types, so times are recognised by format.
+pub(crate) fn sql(answer: &impl Serialize) -> Value {
+    let mut value = of(answer);
+    let mut rows = value["rows"].clone();
+    let mut has_times = false;
+    let all = rows.as_array_mut().into_iter().flatten();
+    for cell in all.filter_map(Value::as_array_mut).flatten() {
+        if let Some(time) = cell.as_str().and_then(sql_time) {
+            *cell = rfc3339(time).into();
+            has_times = true;
+        }
+    }
+    if has_times {
+        value["rows_rfc3339"] = rows;
+    }
+    value
+}
+
+/// Parses a time as the SQL tables store it: `2026-01-31 12:00:00.000000`, in UTC.
+fn sql_time(text: &str) -> Option<Timestamp> {
+    let (date, time) = text.split_once(' ')?;
+    if date.len() != "2026-01-31".len() || time.len() != "12:00:00.000000".len() {
+        return None;
+    }
+    parse_rfc3339(&format!("{date}T{time}Z"))
 }
 
 /// An object without its nulls.

@@ -88,6 +88,22 @@ impl Output {
         })
     }
 
+    /// Like [`Self::show_each`], for values whose `field` is a time in nanoseconds since 1970. The
+    /// JSON also has that time as RFC 3339.
+    pub(crate) fn show_each_with_time<T: serde::Serialize>(
+        &mut self,
+        all: &[T],
+        field: &str,
+        line: impl Fn(&T, Style) -> String,
+    ) -> Result<()> {
+        all.iter().try_for_each(|one| {
+            self.show(
+                || crate::json::with_rfc3339(one, field),
+                |style| crate::format::printable(line(one, style).trim_end()),
+            )
+        })
+    }
+
     /// Shows the items of a stream as they arrive.
     pub(crate) async fn show_stream<T: serde::Serialize>(
         &mut self,

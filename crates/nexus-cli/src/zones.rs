@@ -9,6 +9,8 @@ use nexus_api::split_zone;
 
 use crate::io::STANDARD;
 use crate::location::{Location, MARK, PastPath, RemotePath};
+use crate::terminal::exit_with_usage;
+use crate::usage::with_general_usage;
 
 pub(crate) fn flag() -> Arg {
     let help = "The zone that an administrator of the root zone enters; a path like /zone:NAME/a names it too";
@@ -26,9 +28,8 @@ pub(crate) fn read(
     mut words: Vec<OsString>,
 ) -> (ArgMatches, Option<String>) {
     let mut read = |words: &[OsString]| {
-        command
-            .try_get_matches_from_mut(words)
-            .unwrap_or_else(|error| crate::terminal::exit_with_usage(&error, words))
+        let parsed = command.try_get_matches_from_mut(words);
+        parsed.unwrap_or_else(|error| exit_with_usage(&with_general_usage(command, error), words))
     };
     let mut matches = read(&words);
     let mut zone = matches

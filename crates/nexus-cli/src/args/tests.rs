@@ -6,6 +6,41 @@ use crate::shared_args::mode;
 #[test]
 fn the_arguments_hold_together() {
     Cli::command().debug_assert();
+    crate::invocation::command().debug_assert();
+}
+
+#[test]
+fn every_plural_command_has_its_singular_as_an_alias() {
+    for command in Cli::command().get_subcommands() {
+        let name = command.get_name();
+        let singular = match (name.strip_suffix("ies"), name.strip_suffix('s')) {
+            _ if ["ls", "status", "find-duplicates"].contains(&name) => continue,
+            (Some(stem), _) => format!("{stem}y"),
+            (None, Some(stem)) => stem.to_owned(),
+            (None, None) => continue,
+        };
+        let mut aliases = command.get_all_aliases();
+        assert!(aliases.any(|alias| alias == singular), "{name}");
+    }
+}
+
+#[test]
+fn quiet_is_not_taken_from_the_arguments_of_a_program() {
+    for (line, id) in [
+        ("nexus run make -q", "command"),
+        ("nexus run exec one -- make -q", "command"),
+        ("nexus locks run name:a -q -- make -q", "command"),
+        ("nexus plugins run one two -q", "arguments"),
+    ] {
+        let all = crate::invocation::command().try_get_matches_from(line.split(' '));
+        let all = all.unwrap();
+        let mut own = &all;
+        while let Some((_, inner)) = own.subcommand() {
+            own = inner;
+        }
+        let mut passed_on = own.get_raw(id).unwrap();
+        assert!(passed_on.any(|word| word == "-q"), "{line}");
+    }
 }
 
 #[test]

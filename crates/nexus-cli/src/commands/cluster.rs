@@ -30,13 +30,15 @@ pub struct Cluster {
 
 impl Cluster {
     #[expect(clippy::unused_async, reason = "as every command")]
-    pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+    pub(crate) async fn run(mut self, app: &mut App) -> Result<()> {
         let mut command = node_program::find().ok_or_else(|| {
             Error::unavailable("nexus-node, which looks after a cluster, is neither beside this program nor on the PATH; install it")
         })?;
         if let Some(data) = self.data {
             command.arg("--data").arg(data);
         }
+        // `nexus-node` has no such option, and these commands print no notes or progress.
+        self.words.retain(|word| word != "-q" && word != "--quiet");
         let lacks_json = app.out.is_json() && self.words == ["status"];
         command
             .arg("cluster")

@@ -1,11 +1,11 @@
 //! `completions`.
 
-use clap::{Args, CommandFactory};
+use clap::Args;
 use clap_complete::Shell;
 use nexus_client::Result;
 
 use crate::app::App;
-use crate::args::Cli;
+use crate::invocation;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
@@ -22,7 +22,7 @@ impl Completions {
     #[expect(clippy::unused_async, reason = "as every command")]
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let mut script = Vec::new();
-        clap_complete::generate(self.shell, &mut Cli::command(), "nexus", &mut script);
+        clap_complete::generate(self.shell, &mut invocation::command(), "nexus", &mut script);
         app.out.bytes(&script)
     }
 }

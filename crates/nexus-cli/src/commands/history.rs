@@ -1,18 +1,76 @@
-//! `versions`, `rollback`.
+//! `history`, `versions`, `rollback`.
 
 use clap::Args;
-use nexus_client::{Result, Version};
+use futures::TryStreamExt;
+use nexus_client::{At, Kind, LogQuery, Result, Version};
 
+use super::log;
 use crate::app::App;
 use crate::format;
 use crate::location::RemotePath;
 use crate::points;
-use crate::report::wrote;
+use crate::report::{note, wrote};
 use crate::shared_args::DurabilityArgument;
 use crate::style::{Paint, Style};
 
 /// Versions asked for at once.
 const PAGE: u32 = 1000;
+/// The number of log records that `history` shows unless `--limit` is given.
+const RECORDS_SHOWN: u32 = 50;
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+For a file, this command prints the same as `nexus versions`. For a directory, or for a path that
+no longer exists, it prints the same as `nexus log PATH`.
+
+Examples:
+  nexus history /notes/todo.txt
+  nexus history /notes -n 10")]
+pub struct History {
+    /// A file or directory; without it, the log of the whole zone is shown
+    path: Option<RemotePath>,
+    /// Show at most this many entries, newest first [default: all versions, or 50 operations]
+    #[arg(short = 'n', long, value_name = "COUNT")]
+    limit: Option<u32>,
+}
+
+impl History {
+    pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+        let client = app.client().await?;
+        let mut not_found = None;
+        if let Some(path) = &self.path {
+            match client.stat(path.as_str(), At::latest()).await {
+                Ok(stat) if stat.is_dir() => {}
+                Ok(_) => {
+                    let (path, limit) = (path.clone(), self.limit);
+                    return Versions { path, limit }.run(app).await;
+                }
+                Err(error) if error.kind() == Kind::NotFound => not_found = Some(error),
+                Err(error) => return Err(error),
+            }
+        }
+        let mut left = self.limit.unwrap_or(RECORDS_SHOWN);
+        let mut records = client.log_all(LogQuery {
+            path_prefix: self.path.as_ref().map(ToString::to_string),
+            newest_first: true,
+            limit: left.saturating_add(1).min(log::PAGE),
+            ..LogQuery::default()
+        });
+        while let Some(record) = records.try_next().await? {
+            // A path that appears in the log has a history, even if it was removed.
+            not_found = None;
+            if left == 0 {
+                app.out.flush()?;
+                note("there are older operations; raise --limit to see them");
+                break;
+            }
+            left -= 1;
+            app.out
+                .show_value(&record, |style| log::text(&record, style))?;
+        }
+        not_found.map_or(Ok(()), Err)
+    }
+}
 
 #[derive(Args, Debug)]
 #[command(after_help = "\

@@ -42,6 +42,7 @@ enum Action {
     /// Set how often a key may ask
     Limit(Limit),
     /// End keys at once
+    #[command(alias = "remove")]
     Revoke {
         /// Their ids as `nexus keys list` shows them, their names, or the keys themselves
         #[arg(required = true, value_parser = key_id)]

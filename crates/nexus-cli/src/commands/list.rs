@@ -226,13 +226,19 @@ async fn children(client: &Client, path: &str, at: &At) -> Result<Vec<DirEntry>>
 }
 
 #[derive(Args, Debug)]
-#[command(after_help = "\
+#[command(
+    args_override_self = true,
+    after_help = "\
 Example:
-  nexus du /project /docs")]
+  nexus du /project /docs"
+)]
 pub struct Du {
     /// Files or directories
     #[arg(default_value = "/")]
     paths: Vec<PastPath>,
+    /// Has no effect, and neither has -h in `du -sh`: each path always gets one total, with a unit
+    #[arg(short = 's', long = "summarize")]
+    _habit: bool,
     #[command(flatten)]
     at: AtArgument,
 }

@@ -12,18 +12,21 @@ use crate::points;
 use crate::style::{Paint, Style};
 
 /// Records asked for at once.
-const PAGE: u32 = 500;
+pub(super) const PAGE: u32 = 500;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
   nexus log                              The newest 50 commits
-  nexus log --path /docs --kind file_delete
+  nexus log /docs --kind file_delete
   nexus log --actor agent:crawler --since r100 --all
   nexus log --session run-7 --since '2h ago'
   nexus --json log --all > log.jsonl")]
 pub struct Log {
     /// Only changes at or below this path
+    #[arg(value_name = "PATH", conflicts_with = "path")]
+    below: Option<RemotePath>,
+    /// The same as the PATH argument
     #[arg(long)]
     path: Option<RemotePath>,
     /// Only by this principal: user:NAME or agent:NAME
@@ -79,8 +82,9 @@ impl Log {
         let since = self.since.map(|text| points::since(&text, now));
         let until = self.until.map(|text| points::at(&text, now));
         let (since, until) = (since.transpose()?, until.transpose()?);
+        let path = self.below.as_ref().or(self.path.as_ref());
         Ok(convert!(LogQuery {
-            path_prefix: self.path.as_ref().map(ToString::to_string),
+            path_prefix: path.map(ToString::to_string),
             kinds: self.kind,
             on_behalf_of: self.behalf_of,
             request_id: self.request,
@@ -100,6 +104,23 @@ pub(super) fn change_kind() -> impl TypedValueParser<Value = ChangeKind> {
         let kind = ChangeKind::ALL.iter().find(|kind| kind.as_str() == name);
         *kind.expect("the parser allows these names only")
     })
+}
+
+/// Whether a change altered a file or directory, rather than a lock, a snapshot, a workspace or a
+/// retention policy. Only such changes can be undone.
+pub(super) fn changes_files(change: &Change) -> bool {
+    !matches!(
+        change.kind,
+        ChangeKind::LockForce
+            | ChangeKind::LockExpire
+            | ChangeKind::SnapshotCreate
+            | ChangeKind::SnapshotUpdate
+            | ChangeKind::SnapshotDelete
+            | ChangeKind::WorkspaceRegister
+            | ChangeKind::WorkspaceUnregister
+            | ChangeKind::RetentionSet
+            | ChangeKind::RetentionRemove
+    )
 }
 
 pub(super) fn text(record: &Record, style: Style) -> String {

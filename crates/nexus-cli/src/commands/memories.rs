@@ -256,6 +256,7 @@ impl ForgetCommand {
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
+  nexus memories list
   nexus memories approve /memories/agents/coder/4f2a91c07be3.md
   nexus memories graph billing
   nexus memories register /projects/billing/notes")]
@@ -271,8 +272,60 @@ struct Paths {
     paths: Vec<RemotePath>,
 }
 
+#[derive(Args, Debug)]
+struct List {
+    /// Only this scope: agent, user, zone or global; `all` includes other agents and users
+    #[arg(long, value_parser = named::<MemoryScope>)]
+    scope: Option<MemoryScope>,
+    /// Only memories below this directory
+    #[arg(long = "in", value_name = "DIRECTORY")]
+    directory: Option<RemotePath>,
+    /// Only memories of this kind
+    #[arg(long)]
+    kind: Option<String>,
+    /// Only memories with this tag; may be given more than once
+    #[arg(long = "tag", value_name = "TAG")]
+    tags: Vec<String>,
+    /// List the memories that wait for approval instead of the active ones
+    #[arg(long)]
+    pending: bool,
+    /// Show at most this many memories, up to 1000
+    #[arg(long, short = 'n', value_name = "COUNT", default_value_t = 100)]
+    limit: usize,
+    #[command(flatten)]
+    wait: WaitArgument,
+}
+
+impl List {
+    async fn run(self, app: &mut App) -> Result<()> {
+        let limit = self.limit;
+        let state = match self.pending {
+            true => MemoryState::Pending,
+            false => MemoryState::Active,
+        };
+        let recall = ask!(Recall {
+            scope: self.scope.unwrap_or_default(),
+            directory: text_of(self.directory),
+            state,
+            limit: Some(limit),
+            tokens: Some(Recall::TOKENS_MAX),
+            wait_ms: self.wait.milliseconds(),
+            ..self.{kind, tags}
+        });
+        let found = app.client().await?.call(recall).await?;
+        report::warn_all(&found.missing);
+        if found.left_out > 0 || found.memories.len() >= limit {
+            report::note("there may be more memories; raise --limit, or filter by --kind or --tag");
+        }
+        app.out
+            .show_each(&found.memories, |memory, _| memory.cited())
+    }
+}
+
 #[derive(Debug, Subcommand)]
 enum Action {
+    /// List memories: the pinned ones first, then the newest
+    List(List),
     /// Let memories be recalled that waited for that
     Approve(Paths),
     /// Let memories wait for approval
@@ -319,6 +372,7 @@ impl Memories {
         let set_state = |state| ask!(UpdateMemory { state: Some(state) });
         let set_pinned = |pin| ask!(UpdateMemory { pinned: Some(pin) });
         let (Paths { paths }, change) = match self.action {
+            Action::List(listing) => return listing.run(app).await,
             Action::Approve(paths) => (paths, set_state(MemoryState::Active)),
             Action::Hold(paths) => (paths, set_state(MemoryState::Pending)),
             Action::Pin(paths) => (paths, set_pinned(true)),

@@ -27,6 +27,7 @@ pub struct Meta {
 #[derive(Debug, Subcommand)]
 enum MetaAction {
     /// Show all metadata of a path, or the value of one key
+    #[command(aliases = ["list", "show"])]
     Get {
         path: PastPath,
         #[arg(value_name = "KEY")]

@@ -1,4 +1,4 @@
-//! `mount-store`.
+//! `stores`.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -24,17 +24,24 @@ others change shows after --fresh at the latest. The node opens the bucket with 
 which are no part of the address.
 
 Examples:
-  nexus mount-store s3://bucket/reports /data/reports
-  nexus mount-store 's3://bucket?region=eu-central-1' /data --read-only
-  nexus mount-store 'gs://bucket/folder' /shared --fresh 1m
-  nexus mount-store file:/srv/shared /shared    If the node's setting `mountable` allows it
-  nexus mount-store list
-  nexus mount-store sync /data/reports          Looks at everything now, and tells what others changed
-  nexus mount-store remove /data/reports        Removes nothing from the bucket"
+  nexus stores attach s3://bucket/reports /data/reports
+  nexus stores attach 's3://bucket?region=eu-central-1' /data --read-only
+  nexus stores attach 'gs://bucket/folder' /shared --fresh 1m
+  nexus stores attach file:/srv/shared /shared    If the node's setting `mountable` allows it
+  nexus stores list
+  nexus stores sync /data/reports                 Looks at everything now, and tells what others changed
+  nexus stores remove /data/reports               Removes nothing from the bucket"
 )]
 pub struct MountStore {
     #[command(subcommand)]
     action: Option<Action>,
+    // The arguments of `attach` are also accepted without that word.
+    #[command(flatten)]
+    attach: Attach,
+}
+
+#[derive(Args, Debug)]
+struct Attach {
     /// The address of a bucket or folder, like s3://bucket/folder
     #[arg(required = true)]
     store: Option<String>,
@@ -51,6 +58,9 @@ pub struct MountStore {
 
 #[derive(Debug, Subcommand)]
 enum Action {
+    /// Show a bucket or folder as a directory of the tree
+    #[command(aliases = ["mount", "add"])]
+    Attach(Attach),
     /// List what is mounted
     #[command(alias = "ls")]
     List,
@@ -63,7 +73,7 @@ enum Action {
         from: Option<String>,
     },
     /// Take it out of the tree; nothing is removed from it
-    #[command(alias = "rm")]
+    #[command(aliases = ["rm", "detach"])]
     Remove {
         /// The directory
         path: String,
@@ -73,13 +83,13 @@ enum Action {
 impl MountStore {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
-        match self.action {
-            None => {
-                let (Some(store), Some(path)) = (self.store, self.path) else {
+        match self.action.unwrap_or(Action::Attach(self.attach)) {
+            Action::Attach(attach) => {
+                let (Some(store), Some(path)) = (attach.store, attach.path) else {
                     return Err(Error::invalid("name a store and a directory"));
                 };
-                let fresh_ms = u64::try_from(self.fresh.as_millis()).ok();
-                let read_only = self.read_only;
+                let fresh_ms = u64::try_from(attach.fresh.as_millis()).ok();
+                let read_only = attach.read_only;
                 let mounted = client.call(ask!(Mount {
                     path,
                     store,
@@ -89,17 +99,17 @@ impl MountStore {
                 let mounted = mounted.await?;
                 app.out.show_value(&mounted, |_| line(&mounted))
             }
-            Some(Action::List) => {
+            Action::List => {
                 for mounted in client.call(ListStores::default()).await? {
                     app.out.show_value(&mounted, |_| line(&mounted))?;
                 }
                 Ok(())
             }
-            Some(Action::Sync { path, from }) => {
+            Action::Sync { path, from } => {
                 let found = sync(&client, path, from.as_deref().unwrap_or("/")).await?;
                 app.out.show_value(&found, |_| differences(&found))
             }
-            Some(Action::Remove { path }) => {
+            Action::Remove { path } => {
                 let gone = client.call(ask!(UnmountStore { path })).await?;
                 app.out.show_value(&gone, |_| {
                     format!("{} shows there no more", format::printable(&gone.store))

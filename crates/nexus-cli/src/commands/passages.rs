@@ -29,6 +29,8 @@ Examples:
   nexus search invoice 2026 --include '*.pdf' --files
   nexus search 'old port' --at yesterday
   nexus search status --wait                 Index everything, and list what cannot be read
+  nexus search status /docs                  The same for one directory
+  nexus search status code                   Search for these two words
   nexus search -- status                     Look for that word"
 )]
 pub struct Search {
@@ -37,6 +39,9 @@ pub struct Search {
     /// A question or some words; after them, a path that begins with / is where to look
     #[arg(required = true, value_name = "WORDS")]
     words: Vec<String>,
+    /// Makes the parser read a following `status` as a search word; `habits` inserts it
+    #[arg(long = "words", hide = true)]
+    _habit: bool,
     /// Only files that match this glob; may be given more than once
     #[arg(long, short = 'g', value_name = "GLOB")]
     include: Vec<String>,
@@ -59,7 +64,7 @@ pub struct Search {
 enum Action {
     /// Show how far the index is, and the files that cannot be read
     Status {
-        /// Of this directory
+        /// Only of this directory; the path must begin with /
         path: Option<RemotePath>,
         #[command(flatten)]
         wait: WaitArgument,

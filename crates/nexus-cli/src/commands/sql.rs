@@ -9,12 +9,13 @@ use nexus_client::Result;
 use crate::app::App;
 use crate::io::{STANDARD, read_text};
 use crate::style::{Paint, Style};
-use crate::{format, points, report};
+use crate::{format, json, points, report};
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
 One SELECT, for administrators. The answer knows of every change that was acknowledged before. Times
 are in UTC: a week ago is datetime('now', '-7 days') on SQLite, now() - interval '7 days' on PostgreSQL.
+With --json, a result that contains times also has `rows_rfc3339`: the rows with times as RFC 3339.
 
 Examples:
   nexus sql --schema
@@ -78,7 +79,7 @@ impl Sql {
                 table(&answer, style)
             }
         };
-        app.out.show_value(&answer, text)?;
+        app.out.show(|| json::sql(&answer), text)?;
         if answer.truncated && !app.out.is_json() {
             app.out.flush()?;
             report::warn(match answer.rows.len() == self.limit {

@@ -1,5 +1,7 @@
 //! `undo`, `restore`.
 
+mod last;
+
 use std::collections::HashSet;
 
 use clap::{ArgGroup, Args};
@@ -16,9 +18,10 @@ use crate::shared_args::DurabilityArgument;
 use crate::style::{Paint, Style};
 
 #[derive(Args, Debug)]
-#[command(group = ArgGroup::new("what").required(true).args(["revision", "session", "actor", "delegation"]))]
+#[command(group = ArgGroup::new("what").required(true).args(["revision", "session", "last", "actor", "delegation"]))]
 #[command(after_help = "\
 Examples:
+  nexus undo --last                            Your most recent operation
   nexus undo 4711                              One operation; `nexus log` tells its number
   nexus undo 4711 --to 4720                    All from one to another
   nexus undo --session run-17 --dry-run        What undoing a run of an agent would do
@@ -32,7 +35,14 @@ out of a text and leaves those that others have written since. Only where they h
 ones, or something else that cannot be told apart, is there a conflict: these files are listed and
 nothing is undone, unless --on-conflict says to skip them, or to force what can be undone of them
 without a loss to others. What these have made stays whatever you say, but for the very paths that you
-name with --discard; a dry run lists them.")]
+name with --discard; a dry run lists them.
+
+--last reverts the most recent operation in which your user or agent changed files. It skips undos and
+operations that are already undone, so repeating it goes further back, one operation at a time. To
+redo a change, undo the revision that the undo printed. If NEXUS_SESSION, `nexus --session` or --as is
+set, --last considers only the operations of that session or for that principal; with --path, only
+the operations at or below that path. Some commands, such as `cp -r`, record several operations; give
+them a session to undo them together.")]
 pub struct Undo {
     /// The operation, by its revision
     #[arg(value_parser = points::revision)]
@@ -40,6 +50,9 @@ pub struct Undo {
     /// And all later ones up to and with this one
     #[arg(long, value_name = "REVISION", requires = "revision", value_parser = points::revision)]
     to: Option<Revision>,
+    /// Your most recent operation that changed files and is not undone yet
+    #[arg(long, conflicts_with_all = ["to", "since", "until"])]
+    last: bool,
     /// All operations of a run of an agent
     #[arg(long)]
     session: Option<String>,
@@ -77,6 +90,12 @@ impl Undo {
         let client = app.client().await?;
         if let Some(key_id) = &self.delegation {
             self.actor = Some(super::delegate::actor_of(&client, key_id).await?);
+        }
+        if self.last {
+            let path = self.path.as_ref().map(ToString::to_string);
+            let record = last::find(app, path).await?;
+            last::announce(app, &record)?;
+            self.revision = Some(record.revision);
         }
         let options = UndoOptions {
             what: self.what(app)?,

@@ -66,6 +66,7 @@ enum Action {
     /// Start one, and wait for its end unless it is for later
     Run(Run),
     /// List runs, from the newest on
+    #[command(name = "executions", aliases = ["execution", "runs"])]
     Runs {
         /// Only of this workflow
         workflow: Option<String>,

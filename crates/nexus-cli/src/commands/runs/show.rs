@@ -58,7 +58,7 @@ pub(super) fn reply(app: &mut App, reply: &Reply) -> Result<()> {
                 .show_value(summary, |style| whole(summary, None, Advice::None, style))
         }
         Reply::Diff(files) => files.iter().try_for_each(|file| diff(app, file)),
-        Reply::Points(points) => app.out.show_each(points, |point, style| {
+        Reply::Points(points) => app.out.show_each_with_time(points, "time", |point, style| {
             format!(
                 "{:>3}  {}  {}",
                 point.number,
@@ -191,7 +191,7 @@ fn diff(app: &mut App, file: &FileDiff) -> Result<()> {
 
 pub(super) fn list(app: &mut App, runs: &[Listed]) -> Result<()> {
     let width = runs.iter().map(|run| run.name.len()).max().unwrap_or(0);
-    app.out.show_each(runs, |run, style| {
+    app.out.show_each_with_time(runs, "begun", |run, style| {
         let state = match run.state {
             State::Running => "running",
             State::Ended => "ended",
@@ -211,7 +211,7 @@ pub(super) fn list(app: &mut App, runs: &[Listed]) -> Result<()> {
 
 pub(super) fn event(app: &mut App, event: &Event) -> Result<()> {
     app.out
-        .show_each(std::slice::from_ref(event), |event, style| {
+        .show_each_with_time(std::slice::from_ref(event), "time", |event, style| {
             let by = event
                 .process
                 .as_ref()

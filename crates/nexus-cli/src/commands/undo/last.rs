@@ -1,0 +1,95 @@
+//! Finds the operation that `undo --last` reverts.
+
+use std::collections::HashSet;
+
+use futures::{StreamExt, TryStreamExt};
+use nexus_client::{
+    Client, Durability, Error, Kind, LogQuery, OnConflict, Record, Result, UndoOptions, UndoWhat,
+};
+
+use crate::app::App;
+use crate::commands::log::changes_files;
+use crate::format::{count, printable};
+
+/// The number of log records that one request fetches. The first record is usually the one wanted.
+const PAGE: u32 = 20;
+/// The largest number of the caller's log records that are examined.
+const RECORDS_MAX: usize = 10_000;
+
+/// The caller's newest operation that changed files, is not an undo, and has not been undone.
+pub(super) async fn find(app: &mut App, path: Option<String>) -> Result<Record> {
+    let client = app.client().await?;
+    let caller = client.whoami().await?;
+    let actor = format!("{}:{}", caller.kind.as_str(), caller.id);
+    let query = LogQuery {
+        path_prefix: path.clone(),
+        actor: Some(actor.clone()),
+        on_behalf_of: app.on_behalf_of().map(str::to_owned),
+        session: app.session().map(str::to_owned),
+        newest_first: true,
+        limit: PAGE,
+        ..LogQuery::default()
+    };
+    let mut records = client.log_all(query).take(RECORDS_MAX);
+    let mut targets_of_undos = HashSet::new();
+    let mut examined = 0;
+    while let Some(record) = records.try_next().await? {
+        examined += 1;
+        if record.operation.as_deref() == Some("undo") {
+            targets_of_undos.extend(record.about.iter().map(|revision| revision.0));
+        } else if record.changes.iter().any(changes_files) {
+            let was_target = targets_of_undos.contains(&record.revision.0);
+            if !is_undone(&client, &record, path.clone(), was_target).await? {
+                return Ok(record);
+            }
+        }
+    }
+    let error = Error::not_found(match examined {
+        RECORDS_MAX => "none of your recent operations can be undone; give a revision instead",
+        _ => "the log has no operation of yours that is left to undo",
+    });
+    let error = error.with("actor", actor);
+    Err(match app.session() {
+        Some(session) => error.with("session", session),
+        None => error,
+    })
+}
+
+/// Queries the node with a dry run, because the caller's own log does not show what other users
+/// have undone. The node does not mark an operation that was undone only in part (with `--path`),
+/// so one that `was_target` of an undo also counts as undone if nothing of it is left to revert.
+async fn is_undone(
+    client: &Client,
+    record: &Record,
+    path_prefix: Option<String>,
+    was_target: bool,
+) -> Result<bool> {
+    let options = UndoOptions {
+        what: UndoWhat::Operation(record.revision),
+        dry_run: true,
+        on_conflict: OnConflict::Abort,
+        path_prefix,
+        durability: Durability::Sync,
+    };
+    match client.undo_discarding(options, Vec::new()).await {
+        Ok(report) => Ok(was_target && report.effects.is_empty() && report.conflicts.is_empty()),
+        Err(error) if error.kind() == Kind::AlreadyExists => Ok(true),
+        Err(error) => Err(error),
+    }
+}
+
+/// Prints which operation was chosen. The JSON report has its revision in `operations`.
+pub(super) fn announce(app: &mut App, record: &Record) -> Result<()> {
+    if app.out.is_json() {
+        return Ok(());
+    }
+    let time = app.out.style().time(record.time);
+    let mut line = format!("your last operation is r{} of {time}", record.revision);
+    if let Some((last, others)) = record.changes.split_last() {
+        line += &format!(": {} {}", last.kind.as_str(), printable(&last.path));
+        if !others.is_empty() {
+            line += &format!(" and {}", count(others.len() as u64, "other change"));
+        }
+    }
+    app.out.line(&line)
+}
